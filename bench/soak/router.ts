@@ -9,7 +9,7 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { type Handover, printRoutingPicture, type RoutingPicture } from '../../src/cluster/reports/routing.ts'
+import { type Handover, printRoutingPicture, type RoutingState } from '../../src/cluster/reports/routing.ts'
 import { freePorts } from '../../test/harness/ports.ts'
 import { type Program, resourceUse, startProgram } from '../../test/harness/processes.ts'
 import { asUser, giveTo, serverUser } from '../../test/harness/server-user.ts'
@@ -32,7 +32,7 @@ let state = { seq: 0, timeline: 1, handover: null as Handover | null }
 const primary = (): number => state.timeline % NAMES.length
 const waiting = new Map<number, () => void>()
 
-function pictureOf(member: number): RoutingPicture {
+function pictureOf(member: number): RoutingState {
   const leads = member === primary()
   return {
     seq: String(state.seq),

@@ -6,9 +6,9 @@ import { test } from 'node:test'
 import { ManualClock, settle } from '../api/testing/clocks.ts'
 import { type Activity, UNMEASURED } from '../ports/activity.ts'
 import { ActivityWatch } from './activity.ts'
-import { findPlace, type Place } from './devices.ts'
+import { type DeviceLocation, findDeviceLocation } from './devices.ts'
 
-const DISK: Place = { number: '259:1', fileSystem: 'ext4', source: 'nvme0n1p1' }
+const DISK: DeviceLocation = { number: '259:1', fileSystem: 'ext4', source: 'nvme0n1p1' }
 
 /** A fake kernel whose counters grow steadily with the clock. */
 function world() {
@@ -18,7 +18,7 @@ function world() {
     reads: 0,
     lookups: 0,
     refuses: (_path: string): string | null => null,
-    placeOf: async (_path: string): Promise<Place> => DISK,
+    placeOf: async (_path: string): Promise<DeviceLocation> => DISK,
   }
   const read = (path: string): string => {
     kernel.reads += 1
@@ -147,6 +147,6 @@ test("if pg_wal is a symbolic link, its file system and device are those of the 
     `3 2 0:6 / ${folder}/wal\\040disk rw - btrfs /dev/absent2 rw`,
     `4 1 0:7 / ${folder}/wal rw - nfs4 host:/ rw`,
   ].join('\n')
-  const { fileSystem, source } = await findPlace(join(folder, 'pg_wal'), () => mounts)
+  const { fileSystem, source } = await findDeviceLocation(join(folder, 'pg_wal'), () => mounts)
   assert.deepEqual([fileSystem, source], ['btrfs', 'absent2'])
 })

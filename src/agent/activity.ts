@@ -4,8 +4,8 @@ import type { Activity, ServerProcesses, SessionList } from '../ports/activity.t
 import { aborted, type Clock, withBudget } from '../ports/clock.ts'
 import { children } from '../postgres/processes/process-table.ts'
 import { BackendMeter } from './backend-use.ts'
-import { DeviceMeter, type Place } from './devices.ts'
-import { COMPARED_MS, Host, readStrictly, type StrictRead } from './host.ts'
+import { type DeviceLocation, DeviceMeter } from './devices.ts'
+import { HostMeter, MAX_SAMPLE_AGE_MS, readStrictly, type StrictRead } from './host.ts'
 
 /** All requests within this time get the same answer. */
 const SHARED_FOR_MS = 1_000
@@ -23,13 +23,13 @@ interface Parts {
   readonly postmaster: () => number | null
   readonly sessions: (signal: AbortSignal) => Promise<SessionList | null>
   readonly read?: StrictRead
-  readonly placeOf?: (path: string) => Promise<Place>
+  readonly placeOf?: (path: string) => Promise<DeviceLocation>
 }
 
 /** Answers `GET /activity` with the load of the host, its disks and PostgreSQL's sessions. It has no timer: only a request makes it sample. */
 export class ActivityWatch {
   readonly #parts: Parts
-  readonly #host: Host
+  readonly #host: HostMeter
   readonly #backends: BackendMeter
   readonly #devices: DeviceMeter
   #running: Promise<Activity> | null = null
@@ -41,7 +41,7 @@ export class ActivityWatch {
     const { read = readStrictly } = parts
     this.#backends = new BackendMeter(read)
     this.#devices = new DeviceMeter(read, parts.placeOf)
-    this.#host = new Host((path) => {
+    this.#host = new HostMeter((path) => {
       try {
         return read(path)
       } catch (error) {
@@ -71,7 +71,7 @@ export class ActivityWatch {
         Promise.race([this.#devices.locate(dataDir()), aborted(signal)]),
       ),
     ])
-    if (this.#ageMs > COMPARED_MS) {
+    if (this.#ageMs > MAX_SAMPLE_AGE_MS) {
       this.#sample(list)
       await clock.sleep(FIRST_INTERVAL_MS, NEVER)
     }
@@ -87,7 +87,7 @@ export class ActivityWatch {
     const { of, unreadable } = this.#backends.sample(pids, now)
     const withResourceUse = <T extends { readonly pid: number }>(one: T): T => ({ ...one, ...of(one.pid) })
     return {
-      host: this.#host.look(now),
+      host: this.#host.sample(now),
       devices: this.#devices.sample(now),
       sessions: list && {
         ...list,

@@ -42,7 +42,7 @@ import { createInsight } from './insight.ts'
 import { withLastLeaderNotes } from './last-leader-notes.ts'
 import { withOwnRehearsal } from './member-peers.ts'
 import { awaitOwnName, memberKeyExpiryMs } from './name-check.ts'
-import { Observer } from './observer.ts'
+import { SharedStatusQuery } from './observer.ts'
 import type { AgentParts } from './parts.ts'
 import { networkTools } from './routing/network-tools.ts'
 import { isGoodForReaders } from './routing/readers.ts'
@@ -65,9 +65,9 @@ import { TornRecords } from './tasks/torn-record.ts'
 import { walWatch } from './tasks/wal-watch.ts'
 import { Warming, warmingFacts } from './tasks/warming.ts'
 import { InPlaceUpgrade } from './upgrade/in-place.ts'
-import { followFinish, formerData } from './upgrade/partner.ts'
+import { finishWithPartner, formerData } from './upgrade/partner.ts'
 import { ownLogin, ownServer, upgradeKeeper } from './upgrade/side.ts'
-import { answeringMeanwhile } from './waiting.ts'
+import { withWaitingRestServer } from './waiting.ts'
 
 /** Running REST requests get this long to finish when the agent ends. */
 const API_GRACE_MS = 1000
@@ -124,7 +124,7 @@ export class Agent {
     const isLedByAnother = (): boolean =>
       !isLeader(this.#ha) && (this.#ha.memory.store.owner ?? config.name) !== config.name
     this.#routing = new Routing({ clock, random, ...server.ports, facts, isLedByAnother, virtualAddress })
-    server.ports.postgres.onEnded(this.#routing.noticeServer)
+    server.ports.postgres.onEnded(this.#routing.onServerChange)
     this.#disks = new Disks(() => settings.config, problems)
     this.#formation = formationOf({
       config,
@@ -208,13 +208,13 @@ export class Agent {
       routers: this.#routing,
       userAgent: `Matriarch/${VERSION}`,
       log: log.log('upgrade'),
-      onChange: this.#routing.noticeCluster,
+      onChange: this.#routing.onClusterChange,
     })
     this.#tasks = new Scheduler(this.#jobs(), { clock, log: log.log('agent'), problems, signal: this.#stopping.signal })
   }
 
   readonly serverHooks: AgentHooks = {
-    serverChanged: () => this.#routing.noticeServer(),
+    serverChanged: () => this.#routing.onServerChange(),
     promotionCheck: {
       applies: () => this.#upgrade.hasOtherSide,
       passes: (signal) => this.#upgrade.allowsPromotion(signal),
@@ -249,9 +249,9 @@ export class Agent {
   async run(): Promise<number> {
     const { settings, clock, log, service, server } = this.#parts
     const { signal } = this.#stopping
-    void service.starts()
+    void service.reportReadyAfterGrace()
     if (!(await lockDataDirectory(settings.config.postgresql.dataDir, clock, log.log('agent'), signal))) return 0
-    const started = await answeringMeanwhile(this.#parts, this.#parts.store.start(signal))
+    const started = await withWaitingRestServer(this.#parts, this.#parts.store.start(signal))
     if (started.kind === 'stopped') return 0
     if (started.kind === 'fatal') {
       log.log('agent').critical(started.text)
@@ -267,8 +267,8 @@ export class Agent {
       own: this.#ha.identity(),
       expiryMs: (found) => memberKeyExpiryMs(found, settings.config),
       load: async () => {
-        const found = await answeringMeanwhile(this.#parts, this.#firstView())
-        this.#formerPrimaries.note(found, clock.now())
+        const found = await withWaitingRestServer(this.#parts, this.#firstView())
+        this.#formerPrimaries.recordView(found, clock.now())
         return found
       },
       peers: this.#parts.peers,
@@ -292,7 +292,7 @@ export class Agent {
     const control = createControl({
       ha: this.#ha,
       loop: this.#loop,
-      observer: new Observer(server.ports.sql, clock),
+      observer: new SharedStatusQuery(server.ports.sql, clock),
       scope,
       version: VERSION,
       configuredTags: () => publishedTags(settings.config.tags),
@@ -338,7 +338,7 @@ export class Agent {
       warming: this.#warming,
       coordinator: this.#formation.api,
       receivePeerLease: (request) => this.#fastFailover.receive(request),
-      followUpgrade: (budget) => this.#upgrade.follow(budget.signal),
+      followUpgrade: (budget) => this.#upgrade.applyRecord(budget.signal),
       obstaclesToRejoin: (copy, limit) => this.#inPlace.obstaclesToRejoin(copy, limit),
       journal: (sinceMs) => this.#parts.journal.cycles.records(sinceMs),
       setSuperuserPassword: (limit) => server.ports.bootstrap.setSuperuserPassword(limit),
@@ -352,7 +352,7 @@ export class Agent {
       return undoStartAndFail()
     }
     this.#api = api
-    service.runs()
+    service.reportReady()
     const exit = await this.#loop.run(
       this.#ha,
       { beforeCycle: () => this.#beforeCycle(), afterCycle: () => this.#afterCycle() },
@@ -364,7 +364,7 @@ export class Agent {
 
   async #finish(exit: number, control: AgentControl): Promise<number> {
     const { service, store, server, journal } = this.#parts
-    service.stops()
+    service.reportStopping()
     this.#backups.end()
     await this.#logIfFails(this.#fastFailover.end())
     // The REST server ends before PostgreSQL does, so that load balancers notice. Routers get their instructions from the REST server, so they are
@@ -409,7 +409,7 @@ export class Agent {
 
   async #beforeCycle(): Promise<void> {
     await this.#fastFailover.beforeCycle()
-    await this.#inPlace.notice()
+    await this.#inPlace.afterCycle()
     if (this.#guardEnded) await this.#journalGuardKill()
     if (this.#reloadAsked) await this.#unlessDiskStalled(() => this.#reload())
   }
@@ -424,7 +424,7 @@ export class Agent {
   async #reload(): Promise<void> {
     this.#reloadAsked = false
     const { settings, service, log } = this.#parts
-    service.reloads()
+    service.reportReloading()
     try {
       const changed = await settings.reloadLocal()
       await this.#certificates.load(() => this.#applyConfiguration({ local: changed, sighup: true }))
@@ -437,14 +437,14 @@ export class Agent {
           error,
         )
     }
-    service.reloaded()
+    service.reportReloaded()
   }
 
   /** Journals a kill by the lease guard. Before the first cycle, this also finds a kill that happened after the previous agent ended. */
   async #journalGuardKill(): Promise<void> {
-    const { newStrike, journal, log } = this.#parts
+    const { unreportedGuardKill, journal, log } = this.#parts
     this.#guardEnded = false
-    const strike = await newStrike()
+    const strike = await unreportedGuardKill()
     if (!strike) return
     const { atMs, pid } = strike
     const at = new Date(atMs).toISOString()
@@ -474,19 +474,19 @@ export class Agent {
     )
     return {
       fastFailover: { run: () => this.#fastFailover.afterCycle() },
-      routing: { run: () => this.#routing.noticeCluster() },
+      routing: { run: () => this.#routing.onClusterChange() },
       walSpace: { run: () => walKeeper.run(watch) },
       disks: { run: () => this.#disks.measure(clock.now(), walSample) },
       divergedWalExpiry: { run: () => recovery.divergedWal.saved.refresh() },
       oldDataDeletion: {
-        run: () => copies.replacement.notice(sql.lastObserved, !isNostream(ha.identity().tags), formerData(ha)),
+        run: () => copies.replacement.afterCycle(sql.lastObserved, !isNostream(ha.identity().tags), formerData(ha)),
       },
-      commitWaits: { run: (signal) => this.#commitWaits.note(ha, sql.lastObserved, signal) },
-      backendCrashes: { run: () => ({ problem: this.#backendCrashes.note(ha, sql.lastObserved) }) },
+      commitWaits: { run: (signal) => this.#commitWaits.journalIfChanged(ha, sql.lastObserved, signal) },
+      backendCrashes: { run: () => ({ problem: this.#backendCrashes.sample(ha, sql.lastObserved) }) },
       tornRecords: {
         run: (signal) => {
           const members = isLeader(ha) ? (ha.memory.store.view?.members ?? []) : []
-          return this.#tornRecords.pass(sql, { members, seen: sql.lastObserved, log: ha.log }, signal)
+          return this.#tornRecords.switchWalIfNeeded(sql, { members, seen: sql.lastObserved, log: ha.log }, signal)
         },
       },
       backupStorage: {
@@ -503,13 +503,13 @@ export class Agent {
       citusNodes: { run: () => this.#formation.notice() },
       logicalUpgrade: {
         run: () => {
-          this.#upgrade.notice()
+          this.#upgrade.afterCycle()
           return { problem: this.#upgrade.problem }
         },
       },
       routers: { run: () => ({ problem: this.#routing.watchRouters() }) },
       lostMembers: { run: () => this.#lostMembers.note(ha.memory.store.view, clock.now()) },
-      formerPrimaries: { run: () => this.#formerPrimaries.note(ha.memory.store.view, clock.now()) },
+      formerPrimaries: { run: () => this.#formerPrimaries.recordView(ha.memory.store.view, clock.now()) },
       walHistory: { run: () => this.#recordWalHistory() },
       otherSite: this.#otherSite.job,
       roundTrips: this.#parts.peers.roundTrips.job(
@@ -519,13 +519,13 @@ export class Agent {
       configuration: { run: () => this.#unlessDiskStalled(() => this.#applyDynamicChanges()) },
       partnerUpgrade: {
         run: (signal) =>
-          followFinish(
+          finishWithPartner(
             ha,
             { config: () => this.#parts.settings.config, connector: sql.connector, clock: ha.clock },
             signal,
           ),
       },
-      inPlaceUpgrade: { run: () => this.#inPlace.notice() },
+      inPlaceUpgrade: { run: () => this.#inPlace.afterCycle() },
     }
   }
 
@@ -535,7 +535,7 @@ export class Agent {
     if (!seen) return
     const wallMs = clock.wallMs() - elapsedMs(seen.at, clock.now())
     const members = memory.store.view?.members ?? []
-    this.#history.note(seen, { name, members, loopWaitMs: memory.settings.loopWaitMs, wallMs })
+    this.#history.addObservation(seen, { name, members, loopWaitMs: memory.settings.loopWaitMs, wallMs })
   }
 
   async #applyDynamicChanges(): Promise<void> {

@@ -73,7 +73,10 @@ export async function assemble(
     {
       ...storeDeps,
       problems,
-      host: { describe: () => raftHost.describe(), dismiss: (reason) => raftHost.dismiss(reason) },
+      host: {
+        describe: () => raftHost.describe(),
+        stopIfGroupReplaced: (reason) => raftHost.stopIfGroupReplaced(reason),
+      },
     },
   )
   if (selected.kind === 'problems') return selected
@@ -146,8 +149,8 @@ export async function assemble(
     reconfigureFence: () => watchdog.reconfigured(),
     peerGuard: guard.peerGuard,
     timeGuard: guard.timeGuard,
-    newStrike: guard.newStrike,
-    leaveGuard: guard.leave,
+    unreportedGuardKill: guard.newStrike,
+    leaveGuard: guard.cleanUpAtExit,
     lockRefusal,
     serve: (control) => new RestServer({ control, clock, log: log.log('api') }, settings.config.restapi),
     journal: await openJournal(config, clock, log),

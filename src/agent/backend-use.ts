@@ -2,7 +2,7 @@ import { errorText } from '../cluster/text/error-text.ts'
 import { elapsedMs, type Instant } from '../cluster/time.ts'
 import { type BackendUse, UNMEASURED } from '../ports/activity.ts'
 import { parseStat } from '../postgres/processes/process-table.ts'
-import { COMPARED_MS, type StrictRead } from './host.ts'
+import { MAX_SAMPLE_AGE_MS, type StrictRead } from './host.ts'
 
 /** Unlike `cmdline`, these files do not need the process's memory map, so a process that waits for a hung disk delays no read. */
 const FILES = ['stat', 'status', 'io'] as const
@@ -43,7 +43,7 @@ export class BackendMeter {
         }
       })
     const counters = new Map(pids.map((pid) => [pid, countersOf(texts(pid))]))
-    const last = this.#last && elapsedMs(this.#last.at, now) <= COMPARED_MS ? this.#last : null
+    const last = this.#last && elapsedMs(this.#last.at, now) <= MAX_SAMPLE_AGE_MS ? this.#last : null
     this.#last = { at: now, counters }
     // A missing file is normal for a backend that has ended since it was listed. It is an error only if it is missing for all backends.
     const reasons = failures.flatMap((all) =>

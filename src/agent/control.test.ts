@@ -4,7 +4,7 @@ import { isLive } from '../api/monitoring/probes.ts'
 import { Loop } from '../ha/loop.ts'
 import { Scene } from '../ha/testing/scene.ts'
 import { createControl } from './control.ts'
-import { Observer } from './observer.ts'
+import { SharedStatusQuery } from './observer.ts'
 
 const refuse = () => ({ ok: false, text: 'no' })
 
@@ -24,17 +24,17 @@ async function hanging(scene: (s: Scene) => void) {
     receivePeerLease: () => ({ kind: 'refused', reason: 'fast_failover is off' }),
     ha: s.ha,
     loop,
-    observer: new Observer(sql, clock),
+    observer: new SharedStatusQuery(sql, clock),
     scope: 'demo',
     version: '5.0.0',
     configuredTags: () => ({}),
     cloneProgress: () => null,
     coordinator: null,
     routing: {
-      picture: () => Promise.reject(new Error('not asked')),
-      currentPicture: () => Promise.reject(new Error('not asked')),
-      answer: () => false,
-      arrive: () => {},
+      pollRouting: () => Promise.reject(new Error('not asked')),
+      currentRouting: () => Promise.reject(new Error('not asked')),
+      recordHoldAnswer: () => false,
+      recordArrival: () => {},
       awaitArrivals: async () => [],
     },
     logQueue: () => ({ size: 0, lost: 0 }),

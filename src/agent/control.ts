@@ -16,20 +16,20 @@ import { Witness } from '../ha/progress/witness.ts'
 import { reinitialize } from '../ha/requests/reinitialize.ts'
 import { switchoverObstacle } from '../ha/requests/request-check.ts'
 import { beginRestart, restartObjections } from '../ha/requests/restart.ts'
-import { planRestart } from '../ha/requests/scheduled-restart.ts'
+import { setScheduledRestart } from '../ha/requests/scheduled-restart.ts'
 import { checkSuccessors } from '../ha/requests/successor-check.ts'
-import { offeredRecord } from '../ha/site/watch.ts'
+import { offeredPartnerRecord } from '../ha/site/watch.ts'
 import { loadView, newCycle } from '../ha/view-loading.ts'
-import { decided, type Ha, saw } from '../ha/world.ts'
+import { decided, type Ha, journalSeen } from '../ha/world.ts'
 import type { CoordinatorApi } from '../ports/citus.ts'
 import { aborted, withBudget } from '../ports/clock.ts'
 import type { AgentControl, CloneProgress, MemberStatus, RestartAnswer, RestartRequest } from '../ports/control.ts'
-import type { Observer } from './observer.ts'
+import type { SharedStatusQuery } from './observer.ts'
 
 export interface ControlParts {
   readonly ha: Ha
   readonly loop: Loop
-  readonly observer: Observer
+  readonly observer: SharedStatusQuery
   readonly scope: string
   readonly version: string
   /** The tags of the current local configuration, filtered for publication. */
@@ -83,7 +83,7 @@ export function createControl(parts: ControlParts): AgentControl {
     receivePeerLease: parts.receivePeerLease,
     journal: parts.journal,
     knownMembers: () => knownMembers(ha),
-    noteRequest: (request) => saw(ha, 'REST request', request),
+    noteRequest: (request) => journalSeen(ha, 'REST request', request),
     // A primary that suspects its own stall asks this member to probe it.
     probe: new Witness(ha).answer,
     wake: loop.wake,
@@ -95,7 +95,7 @@ export function createControl(parts: ControlParts): AgentControl {
       const seen = await withBudget(ha.clock, 2000, new AbortController().signal, (budget) =>
         observer.observe(1000, budget),
       )
-      planRestart(memory, {
+      setScheduledRestart(memory, {
         ...conditionsOf(request),
         at: request.schedule,
         request: raw,
@@ -108,7 +108,7 @@ export function createControl(parts: ControlParts): AgentControl {
     },
     deleteScheduledRestart: async () => {
       if (!memory.scheduledRestart) return false
-      planRestart(memory, null)
+      setScheduledRestart(memory, null)
       await publishMember(ha, new AbortController().signal)
       return true
     },
@@ -179,7 +179,7 @@ function memberStatus({
     scheduledRestart: scheduledRestartData(ha),
     failsafeActive: isFailsafeActive(ha),
     watchdogFailed: !fence.isHealthy,
-    partnerRecord: offeredRecord(memory),
+    partnerRecord: offeredPartnerRecord(memory),
     systemIdentifier: memory.bootstrap.systemIdentifier,
     serverVersion: sql.serverVersion,
     walOnDisk: memory.start.walOnDisk,

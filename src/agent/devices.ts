@@ -3,14 +3,14 @@ import { basename, join } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
 import { elapsedMs, type Instant } from '../cluster/time.ts'
 import type { DeviceActivity, DeviceRates } from '../ports/activity.ts'
-import { COMPARED_MS, type StrictRead } from './host.ts'
+import { MAX_SAMPLE_AGE_MS, type StrictRead } from './host.ts'
 
 /** The unit of /proc/diskstats, whatever the device's own sector size is. */
 const SECTOR_BYTES = 512
 const DIRECTORIES = ['data', 'wal'] as const
 
 /** The device and file system of a directory. `number` is `major:minor`. */
-export interface Place {
+export interface DeviceLocation {
   readonly number: string
   readonly fileSystem: string | null
   /** The kernel's name of the device that was mounted. It is needed for Btrfs, whose `number` is not that of its device. */
@@ -26,13 +26,16 @@ interface Counters {
 /** Measures the I/O of the block devices under the data directory and pg_wal for `GET /activity`, from the counters that iostat reads. */
 export class DeviceMeter {
   readonly #read: StrictRead
-  readonly #locationOf: (path: string) => Promise<Place>
+  readonly #locationOf: (path: string) => Promise<DeviceLocation>
   /** A string is the reason why the directory's device is unknown. */
-  readonly #locations = new Map<DeviceActivity['of'], Place | string>()
+  readonly #locations = new Map<DeviceActivity['of'], DeviceLocation | string>()
   #lookup: Promise<void> | null = null
   #last: { readonly at: Instant; readonly devices: readonly Counters[] } | null = null
 
-  constructor(read: StrictRead, locationOf = (path: string): Promise<Place> => findPlace(path, read)) {
+  constructor(
+    read: StrictRead,
+    locationOf = (path: string): Promise<DeviceLocation> => findDeviceLocation(path, read),
+  ) {
     this.#read = read
     this.#locationOf = locationOf
   }
@@ -56,7 +59,7 @@ export class DeviceMeter {
 
   sample(now: Instant): readonly DeviceActivity[] {
     const devices = this.#counters()
-    const last = this.#last && elapsedMs(this.#last.at, now) <= COMPARED_MS ? this.#last : null
+    const last = this.#last && elapsedMs(this.#last.at, now) <= MAX_SAMPLE_AGE_MS ? this.#last : null
     this.#last = typeof devices === 'string' ? null : { at: now, devices }
     return DIRECTORIES.map((of) => {
       const unknown = (reason: string): DeviceActivity => ({ of, name: null, rates: null, reason })
@@ -102,7 +105,7 @@ function ratesOf(before: Counters, after: Counters, passedMs: number): DeviceRat
   }
 }
 
-export async function findPlace(path: string, read: StrictRead): Promise<Place> {
+export async function findDeviceLocation(path: string, read: StrictRead): Promise<DeviceLocation> {
   const real = await realpath(path)
   const { dev } = await stat(real, { bigint: true })
   const number = `${(dev >> 8n) & 0xfffn}:${(dev & 0xffn) | ((dev >> 12n) & 0xfff00n)}`

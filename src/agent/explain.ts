@@ -13,7 +13,7 @@ import { selectStore } from '../dcs/select.ts'
 import { systemClock } from '../system/clock.ts'
 import { systemRandom } from '../system/random.ts'
 import { hasGuard } from './guard.ts'
-import { place } from './settings-source.ts'
+import { hostFacts } from './settings-source.ts'
 
 const STORE_MS = 5000
 const SILENT = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
@@ -23,7 +23,7 @@ export async function explain(path: string | null): Promise<number> {
   const loaded = await loadConfiguration({ path, env: readEnvironment(process.env) })
   if (loaded.kind === 'broken') return printErrors(loaded.problems)
   const { local } = loaded
-  const localOnly = effectiveConfig({ local, dynamic: {}, previous: null, place: place() })
+  const localOnly = effectiveConfig({ local, dynamic: {}, previous: null, place: hostFacts() })
   if (localOnly.kind === 'broken') return printErrors(localOnly.problems)
   const minimumTiming = hasGuard(localOnly.config) ? MINIMUM_GUARDED_TIMING : MINIMUM_TIMING
   const found = await dynamicDocument(localOnly.config)
@@ -33,7 +33,7 @@ export async function explain(path: string | null): Promise<number> {
     dynamic: found.document,
     previous: null,
     ...(cached.kind === 'document' ? { lastGood: cached.document } : {}),
-    place: place(),
+    place: hostFacts(),
     minimumTiming,
   })
   if (effective.kind === 'broken') return printErrors(effective.problems)

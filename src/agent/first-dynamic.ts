@@ -12,7 +12,7 @@ const VERSION_LIMIT_MS = 10_000
  * same number of locks, so the default is doubled for a new server of 19 or later. It is not doubled if the data directory already has data,
  * because a server may already be running on it with the old value.
  */
-export async function firstDynamic({ bootstrap, postgresql }: Config): Promise<JsonObject> {
+export async function initialDynamicConfig({ bootstrap, postgresql }: Config): Promise<JsonObject> {
   const dynamic = bootstrap?.dcs ?? {}
   if (dataDirectoryVersion(postgresql.dataDir) !== UNKNOWN_VERSION) return dynamic
   const program = join(postgresql.binDir, postgresql.binName['postgres'] ?? 'postgres')

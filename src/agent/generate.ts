@@ -14,13 +14,13 @@ import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { later } from '../cluster/time.ts'
 import { readEnvironment } from '../config/environment.ts'
 import {
+  baseConfiguration,
   FIXME,
   type Host,
   printGenerated,
   type RunningServer,
   runningConfiguration,
   sampleConfiguration,
-  template,
 } from '../config/generated.ts'
 import { isPrivateFolder } from '../files/own-folder.ts'
 import { sqlConnector } from '../postgres/connection/connection.ts'
@@ -30,7 +30,7 @@ import { majorName } from '../postgres/version.ts'
 import { systemClock } from '../system/clock.ts'
 import type { Arguments } from './arguments.ts'
 import { findPostgres, supportedVersionOf } from './installed-postgres.ts'
-import { binDirOf, recordsOf, SETTINGS, settingsIn } from './running-server.ts'
+import { binDirOf, RUNNING_SETTINGS_QUERY, readAccessRules, settingsIn } from './running-server.ts'
 
 const QUERY_MS = 10_000
 const LOGIN_KEYWORDS =
@@ -56,7 +56,7 @@ class GenerationError extends Error {}
 export async function generateConfiguration(args: Arguments): Promise<number> {
   try {
     const environment = readEnvironment(process.env).document
-    const base = template(await thisHost(), environment)
+    const base = baseConfiguration(await thisHost(), environment)
     const sample = args.mode === 'sample' ? withBinDir(base) : base
     const document =
       args.mode === 'sample'
@@ -162,14 +162,14 @@ async function readRunningServer(dsn: string | null, environment: JsonObject): P
     const version = Number(about['version'])
     const refusal = tooOld('The server', majorName(version))
     if (refusal !== null) throw new GenerationError(refusal)
-    const settings = settingsIn(await rows(SETTINGS))
+    const settings = settingsIn(await rows(RUNNING_SETTINGS_QUERY))
     const { user = '', password = '', ...options } = keywords
     const known = Object.entries(options).filter(([key]) => version >= (KEYWORD_MIN_VERSION[key] ?? 0))
     const of = (name: string): string => settings.find((one) => one.name === name)?.value ?? ''
     const dataDir = of('data_directory')
     const records = async (kind: string): Promise<string[]> => {
       const path = of(`${kind}_file`)
-      return path === join(dataDir, `pg_${kind}.conf`) ? recordsOf(path, version) : []
+      return path === join(dataDir, `pg_${kind}.conf`) ? readAccessRules(path, version) : []
     }
     return {
       settings,

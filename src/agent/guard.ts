@@ -4,11 +4,11 @@ import type { Config } from '../config/types.ts'
 import { type Ioctl, systemIoctl } from '../fence/ioctl.ts'
 import { LeaseFile } from '../fence/lease-file.ts'
 import { LeaseGuard, type LeaseGuardDeps } from '../fence/lease-guard.ts'
-import { LeasePlace } from '../fence/lease-place.ts'
+import { LeaseFileLocator } from '../fence/lease-place.ts'
 import { isCountingDown, linuxWatchdog } from '../fence/linux-watchdog.ts'
 import { noFence } from '../fence/none.ts'
 import { PeerLeaseGuard } from '../fence/peer-guard.ts'
-import { removeIdleLease, type Strike, takeStrike } from '../fence/strike.ts'
+import { type GuardKill, removeIdleLease, takeGuardKill } from '../fence/strike.ts'
 import { Watchdog } from '../fence/watchdog.ts'
 import { type OpenWatchdog, openTestingWatchdog } from '../fence/watchdog-device.ts'
 import type { Fence } from '../ports/fence.ts'
@@ -34,16 +34,16 @@ export interface GuardParts {
   /** Measures how many milliseconds the guard needs to suspend a server here. A string says why that failed. */
   readonly timeGuard: () => Promise<number | string>
   /** Reports once each kill of this member's server by the guard. Returns `null` if there was no new one. */
-  readonly newStrike: () => Promise<Strike | null>
+  readonly newStrike: () => Promise<GuardKill | null>
   /** Whether the lease file has a deadline, as it does after the agent of a primary was killed. */
   readonly isArmed: () => Promise<boolean>
   /** Called when the agent ends. It removes the lease file from shared memory if the file is no longer needed. */
-  readonly leave: () => Promise<void>
+  readonly cleanUpAtExit: () => Promise<void>
 }
 
 /** Builds the lease guard, if the configuration wants it and this platform has it. */
 export function guardFor(config: Config, deps: LeaseGuardDeps): GuardParts {
-  const leaseLocation = new LeasePlace(config.postgresql.dataDir, deps.log)
+  const leaseLocation = new LeaseFileLocator(config.postgresql.dataDir, deps.log)
   const file = (): Promise<string> => leaseLocation.path()
   return {
     fence: fenceFor(config, file, deps),
@@ -53,9 +53,9 @@ export function guardFor(config: Config, deps: LeaseGuardDeps): GuardParts {
     ),
     timeGuard: () => timeGuard(guardProgram(), file),
     // If there is no place for the lease file, the start of the guard reports that error.
-    newStrike: async () => (hasGuard(config) ? file().then(takeStrike, () => null) : null),
+    newStrike: async () => (hasGuard(config) ? file().then(takeGuardKill, () => null) : null),
     isArmed: async () => hasGuard(config) && hasDeadline(new LeaseFile(file)).catch(() => false),
-    leave: async () => (hasGuard(config) ? removeIdleLease(await file()) : undefined),
+    cleanUpAtExit: async () => (hasGuard(config) ? removeIdleLease(await file()) : undefined),
   }
 }
 

@@ -4,7 +4,7 @@ import type { HostActivity } from '../ports/activity.ts'
 import { type Read, readKernelFile, smallestControlGroup } from '../system/memory.ts'
 
 /** Two samples that are further apart than this give no current rate. */
-export const COMPARED_MS = 10_000
+export const MAX_SAMPLE_AGE_MS = 10_000
 
 interface Ticks {
   readonly at: Instant
@@ -21,7 +21,7 @@ export type StrictRead = (path: string) => string
 export const readStrictly: StrictRead = (path) => readFileSync(path, 'utf8')
 
 /** Measures the host's CPU, memory and pressure for `GET /activity`. It reads the kernel's files only on request. */
-export class Host {
+export class HostMeter {
   readonly #read: Read
   #last: Ticks | null = null
 
@@ -29,14 +29,14 @@ export class Host {
     this.#read = read
   }
 
-  look(now: Instant): HostActivity {
+  sample(now: Instant): HostActivity {
     const stat = this.#read('/proc/stat') ?? ''
     const ticks = ticksOf(stat, now)
     const last = this.#last
     this.#last = ticks
     return {
       processors: stat.match(/^cpu\d+ /gm)?.length ?? 1,
-      busy: last && ticks && elapsedMs(last.at, now) <= COMPARED_MS ? cpuShares(last, ticks) : null,
+      busy: last && ticks && elapsedMs(last.at, now) <= MAX_SAMPLE_AGE_MS ? cpuShares(last, ticks) : null,
       load: this.#read('/proc/loadavg')?.split(' ').slice(0, 3).map(Number) ?? [],
       memory: memoryOf(this.#read),
       stalled: pressureOf(this.#read),

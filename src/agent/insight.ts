@@ -62,7 +62,7 @@ export function createInsight(
     streamError: async () => (probes.streamError ? unlessDiskIsSlow(probes.streamError()) : null),
     storeHeardMsAgo: () => probe.silentForMs ?? elapsedMs(view() ? memory.store.trust.readAt : startedAt, clock.now()),
     isStoreSilent() {
-      probe.noteQuestion()
+      probe.onStatusRequest()
       return probe.silentForMs !== null
     },
     freshView: (budget) => probe.readOnce(budget),

@@ -42,17 +42,17 @@ export function supportedVersionOf(program: string): ServerVersion {
  * Returns why the server is too old for the agent, or `null`. It changes nothing. Missing data or binaries are no reason to refuse, because
  * they may arrive later.
  */
-export function oldServer({
+export function whyServerIsTooOld({
   dataDir,
   binDir,
   binName,
 }: Pick<Config['postgresql'], 'dataDir' | 'binDir' | 'binName'>): string | null {
   const name = binName['postgres'] ?? 'postgres'
   const program = binDir === '' ? name : join(binDir, name)
-  return oldData(dataDir) ?? tooOld(program, askVersion(program).version)
+  return whyDataVersionIsTooOld(dataDir) ?? tooOld(program, askVersion(program).version)
 }
 
-export function oldData(dataDir: string): string | null {
+export function whyDataVersionIsTooOld(dataDir: string): string | null {
   return tooOld(`The data directory ${dataDir}`, majorName(dataDirectoryVersion(dataDir)))
 }
 

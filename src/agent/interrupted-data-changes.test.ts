@@ -20,8 +20,8 @@ import { LocalDataDirectory } from '../postgres/data-directory.ts'
 import { errorText, syncDirectory } from '../postgres/files.ts'
 import { type RecoveryParts, ServerRecovery } from '../postgres/rewind/server-recovery.ts'
 import { StartGuard } from '../postgres/rewind/start-guard.ts'
-import { WorkNote } from '../postgres/unfinished-work.ts'
-import { placeWal, settleWalMove } from '../postgres/wal/wal-place.ts'
+import { UnfinishedWorkMarker } from '../postgres/unfinished-work.ts'
+import { finishOrUndoWalMove, moveWalToWalDir } from '../postgres/wal/wal-place.ts'
 import { systemClock } from '../system/clock.ts'
 
 const never = new AbortController().signal
@@ -101,11 +101,11 @@ function agent(postgresql: Partial<PostgresqlConfig> = {}) {
   const query = async (sql: string) => ({ kind: 'rows', rows: sql.includes('AS place') ? [{ place: SPACE }] : [] })
   const base = {
     ...context,
-    note: () => new WorkNote(DATA, []),
+    note: () => new UnfinishedWorkMarker(DATA, []),
     connector: { connection: () => ({ query, close: nothing }) },
-    passwordFile: { lend: (_: unknown, use: (env: object) => unknown) => use({}) },
-    server: { isAlive: () => false, becomes: nothing, enters: nothing },
-    files: { majorVersion: 150000, configureAsStandby: nothing, adoptCopy: nothing },
+    passwordFile: { withTemporaryFile: (_: unknown, use: (env: object) => unknown) => use({}) },
+    server: { isAlive: () => false, setRole: nothing, setState: nothing },
+    files: { majorVersion: 150000, configureAsStandby: nothing, repairFilesAfterCopy: nothing },
     backlog: { beforeRewind: nothing },
   } as unknown as RecoveryParts
   const dataDirectory = new LocalDataDirectory(base, base.server, async () => {})
@@ -125,13 +125,13 @@ const contents = (dataDir: string): string => [...new Set(FILES.map((file) => te
 async function started(): Promise<string> {
   const { guard, dataDirectory } = agent()
   if ((await guard.startForbidden(false)) !== null) return 'nothing'
-  return (await dataDirectory.look()).kind === 'empty' ? 'nothing' : contents(DATA)
+  return (await dataDirectory.inspect()).kind === 'empty' ? 'nothing' : contents(DATA)
 }
 
 async function copyIfEmpty(): Promise<void> {
   const { copies, dataDirectory, guard, log } = agent()
-  await guard.settle('leader')
-  if ((await dataDirectory.look()).kind === 'empty')
+  await guard.cleanUp('leader')
+  if ((await dataDirectory.inspect()).kind === 'empty')
     assert.ok(await copies.make({ source }, never), JSON.stringify(log))
 }
 
@@ -255,7 +255,7 @@ test('if a replica method updates the existing files without fsync, the copy is 
         never,
       ),
     async check(isDone, hadError) {
-      if ((await started()) === 'new') assert.equal((await agent().recovery.readDoubt())?.kind, 'copy')
+      if ((await started()) === 'new') assert.equal((await agent().recovery.readIncompleteWalMarker())?.kind, 'copy')
       await isWholeAndComesBack(isDone, hadError)
     },
   }))
@@ -263,11 +263,11 @@ test('if a replica method updates the existing files without fsync, the copy is 
 test('an interrupted move of pg_wal to its own directory loses no WAL, and leaves no second copy when it is repeated', () =>
   interruptEverywhere({
     prepare: () => fill(DATA, 'old'),
-    run: () => placeWal(agent({ walDir: dirname(WAL) }), never).then(() => true),
+    run: () => moveWalToWalDir(agent({ walDir: dirname(WAL) }), never).then(() => true),
     async check() {
-      await settleWalMove(DATA)
+      await finishOrUndoWalMove(DATA)
       assert.equal(await started(), 'old')
-      await placeWal(agent({ walDir: dirname(WAL) }), never)
+      await moveWalToWalDir(agent({ walDir: dirname(WAL) }), never)
       assert.deepEqual([contents(DATA), readdirSync(dirname(WAL)).length], ['old', 1])
     },
   }))

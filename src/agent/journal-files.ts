@@ -16,7 +16,7 @@ const READ_MAX = 64 << 20
 /** Lines beyond this many waiting ones are dropped, so that a hung disk cannot fill the memory. */
 const WAITING_MAX = 500
 
-export interface JournalPlace {
+export interface JournalLocation {
   readonly dir: string
   /** Bytes that all files together may take. */
   readonly size: number
@@ -27,7 +27,7 @@ export interface JournalPlace {
  * because `cycles.jsonl` of releases up to 5.1 may still take the other half. Callers neither wait nor fail; the first failed write is logged.
  */
 export class JournalFiles implements JournalKeeper {
-  readonly #place: JournalPlace
+  readonly #place: JournalLocation
   readonly #log: Log
   #pendingWrites = 0
   #lastWrite: Promise<void> = Promise.resolve()
@@ -35,7 +35,7 @@ export class JournalFiles implements JournalKeeper {
   /** The directory is there, and the file ends with a whole line. */
   #isReady = false
 
-  constructor(place: JournalPlace, log: Log) {
+  constructor(place: JournalLocation, log: Log) {
     this.#place = place
     this.#log = log
   }

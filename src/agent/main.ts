@@ -13,15 +13,15 @@ import { type LocalConfiguration, printProblem } from '../config/local.ts'
 import { isWitness } from '../config/sections/section-store.ts'
 import type { Config, Problem } from '../config/types.ts'
 import { systemClock } from '../system/clock.ts'
-import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
+import { exitAfterOutput, exitOnClosedPipe } from '../system/exit.ts'
 import { takePriority } from '../system/priority.ts'
 import { type Arguments, readArguments, USAGE } from './arguments.ts'
 import { assemble } from './assemble.ts'
-import { firstDynamic } from './first-dynamic.ts'
+import { initialDynamicConfig } from './first-dynamic.ts'
 import { hasGuard } from './guard.ts'
-import { oldServer } from './installed-postgres.ts'
-import { type ConfigOrigin, place, tellProblems } from './settings-source.ts'
-import { survivor } from './survival.ts'
+import { whyServerIsTooOld } from './installed-postgres.ts'
+import { type ConfigOrigin, hostFacts, logProblems } from './settings-source.ts'
+import { uncaughtErrorHandler } from './survival.ts'
 
 /** The exit code if the agent ends while its log output hangs and the queue of log records is full. */
 const LOG_IS_STUCK = 5
@@ -59,7 +59,7 @@ async function main(argv: readonly string[]): Promise<void> {
     return
   }
   const isService = read.mode === 'run' || read.mode === 'raft-controller'
-  if (!isService) endWithReaders()
+  if (!isService) exitOnClosedPipe()
   exitAfterOutput(await perform(read), isService ? SERVICE_END_MS : undefined)
 }
 
@@ -123,13 +123,13 @@ async function run(args: Arguments): Promise<number> {
     return runWitness(loaded.local.document)
   }
   // The local file alone is enough for the checks, and names the data directory in which the dynamic configuration is cached.
-  const localOnly = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: place() })
+  const localOnly = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: hostFacts() })
   if (localOnly.kind === 'broken') return printProblems(localOnly.problems, localOnly.exitCode)
   if (process.getuid?.() === 0) {
     process.stderr.write(AS_ROOT)
     return 1
   }
-  const refusal = oldServer(localOnly.config.postgresql)
+  const refusal = whyServerIsTooOld(localOnly.config.postgresql)
   if (refusal !== null) {
     process.stderr.write(`matriarch: ${refusal}. Nothing was changed.\n`)
     return 1
@@ -140,7 +140,7 @@ async function run(args: Arguments): Promise<number> {
     local: loaded.local,
     dynamic: initial.dynamic,
     previous: null,
-    place: place(),
+    place: hostFacts(),
     minimumTiming,
   })
   if (effective.kind === 'broken') return printProblems(effective.problems, effective.exitCode)
@@ -152,7 +152,7 @@ async function run(args: Arguments): Promise<number> {
 async function initialDynamic(config: Config): Promise<{ dynamic: Config['dynamic']; warnings: readonly Problem[] }> {
   const cached = await loadCache(config.postgresql.dataDir)
   if (cached.kind === 'document') return { dynamic: cached.document, warnings: [] }
-  const dynamic = await firstDynamic(config)
+  const dynamic = await initialDynamicConfig(config)
   if (cached.kind === 'none') return { dynamic, warnings: [] }
   const warning: Problem = { severity: 'error', key: '', message: cached.reason, file: null, line: null }
   return { dynamic, warnings: [warning] }
@@ -167,12 +167,12 @@ async function start(
   const assembled = await assemble(config, local, origin, minimumTiming)
   if (assembled.kind === 'problems') return printProblems(assembled.problems, 1)
   const { agent, log } = assembled
-  tellProblems(log.log('config'), warnings)
+  logProblems(log.log('config'), warnings)
   process.on('SIGURG', agent.expectReplacement)
   process.on('SIGHUP', agent.requestReload)
   process.on('SIGTERM', agent.terminate)
   process.on('SIGINT', agent.terminate)
-  const onUncaught = survivor(log.log('agent'), () => systemClock.now())
+  const onUncaught = uncaughtErrorHandler(log.log('agent'), () => systemClock.now())
   process.on('uncaughtException', onUncaught)
   process.on('unhandledRejection', onUncaught)
   const exit = await agent.run().catch((error: unknown) => {

@@ -46,7 +46,7 @@ export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
 export function withOwnRehearsal(peers: Peers, name: string, own: () => NonNullable<Insight['rehearsal']>): Peers {
   const rehearse: Peers['rehearse'] = async (member, upstream, budget) => {
     if (member.name !== name) return peers.rehearse(member, upstream, budget)
-    return (await Promise.race([own().afresh(upstream), aborted(budget.signal)]))?.[0] ?? null
+    return (await Promise.race([own().tryNow(upstream), aborted(budget.signal)]))?.[0] ?? null
   }
   return { ...peers, rehearse }
 }

@@ -2,7 +2,7 @@
 // sure that no other agent uses its name.
 
 import { type ClusterView, failsafeMembers, isLocked, lockOwner, memberNamed } from '../cluster/keys/view.ts'
-import { type Addresses, authority, isElsewhere } from '../cluster/namesake.ts'
+import { type Addresses, hostPortOfUrl, isOnAnotherHost } from '../cluster/namesake.ts'
 import { DEFAULT_TIMING } from '../cluster/settings/settings.ts'
 import { parseInteger } from '../cluster/text/values.ts'
 import { elapsedMs } from '../cluster/time.ts'
@@ -51,7 +51,7 @@ export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {
     const keyUrl = memberNamed(view, name)?.data.apiUrl
     const apiUrl = keyUrl ?? (await failsafePrimaryOfSameName(view, check))
     if (!apiUrl) return { kind: 'free', view }
-    const at = authority(apiUrl) ?? apiUrl
+    const at = hostPortOfUrl(apiUrl) ?? apiUrl
     // Later requests get a short timeout, so that they do not delay the start once the key is gone.
     const answerMs = round === 0 ? ANSWER_MS : POLL_MS
     if (await withBudget(clock, answerMs, signal, (budget) => peers.isAlive(apiUrl, budget))) return taken(at)
@@ -76,7 +76,7 @@ async function failsafePrimaryOfSameName(
   { name, own, peers, clock, signal }: NameCheck,
 ): Promise<string | null> {
   const { leader } = view.status
-  if (isLocked(view) || leader?.name !== name || !isElsewhere(leader, own)) return null
+  if (isLocked(view) || leader?.name !== name || !isOnAnotherHost(leader, own)) return null
   const others = Object.entries(failsafeMembers(view) ?? {})
     .filter(([other]) => other !== name)
     .map(([other, apiUrl]) => ({ name: other, apiUrl }))
@@ -90,7 +90,7 @@ async function failsafePrimaryOfSameName(
  */
 function mustAwaitKeyExpiry(view: ClusterView, { name, own }: NameCheck): boolean {
   const data = memberNamed(view, name)?.data
-  return data !== undefined && isElsewhere(data, own) && (data.state !== 'stopped' || lockOwner(view) === name)
+  return data !== undefined && isOnAnotherHost(data, own) && (data.state !== 'stopped' || lockOwner(view) === name)
 }
 
 /**

@@ -17,8 +17,8 @@ import { EARLY_LOG } from '../config/sections/section-log.ts'
 import type { Config } from '../config/types.ts'
 import { selectReader } from '../dcs/reader.ts'
 import { createLogging } from '../log/logging.ts'
-import { siteOf } from '../observe/site.ts'
-import { shifted, Watch } from '../observe/watch.ts'
+import { observerRoutes } from '../observe/site.ts'
+import { Watch, withPortOffset } from '../observe/watch.ts'
 import type { Checkup } from '../ports/checkup.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
@@ -31,11 +31,11 @@ import { systemClock as clock } from '../system/clock.ts'
 import { systemRandom as random } from '../system/random.ts'
 import { ActivityWatch } from './activity.ts'
 import { hasGuard } from './guard.ts'
-import { Host } from './host.ts'
-import { oldData } from './installed-postgres.ts'
+import { HostMeter } from './host.ts'
+import { whyDataVersionIsTooOld } from './installed-postgres.ts'
 import { connectPeers } from './member-peers.ts'
-import { place } from './settings-source.ts'
-import { defectsIn } from './tasks/checkup.ts'
+import { hostFacts } from './settings-source.ts'
+import { checkupDefects } from './tasks/checkup.ts'
 import { Disks } from './tasks/disks.ts'
 import { LostMembers } from './tasks/lost-members.ts'
 
@@ -69,7 +69,7 @@ export async function observe(argv: readonly string[]): Promise<number> {
   }
   const loaded = await loadConfiguration({ path: options.path, env: process.env })
   if (loaded.kind === 'broken') return refuse(loaded.problems.map(printProblem).join('\n'))
-  const first = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: place() })
+  const first = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: hostFacts() })
   if (first.kind === 'broken') return refuse(first.problems.map(printProblem).join('\n'))
   const { config } = first
   // Patroni's Raft has another protocol than ours, so the cluster's keys cannot be read.
@@ -123,7 +123,7 @@ function refuse(reason: string, exitCode = 1): number {
 
 function ownUrl({ restapi }: Config, portOffset: number): string {
   const address = restapi.connectAddress.replace(/^(\*|0\.0\.0\.0|\[?::\]?)?(?=:\d+$)/, '127.0.0.1')
-  return shifted(`${restapi.certfile === null ? 'http' : 'https'}://${address}`, portOffset)
+  return withPortOffset(`${restapi.certfile === null ? 'http' : 'https'}://${address}`, portOffset)
 }
 
 async function printReport(config: Config, { get, portOffset }: SharedPorts, asJson: boolean): Promise<number> {
@@ -152,7 +152,7 @@ async function serve(first: Config, local: LocalConfiguration, shared: SharedPor
   const end = new AbortController()
   let config = first
   // An agent would refuse data of too old a version. The observer only reads, so it logs that refusal and goes on.
-  const refusal = oldData(first.postgresql.dataDir)
+  const refusal = whyDataVersionIsTooOld(first.postgresql.dataDir)
   if (refusal !== null) log.warning(refusal)
   const server = serverReader(() => config, clock)
   const watch = new Watch({
@@ -165,7 +165,7 @@ async function serve(first: Config, local: LocalConfiguration, shared: SharedPor
     host: hostPortsOf(() => config, server, log),
     lost: new LostMembers(),
     configure(dynamic: JsonObject) {
-      const outcome = effectiveConfig({ local, dynamic, previous: null, place: place() })
+      const outcome = effectiveConfig({ local, dynamic, previous: null, place: hostFacts() })
       if (outcome.kind === 'ok') config = outcome.config
       const found = (outcome.kind === 'ok' ? outcome.warnings : outcome.problems).map(printProblem)
       return configFactsOf(config, refusal === null ? found : [refusal, ...found])
@@ -173,7 +173,7 @@ async function serve(first: Config, local: LocalConfiguration, shared: SharedPor
   })
   const listen = first.restapi.listen.replace(/\d+$/, (port) => String(Number(port) + portOffset))
   const restapi = { ...first.restapi, listen }
-  const rest = new RestServer({ control: siteOf(watch), clock, log }, restapi)
+  const rest = new RestServer({ control: observerRoutes(watch), clock, log }, restapi)
   const listening = await rest.start()
   if (listening.kind === 'failed') return refuse(listening.reason)
   log.info(`Observing ${scope} without changing it: ${ownUrl(first, portOffset)}dashboard`)
@@ -215,11 +215,11 @@ function hostPortsOf(config: () => Config, server: ServerReader, log: Log): Obse
   })
   const check = async (settings: ClusterSettings): Promise<Checkup> => {
     const found = await withBudget(clock, CHECKUP_MS, NEVER_ABORTED, ({ signal }) => server.checkup(signal))
-    const defects = typeof found === 'string' ? [] : defectsIn(found)
+    const defects = typeof found === 'string' ? [] : checkupDefects(found)
     const commits = await server.commitSettings(NEVER_ABORTED)
     return {
       server: typeof found === 'string' || commits ? found : 'it did not tell its commit settings',
-      memory_bytes: new Host().look(clock.now()).memory?.totalBytes ?? null,
+      memory_bytes: new HostMeter().sample(clock.now()).memory?.totalBytes ?? null,
       is_fenced: config().watchdog.mode === 'required',
       is_standby_cluster: settings.standbyCluster !== null,
       repository: null,

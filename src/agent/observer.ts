@@ -11,14 +11,14 @@ const QUERY_LIMIT_MS = 2000
  * Runs the status query for the REST server, one at a time, and shares its result. Each caller waits no longer than its own budget,
  * and a server that hangs costs one connection, not one per request.
  */
-export class Observer {
+export class SharedStatusQuery {
   #last: ObservationOutcome = { kind: 'unreachable', reason: 'not asked yet' }
   #lastAt: Instant = LONG_AGO
   #running: Promise<ObservationOutcome> | null = null
-  readonly #sql: Pick<ServerSql, 'look'>
+  readonly #sql: Pick<ServerSql, 'observeNow'>
   readonly #clock: Clock
 
-  constructor(sql: Pick<ServerSql, 'look'>, clock: Clock) {
+  constructor(sql: Pick<ServerSql, 'observeNow'>, clock: Clock) {
     this.#sql = sql
     this.#clock = clock
   }
@@ -35,7 +35,7 @@ export class Observer {
     const startedAt = this.#clock.now()
     const { signal, done } = this.#clock.deadline((startedAt + QUERY_LIMIT_MS) as Instant)
     try {
-      this.#last = await this.#sql.look(signal)
+      this.#last = await this.#sql.observeNow(signal)
     } catch (error) {
       this.#last = { kind: 'unreachable', reason: errorText(error) }
     } finally {

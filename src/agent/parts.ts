@@ -4,7 +4,7 @@ import type { MemberProblems } from '../cluster/reports/member-problem.ts'
 import type { Config } from '../config/types.ts'
 import type { Store, StoreIdentity } from '../dcs/tree/store.ts'
 import type { PeerLeaseGuard } from '../fence/peer-guard.ts'
-import type { Strike } from '../fence/strike.ts'
+import type { GuardKill } from '../fence/strike.ts'
 import type { Logging } from '../log/logging.ts'
 import type { Clock, Random } from '../ports/clock.ts'
 import type { AgentControl } from '../ports/control.ts'
@@ -45,7 +45,7 @@ export interface AgentParts {
   /** Called when the configuration of the fence, or the lease that it watches, has changed. */
   readonly reconfigureFence: () => Promise<void>
   /** Returns a kill by the lease guard that has not been reported yet, even one from the time of an earlier agent. */
-  readonly newStrike: () => Promise<Strike | null>
+  readonly unreportedGuardKill: () => Promise<GuardKill | null>
   /** Removes the lease file if the lease guard no longer needs it. */
   readonly leaveGuard: () => Promise<void>
   readonly serve: (control: AgentControl | WaitingAgent) => RestServer

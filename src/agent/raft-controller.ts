@@ -91,7 +91,7 @@ export async function runWitness(document: JsonObject): Promise<number> {
   for (const name of ['SIGTERM', 'SIGINT'] as const) process.on(name, () => end.abort())
   process.on('SIGHUP', () => log.info('raft: nothing of the configuration of a voter can be changed while it runs'))
   log.info(`raft: voting as ${selfAddress}`)
-  serviceState(process.env, systemClock, log).runs()
+  serviceState(process.env, systemClock, log).reportReady()
   const exit = await waitForExit(started.node, log, end.signal)
   await started.node.stop()
   await logging.flush()
@@ -101,7 +101,7 @@ export async function runWitness(document: JsonObject): Promise<number> {
 async function waitForExit(node: RaftNode, log: { info(text: string): void }, signal: AbortSignal): Promise<number> {
   for (let waitedMs = 0; !signal.aborted; waitedMs += CHECK_MS) {
     if (node.failure !== null) return 1
-    const { arrival } = node
+    const { joinProgress: arrival } = node
     if (
       arrival.kind !== 'arrived' &&
       (waitedMs === FIRST_NOTICE_MS || (waitedMs > 0 && waitedMs % NOTICE_INTERVAL_MS === 0))

@@ -65,7 +65,7 @@ export class AgentRaftHost implements RaftHost {
    * Stops PostgreSQL if `reason` is set, which means that the cluster was recovered on another host. Even a standby is stopped, because clients would
    * read stale data from it.
    */
-  dismiss(reason: string | null): void {
+  stopIfGroupReplaced(reason: string | null): void {
     const { problems, server, log } = this.#parts
     problems.report('raft_replaced', reason)
     if (reason === null || this.#isStopping || !server.postgres.isAlive()) return
@@ -88,13 +88,13 @@ export class AgentRaftHost implements RaftHost {
   async #report(signal: AbortSignal): Promise<HostReport> {
     const { config, clock, server } = this.#parts
     const { postgres, sql, dataDirectory, recovery } = server
-    const content = await dataDirectory.look()
+    const content = await dataDirectory.inspect()
     if (content.kind === 'inaccessible') throw new Error(`its data directory cannot be read: ${content.reason}`)
     const control = content.kind === 'empty' ? null : await dataDirectory.controlData(signal)
     if (content.kind === 'present' && !control)
       throw new Error('pg_controldata finds no database in its data directory')
     const queried = postgres.isAlive()
-      ? await withBudget(clock, QUERY_LIMIT_MS, signal, (one) => sql.look(one.signal))
+      ? await withBudget(clock, QUERY_LIMIT_MS, signal, (one) => sql.observeNow(one.signal))
       : null
     const standby = queried?.kind === 'observed' && queried.observation.inRecovery ? queried.observation : null
     const wal = control && (await recovery.measureWal(standby?.replayedLsn ?? null, signal))
@@ -105,7 +105,7 @@ export class AgentRaftHost implements RaftHost {
       isPrimary: postgres.isAlive() && control?.clusterState === 'in production',
       walEnd: wal && { timeline: wal.timeline, lsn: wal.lsn },
       // Why the data directory may lack WAL that this member has confirmed.
-      doubt: wal?.damage ?? (control && (await recovery.readDoubt()))?.evidence ?? null,
+      doubt: wal?.damage ?? (control && (await recovery.readIncompleteWalMarker()))?.evidence ?? null,
       lastCommitAt: standby?.replayedAt ?? null,
       isNofailover: isNofailover(tags),
       dynamic,

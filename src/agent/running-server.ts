@@ -5,7 +5,7 @@
 import { readFile } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import type { JsonObject } from '../cluster/text/json.ts'
-import { isAlwaysTaken, type ServerSetting } from '../config/generated.ts'
+import { isAlwaysCopied, type ServerSetting } from '../config/generated.ts'
 import { SERVER_SETTINGS } from '../postgres/monitoring/server-settings.ts'
 import { readPostmasterFile } from '../postgres/processes/postmaster-file.ts'
 import { executableOf } from '../postgres/processes/process-table.ts'
@@ -14,7 +14,7 @@ import { executableOf } from '../postgres/processes/process-table.ts'
 export class UnknownServerError extends Error {}
 
 /** PostgreSQL computes the values of the sources `default` and `override` by itself, and will do so again. */
-export const SETTINGS = `SELECT name, shown AS value, source IN ('default', 'override') AS automatic FROM ${SERVER_SETTINGS} s ORDER BY name`
+export const RUNNING_SETTINGS_QUERY = `SELECT name, shown AS value, source IN ('default', 'override') AS automatic FROM ${SERVER_SETTINGS} s ORDER BY name`
 
 export function settingsIn(rows: readonly JsonObject[]): readonly ServerSetting[] {
   return rows.flatMap(({ name, value, automatic }) => {
@@ -22,7 +22,7 @@ export function settingsIn(rows: readonly JsonObject[]): readonly ServerSetting[
     // A `recovery_target*` setting that a past PITR left would stop the replay of every standby. `(disabled)` is not a real value: PostgreSQL shows
     // it for `archive_command` while `archive_mode` is off.
     if (name.startsWith('recovery_target') || value === '(disabled)') return []
-    return automatic === true && !isAlwaysTaken(name) ? [] : [{ name, value }]
+    return automatic === true && !isAlwaysCopied(name) ? [] : [{ name, value }]
   })
 }
 
@@ -30,7 +30,7 @@ export function settingsIn(rows: readonly JsonObject[]): readonly ServerSetting[
  * The records of pg_hba.conf, pg_ident.conf or pg_hosts.conf, which share one syntax. Their meaning is left to PostgreSQL, because
  * a record that was dropped here could lock clients out or let them in.
  */
-export async function recordsOf(path: string, version: number): Promise<string[]> {
+export async function readAccessRules(path: string, version: number): Promise<string[]> {
   const text = await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
     // This file is optional.
     if (error.code === 'ENOENT' && basename(path) === 'pg_hosts.conf') return ''

@@ -9,7 +9,7 @@ import { MINIMUM_TIMING } from '../cluster/settings/settings.ts'
 import { loadConfiguration } from '../config/configuration.ts'
 import { effectiveConfig } from '../config/effective.ts'
 import { readEnvironment } from '../config/environment.ts'
-import { place, SettingsSource } from './settings-source.ts'
+import { hostFacts, SettingsSource } from './settings-source.ts'
 
 for (const origin of ['a file', 'a variable'])
   test(`with the configuration in ${origin}, a reload takes a changed secret, and keeps the old one if its file is bad`, async (t) => {
@@ -24,7 +24,7 @@ for (const origin of ['a file', 'a variable'])
     await writeFile(secret, 'planted 1')
     const loaded = await loadConfiguration({ path, env: environment })
     assert.ok(loaded.kind === 'ok')
-    const first = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: place() })
+    const first = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: hostFacts() })
     assert.ok(first.kind === 'ok')
     const log = new LogBook()
     const source = new SettingsSource(first.config, loaded.local, { path, environment }, MINIMUM_TIMING, {

@@ -62,7 +62,7 @@ export class SettingsSource {
   }
 
   /** Overrides `bin_dir`, because after an in-place upgrade the data need other binaries than the configured ones. `null` ends the override. */
-  usePrograms(binDir: string | null): void {
+  overrideBinDir(binDir: string | null): void {
     this.#binDir = binDir
     this.config = { ...this.config, postgresql: { ...this.config.postgresql, binDir: binDir ?? this.configuredBinDir } }
   }
@@ -97,18 +97,18 @@ export class SettingsSource {
       local,
       dynamic: this.#dynamic,
       previous: this.config,
-      place: place(),
+      place: hostFacts(),
       minimumTiming: this.minimumTiming,
     })
     if (outcome.kind === 'broken') {
       for (const problem of outcome.problems) this.#log.error(printProblem(problem))
       return false
     }
-    tellProblems(this.#log, outcome.warnings)
+    logProblems(this.#log, outcome.warnings)
     this.#local = local
     this.config = outcome.config
     this.configuredBinDir = outcome.config.postgresql.binDir
-    this.usePrograms(this.#binDir)
+    this.overrideBinDir(this.#binDir)
     this.#reportIgnoredValues()
     return true
   }
@@ -137,11 +137,11 @@ function joinWithinLimit(texts: readonly string[]): string {
   return shown
 }
 
-export function place(): Place {
+export function hostFacts(): Place {
   return { cwd: process.cwd(), home: homeDirectory(), memoryBytes: usableMemoryBytes() }
 }
 
 /** Logs each finding at its own severity. `error` means that a configured value is not applied. */
-export function tellProblems(log: Log, problems: readonly Problem[]): void {
+export function logProblems(log: Log, problems: readonly Problem[]): void {
   for (const problem of problems) log[problem.severity](printProblem(problem))
 }

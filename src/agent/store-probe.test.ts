@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../api/testing/clocks.ts'
 import { EMPTY_VIEW } from '../cluster/keys/view.ts'
-import { divide, leastTryMs, timeLeftMs } from '../http/budget.ts'
+import { leastTryMs, splitTimeIntoAttempts, timeLeftMs } from '../http/budget.ts'
 import { budgetOf } from '../ports/clock.ts'
 import { StoreProbe } from './store-probe.ts'
 
@@ -20,7 +20,7 @@ function scene() {
       },
       async load(budget) {
         // The adapters for etcd, Consul and Kubernetes decide in this way whether a request is worth sending.
-        if (!divide(timeLeftMs(clock, budget), 1, leastTryMs(10_000)))
+        if (!splitTimeIntoAttempts(timeLeftMs(clock, budget), 1, leastTryMs(10_000)))
           return { kind: 'unknown', reason: 'no time left' }
         store.reads += 1
         if (!store.hangs) return { kind: 'done', value: EMPTY_VIEW }
@@ -34,7 +34,7 @@ function scene() {
   })
   const ask = async (times: number, everyMs: number): Promise<void> => {
     for (let i = 0; i < times; i += 1) {
-      probe.noteQuestion()
+      probe.onStatusRequest()
       await clock.advance(everyMs)
     }
   }

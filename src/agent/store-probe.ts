@@ -51,7 +51,7 @@ export class StoreProbe {
   }
 
   /** Called when the dashboard or a command asks for the state of this member. */
-  noteQuestion(): void {
+  onStatusRequest(): void {
     this.#askedAt = [...this.#askedAt, this.#parts.clock.now()].slice(-REQUESTS_FOR_WATCH)
     if (this.#isRunning || !this.#hasRecentRequests(REQUESTS_FOR_WATCH)) return
     this.#isRunning = true

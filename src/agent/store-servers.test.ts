@@ -53,12 +53,12 @@ test('a leader asks every 10 s if its own host has a server, and otherwise never
     ['127.0.0.1', 0],
   ] as const) {
     const { clock, rounds, servers } = scene([host])
-    assert.equal(servers.known(), null)
+    assert.equal(servers.lastKnown(), null)
     for (let second = 1; second < 30; second += 1) {
       await setImmediate()
       await clock.advance(1000)
-      servers.known()
+      servers.lastKnown()
     }
-    assert.deepEqual([rounds.count, servers.known() !== null], [expected, expected > 0], host)
+    assert.deepEqual([rounds.count, servers.lastKnown() !== null], [expected, expected > 0], host)
   }
 })

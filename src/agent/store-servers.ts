@@ -56,7 +56,7 @@ export class StoreServers {
   }
 
   /** Returns the last answer at once. It asks again in the background, but only if this member's host has a server, whose loss would matter. */
-  known(): Servers {
+  lastKnown(): Servers {
     const { clock, voters, name, members } = this.#deps
     const now = clock.now()
     if (voters && elapsedMs(this.#refreshedAt, now) >= REFRESH_MS) {

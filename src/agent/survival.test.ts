@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { keptLog } from '../api/testing/fake-agent.ts'
 import type { Instant } from '../cluster/time.ts'
-import { survivor } from './survival.ts'
+import { uncaughtErrorHandler } from './survival.ts'
 
 test('an uncaught error is logged in one line with its cause, whatever was thrown', () => {
   const unprintable = Object.create(null) as object
@@ -17,7 +17,7 @@ test('an uncaught error is logged in one line with its cause, whatever was throw
   ]
   for (const [error, cause] of thrown) {
     const log = keptLog()
-    survivor(log, () => 0 as Instant)(error)
+    uncaughtErrorHandler(log, () => 0 as Instant)(error)
     assert.deepEqual(log.lines, [`ERROR: Unexpected exception, the agent goes on: ${cause}`])
   }
 })
@@ -25,7 +25,7 @@ test('an uncaught error is logged in one line with its cause, whatever was throw
 test('a repeated error is logged once a minute, with its count', () => {
   let nowMs = 0
   const log = keptLog()
-  const survive = survivor(log, () => nowMs as Instant)
+  const survive = uncaughtErrorHandler(log, () => nowMs as Instant)
   for (; nowMs <= 60_000; nowMs += 10) survive(new Error('a timer'))
   survive(new Error('another one'))
   assert.deepEqual(log.lines, [
@@ -37,7 +37,7 @@ test('a repeated error is logged once a minute, with its count', () => {
 
 test('each of a thousand different errors is logged', () => {
   const log = keptLog()
-  const survive = survivor(log, () => 0 as Instant)
+  const survive = uncaughtErrorHandler(log, () => 0 as Instant)
   for (let i = 0; i < 1000; i++) survive(new Error(`number ${i}`))
   assert.equal(log.lines.length, 1000)
 })

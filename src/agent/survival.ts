@@ -19,7 +19,7 @@ interface Logged {
  * write. Whatever state the error left, a cycle that cannot renew the lock still stops the primary. Errors of a cycle never arrive here,
  * because the cycle catches its own.
  */
-export function survivor(log: Log, now: () => Instant): (error: unknown) => void {
+export function uncaughtErrorHandler(log: Log, now: () => Instant): (error: unknown) => void {
   const logged = new Map<string, Logged>()
   return (error) => {
     const cause = causeOf(error)

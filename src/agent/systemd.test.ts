@@ -16,7 +16,7 @@ function scene() {
   const sent: string[] = []
   const send = async (assignments: readonly string[]): Promise<void> => void sent.push(assignments[0] ?? '')
   const service = new ServiceState(Promise.resolve(send), clock, new LogBook())
-  void service.starts()
+  void service.reportReadyAfterGrace()
   return { clock, sent, service }
 }
 
@@ -28,7 +28,7 @@ test('an agent that still waits for the DCS sends READY=1 to systemd after 10 s,
   await clock.advance(1)
   assert.deepEqual(sent, ['READY=1'])
   service.reloadAsked()
-  service.runs()
+  service.reportReady()
   service.reloadAsked()
   await settled()
   assert.deepEqual(sent, ['READY=1', 'RELOADING=1', 'READY=1', 'READY=1'])
@@ -36,7 +36,7 @@ test('an agent that still waits for the DCS sends READY=1 to systemd after 10 s,
 
 test('an agent that has sent STOPPING=1 to systemd does not send READY=1 afterwards', async () => {
   const { clock, sent, service } = scene()
-  service.stops()
+  service.reportStopping()
   await clock.advance(60_000)
   assert.deepEqual(sent, ['STOPPING=1'])
 })
@@ -70,8 +70,8 @@ for (const kind of ['file', 'abstract'])
     const environment = { NOTIFY_SOCKET: address }
     const service = serviceState(environment, systemClock, new LogBook())
     assert.deepEqual(environment, {}, 'no child inherits the socket')
-    service.reloads()
-    service.reloaded()
+    service.reportReloading()
+    service.reportReloaded()
     await until('both have arrived', 60_000, () => heard.length === 2)
     const [[pid, text, arrivedUs] = [0, '', 0], ready] = heard
     assert.deepEqual([pid, ready?.[0], ready?.[1]], [process.pid, process.pid, 'READY=1'])
@@ -83,7 +83,7 @@ test('if the socket in NOTIFY_SOCKET does not exist, a warning names it', async 
   const folder = mkdtempSync(join(tmpdir(), 'notify-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const log = new LogBook()
-  serviceState({ NOTIFY_SOCKET: `${folder}/gone` }, systemClock, log).runs()
+  serviceState({ NOTIFY_SOCKET: `${folder}/gone` }, systemClock, log).reportReady()
   await until('it is logged', 60_000, () => log.lines.length > 0)
   assert.deepEqual(log.lines, [`warning: Cannot send READY=1 to systemd: ${folder}/gone: ENOENT`])
 })

@@ -26,7 +26,7 @@ export class ServiceState {
   }
 
   /** Reports READY after `START_GRACE_MS`, unless the start has ended by then. It never rejects. */
-  async starts(): Promise<void> {
+  async reportReadyAfterGrace(): Promise<void> {
     if (!this.#send) return
     const { signal } = this.#starting
     await this.#clock.sleep(START_GRACE_MS, signal)
@@ -35,7 +35,7 @@ export class ServiceState {
     this.#notify('READY=1', 'STATUS=Still starting, usually waiting for the DCS: see the log')
   }
 
-  runs(): void {
+  reportReady(): void {
     this.#endStart()
     this.#notify('READY=1', 'STATUS=')
   }
@@ -43,20 +43,20 @@ export class ServiceState {
   /** Confirms a reload at once while the agent is still starting, because `systemctl reload` would wait. The first cycle performs the reload. */
   reloadAsked(): void {
     if (!this.#isWaiting) return
-    this.reloads()
-    this.reloaded()
+    this.reportReloading()
+    this.reportReloaded()
   }
 
   /** systemd ignores RELOADING=1 unless MONOTONIC_USEC is later than the time at which it sent the reload signal. `hrtime` reads CLOCK_MONOTONIC. */
-  reloads(): void {
+  reportReloading(): void {
     this.#notify('RELOADING=1', `MONOTONIC_USEC=${process.hrtime.bigint() / 1000n}`)
   }
 
-  reloaded(): void {
+  reportReloaded(): void {
     this.#notify('READY=1')
   }
 
-  stops(): void {
+  reportStopping(): void {
     this.#endStart()
     this.#notify('STOPPING=1')
   }

@@ -9,7 +9,7 @@ const PATIENCE_MS = 2000
  * Awaits a step of the agent's start that needs the DCS. While the built-in Raft keeps the step waiting, a temporary REST server reports that the
  * agent waits. That server is closed before this returns, because the name check that follows would mistake it for a second agent of this name.
  */
-export async function answeringMeanwhile<T>(
+export async function withWaitingRestServer<T>(
   { store, settings, serve, clock, log }: Pick<AgentParts, 'store' | 'settings' | 'serve' | 'clock' | 'log'>,
   step: Promise<T>,
 ): Promise<T> {

@@ -56,7 +56,11 @@ export type ReadingCall = Call<ReadingControl>
 export type ReadingHandler = Handler<ReadingControl>
 
 /** Runs `work` with a budget of `limitMs`, which also ends when the client is gone. */
-export async function within<T>(call: ReadingCall, limitMs: number, work: (budget: Budget) => Promise<T>): Promise<T> {
+export async function withRequestBudget<T>(
+  call: ReadingCall,
+  limitMs: number,
+  work: (budget: Budget) => Promise<T>,
+): Promise<T> {
   const deadline = later(call.clock.now(), limitMs)
   const { signal, done } = call.clock.deadline(deadline, call.signal)
   try {
@@ -66,8 +70,8 @@ export async function within<T>(call: ReadingCall, limitMs: number, work: (budge
   }
 }
 
-/** Works like `within`, but the work goes on when the client is gone. */
-export async function onItsOwn<T>(
+/** Works like `withRequestBudget`, but the work goes on when the client is gone. */
+export async function withDetachedBudget<T>(
   call: ReadingCall,
   limitMs: number,
   work: (budget: Budget) => Promise<T>,
@@ -83,7 +87,7 @@ export async function onItsOwn<T>(
 
 /** Reads the cluster from the DCS now. It returns `null` if the DCS does not answer within `retry_timeout`. */
 export function freshView(call: ReadingCall): Promise<ClusterView | null> {
-  return within(call, call.status.settings.retryTimeoutMs, (budget) => call.control.loadView(budget))
+  return withRequestBudget(call, call.status.settings.retryTimeoutMs, (budget) => call.control.loadView(budget))
 }
 
 /** Takes the settings from a freshly read view, which may be newer than those in force on this member. */

@@ -28,7 +28,7 @@ const KEPT_LENGTH_MAX = 200
 const kept = new Map<string, Target>()
 
 /** Works like `parseTarget`, with a cache of recent targets. */
-export function knownTarget(target: string): Target {
+export function parseTargetCached(target: string): Target {
   const known = kept.get(target)
   if (known) return known
   const parsed = parseTarget(target)

@@ -1,6 +1,6 @@
 import type { AgentControl, ReadingControl } from '../ports/control.ts'
 import type { Handler } from './call.ts'
-import { act as actOnMember, dashboard } from './dashboard/endpoints.ts'
+import { dashboardAction as actOnMember, dashboard } from './dashboard/endpoints.ts'
 import {
   bootstrap,
   cancelRestart,

@@ -1,5 +1,5 @@
 import type { Checkup } from '../ports/checkup.ts'
-import { mismatch } from './core/due.ts'
+import { repositoryMismatch } from './core/due.ts'
 import type { BackupTool } from './tools/port.ts'
 
 /**
@@ -8,13 +8,13 @@ import type { BackupTool } from './tools/port.ts'
  */
 export async function repositoryAccess(
   tool: BackupTool,
-  server: Parameters<typeof mismatch>[1],
+  server: Parameters<typeof repositoryMismatch>[1],
   signal: AbortSignal,
 ): Promise<Checkup['repository']> {
   const outcome = await tool.list(signal)
   if (outcome.kind === 'unknown') return { backups: 0, problem: outcome.reason }
   const { repository } = outcome
-  const problem = repository.problem ?? repository.otherProblem ?? mismatch(repository, server, tool)
+  const problem = repository.problem ?? repository.otherProblem ?? repositoryMismatch(repository, server, tool)
   const backups = repository.backups.filter(({ hasErrors }) => !hasErrors).length
   return { backups, problem, ...(tool.name !== 'wal-g' && !repository.database && { lacks_stanza: true }) }
 }

@@ -7,7 +7,7 @@ import type { Repository } from './core/repository.ts'
 import type { Histories } from './core/timelines.ts'
 import { ArchiveListing, segmentBytesOf, type WalArchive } from './core/wal-archive.ts'
 import type { Span } from './core/window.ts'
-import { type BackupTool, QUESTION_LIMIT_MS } from './tools/port.ts'
+import { type BackupTool, REPOSITORY_QUERY_LIMIT_MS } from './tools/port.ts'
 
 export type ReadingTool = Pick<BackupTool, 'archive' | 'histories'>
 
@@ -96,7 +96,7 @@ async function lastCommitIn(path: string, binDir: string, signal: AbortSignal): 
     newestMs = Math.max(newestMs, (record && transactionEndMs(record)) ?? 0)
     return true
   }
-  const options = { limitMs: QUESTION_LIMIT_MS, signal, env: { TZ: 'UTC' }, inBackground: true, onOutputLine }
+  const options = { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal, env: { TZ: 'UTC' }, inBackground: true, onOutputLine }
   const outcome = await runTool([join(binDir, 'pg_waldump'), '--rmgr=Transaction', path], options)
   if (signal.aborted) return undefined
   // pg_waldump fails at the end of a segment that was switched early, so a commit that it has printed counts despite a failure.

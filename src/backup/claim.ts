@@ -8,7 +8,13 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import { parseInteger } from '../cluster/text/values.ts'
 import { ARCHIVE_GUARD, readCopyMark, readLineage } from '../pg-tools/copy-mark.ts'
 import type { Repository } from './core/repository.ts'
-import { type ArchiveUse, type Claim, type Claimant, type ClaimFacts, judgeClaim } from './core/writers.ts'
+import {
+  type ArchiveUse,
+  type Claimant,
+  type ClaimFacts,
+  judgeRepositoryClaim,
+  type WriterVerdict,
+} from './core/writers.ts'
 import type { BackupTool } from './tools/port.ts'
 
 /**
@@ -93,8 +99,8 @@ export class RepositoryClaim {
    * Decides whether this cluster may write to the repository, without writing anything. The archive is listed only if the list of writers does not
    * settle that. `unchangedMs` then says for how long no other cluster has been seen to write.
    */
-  async examine(tool: ClaimTool, given: ClaimInput, signal: AbortSignal): Promise<Claim> {
-    const unreadable = (reason: string): Claim => ({
+  async examine(tool: ClaimTool, given: ClaimInput, signal: AbortSignal): Promise<WriterVerdict> {
+    const unreadable = (reason: string): WriterVerdict => ({
       kind: 'refused',
       reason: `the repository cannot be read: ${reason}`,
     })
@@ -102,14 +108,14 @@ export class RepositoryClaim {
     if (typeof listed === 'string') return unreadable(listed)
     const writers = listed.filter((id) => id !== bidOf(given.mark.id))
     this.#others = writers
-    const facts = { ...given, writers, isPlaceByVersion: tool.name === 'wal-g' }
-    const claim = judgeClaim({ ...facts, unchangedMs: 0 })
+    const facts = { ...given, writers, isPathPerVersion: tool.name === 'wal-g' }
+    const claim = judgeRepositoryClaim({ ...facts, unchangedMs: 0 })
     if (claim.kind !== 'needs listing') return claim
     const use = await archiveUse(tool, given.repository, signal)
     if (typeof use === 'string') return unreadable(use)
     const state = JSON.stringify([writers, use])
     if (state !== this.#lastListing.state) this.#lastListing = { state, since: this.#now() }
-    return judgeClaim({ ...facts, use, unchangedMs: this.#now() - this.#lastListing.since })
+    return judgeRepositoryClaim({ ...facts, use, unchangedMs: this.#now() - this.#lastListing.since })
   }
 
   /**
@@ -117,7 +123,7 @@ export class RepositoryClaim {
    * list, so of two clusters that race at least one sees the other and gives up.
    * @returns the reason why the ID was not listed, or `null` on success
    */
-  async enter({ writers }: ClaimTool, id: string, signal: AbortSignal): Promise<string | null> {
+  async registerAsWriter({ writers }: ClaimTool, id: string, signal: AbortSignal): Promise<string | null> {
     const bid = await writers.add(bidOf(id), signal)
     const listed = bid.kind === 'failed' ? bid.reason : await writers.list(signal)
     if (typeof listed === 'string') return `the repository cannot be written to: ${listed}`

@@ -113,7 +113,7 @@ class Site {
       this.completed.push(backups.at(-1)?.label)
       return { kind: 'failed', reason: 'no room' }
     },
-    noteTest: async ({ label }, test) => {
+    recordTest: async ({ label }, test) => {
       const backups = this.repository.backups.map((one) => (one.label === label ? { ...one, test } : one))
       this.repository = { ...this.repository, backups }
       return { kind: 'done', output: '' }
@@ -158,7 +158,7 @@ class Site {
       runTask: (name) => tasks.run(name),
       tool: () => this.#tool,
       claimant: async () => mark && { mark, timelines: [1, 2], promotedMs: null, isGuarded: true, archiveTimeoutMs: 1 },
-      noteRefusal: async () => {},
+      recordWriterRefusal: async () => {},
       reader: { read: (...args) => new ArchiveReader().read(...args), lastCommit: async () => null },
       archiveWal: async () => null,
       awaitCheckpoint: () => this.checkpoint,

@@ -25,7 +25,7 @@ import type { RequestAnswer } from '../ports/request-answer.ts'
 import { type Job, type RunTask, type TaskOutcome } from '../ports/scheduler.ts'
 import type { ArchiveReader } from './archive-reader.ts'
 import { RepositoryClaim } from './claim.ts'
-import { dueBackup, dueTest, ELSEWHERE_MS, isLeftToStandby, mismatch } from './core/due.ts'
+import { dueBackup, dueTest, isLeftToStandby, OTHER_HOST_GRACE_MS, repositoryMismatch } from './core/due.ts'
 import { backupReport, type RequestedWork } from './core/report.ts'
 import type { Backup, BackupType, Repository } from './core/repository.ts'
 import { soundBackups } from './core/sound.ts'
@@ -72,7 +72,7 @@ export interface KeeperParts {
   /** @returns this cluster's copy mark and timelines, which a claim needs, or `null` if it did not begin as a copy of another cluster */
   readonly claimant: () => Promise<Claimant | null>
   /** Records in the data directory whether this copy of another cluster was refused as a writer of the repository. */
-  readonly noteRefusal: (isRefused: boolean) => Promise<void>
+  readonly recordWriterRefusal: (isRefused: boolean) => Promise<void>
   readonly reader: Pick<ArchiveReader, 'read' | 'lastCommit'>
   /** @returns the reason why the WAL written so far is not in the archive, or `null` if it is */
   readonly archiveWal: (signal: AbortSignal) => Promise<string | null>
@@ -394,7 +394,7 @@ export class BackupScheduler implements BackupApi {
       await this.#expire(tool, plan, signal)
       if (this.#expiryTrouble === null) this.#expiredFor = label
     }
-    const overdue = this.#isExternal(plan) ? dueBackup(plan, repository, clock.wallMs() - ELSEWHERE_MS) : null
+    const overdue = this.#isExternal(plan) ? dueBackup(plan, repository, clock.wallMs() - OTHER_HOST_GRACE_MS) : null
     if (overdue?.kind === 'backup')
       return this.#reportFailure(
         overdue.type,
@@ -451,7 +451,7 @@ export class BackupScheduler implements BackupApi {
     if (outcome.kind === 'not made') return trouble(`no test restore was made: ${outcome.reason}`, NOT_RUN_PAUSE_MS)
     const problem = outcome.kind === 'bad' ? outcome.reason : null
     log.info(`${backup.label} was restored: ${problem ?? 'it is good'}`)
-    const stored = await tool.noteTest(backup, { atMs: clock.wallMs(), problem }, signal)
+    const stored = await tool.recordTest(backup, { atMs: clock.wallMs(), problem }, signal)
     if (stored.kind === 'done') return null
     const found = problem === null ? 'is good' : `cannot be used: ${problem}`
     return trouble(
@@ -536,8 +536,10 @@ export class BackupScheduler implements BackupApi {
         if (signal.aborted) return null
         isUnlisted = claim.kind !== 'listed'
         if (claim.kind === 'refused') this.#takeOverDueMs = claim.untilMs
-        const obstacle = isUnlisted ? (mismatch(found, facts, tool) ?? ('reason' in claim ? claim.reason : null)) : null
-        await this.#parts.noteRefusal(obstacle !== null)
+        const obstacle = isUnlisted
+          ? (repositoryMismatch(found, facts, tool) ?? ('reason' in claim ? claim.reason : null))
+          : null
+        await this.#parts.recordWriterRefusal(obstacle !== null)
         if (obstacle !== null) return refuseForeign(found, obstacle)
       } else {
         const writers = await tool.writers.list(signal)
@@ -565,10 +567,10 @@ export class BackupScheduler implements BackupApi {
     }
     if (!found) return null
     if (found.problem !== null) return refuse(found, found.problem)
-    const foreign = mismatch(found, facts, tool)
+    const foreign = repositoryMismatch(found, facts, tool)
     if (foreign !== null) return refuseForeign(found, foreign)
     if (mark && isUnlisted) {
-      const obstacle = await this.#claim.enter(tool, mark.id, signal)
+      const obstacle = await this.#claim.registerAsWriter(tool, mark.id, signal)
       if (obstacle !== null) return refuseForeign(found, obstacle)
       log.info('This cluster is a copy, and the repository now lists it as a writer')
     } else if (

@@ -8,12 +8,12 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import type { ReportProgress } from '../cluster/reports/work-progress.ts'
 import type { Timeline } from '../cluster/wal/timeline.ts'
-import { askCopy, type CopyPlace, makeFolder, removeTree, roomObstacle, stopCopy } from '../pg-tools/copy.ts'
+import { type CopyServer, makeFolder, queryCopy, removeTree, stopCopy, whyNotEnoughSpace } from '../pg-tools/copy.ts'
 import { tablespaceObstacle } from '../pg-tools/isolation.ts'
 import type { Clock } from '../ports/clock.ts'
 import { pointText } from './core/recovery-point.ts'
 import type { Backup } from './core/repository.ts'
-import { recoverWatched, restoreWatched } from './restore-progress.ts'
+import { recoverWithProgress, restoreWithProgress } from './restore-progress.ts'
 import type { BackupTool, RecoveryEnd, RestoreRequest } from './tools/port.ts'
 
 export interface CopyRequest {
@@ -21,7 +21,7 @@ export interface CopyRequest {
   readonly backup: Backup
   readonly until: RecoveryEnd
   readonly timeline: RestoreRequest['timeline']
-  readonly place: CopyPlace
+  readonly place: CopyServer
   readonly onProgress: ReportProgress
   /** It is called after the files are restored and before a server has run on them. */
   readonly beforeStart?: () => Promise<void>
@@ -44,7 +44,7 @@ const SOCKET_FOLDER_MAX = 90
  * @returns the obstacle, or `null` if there is none
  */
 export async function copyPlaceObstacle(
-  { dataDir, socketDir, binDir, listen, port }: CopyPlace,
+  { dataDir, socketDir, binDir, listen, port }: CopyServer,
   backup: Backup,
 ): Promise<string | null> {
   if (process.geteuid?.() === 0) return NOT_AS_ROOT
@@ -60,7 +60,7 @@ export async function copyPlaceObstacle(
   if (binDir !== '' && !existsSync(join(binDir, 'pg_ctl'))) return `${binDir} has no pg_ctl`
   if (listen !== '' && !(await isFreePort(listen, Number(port))))
     return `port ${port} of ${listen} is in use: name another one with --port`
-  return roomObstacle(backup, dataDir)
+  return whyNotEnoughSpace(backup, dataDir)
 }
 
 function isFreePort(host: string, port: number): Promise<boolean> {
@@ -80,7 +80,7 @@ export async function makeCopy(request: CopyRequest, clock: Clock, signal: Abort
   const { place, member } = request
   const failure = await recover(request, clock, signal).catch((error: Error) => error.message)
   if (failure === null) {
-    const last = await askCopy(place, member?.superuser ?? 'postgres', LAST_COMMIT, signal, member?.password)
+    const last = await queryCopy(place, member?.superuser ?? 'postgres', LAST_COMMIT, signal, member?.password)
     return { kind: 'made', lastCommit: 'rows' in last ? (last.rows[0] ?? null) : null }
   }
   await stopCopy(place, 'immediate')
@@ -98,14 +98,14 @@ async function recover(
   // PostgreSQL refuses a data directory that other users may enter, and an existing empty directory often has such a mode.
   await chmod(place.dataDir, 0o700)
   const watched = { clock, signal, onProgress }
-  const restored = await restoreWatched(tool, { into: place.dataDir, backup, until, timeline }, watched)
+  const restored = await restoreWithProgress(tool, { into: place.dataDir, backup, until, timeline }, watched)
   if (restored.kind !== 'done') return restored.reason
   await beforeStart?.()
-  return (await tablespaceObstacle(place.dataDir, member?.dataDir ?? null)) ?? recoverWatched(place, watched)
+  return (await tablespaceObstacle(place.dataDir, member?.dataDir ?? null)) ?? recoverWithProgress(place, watched)
 }
 
 /** Deletes a copy whose server is stopped. Its directory stays behind empty if it is a mount point or if this user may not remove it. */
-export async function removeCopy({ dataDir, logFile }: CopyPlace): Promise<void> {
+export async function removeCopy({ dataDir, logFile }: CopyServer): Promise<void> {
   const inside = (await readdir(dataDir).catch(() => [])).map((name) => join(dataDir, name))
   for (const path of [...inside, tablespacesOf(dataDir), logFile]) await removeTree(path)
   await rmdir(dataDir).catch(() => undefined)

@@ -6,7 +6,7 @@ import { writeFile } from '../files/write.ts'
  * This file lies beside the data directory while `matriarchctl restore` runs. If the command is interrupted, the file tells the next run that the
  * leftover directories and the cluster's pause come from a restore.
  */
-export interface RestoreNote {
+export interface RestoreMarker {
   readonly pid: number
   /** The options that say what is restored. */
   readonly target: string
@@ -16,12 +16,12 @@ export interface RestoreNote {
   readonly hasResumed?: boolean
 }
 
-export function noteFile(dataDir: string): string {
+export function restoreMarkerFile(dataDir: string): string {
   return `${dataDir}.restoring`
 }
 
-export async function readNote(dataDir: string): Promise<RestoreNote | null> {
-  const note = parseJson(await readFile(noteFile(dataDir), 'utf8').catch(() => ''))
+export async function readRestoreMarker(dataDir: string): Promise<RestoreMarker | null> {
+  const note = parseJson(await readFile(restoreMarkerFile(dataDir), 'utf8').catch(() => ''))
   if (!isObject(note)) return null
   const { pid, target, hasPaused, hasResumed } = note
   return typeof pid === 'number' && pid > 0 && typeof target === 'string'
@@ -29,16 +29,16 @@ export async function readNote(dataDir: string): Promise<RestoreNote | null> {
     : null
 }
 
-export function writeNote(dataDir: string, note: Omit<RestoreNote, 'pid'>): Promise<void> {
-  return writeFile(noteFile(dataDir), JSON.stringify({ ...note, pid: process.pid }), { flush: true })
+export function writeRestoreMarker(dataDir: string, note: Omit<RestoreMarker, 'pid'>): Promise<void> {
+  return writeFile(restoreMarkerFile(dataDir), JSON.stringify({ ...note, pid: process.pid }), { flush: true })
 }
 
-export function removeNote(dataDir: string): Promise<void> {
-  return rm(noteFile(dataDir), { force: true })
+export function removeRestoreMarker(dataDir: string): Promise<void> {
+  return rm(restoreMarkerFile(dataDir), { force: true })
 }
 
 /** Whether the restore that wrote this file still runs, in another process. */
-export function isRunning({ pid }: RestoreNote): boolean {
+export function isRunning({ pid }: RestoreMarker): boolean {
   try {
     return pid !== process.pid && process.kill(pid, 0)
   } catch {

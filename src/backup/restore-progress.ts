@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { ReportProgress } from '../cluster/reports/work-progress.ts'
-import type { CopyPlace } from '../pg-tools/copy.ts'
+import type { CopyServer } from '../pg-tools/copy.ts'
 import { directorySize } from '../pg-tools/directory-size.ts'
 import { startIsolated } from '../pg-tools/isolation.ts'
 import { whileMeasuring } from '../pg-tools/measuring.ts'
@@ -11,7 +11,7 @@ import type { Clock } from '../ports/clock.ts'
 import type { Backup } from './core/repository.ts'
 import type { BackupTool, RestoreOutcome, RestoreRequest } from './tools/port.ts'
 
-export interface Watched {
+export interface ProgressContext {
   readonly clock: Clock
   readonly signal: AbortSignal
   readonly onProgress: ReportProgress
@@ -21,10 +21,10 @@ const SEGMENT = /^[0-9A-F]{24}$/
 const RESTORED_SEGMENT = /restored log file "[0-9A-F]{24}"/g
 
 /** Restores a backup, and reports progress by the size of the restored files, which works with every backup tool. */
-export function restoreWatched(
+export function restoreWithProgress(
   tool: BackupTool,
   request: RestoreRequest & { readonly backup: Backup },
-  { clock, signal, onProgress }: Watched,
+  { clock, signal, onProgress }: ProgressContext,
 ): Promise<RestoreOutcome> {
   const { into, backup } = request
   const measure = async (ended: AbortSignal): Promise<void> => {
@@ -36,7 +36,10 @@ export function restoreWatched(
 }
 
 /** Runs `startIsolated` and counts the restored segments in PostgreSQL's log. There is no total, because it is known only at the end. */
-export function recoverWatched(place: CopyPlace, { clock, signal, onProgress }: Watched): Promise<string | null> {
+export function recoverWithProgress(
+  place: CopyServer,
+  { clock, signal, onProgress }: ProgressContext,
+): Promise<string | null> {
   let [start, segments, segmentBytes, rest] = [0, 0, 0, '']
   const measure = async (ended: AbortSignal): Promise<void> => {
     for await (const piece of createReadStream(place.logFile, { start, encoding: 'latin1', signal: ended })) {

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, w
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { completeSwap, replacedBy, restoredBeside, swapBack, swapIn, swapObstacle } from './swap.ts'
+import { beforeRestoreDir, completeSwap, restoreStagingDir, swapBack, swapIn, swapObstacle } from './swap.ts'
 
 const ACCEPTED = 'postgresql.parameters.accepted'
 
@@ -18,7 +18,7 @@ test('restored data replace the old data but keep the present configuration file
   assert.ok(!existsSync(join(status, '00000009.history.ready')), 'that one came from the archive')
   assert.equal(await swapBack(dataDir), true)
   assert.equal(readFileSync(join(dataDir, 'PG_VERSION'), 'utf8'), 'old')
-  assert.ok(existsSync(restoredBeside(dataDir)) && !existsSync(replacedBy(dataDir)))
+  assert.ok(existsSync(restoreStagingDir(dataDir)) && !existsSync(beforeRestoreDir(dataDir)))
 })
 
 test('the leftovers of an interrupted or earlier restore are reported with the remedy', async (t) => {
@@ -29,7 +29,7 @@ test('the leftovers of an interrupted or earlier restore are reported with the r
   )
   await swapIn(dataDir, 0)
   assert.match((await swapObstacle(dataDir)) ?? '', /data\.before-restore is there from an earlier restore/)
-  rmSync(replacedBy(dataDir), { recursive: true })
+  rmSync(beforeRestoreDir(dataDir), { recursive: true })
   assert.equal(await swapObstacle(dataDir), null)
 })
 
@@ -37,7 +37,7 @@ test('if putting restored data in place was interrupted after the old data were 
   const dataDir = place(t)
   const content = (): string => readFileSync(join(dataDir, 'PG_VERSION'), 'utf8')
   assert.deepEqual([await completeSwap(dataDir), content()], [false, 'old'])
-  renameSync(dataDir, replacedBy(dataDir))
+  renameSync(dataDir, beforeRestoreDir(dataDir))
   assert.deepEqual([await completeSwap(dataDir), content()], [true, 'restored'])
   assert.equal(await completeSwap(dataDir), true)
 })
@@ -52,7 +52,7 @@ function place(t: TestContext): string {
   }
   write(join(dataDir, 'PG_VERSION'), 'old')
   write(join(dataDir, 'postgresql.conf'), 'of today')
-  const restored = restoredBeside(dataDir)
+  const restored = restoreStagingDir(dataDir)
   write(join(restored, 'PG_VERSION'), 'restored')
   write(join(restored, 'postgresql.conf'), 'of the backup')
   write(join(restored, ACCEPTED), 'of the backup')

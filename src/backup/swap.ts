@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs'
 import { copyFile, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { withInService } from '../cluster/wal/pitr-reason.ts'
+import { withInServiceTime } from '../cluster/wal/pitr-reason.ts'
 import { syncDirectory } from '../files/sync.ts'
 import { writeFile } from '../files/write.ts'
 import { removeTree, signalCopy } from '../pg-tools/copy.ts'
@@ -15,12 +15,12 @@ import { type Clock, pollUntil } from '../ports/clock.ts'
 import { tablespacesOf } from './make-copy.ts'
 
 /** The directory that keeps the data which a restore has replaced, so that the restore can be undone. */
-export function replacedBy(dataDir: string): string {
+export function beforeRestoreDir(dataDir: string): string {
   return `${dataDir}.before-restore`
 }
 
 /** The directory in which the backup is recovered before it replaces the data directory. */
-export function restoredBeside(dataDir: string): string {
+export function restoreStagingDir(dataDir: string): string {
   return `${dataDir}.restored`
 }
 
@@ -29,9 +29,9 @@ export function restoredBeside(dataDir: string): string {
  * @returns the reason why it cannot be replaced by restored data, or `null` if it can
  */
 export async function swapObstacle(dataDir: string): Promise<string | null> {
-  const replacedDir = replacedBy(dataDir)
+  const replacedDir = beforeRestoreDir(dataDir)
   if (existsSync(replacedDir)) return `${replacedDir} is there from an earlier restore: move it away or delete it first`
-  const restoredDir = restoredBeside(dataDir)
+  const restoredDir = restoreStagingDir(dataDir)
   if (existsSync(restoredDir))
     return `${restoredDir} is left from a restore that was interrupted. End what still works in it and delete it: pkill -f ${restoredDir}; rm -r ${restoredDir}*`
   if (existsSync(tablespacesOf(restoredDir)))
@@ -61,15 +61,15 @@ const CONFIGURATION_FILES = [
 /** Replaces the data directory with the restored one. No server may run on either. PostgreSQL has already synced its own files. */
 export async function swapIn(dataDir: string, nowMs: number): Promise<void> {
   for (const name of CONFIGURATION_FILES) {
-    const [from, to] = [join(dataDir, name), join(restoredBeside(dataDir), name)]
+    const [from, to] = [join(dataDir, name), join(restoreStagingDir(dataDir), name)]
     if (existsSync(from)) await copyFile(from, to).then(() => syncDirectory(to))
     else await rm(to, { force: true })
   }
-  await removeTree(join(walFolder(restoredBeside(dataDir)), '.wal-g'))
-  await archiveTimeline(restoredBeside(dataDir), nowMs)
-  await syncDirectory(restoredBeside(dataDir))
-  await rename(dataDir, replacedBy(dataDir))
-  await rename(restoredBeside(dataDir), dataDir)
+  await removeTree(join(walFolder(restoreStagingDir(dataDir)), '.wal-g'))
+  await queueHistoryForArchiving(restoreStagingDir(dataDir), nowMs)
+  await syncDirectory(restoreStagingDir(dataDir))
+  await rename(dataDir, beforeRestoreDir(dataDir))
+  await rename(restoreStagingDir(dataDir), dataDir)
   await syncDirectory(dirname(dataDir))
 }
 
@@ -80,11 +80,11 @@ export async function swapIn(dataDir: string, nowMs: number): Promise<void> {
  *
  * The file also gets the present time, from which a later restore knows which times belong to the abandoned timeline.
  */
-export async function archiveTimeline(restored: string, nowMs: number): Promise<void> {
+export async function queueHistoryForArchiving(restored: string, nowMs: number): Promise<void> {
   const newest = await newestHistoryFile(restored)
   if (newest === null) return
   const path = join(walFolder(restored), newest)
-  await writeFile(path, withInService(await readFile(path, 'latin1'), nowMs), { encoding: 'latin1', flush: true })
+  await writeFile(path, withInServiceTime(await readFile(path, 'latin1'), nowMs), { encoding: 'latin1', flush: true })
   await writeFile(join(walFolder(restored), 'archive_status', `${newest}.ready`), '', { mode: 0o600, flush: true })
   await syncDirectory(join(walFolder(restored), 'archive_status'))
 }
@@ -94,12 +94,12 @@ export async function archiveTimeline(restored: string, nowMs: number): Promise<
  * @returns whether the restored data is in place
  */
 export async function completeSwap(dataDir: string): Promise<boolean> {
-  if (!existsSync(replacedBy(dataDir))) return false
+  if (!existsSync(beforeRestoreDir(dataDir))) return false
   if (!existsSync(dataDir)) {
-    await rename(restoredBeside(dataDir), dataDir)
+    await rename(restoreStagingDir(dataDir), dataDir)
     await syncDirectory(dirname(dataDir))
   }
-  return !existsSync(restoredBeside(dataDir))
+  return !existsSync(restoreStagingDir(dataDir))
 }
 
 /**
@@ -107,7 +107,7 @@ export async function completeSwap(dataDir: string): Promise<boolean> {
  * report.
  */
 export async function removeInterrupted(dataDir: string, clock: Clock, signal: AbortSignal): Promise<void> {
-  const copy = restoredBeside(dataDir)
+  const copy = restoreStagingDir(dataDir)
   if (existsSync(tablespacesOf(copy))) return
   signalCopy(copy, 'SIGQUIT')
   if (await pollUntil(clock, { everyMs: 100, limitMs: 30_000, signal }, () => !signalCopy(copy, 0)))
@@ -119,9 +119,9 @@ export async function removeInterrupted(dataDir: string, clock: Clock, signal: A
  * @returns whether there was anything to put back
  */
 export async function swapBack(dataDir: string): Promise<boolean> {
-  if (!existsSync(replacedBy(dataDir))) return false
-  if (existsSync(dataDir)) await rename(dataDir, restoredBeside(dataDir))
-  await rename(replacedBy(dataDir), dataDir)
+  if (!existsSync(beforeRestoreDir(dataDir))) return false
+  if (existsSync(dataDir)) await rename(dataDir, restoreStagingDir(dataDir))
+  await rename(beforeRestoreDir(dataDir), dataDir)
   await syncDirectory(dirname(dataDir))
   return true
 }

@@ -4,12 +4,12 @@ import { join } from 'node:path'
 import type { ReportProgress } from '../cluster/reports/work-progress.ts'
 import { writeFile } from '../files/write.ts'
 import {
-  askCopy,
-  type CopyPlace,
+  type CopyServer,
   makeFolder,
+  queryCopy,
   removeTree,
-  roomObstacle,
   stopCopy,
+  whyNotEnoughSpace,
   withSocketFolder,
 } from '../pg-tools/copy.ts'
 import { directorySize } from '../pg-tools/directory-size.ts'
@@ -19,7 +19,7 @@ import { runTool } from '../pg-tools/tool.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Backup } from './core/repository.ts'
 import type { ReplayGoal } from './core/window.ts'
-import { recoverWatched, restoreWatched, type Watched } from './restore-progress.ts'
+import { type ProgressContext, recoverWithProgress, restoreWithProgress } from './restore-progress.ts'
 import type { BackupSource, BackupTool, RestoreRequest } from './tools/port.ts'
 
 export interface TestRestore {
@@ -56,11 +56,11 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
   const goal = request.goal && request.goal.lsn > (backup.stopLsn ?? 0) ? request.goal : null
   // Replay lets the copy grow to the size that the database has now.
   const grownBytes = goal ? await directorySize([join(source.dataDir, 'base')], signal).catch(() => 0) : 0
-  const obstacle = await roomObstacle({ bytes: Math.max(backup.bytes, grownBytes) }, folder)
+  const obstacle = await whyNotEnoughSpace({ bytes: Math.max(backup.bytes, grownBytes) }, folder)
   if (obstacle !== null) return { kind: 'not made', reason: obstacle }
   try {
     await makeFolder(dataDir)
-    const restored = await restoreWatched(tool, { into: dataDir, backup, ...recoveryTo(goal, backup) }, watched)
+    const restored = await restoreWithProgress(tool, { into: dataDir, backup, ...recoveryTo(goal, backup) }, watched)
     if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
     if (restored.kind === 'refused') return { kind: 'not made', reason: restored.reason }
     if (restored.kind === 'failed') return { kind: 'bad', reason: restored.reason }
@@ -69,7 +69,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
     const accessFile = join(folder, 'pg_hba.conf')
     await writeFile(accessFile, 'local all all trust\n')
     return await withSocketFolder(async (socketDir) => {
-      const place: CopyPlace = {
+      const place: CopyServer = {
         dataDir,
         binDir,
         port: '5432',
@@ -79,7 +79,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
         logFile: join(folder, 'log'),
       }
       try {
-        const recoveryFailure = await recoverWatched(place, watched)
+        const recoveryFailure = await recoverWithProgress(place, watched)
         const earlyEnd = goal && (await detectEarlyEnd(place, goal, recoveryFailure))
         if (earlyEnd) return signal.aborted ? { kind: 'not made', reason: 'cancelled' } : earlyEnd
         const failure = recoveryFailure ?? (await runAmcheck(place, source.user, watched))
@@ -108,7 +108,7 @@ function recoveryTo(goal: ReplayGoal | null, backup: Backup): Pick<RestoreReques
  * error, although it has not reached the recovery target.
  */
 async function detectEarlyEnd(
-  { logFile }: CopyPlace,
+  { logFile }: CopyServer,
   goal: ReplayGoal,
   failure: string | null,
 ): Promise<TestOutcome | null> {
@@ -124,10 +124,14 @@ async function detectEarlyEnd(
 }
 
 /** @returns what is wrong with the data, or `null` if no fault was found */
-async function runAmcheck(place: CopyPlace, user: string, { signal, onProgress }: Watched): Promise<string | null> {
+async function runAmcheck(
+  place: CopyServer,
+  user: string,
+  { signal, onProgress }: ProgressContext,
+): Promise<string | null> {
   onProgress('pg_amcheck')
   const { binDir, socketDir, port } = place
-  const seen = await askCopy(place, user, 'SELECT count(*) FROM pg_catalog.pg_database', signal)
+  const seen = await queryCopy(place, user, 'SELECT count(*) FROM pg_catalog.pg_database', signal)
   if ('problem' in seen) return seen.problem
   const amcheck = join(binDir, 'pg_amcheck')
   // pg_amcheck exists since PostgreSQL 14.

@@ -5,7 +5,7 @@ import type { ArchiveReader, ReadingHost, ReadingTool } from './archive-reader.t
 import type { WalVerdict } from './core/due.ts'
 import type { Repository } from './core/repository.ts'
 import { soundBackups } from './core/sound.ts'
-import { type Present, reachesEnd, recoveryWindow, type Span, spansOf } from './core/window.ts'
+import { type PrimaryArchiveState, reachesEnd, recoveryWindow, type Span, spansOf } from './core/window.ts'
 
 /**
  * After a change of primary, the members still archive the WAL that the former primary left unarchived. So a gap in the archive is reported only once
@@ -80,7 +80,7 @@ export class WindowWatch {
   async refresh(
     tool: ReadingTool,
     repository: Repository,
-    facts: Present & ReadingHost,
+    facts: PrimaryArchiveState & ReadingHost,
     signal: AbortSignal,
   ): Promise<void> {
     const { backups } = repository

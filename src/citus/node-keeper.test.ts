@@ -6,7 +6,7 @@ import type { Instant } from '../cluster/time.ts'
 import type { NodeRow, NodeStep, NodeTable } from '../ports/citus.ts'
 import type { Clock } from '../ports/clock.ts'
 import { NodeKeeper } from './node-keeper.ts'
-import { moved } from './nodes.ts'
+import { rowsAfterMoves } from './nodes.ts'
 import { groupOf } from './testing/group.ts'
 
 const NEVER = new AbortController().signal
@@ -63,7 +63,7 @@ class Formation {
         return 'no route'
       if (this.failure !== null) return this.failure
       this.done.push(...steps.map(inWords))
-      this.#rows = moved(this.#rows, steps)
+      this.#rows = rowsAfterMoves(this.#rows, steps)
       return null
     },
     close: () => this.done.push('close'),
@@ -96,7 +96,7 @@ class Formation {
   }
 
   async look(): Promise<readonly string[]> {
-    this.keeper.notice()
+    this.keeper.afterCycle()
     return this.settled()
   }
 

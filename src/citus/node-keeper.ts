@@ -45,7 +45,7 @@ export class NodeKeeper implements CoordinatorApi {
   }
 
   /** The agent calls this after each cycle. It never blocks. */
-  notice(): void {
+  afterCycle(): void {
     const work = this.#workIfLeading()
     if (work && !this.#isReconciling) void this.#reconcile(work)
   }
@@ -71,7 +71,10 @@ export class NodeKeeper implements CoordinatorApi {
     const { timing } = adjustedTiming(view?.config?.document ?? {})
     const timeoutMs = Math.min(event.timeoutMs, timing.ttl * 1000)
     const cooldownMs = Math.min(event.cooldownMs, timing.retryTimeout * 1000)
-    const done = this.#workIfLeading()?.take({ group, nodes, type, timeoutMs, cooldownMs, isTold: true }, budget.signal)
+    const done = this.#workIfLeading()?.runTask(
+      { group, nodes, type, timeoutMs, cooldownMs, isFromNotification: true },
+      budget.signal,
+    )
     if (type === 'before_demote') await done
   }
 
@@ -110,12 +113,20 @@ export class NodeKeeper implements CoordinatorApi {
       const readNumber = ++this.#reads
       const read = await withBudget(clock, cooldownMs, work.signal, (budget) => this.#readGroups(budget))
       if (read.kind !== 'done') return
-      work.noteLed([...read.value].flatMap(([group, view]) => (isLocked(view) ? [group] : [])))
+      work.setGroupsWithLeader([...read.value].flatMap(([group, view]) => (isLocked(view) ? [group] : [])))
       for (const [group, view] of read.value) {
         if (this.#isOutdated(group, readNumber)) continue
         const { state, role } = leaderMember(view)?.data ?? {}
         const nodes = state === 'running' && role === 'primary' ? wantedNodes(view, { leaves: false }) : null
-        if (nodes) work.suggest({ group, nodes, type: 'after_promote', timeoutMs: 0, cooldownMs, isTold: false })
+        if (nodes)
+          work.queueIfNeeded({
+            group,
+            nodes,
+            type: 'after_promote',
+            timeoutMs: 0,
+            cooldownMs,
+            isFromNotification: false,
+          })
       }
     } catch (error) {
       log.error('Unexpected exception while checking the groups of the formation', error)

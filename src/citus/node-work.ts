@@ -2,8 +2,8 @@ import { later } from '../cluster/time.ts'
 import type { NodeRow, NodeTable } from '../ports/citus.ts'
 import type { Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
-import { moved } from './nodes.ts'
-import { enqueue, type Held, nextStep, stepsOf, type Task } from './tasks.ts'
+import { rowsAfterMoves } from './nodes.ts'
+import { enqueue, type GroupHold, nextStep, stepsOf, type Task } from './tasks.ts'
 
 export interface WorkParts {
   readonly clock: Clock
@@ -25,7 +25,7 @@ export class NodeWork {
   readonly #failures = new Map<number, string>()
   #queue: readonly Task[] = []
   /** The group whose queries wait for the open transaction; `null`: no transaction is open. */
-  #openTransaction: Held | null = null
+  #openTransaction: GroupHold | null = null
   /** The cached rows of `pg_dist_node`. With `null` they have to be read again. */
   #rows: readonly NodeRow[] | null = null
   #isRunning = false
@@ -51,7 +51,7 @@ export class NodeWork {
   }
 
   /** Resolves when the task is done, or has been replaced by a later one, or `signal` aborts. */
-  take(task: Task, signal: AbortSignal): Promise<void> {
+  runTask(task: Task, signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       this.#waiting.set(task, resolve)
       signal.addEventListener('abort', () => resolve(), { once: true })
@@ -60,14 +60,14 @@ export class NodeWork {
   }
 
   /** Queues a task that follows from the DCS, unless `pg_dist_node` is right already, as it usually is. */
-  suggest(task: Task): void {
+  queueIfNeeded(task: Task): void {
     const isNeeded =
       !this.#rows || this.#openTransaction?.group === task.group || stepsOf(task, this.#rows, null).length > 0
     if (isNeeded || this.#failures.has(task.group)) this.#add(task)
   }
 
   /** @param groups the groups that have a leader */
-  noteLed(groups: readonly number[]): void {
+  setGroupsWithLeader(groups: readonly number[]): void {
     for (const group of this.#failures.keys()) if (!groups.includes(group)) this.#reportOutcome(group, null)
     if (!this.#openTransaction) return
     this.#openTransaction = { ...this.#openTransaction, isLeaderless: !groups.includes(this.#openTransaction.group) }
@@ -132,7 +132,7 @@ export class NodeWork {
     }
     // The cached rows can be updated after a move of a node. After any other change they are read again.
     const areRowsPredictable = steps.every((step) => typeof step === 'string' || step.kind === 'move')
-    this.#rows = areRowsPredictable ? moved(rows, steps) : null
+    this.#rows = areRowsPredictable ? rowsAfterMoves(rows, steps) : null
     if (task.type === 'after_promote') this.#openTransaction = null
     else if (this.#openTransaction || steps.length > 0)
       this.#openTransaction = { group: task.group, until: later(clock.now(), task.timeoutMs), isLeaderless: false }

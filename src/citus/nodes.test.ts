@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import type { Node, NodeChange, NodeRow } from '../ports/citus.ts'
-import { moved, nodeChanges, wantedNodes } from './nodes.ts'
+import { nodeChanges, rowsAfterMoves, wantedNodes } from './nodes.ts'
 import { groupOf } from './testing/group.ts'
 
 const at = (host: string, role: Node['role']): Node => ({ host, port: 5432, role })
@@ -73,7 +73,7 @@ test("at no step of a change do two rows of pg_dist_node have the same address, 
   fc.assert(
     fc.property(hosts, hosts, fc.boolean(), (before, after, isDemoted) => {
       let rows = before.map((host, i) => row(i, host, i === 0 ? 'primary' : 'secondary'))
-      if (isDemoted) rows = moved(rows, [move(0, `${before[0]}-demoted`)]).slice()
+      if (isDemoted) rows = rowsAfterMoves(rows, [move(0, `${before[0]}-demoted`)]).slice()
       const wanted = after.map((host, i) => at(host, i === 0 ? 'primary' : 'secondary'))
       for (let round = 0; round < 3; round += 1)
         for (const change of nodeChanges(1, rows, wanted, { movesOnly: false })) {
@@ -90,5 +90,5 @@ test("at no step of a change do two rows of pg_dist_node have the same address, 
 function applied(rows: readonly NodeRow[], change: NodeChange): NodeRow[] {
   if (change.kind === 'add') return [...rows, { ...change.node, group: change.group, id: 10 + rows.length }]
   if (change.kind === 'remove') return rows.filter(({ host }) => host !== change.host)
-  return [...moved(rows, [change])]
+  return [...rowsAfterMoves(rows, [change])]
 }

@@ -72,7 +72,7 @@ function movePrimary(row: NodeRow, target: Node, obsoleteRows: NodeRow[], missin
 }
 
 /** Returns the rows after the address changes among these steps. */
-export function moved(rows: readonly NodeRow[], steps: readonly NodeStep[]): readonly NodeRow[] {
+export function rowsAfterMoves(rows: readonly NodeRow[], steps: readonly NodeStep[]): readonly NodeRow[] {
   return rows.map((row) => {
     const last = steps.findLast((step) => typeof step !== 'string' && step.kind === 'move' && step.id === row.id)
     return typeof last === 'object' && last.kind === 'move' ? { ...row, host: last.host, port: last.port } : row

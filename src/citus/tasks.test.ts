@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../cluster/time.ts'
-import { enqueue, type Held, nextStep, type Task } from './tasks.ts'
+import { enqueue, type GroupHold, nextStep, type Task } from './tasks.ts'
 
 const now = 1000 as Instant
 const task = (group: number, more: Partial<Task> = {}): Task => ({
@@ -10,17 +10,17 @@ const task = (group: number, more: Partial<Task> = {}): Task => ({
   type: 'after_promote',
   timeoutMs: 30_000,
   cooldownMs: 10_000,
-  isTold: false,
+  isFromNotification: false,
   ...more,
 })
-const held = (group: number, until: number, isLeaderless = false): Held => ({
+const held = (group: number, until: number, isLeaderless = false): GroupHold => ({
   group,
   until: until as Instant,
   isLeaderless,
 })
 
 test("postgres 10.4 a group's newer update of pg_dist_node replaces its queued one, but an update derived from the DCS does not replace one that the group's leader has sent", () => {
-  const told = task(1, { isTold: true })
+  const told = task(1, { isFromNotification: true })
   const seen = task(1)
   assert.deepEqual(enqueue([seen], told, null, now), [told])
   assert.deepEqual(enqueue([told], seen, null, now), [told])

@@ -21,11 +21,11 @@ export interface Task {
   /** Transactions that block the update of the rows are terminated after this time. */
   readonly cooldownMs: number
   /** The task comes from a notification by the group's leader. Otherwise it comes from the DCS, which may be behind. */
-  readonly isTold: boolean
+  readonly isFromNotification: boolean
 }
 
 /** Queries to this group wait, because a transaction on its rows is open. */
-export interface Held {
+export interface GroupHold {
   readonly group: number
   readonly until: Instant
   /** No member holds the group's leader lock. */
@@ -36,9 +36,10 @@ export interface Held {
  * Queues a task. A group's latest task wins, except that a task from the DCS is dropped while a notification from that group is queued, or while
  * queries to it still wait.
  */
-export function enqueue(queue: readonly Task[], task: Task, held: Held | null, now: Instant): readonly Task[] {
+export function enqueue(queue: readonly Task[], task: Task, held: GroupHold | null, now: Instant): readonly Task[] {
   const queued = queue.find(({ group }) => group === task.group)
-  if (!task.isTold && (queued?.isTold || (held?.group === task.group && now < held.until))) return queue
+  if (!task.isFromNotification && (queued?.isFromNotification || (held?.group === task.group && now < held.until)))
+    return queue
   return queued ? queue.map((one) => (one === queued ? task : one)) : [...queue, task]
 }
 
@@ -54,7 +55,7 @@ export type NextStep =
  * given up after `held.until`, but only if other tasks are queued or the group has no leader. Otherwise it stays open, because the group's primary is
  * only slow.
  */
-export function nextStep(queue: readonly Task[], held: Held | null, now: Instant): NextStep {
+export function nextStep(queue: readonly Task[], held: GroupHold | null, now: Instant): NextStep {
   const task = held
     ? queue.find(({ group }) => group === held.group)
     : (queue.find(({ group }) => group === 0) ?? queue[0])
@@ -70,7 +71,7 @@ export function nextStep(queue: readonly Task[], held: Held | null, now: Instant
 export function stepsOf(
   { group, nodes, type }: Task,
   rows: readonly NodeRow[],
-  held: Held | null,
+  held: GroupHold | null,
 ): readonly NodeStep[] {
   const leavesOpen = type !== 'after_promote'
   const own = rows.filter((row) => row.group === group)

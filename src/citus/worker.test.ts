@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../cluster/time.ts'
 import { groupOf } from './testing/group.ts'
-import { WorkerNews } from './worker.ts'
+import { CoordinatorNotifier } from './worker.ts'
 
 const NEVER = new AbortController().signal
 
@@ -10,7 +10,7 @@ function worker() {
   const sent: string[] = []
   const log: string[] = []
   const world = { coordinator: groupOf('c1', { c1: {}, c2: {} }), sent, log, status: 200 }
-  const news = new WorkerNews({
+  const news = new CoordinatorNotifier({
     clock: {
       now: () => 0 as Instant,
       wallMs: () => 0,

@@ -27,7 +27,7 @@ const NOTIFY_LIMIT_MS = 2000
  * Notifies the coordinator's leader of what happens to this worker group's primary. A demotion or promotion goes ahead even if its notification is
  * lost, because the coordinator later finds the change in the DCS.
  */
-export class WorkerNews implements Coordinator {
+export class CoordinatorNotifier implements Coordinator {
   readonly isThere = true
   readonly #parts: WorkerParts
   /** The event that was sent or queued last. It is `null` if that has failed. */

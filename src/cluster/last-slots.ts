@@ -2,7 +2,7 @@
  * After a failover, a replica may have the last copy of a logical slot that the new primary lacks. A reinitialization or a rebuild of that replica
  * would destroy the slot, so both check for such slots first.
  */
-import { isInterrupted, ofSlot, type SlotStates } from './keys/logical-slots.ts'
+import { entryForSlot, hasSlotGap, type SlotStates } from './keys/logical-slots.ts'
 import { type ClusterView, leaderMember } from './keys/view.ts'
 import type { ClusterSettings } from './settings/settings.ts'
 
@@ -18,7 +18,7 @@ export function givesUpLogicalSlots(settings: Pick<ClusterSettings, 'standbyClus
  * Names the logical slots that would be lost with this replica's data, or returns `null` if there are none.
  * Copies on other replicas do not count, because one command may reinitialize all replicas before their member keys show the loss.
  */
-export function lastSlotsWords(
+export function lastSlotCopiesText(
   { view, settings }: { readonly view: ClusterView; readonly settings: ClusterSettings },
   name: string,
   states: SlotStates | null,
@@ -30,8 +30,10 @@ export function lastSlotsWords(
 }
 
 function isLackedByPrimary(view: ClusterView, slot: string): boolean {
-  const record = ofSlot(view.status.logicalSlots, slot)
-  if (record) return isInterrupted(record)
+  const record = entryForSlot(view.status.logicalSlots, slot)
+  if (record) return hasSlotGap(record)
   // Patroni keeps no slot records, but it publishes the positions of its slots.
-  return (ofSlot(leaderMember(view)?.data.logicalSlots, slot) ?? ofSlot(view.status.slots, slot)) === undefined
+  return (
+    (entryForSlot(leaderMember(view)?.data.logicalSlots, slot) ?? entryForSlot(view.status.slots, slot)) === undefined
+  )
 }

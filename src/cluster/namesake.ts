@@ -3,7 +3,7 @@ import type { MemberData } from './keys/member.ts'
 export type Addresses = Pick<MemberData, 'connUrl' | 'apiUrl'>
 
 /** `host:port` of a URL, without credentials. */
-export function authority(url: string | null): string | null {
+export function hostPortOfUrl(url: string | null): string | null {
   return /^[a-z]+:\/\/(?:[^@/]*@)?([^/?]+)/i.exec(url ?? '')?.[1]?.toLowerCase() ?? null
 }
 
@@ -11,9 +11,9 @@ export function authority(url: string | null): string | null {
  * Whether two member keys of one name come from different hosts. Both the REST address and PostgreSQL's address must differ. If only one does, a user
  * has changed that address and restarted the same member.
  */
-export function isElsewhere(one: Addresses, other: Addresses): boolean {
+export function isOnAnotherHost(one: Addresses, other: Addresses): boolean {
   const differ = (key: keyof Addresses): boolean => {
-    const [a, b] = [authority(one[key]), authority(other[key])]
+    const [a, b] = [hostPortOfUrl(one[key]), hostPortOfUrl(other[key])]
     return a !== null && b !== null && a !== b
   }
   return differ('connUrl') && differ('apiUrl')

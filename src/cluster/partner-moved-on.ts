@@ -19,7 +19,7 @@ function createdMs(systemIdentifier: string | null | undefined): number {
  * @param checkpointMs the time of the last checkpoint in this member's data, or `NaN` if it is unknown, which proves nothing
  * @returns what the partner did in this site's absence, or `null` if nothing is proven
  */
-export function movedOn(partner: PartnerPrimary, own: OwnHistory, checkpointMs: number): string | null {
+export function partnerTakeoverProof(partner: PartnerPrimary, own: OwnHistory, checkpointMs: number): string | null {
   const promotions = (own.recorded?.records ?? [])
     .flatMap(({ at }) => parseTimestamp(at ?? '') ?? [])
     .map((at) => epochMs(at) ?? 0)

@@ -83,7 +83,7 @@ export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSw
  * The histories look the same if this site is the promoted one, and the partner is a lost site that has opened again from a replica with less WAL. In
  * that case this site has streamed the forked timeline from the partner, so its own fork was its promotion and no failover, and the result is false.
  */
-export function hasLeftFirst(partner: PartnerPrimary, own: OwnHistory): boolean {
+export function hasPartnerForkedEarlier(partner: PartnerPrimary, own: OwnHistory): boolean {
   if (partner.systemIdentifier !== own.systemIdentifier) return false
   const fork = [...(own.local?.switches ?? []), ...switchesIn(own.recorded)]
     .toSorted((a, b) => a.timeline - b.timeline)

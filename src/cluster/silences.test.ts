@@ -10,7 +10,7 @@ test('the five longest silences between heartbeats are kept, each with the time 
   const silences = new Silences()
   let now = 0
   for (const ms of [100, 700, 100, 300, 200, 900, 100, 400]) {
-    silences.note(at(now), at(now + ms))
+    silences.record(at(now), at(now + ms))
     now += ms
   }
   assert.deepEqual(lengths(silences, 1e12), [900, 700, 400, 300, 200])
@@ -21,18 +21,18 @@ test('the five longest silences between heartbeats are kept, each with the time 
 test('the total time for which heartbeats were observed is the sum of the recorded silences, with overlaps counted once and the time between them left out', () => {
   const silences = new Silences()
   assert.deepEqual(silences.summary(at(0)), { observedMs: 0, longest: [] })
-  silences.note(at(0), at(110))
-  silences.note(at(100), at(210))
-  silences.note(at(5000), at(5100))
-  silences.note(at(5100), at(5100))
+  silences.record(at(0), at(110))
+  silences.record(at(100), at(210))
+  silences.record(at(5000), at(5100))
+  silences.record(at(5100), at(5100))
   assert.equal(silences.summary(at(5100)).observedMs, 310)
   assert.deepEqual(lengths(silences, 5100), [110, 110, 100])
 })
 
 test('an old silence is forgotten, and later, shorter silences are then reported as the longest', () => {
   const silences = new Silences(10_000)
-  silences.note(at(0), at(900))
-  for (let now = 900; now < 10_000; now += 100) silences.note(at(now), at(now + 100))
+  silences.record(at(0), at(900))
+  for (let now = 900; now < 10_000; now += 100) silences.record(at(now), at(now + 100))
   assert.equal(lengths(silences, 10_899)[0], 900)
   assert.equal(lengths(silences, 10_900)[0], 100)
   assert.deepEqual(silences.summary(at(20_000)), { observedMs: 0, longest: [] })

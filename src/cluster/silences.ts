@@ -42,7 +42,7 @@ export class Silences {
   }
 
   /** Records that no heartbeat arrived between `from` and `to`. Silences may overlap. Time that no recorded silence covers counts as not observed. */
-  note(from: Instant, to: Instant): void {
+  record(from: Instant, to: Instant): void {
     const ms = elapsedMs(from, to)
     if (ms <= 0) return
     const period = this.#periodAt(to)

@@ -10,7 +10,7 @@ import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { isTruthy, textForm } from '../cluster/text/values.ts'
 import { type DynamicConfiguration, readDynamic } from './dynamic.ts'
 import { parametersMapping } from './enforced-parameters.ts'
-import { leftAsFound } from './left-as-found.ts'
+import { likelyMistakes } from './left-as-found.ts'
 import { type LocalConfiguration, locate, type Source } from './local.ts'
 import { mergedDocument, validCitus } from './merged-document.ts'
 import { type Finding, Section } from './sections/section.ts'
@@ -115,7 +115,7 @@ export function localWarnings(local: LocalConfiguration): Problem[] {
       .flatMap(({ ambiguous = [] }) => ambiguous)
       .map((path) => withLocation(needsQuotesWarning(path), local)),
     ...local.sources.flatMap(repeatedKeys),
-    ...leftAsFound(local.document).map((finding) => withLocation(finding, local)),
+    ...likelyMistakes(local.document).map((finding) => withLocation(finding, local)),
     ...tagConflicts(isObject(tags) ? tags : {}).map(withoutLocation),
   ]
 }

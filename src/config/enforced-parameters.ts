@@ -43,7 +43,7 @@ const SOURCE: Readonly<Record<string, string>> = {
  * Returns the warning that setting this parameter has no effect, because the agent derives it from its own settings. Returns `null` for any
  * other.
  */
-export function derivedFrom(parameter: string): string | null {
+export function derivedParameterWarning(parameter: string): string | null {
   const source = SOURCE[parameter.toLowerCase()]
   return source === undefined ? null : `has no effect: it follows from ${source}`
 }
@@ -103,7 +103,7 @@ export function checkedDynamicParameters(parameters: JsonObject): {
     if (!rule) return [[name, value]]
     if (rule.accepts(value)) return [[name, typeof value === 'boolean' ? value : (parseInteger(value) ?? value)]]
     const path = ['postgresql', 'parameters', name]
-    const source = derivedFrom(name)
+    const source = derivedParameterWarning(name)
     if (source !== null) {
       findings.push({ severity: 'warning', path, message: source })
       return []

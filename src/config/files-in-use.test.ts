@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { validation } from './validation/validate.ts'
-import type { World } from './validation/world.ts'
+import { runValidation } from './validation/validate.ts'
+import type { HostProbes } from './validation/world.ts'
 
 /** A machine without faults, so that every finding comes from the file. */
-const WORLD: World = {
+const WORLD: HostProbes = {
   connect: async (_host, port) => ({ kind: port === 2379 ? 'connected' : 'refused' }),
   localAddresses: () => ['10.0.0.1'],
   kind: async (path) => (path.startsWith('/usr') ? 'directory' : 'missing'),
@@ -216,7 +216,7 @@ for (const { title, change, exitCode, told } of CASES)
     const text = from === '' ? BASE + to : BASE.replace(from, to)
     const files = { kind: async () => 'file' as const, list: async () => [], read: async () => text }
     const request = { configPath: '/p.yml', ignoreListenPort: false, print: false }
-    const result = await validation(request, { env: {}, files, world: WORLD })
+    const result = await runValidation(request, { env: {}, files, world: WORLD })
     const lines = result.stderr.split('\n').slice(0, -1)
     assert.equal(lines.length, told.length, result.stderr)
     for (const [i, expected] of told.entries()) assert.match(lines[i] ?? '', expected)
@@ -226,21 +226,21 @@ for (const { title, change, exitCode, told } of CASES)
 test('a missing file is reported as missing', async () => {
   const files = { kind: async () => 'missing' as const, list: async () => [], read: async () => '' }
   const request = { configPath: '/none.yml', ignoreListenPort: false, print: false }
-  const { stderr } = await validation(request, { env: {}, files, world: WORLD })
+  const { stderr } = await runValidation(request, { env: {}, files, world: WORLD })
   assert.equal(stderr, 'configuration file /none.yml does not exist\nConfig is empty.\n')
 })
 
 test('a missing pg_rewind and an unwritable directory are warnings', async () => {
   const text = BASE + '  use_pg_rewind: true\n'
   const files = { kind: async () => 'file' as const, list: async () => [], read: async () => text }
-  const world: World = {
+  const world: HostProbes = {
     ...WORLD,
     findExecutable: async (name) => (name === 'pg_rewind' ? null : `/usr/${name}`),
     isWritable: async () => false,
     kind: async (path) => (path === '/srv' || path.startsWith('/usr') ? 'directory' : 'missing'),
   }
   const request = { configPath: '/p.yml', ignoreListenPort: false, print: false }
-  const { stderr, exitCode } = await validation(request, { env: {}, files, world })
+  const { stderr, exitCode } = await runValidation(request, { env: {}, files, world })
   assert.equal(exitCode, 0)
   assert.match(stderr, /^warning: \/p\.yml:15: postgresql\.use_pg_rewind: there is no pg_rewind in \/usr/)
   assert.match(stderr, /\nwarning: \/p\.yml:10: postgresql\.data_dir: this user may not write in \/srv\n$/)

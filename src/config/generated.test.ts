@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import type { JsonObject } from '../cluster/text/json.ts'
-import { printGenerated, runningConfiguration, sampleConfiguration, template } from './generated.ts'
+import { baseConfiguration, printGenerated, runningConfiguration, sampleConfiguration } from './generated.ts'
 import { configurationSchema } from './validation/schema.ts'
 import { parseYaml } from './yaml/yaml.ts'
 
@@ -9,7 +9,8 @@ const HOST = { name: 'h1', address: '10.0.0.1' }
 
 describe('10 generated configurations', () => {
   test('10.2 the sample configuration has the parameters and values that suit the PostgreSQL version', () => {
-    const sample = (version: number): string => printGenerated(sampleConfiguration(template(HOST, {}), version))
+    const sample = (version: number): string =>
+      printGenerated(sampleConfiguration(baseConfiguration(HOST, {}), version))
     assert.match(sample(150018), /wal_keep_size: 128MB/)
     assert.match(sample(180006), /max_locks_per_transaction: 64$/m)
     assert.match(sample(190000), /max_locks_per_transaction: 128$/m)
@@ -20,14 +21,14 @@ describe('10 generated configurations', () => {
   })
 
   test('10.1 settings from the environment override the template of a generated file, except those in bootstrap.dcs', () => {
-    const text = printGenerated(template(HOST, { scope: 'mine', bootstrap: { dcs: { ttl: 1, x: 2 } } }))
+    const text = printGenerated(baseConfiguration(HOST, { scope: 'mine', bootstrap: { dcs: { ttl: 1, x: 2 } } }))
     assert.match(text, /^scope: mine$/m)
     assert.match(text, /^ {4}ttl: 30$/m)
     assert.doesNotMatch(text, /x: 2/)
   })
 
   test('10.4 the printed file parses back to the same content', () => {
-    const document = sampleConfiguration(template(HOST, { etcd3: { host: '10.0.0.1:2379' } }), 150018)
+    const document = sampleConfiguration(baseConfiguration(HOST, { etcd3: { host: '10.0.0.1:2379' } }), 150018)
     const parsed = parseYaml(printGenerated(document))
     assert.equal(parsed.kind, 'document')
     assert.deepEqual((parsed as { value: JsonObject }).value, document)
@@ -45,7 +46,7 @@ describe('10 generated configurations', () => {
     }).map(([name, value]) => ({ name, value }))
     const superuser = { username: 'postgres', password: 'x', sslmode: 'prefer' }
     const server = { settings, superuser, port: '5433', binDir: '/bin', pgHba: ['local all all trust'], pgIdent: [] }
-    const document = runningConfiguration(template(HOST, {}), server, {})
+    const document = runningConfiguration(baseConfiguration(HOST, {}), server, {})
     const postgresql = document['postgresql'] as JsonObject
     assert.equal(document['scope'], 'orders')
     assert.deepEqual(postgresql['parameters'], { archive_command: 'cp %p /archive' })
@@ -69,7 +70,7 @@ for (const [listens, connect] of [
       { name: 'cluster_name', value: '15/main' },
     ]
     const server = { settings, superuser: {}, port: '5432', binDir: '/bin', pgHba: [], pgIdent: [] }
-    const document = runningConfiguration(template(HOST, {}), server, {})
+    const document = runningConfiguration(baseConfiguration(HOST, {}), server, {})
     assert.equal((document['postgresql'] as JsonObject)['connect_address'], connect)
     assert.equal(document['scope'], '15-main', 'a slash would split the keys in the DCS')
     assert.ok(!('pg_hba' in (document['postgresql'] as JsonObject)), 'an empty list would let nobody in')

@@ -20,7 +20,7 @@ export interface Host {
 }
 
 /** Returns the base of every generated configuration, with the environment merged over it (spec configuration.md 10.1). */
-export function template(host: Host, environment: JsonObject): JsonObject {
+export function baseConfiguration(host: Host, environment: JsonObject): JsonObject {
   const own: JsonObject = {
     scope: FIXME,
     name: host.name,
@@ -154,7 +154,7 @@ function outwardAddress(listenAddresses: string): string | null {
 }
 
 /** Whether a setting is copied from a running server even if it has its default value. */
-export function isAlwaysTaken(name: string): boolean {
+export function isAlwaysCopied(name: string): boolean {
   return isEnforced(name) || ['hba_file', 'ident_file', 'hosts_file', 'config_file', 'data_directory'].includes(name)
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../cluster/text/json.ts'
-import { leftAsFound } from './left-as-found.ts'
+import { likelyMistakes } from './left-as-found.ts'
 
 const OTHERS = 'host all all 192.0.2.0/24 scram-sha-256'
 
@@ -55,7 +55,7 @@ const CASES: readonly (readonly [title: string, document: JsonObject, keys: read
 for (const [title, document, keys] of CASES)
   test(`in a file that was copied or written by hand: ${title}`, () => {
     assert.deepEqual(
-      leftAsFound(document).map(({ path }) => path.join('.')),
+      likelyMistakes(document).map(({ path }) => path.join('.')),
       keys,
     )
   })

@@ -14,7 +14,7 @@ const POSTGRESQL_PORT = '5432'
  * port, a scope with a slash (which separates keys in the DCS), and pg_hba.conf rules that have a typing error or lock the agent out. No finding
  * shows a value that may be secret.
  */
-export function leftAsFound(document: JsonObject): Finding[] {
+export function likelyMistakes(document: JsonObject): Finding[] {
   return [...placeholders(document, []), ...slashInScope(document), ...missingPort(document), ...accessRules(document)]
 }
 

@@ -7,7 +7,7 @@ import { mergePatch } from './merge.ts'
 import { readSecrets, type Secrets } from './secret-files.ts'
 import type { Problem } from './types.ts'
 import { compareCodePoints } from './yaml/code-points.ts'
-import { textsIn } from './yaml/texts.ts'
+import { withNamesAsText } from './yaml/texts.ts'
 import { type Path, parseYaml, type RepeatedKey } from './yaml/yaml.ts'
 
 /** One of the places that the local configuration was merged from, in the order of merging. */
@@ -175,7 +175,7 @@ function parseSource(text: string, path: string): Source {
     throw new Unloadable(problem(`invalid YAML: ${yaml.message}`, { file: path, line: yaml.line, key: yaml.key }))
   const { value } = yaml
   if (!isObject(value)) throw new Unloadable(problem(`invalid config file ${path}: ${path} does not contain a dict`))
-  const { document, ambiguous } = textsIn(value, yaml)
+  const { document, ambiguous } = withNamesAsText(value, yaml)
   return {
     origin: { kind: 'file', path },
     document,

@@ -16,8 +16,8 @@ import { type LocalConfiguration, type LocalOutcome, printProblem } from './loca
 import { mergePatch } from './merge.ts'
 import { readSecrets } from './secret-files.ts'
 import { configurationSchema } from './validation/schema.ts'
-import { validation } from './validation/validate.ts'
-import { realWorld } from './validation/world.ts'
+import { runValidation } from './validation/validate.ts'
+import { realHostProbes } from './validation/world.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'matriarch-secrets-'))
 after(() => rmSync(folder, { recursive: true }))
@@ -181,8 +181,8 @@ test('the explained and the printed configuration show the path, and not the sec
 
   const raft = { witness: true, self_addr: '192.0.2.11:2380', partner_addrs: [], password_file }
   const request = { configPath: put('witness.yml', JSON.stringify({ raft })), ignoreListenPort: true, print: true }
-  const world = { ...realWorld, connect: () => assert.fail('no address is to be tried') }
-  const { stdout, stderr } = await validation(request, { env: {}, files: realFiles, world })
+  const world = { ...realHostProbes, connect: () => assert.fail('no address is to be tried') }
+  const { stdout, stderr } = await runValidation(request, { env: {}, files: realFiles, world })
   assert.ok(stdout.includes(`password_file: ${password_file}`), stderr)
   assert.doesNotMatch(stdout + stderr, /planted/)
 })

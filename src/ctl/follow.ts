@@ -13,7 +13,7 @@ import type { Session } from './session.ts'
 import { ProgressDisplay } from './term/progress-display.ts'
 
 /** Work that goes on in members after they accepted a request. */
-export interface Work {
+export interface MemberWait {
   /** This text precedes the names of the members that have not finished. */
   readonly announcement: string
   /** Printed when a member has finished. */
@@ -33,7 +33,7 @@ const SILENCE_LIMIT_MS = 300_000
  * Waits until every member has finished, and shows the progress. Members that do not finish are named on standard error.
  * @returns whether all have finished
  */
-export async function follow(session: Session, members: readonly Target[], work: Work): Promise<boolean> {
+export async function waitForMembers(session: Session, members: readonly Target[], work: MemberWait): Promise<boolean> {
   const { terminal, clock, log, signal } = session
   const display = new ProgressDisplay(session)
   const meters = new Map<Target, ProgressMeter>()
@@ -99,7 +99,7 @@ export async function follow(session: Session, members: readonly Target[], work:
   function giveUp(text: string): void {
     isComplete = false
     log.warning(text)
-    session.noteFailure()
+    session.recordFailure()
   }
 }
 

@@ -4,7 +4,7 @@ import { basename } from 'node:path'
 import { VERSION } from '../cluster/version.ts'
 import type { Log } from '../ports/log.ts'
 import { systemClock } from '../system/clock.ts'
-import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
+import { exitAfterOutput, exitOnClosedPipe } from '../system/exit.ts'
 import { systemRandom } from '../system/random.ts'
 import type { CtlConfiguration } from './configuration/configuration.ts'
 import { openRaftGroup } from './dcs/raft-group.ts'
@@ -45,7 +45,7 @@ function main(): void {
       tools.cleanUp()
       process.exit(128 + constants.signals[name])
     })
-  endWithReaders(() => tools.deferExit('other'))
+  exitOnClosedPipe(() => tools.deferExit('other'))
   const terminal = processTerminal({ input: stdin, output: stdout, error: stderr }, onInterrupt)
   const world = {
     program: calledAs(),

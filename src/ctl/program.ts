@@ -13,7 +13,7 @@ import { Aborted, CtlError, messageOf, SetupError, UsageError } from './errors.t
 import type { MemberApi, RaftGroup, Session, Stores } from './session.ts'
 
 /** The tool's environment: the parts of a session that do not depend on the configuration. */
-export interface World
+export interface CtlEnvironment
   extends Pick<Session, 'program' | 'version' | 'terminal' | 'tools' | 'clock' | 'random' | 'signal' | 'sql'> {
   readonly env: Readonly<Record<string, string | undefined>>
   readonly platform: NodeJS.Platform
@@ -44,7 +44,7 @@ export const DESCRIPTION = 'Shows and operates PostgreSQL clusters led by Matria
 const REFUSED = 3
 
 /** Runs one command line and returns the exit code. Every error is handled here (spec ctl.md 1.2). */
-export async function runProgram(world: World, argv: readonly string[]): Promise<number> {
+export async function runProgram(world: CtlEnvironment, argv: readonly string[]): Promise<number> {
   const { terminal, program } = world
   // A usage error refers to the whole program until the command is known.
   let errorContext: ErrorContext = { usage: usageLine(program, null, {}), help: `${program} --help`, foundFile: null }
@@ -76,7 +76,7 @@ export async function runProgram(world: World, argv: readonly string[]): Promise
     let failed = false
     let exitCode = 0
     const session = openSession(world, used, options.insecure, {
-      noteFailure: () => {
+      recordFailure: () => {
         failed = true
       },
       exitWith: (code) => {
@@ -99,7 +99,7 @@ interface GlobalOptions {
 }
 
 /** A value on the command line overrides its variable, and an empty variable counts as unset. */
-function withEnvironment(given: Readonly<Record<string, unknown>>, env: World['env']): GlobalOptions {
+function withEnvironment(given: Readonly<Record<string, unknown>>, env: CtlEnvironment['env']): GlobalOptions {
   const options = given as unknown as GlobalOptions
   return {
     configFile: options.configFile ?? (env['PATRONICTL_CONFIG_FILE'] || null),
@@ -111,10 +111,10 @@ function withEnvironment(given: Readonly<Record<string, unknown>>, env: World['e
 }
 
 function openSession(
-  world: World,
+  world: CtlEnvironment,
   config: CtlConfiguration,
   insecure: boolean,
-  outcome: Pick<Session, 'noteFailure' | 'exitWith'>,
+  outcome: Pick<Session, 'recordFailure' | 'exitWith'>,
 ): Session {
   const { terminal, clock } = world
   const log = ctlLog(
@@ -167,7 +167,7 @@ interface ErrorContext {
   readonly foundFile: string | null
 }
 
-function reportError(world: World, errorContext: ErrorContext, error: unknown): number {
+function reportError(world: CtlEnvironment, errorContext: ErrorContext, error: unknown): number {
   const { terminal } = world
   if (error instanceof UsageError) {
     terminal.writeError(`${errorContext.usage}\nTry '${errorContext.help}' for help.\n\nError: ${error.message}\n`)

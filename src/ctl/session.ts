@@ -32,7 +32,7 @@ export interface Session {
   /** A session for a cluster that another configuration file describes, perhaps in another DCS. */
   withConfigFile(path: string): Promise<Session>
   /** Notes that a server refused or that the outcome is unknown. This changes the exit code only with `--strict`. */
-  noteFailure(): void
+  recordFailure(): void
   /** Sets the exit code, for a command such as `status` that reports its result through that code. */
   exitWith(code: number): void
 }
@@ -112,7 +112,7 @@ export interface Addressee {
   /** Another cluster may have a member of the same name. */
   readonly cluster?: string | undefined
   /** The member's address may lead to another member, so the request is sent only if the agent there reports this name. */
-  readonly isInDoubt?: boolean
+  readonly mustConfirmName?: boolean
 }
 
 export interface MemberCall {

@@ -4,14 +4,14 @@
 import { type Action, clusterActions, memberActions } from '../diagnostics/status/advice/actions.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
 import { ask, signIn } from './ask.ts'
-import { type Asked, change, current, type Model } from './model.ts'
+import { type ActionDialog, currentModel, type Model, updateModel } from './model.ts'
 import { SignIn, signInFields, textOf } from './sign-in.tsx'
 
 /** The limit is long, because a switchover is answered only when it is over, and a restart takes as long as PostgreSQL needs. */
 const LIMIT_MS = 90_000
 
 export function ClusterActions({ state }: { readonly state: ClusterState }) {
-  if (current().access === 'read-only') return null
+  if (currentModel().access === 'read-only') return null
   return (
     <p class="actions">
       {clusterActions(state).map((action) => (
@@ -24,7 +24,7 @@ export function ClusterActions({ state }: { readonly state: ClusterState }) {
 export function MemberActions(props: { readonly state: ClusterState; readonly member: MemberState }) {
   const { state, member } = props
   const actions = memberActions(state, member)
-  if (actions.length === 0 || current().access === 'read-only') return null
+  if (actions.length === 0 || currentModel().access === 'read-only') return null
   return (
     <details class="menu">
       <summary aria-label={`Actions for ${member.name}`}>Actions</summary>
@@ -39,7 +39,7 @@ export function MemberActions(props: { readonly state: ClusterState; readonly me
 
 function ActionButton({ action }: { readonly action: Action }) {
   return (
-    <button type="button" onClick={() => change({ asked: { action, step: 'asked', answer: '' } })}>
+    <button type="button" onClick={() => updateModel({ asked: { action, step: 'asked', answer: '' } })}>
       {action.label}
     </button>
   )
@@ -76,7 +76,7 @@ export function Dialog({ model: { asked, access } }: { readonly model: Model }) 
   )
 }
 
-function ConfirmationFields({ asked: { action, step } }: { readonly asked: Asked }) {
+function ConfirmationFields({ asked: { action, step } }: { readonly asked: ActionDialog }) {
   return (
     <>
       {action.confirmation !== null && (
@@ -95,35 +95,37 @@ function open(element: HTMLDialogElement | null): void {
 }
 
 function close(): void {
-  change({ asked: null })
+  updateModel({ asked: null })
 }
 
 function submit(event: SubmitEvent): void {
   event.preventDefault()
-  const { asked } = current()
+  const { asked } = currentModel()
   if (!asked || !(event.currentTarget instanceof HTMLFormElement)) return
   const given = new FormData(event.currentTarget)
   const { confirmation } = asked.action
   if (confirmation !== null && textOf(given, 'confirmation') !== confirmation)
-    return change({ asked: { ...asked, answer: `That is not ${confirmation}.` } })
+    return updateModel({ asked: { ...asked, answer: `That is not ${confirmation}.` } })
   if (given.has('password')) signIn(...signInFields(given))
   void run(asked.action)
 }
 
 async function run(action: Action): Promise<void> {
   const { method, path, body } = action.request
-  change({ asked: { action, step: 'running', answer: '' } })
+  updateModel({ asked: { action, step: 'running', answer: '' } })
   const answer = await ask(path, { method, body: body === null ? null : JSON.stringify(body), limitMs: LIMIT_MS })
   // If the user has closed the dialog meanwhile, the answer is dropped. The page itself shows the result.
-  if (current().asked?.action !== action) return
+  if (currentModel().asked?.action !== action) return
   if (answer === null)
-    return change({
+    return updateModel({
       asked: { action, step: 'refused', answer: 'No answer: the action may have run, or may still run.' },
     })
   if (answer.status === 401)
-    return change({ asked: { action, step: 'password', answer: 'Enter the user name and password of the REST API.' } })
+    return updateModel({
+      asked: { action, step: 'password', answer: 'Enter the user name and password of the REST API.' },
+    })
   const step = answer.status < 300 ? 'done' : 'refused'
-  change({ asked: { action, step, answer: answer.text.startsWith('{') ? 'Done.' : errorMessageOf(answer.text) } })
+  updateModel({ asked: { action, step, answer: answer.text.startsWith('{') ? 'Done.' : errorMessageOf(answer.text) } })
 }
 
 /** Some refusals come as an HTML error page, from which this takes the message. */

@@ -3,13 +3,13 @@ import { bytesText } from '../cluster/text/quantities.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
 import {
   busiestFirst,
-  endCommand,
   isBusy,
   readActivity,
-  sessionWords,
+  sessionStateText,
+  terminateCommand,
   waitingOrder,
 } from '../diagnostics/status/views/activity.ts'
-import type { Placed } from '../diagnostics/status/views/trees.ts'
+import type { TreeEntry } from '../diagnostics/status/views/trees.ts'
 import type {
   Activity,
   BackendUse,
@@ -20,7 +20,7 @@ import type {
 } from '../ports/activity.ts'
 import { ask, signIn } from './ask.ts'
 import { Branch } from './members.tsx'
-import { change, current, type Model } from './model.ts'
+import { currentModel, type Model, updateModel } from './model.ts'
 import { SignIn, signInFields } from './sign-in.tsx'
 
 const EVERY_MS = 2_000
@@ -138,10 +138,10 @@ function ActivityDetails({
   )
 }
 
-function Row({ row }: { readonly row: Placed<Session> }) {
+function Row({ row }: { readonly row: TreeEntry<Session> }) {
   const { item: session, depth, below } = row
   const { pid, database, user, application, client, query } = session
-  const command = endCommand(row)
+  const command = terminateCommand(row)
   return (
     <tr class={isBusy(session) ? 'busy' : undefined}>
       <th scope="row">
@@ -150,7 +150,7 @@ function Row({ row }: { readonly row: Placed<Session> }) {
       </th>
       <td>
         {below > 0 && <b>blocks {below}, </b>}
-        {sessionWords(session)}
+        {sessionStateText(session)}
         <small>
           {user} in {database}
           {application === '' ? '' : `, ${application}`}
@@ -257,8 +257,8 @@ function percent(share: number): string {
 
 function toggle(event: Event): void {
   const isOpen = event.currentTarget instanceof HTMLDetailsElement && event.currentTarget.open
-  const { activity, state } = current()
-  if (!isOpen) change({ activity: null })
+  const { activity, state } = currentModel()
+  if (!isOpen) updateModel({ activity: null })
   else if (!activity) {
     const first = state?.members.find(({ isLeader }) => isLeader) ?? state?.members.find(({ hasPage }) => hasPage)
     if (first) watch(first.name)
@@ -267,7 +267,7 @@ function toggle(event: Event): void {
 
 function submit(event: SubmitEvent): void {
   event.preventDefault()
-  const { activity } = current()
+  const { activity } = currentModel()
   if (!activity || !(event.currentTarget instanceof HTMLFormElement)) return
   signIn(...signInFields(new FormData(event.currentTarget)))
   watch(activity.member)
@@ -279,22 +279,22 @@ let pollGeneration = 0
 /** Polls a member's activity while it is shown and the page is visible. */
 function watch(member: string): void {
   const begun = { member, found: null, isOpen: false, needsPassword: false, trouble: '' }
-  change({ activity: begun })
+  updateModel({ activity: begun })
   pollGeneration += 1
   const generation = pollGeneration
-  const isShown = (): boolean => pollGeneration === generation && current().activity !== null
+  const isShown = (): boolean => pollGeneration === generation && currentModel().activity !== null
   const step = async (): Promise<void> => {
     if (!isShown()) return
     if (!document.hidden) {
       const answer = await ask(`activity?member=${encodeURIComponent(member)}`, { limitMs: LIMIT_MS })
       if (!isShown()) return
-      if (answer?.status === 401) return change({ activity: { ...begun, needsPassword: true } })
+      if (answer?.status === 401) return updateModel({ activity: { ...begun, needsPassword: true } })
       const document = answer?.status === 200 ? parseJson(answer.text) : undefined
       const found = readActivity(document)
       // `open`: the REST API has no authentication, so the member leaves out the query texts.
       const isOpen = (document as { readonly access?: unknown } | undefined)?.access === 'open'
       const trouble = found ? '' : answer === null ? `${member} does not answer.` : answer.text.slice(0, 200)
-      change({ activity: { ...begun, found, isOpen, trouble } })
+      updateModel({ activity: { ...begun, found, isOpen, trouble } })
     }
     setTimeout(() => void step(), EVERY_MS)
   }

@@ -20,7 +20,7 @@ export interface Answer {
  * Reads lines as they come, until nothing has come for `silenceMs` or the signal aborts.
  * @returns the status, or `null` if there was no answer or it broke off
  */
-export async function follow(
+export async function streamLines(
   path: string,
   options: { readonly silenceMs: number; readonly signal: AbortSignal },
   take: (line: string) => void,

@@ -1,10 +1,10 @@
 import type { Span } from '../diagnostics/incidents/lanes.ts'
-import { storyTitle } from '../diagnostics/incidents/print.ts'
-import { lastThatMatters } from '../diagnostics/incidents/stories.ts'
-import type { Story } from '../diagnostics/incidents/story.ts'
+import { incidentTitle } from '../diagnostics/incidents/print.ts'
+import { lastMajorIncident } from '../diagnostics/incidents/stories.ts'
+import type { Incident } from '../diagnostics/incidents/story.ts'
 import { spanAround } from '../diagnostics/incidents/time-axis.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
-import { change, type Model, type Zoom } from './model.ts'
+import { type Model, updateModel, type Zoom } from './model.ts'
 import { LagPlot, RatePlot } from './plots.tsx'
 import { overlaps, type Scale } from './scale.tsx'
 import { Timeline } from './timeline.tsx'
@@ -58,7 +58,7 @@ export function History({ model, state }: { readonly model: Model; readonly stat
             aria-pressed={'from' in zoom && zoom.from === story.from}
             onClick={() => zoomTo(story)}
           >
-            <span class="number">{number}</span> {storyTitle(story).replace(/\d{4}-\d\d-\d\d /, '')}
+            <span class="number">{number}</span> {incidentTitle(story).replace(/\d{4}-\d\d-\d\d /, '')}
           </button>
         ))}
       </p>
@@ -69,29 +69,29 @@ export function History({ model, state }: { readonly model: Model; readonly stat
   )
 }
 
-function isIncident({ kind }: Story): boolean {
+function isIncident({ kind }: Incident): boolean {
   return kind !== 'start' && kind !== 'refusal'
 }
 
 /** Chooses the initial time range. It is the last hour, or less if a shorter range includes the last incident or nothing older is known. */
 function firstZoom({ stories, lanes }: Model, { at, settings }: ClusterState): Zoom {
-  const last = lastThatMatters(stories)
+  const last = lastMajorIncident(stories)
   const agoMs = last ? at - spanAround(last, settings.ttlMs).from : Number.POSITIVE_INFINITY
   const knownMs = at - Math.min(at, ...[...lanes.values()].map((lane) => lane[0]?.from ?? at))
   const { ms } = RANGES.slice(0, 2).find((range) => range.ms >= agoMs) ?? RANGES[2]
   return { lastMs: Math.min(ms, Math.max(knownMs, 60_000)) }
 }
 
-/** Returns the time range that is shown for an incident (a `Story`). The range grows while the incident is still going on. */
+/** Returns the time range that is shown for an incident (a `Incident`). The range grows while the incident is still going on. */
 function zoomedSpan(incident: Span, { stories }: Model, { at, settings }: ClusterState): Span {
   const { from, until } = spanAround(stories.find((one) => one.from === incident.from) ?? incident, settings.ttlMs)
   return { from, until: Math.max(incident.until, Math.min(until, at)) }
 }
 
 function show(zoom: Zoom): void {
-  change({ zoom, cursor: null })
+  updateModel({ zoom, cursor: null })
 }
 
-export function zoomTo({ from, until }: Story): void {
+export function zoomTo({ from, until }: Incident): void {
   show({ from, until })
 }

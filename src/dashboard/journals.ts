@@ -1,10 +1,10 @@
 import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
 import { type MemberJournal, mergedEvents } from '../diagnostics/incidents/events.ts'
 import { laneOf } from '../diagnostics/incidents/lanes.ts'
-import { findStories } from '../diagnostics/incidents/stories.ts'
+import { findIncidents } from '../diagnostics/incidents/stories.ts'
 import { parseRecord } from '../ports/journal-records.ts'
 import { ask } from './ask.ts'
-import { change, current } from './model.ts'
+import { currentModel, updateModel } from './model.ts'
 
 export const DAY_MS = 24 * 3_600_000
 const AGAIN_MS = 60_000
@@ -25,7 +25,7 @@ let isReading = false
  * the cluster has changed, and otherwise once a minute. It has no timer of its own.
  */
 export async function followJournals(): Promise<void> {
-  const { state } = current()
+  const { state } = currentModel()
   if (!state || isReading) return
   const summary = `${state.verdict.code} ${state.lockOwner} ${state.members.map((one) => one.state).join()}`
   if (summary !== lastSummary) changedAt = Date.now()
@@ -39,9 +39,9 @@ export async function followJournals(): Promise<void> {
   readAt = Date.now()
   isReading = false
   const events = mergedEvents(journals)
-  const stories = findStories(events).filter(({ until }) => until >= sinceMs)
+  const stories = findIncidents(events).filter(({ until }) => until >= sinceMs)
   const lanes = new Map(journals.map((journal) => [journal.member, laneOf(journal, events)]))
-  change({ stories, events, lanes })
+  updateModel({ stories, events, lanes })
 }
 
 async function journalOf(member: string, sinceMs: number): Promise<MemberJournal> {

@@ -3,12 +3,12 @@
 import { render } from 'preact'
 import { VERDICTS } from '../diagnostics/status/verdict-codes.ts'
 import { followJournals } from './journals.ts'
-import { current, type Model, onChange } from './model.ts'
+import { currentModel, type Model, onChange } from './model.ts'
 import { watchClusters } from './overview.tsx'
 import { Page } from './page.tsx'
 import { TONES, toneOf } from './tone.ts'
 import { followWalHistory } from './wal-history.ts'
-import { Watch } from './watch.ts'
+import { LiveStateWatch } from './watch.ts'
 
 const root = document.querySelector('main')
 if (root && location.pathname.endsWith('/clusters')) void watchClusters((page) => render(page, root))
@@ -19,8 +19,8 @@ else if (root) {
     void followJournals()
     void followWalHistory()
   })
-  render(<Page model={current()} />, root)
-  new Watch().start()
+  render(<Page model={currentModel()} />, root)
+  new LiveStateWatch().start()
 }
 
 /** The tab's title and icon show the verdict too, for a user with many tabs. */

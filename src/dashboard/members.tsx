@@ -2,7 +2,7 @@ import { bytesText, spanText } from '../cluster/text/quantities.ts'
 import { roleCell, takeoverCell, witnessWords } from '../diagnostics/status/forecast/takeover-cell.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
 import type { Witness } from '../diagnostics/status/store/raft-group.ts'
-import { type Placed, treesOf } from '../diagnostics/status/views/trees.ts'
+import { type TreeEntry, treesOf } from '../diagnostics/status/views/trees.ts'
 import { MemberActions } from './actions.tsx'
 import type { Model } from './model.ts'
 
@@ -42,7 +42,7 @@ export function Members({ model, state }: { readonly model: Model; readonly stat
 }
 
 /** Orders the members as a tree, with each below the member from which it gets its WAL. */
-function asReplicationTree(members: readonly MemberState[]): readonly Placed<MemberState>[] {
+function asReplicationTree(members: readonly MemberState[]): readonly TreeEntry<MemberState>[] {
   const trees = treesOf(
     members,
     ({ name }) => name,

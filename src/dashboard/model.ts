@@ -1,12 +1,12 @@
 import type { JournalEvent } from '../diagnostics/incidents/events.ts'
-import type { Span, Stretch } from '../diagnostics/incidents/lanes.ts'
-import type { Story } from '../diagnostics/incidents/story.ts'
+import type { RolePeriod, Span } from '../diagnostics/incidents/lanes.ts'
+import type { Incident } from '../diagnostics/incidents/story.ts'
 import type { Action } from '../diagnostics/status/advice/actions.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
 import type { Histories } from '../diagnostics/status/views/wal-series.ts'
 import type { Activity } from '../ports/activity.ts'
 
-/** The whole state of the dashboard page. `change` replaces it, and the page is rendered again. */
+/** The whole state of the dashboard page. `updateModel` replaces it, and the page is rendered again. */
 export interface Model {
   readonly state: ClusterState | null
   /** For how long the server has sent no cluster state. It is 0 while states arrive. */
@@ -16,10 +16,10 @@ export interface Model {
   /** With `open` the API has no authentication, so the page offers no actions. With `read-only` the server accepts no actions from anyone. */
   readonly access: 'open' | 'guarded' | 'read-only'
   /** The incidents that the members' journals show. */
-  readonly stories: readonly Story[]
+  readonly stories: readonly Incident[]
   readonly events: readonly JournalEvent[]
   /** Holds the roles over time of the members whose journals were read. */
-  readonly lanes: ReadonlyMap<string, readonly Stretch[]>
+  readonly lanes: ReadonlyMap<string, readonly RolePeriod[]>
   /** Each member's samples of WAL rate and replication lag. */
   readonly histories: Histories
   /** It is `null` until the user chooses a range. */
@@ -27,7 +27,7 @@ export interface Model {
   /** Where the pointer is on the time axis, from 0 to 1. */
   readonly cursor: number | null
   /** The action whose dialog is open. */
-  readonly asked: Asked | null
+  readonly asked: ActionDialog | null
   /** It is `null` while the page's section on host and sessions is closed. */
   readonly activity: ShownActivity | null
   /** What is shown beside "Copy summary": a confirmation, or the text itself if it could not be copied. */
@@ -47,7 +47,7 @@ export interface ShownActivity {
 }
 
 /** Holds the state of an action's dialog. */
-export interface Asked {
+export interface ActionDialog {
   readonly action: Action
   readonly step: 'asked' | 'password' | 'running' | 'done' | 'refused'
   readonly answer: string
@@ -70,11 +70,11 @@ let model: Model = {
 }
 let show: (model: Model) => void = () => {}
 
-export function current(): Model {
+export function currentModel(): Model {
   return model
 }
 
-export function change(changes: Partial<Model>): void {
+export function updateModel(changes: Partial<Model>): void {
   model = { ...model, ...changes }
   show(model)
 }

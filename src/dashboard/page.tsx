@@ -3,10 +3,10 @@
  * `model.silentMs` is the time since the member that serves the page (`state.teller`) last answered.
  */
 import { spanText } from '../cluster/text/quantities.ts'
-import { storyText, storyTitle } from '../diagnostics/incidents/print.ts'
+import { incidentText, incidentTitle } from '../diagnostics/incidents/print.ts'
 import { reasonWords } from '../diagnostics/incidents/reasons.ts'
-import { isOvertaken, lastThatMatters, overtakenWords } from '../diagnostics/incidents/stories.ts'
-import type { Story } from '../diagnostics/incidents/story.ts'
+import { hasLeaderChangedSince, lastMajorIncident, leaderChangedText } from '../diagnostics/incidents/stories.ts'
+import type { Incident } from '../diagnostics/incidents/story.ts'
 import { otherLosses } from '../diagnostics/status/forecast/takeover-cell.ts'
 import { byUrgency, type Item, isOutage, itemsOf } from '../diagnostics/status/problems/items.ts'
 import { databaseLine } from '../diagnostics/status/reading/database.ts'
@@ -21,7 +21,7 @@ import { Details } from './details.tsx'
 import { Diagram } from './diagram.tsx'
 import { History, zoomTo } from './history.tsx'
 import { Members } from './members.tsx'
-import { change, type Model } from './model.ts'
+import { type Model, updateModel } from './model.ts'
 import { TONES, toneOf } from './tone.ts'
 import { otherPages } from './watch.ts'
 
@@ -177,7 +177,7 @@ function ToDo({ state }: { readonly state: ClusterState }) {
 }
 
 function LastIncident({ model: { stories, copied, state } }: { readonly model: Model }) {
-  const last = lastThatMatters(stories)
+  const last = lastMajorIncident(stories)
   if (!last || !state) return null
   // An incident that is still going on is not in `stories` yet, so during an outage `last` is an earlier incident.
   const { canWrite } = VERDICTS[state.verdict.code]
@@ -189,11 +189,11 @@ function LastIncident({ model: { stories, copied, state } }: { readonly model: M
     <section aria-labelledby="last">
       <h2 id="last">{canWrite ? 'Last incident' : 'Previous incident'}</h2>
       <p>
-        <b>{storyTitle(last)}</b>
+        <b>{incidentTitle(last)}</b>
         <br />
         {reasonWords(last)}
       </p>
-      {isOvertaken(last, state.lockOwner) && <p>{overtakenWords(state.lockOwner)}</p>}
+      {hasLeaderChangedSince(last, state.lockOwner) && <p>{leaderChangedText(state.lockOwner)}</p>}
       <IncidentDetails story={last} title="Details" />
       <button type="button" onClick={() => void copy(chatText(state, last))}>
         Copy summary
@@ -203,7 +203,7 @@ function LastIncident({ model: { stories, copied, state } }: { readonly model: M
         <details>
           <summary>{others.length} more in the last 24 hours</summary>
           {others.map((story) => (
-            <IncidentDetails key={`${story.from} ${story.subject}`} story={story} title={storyTitle(story)} />
+            <IncidentDetails key={`${story.from} ${story.subject}`} story={story} title={incidentTitle(story)} />
           ))}
         </details>
       )}
@@ -211,11 +211,11 @@ function LastIncident({ model: { stories, copied, state } }: { readonly model: M
   )
 }
 
-function IncidentDetails({ story, title }: { readonly story: Story; readonly title: string }) {
+function IncidentDetails({ story, title }: { readonly story: Incident; readonly title: string }) {
   return (
     <details>
       <summary>{title}</summary>
-      <pre tabIndex={0}>{storyText(story)}</pre>
+      <pre tabIndex={0}>{incidentText(story)}</pre>
       <a href="#history" onClick={() => zoomTo(story)}>
         Show on the timeline
       </a>
@@ -223,15 +223,15 @@ function IncidentDetails({ story, title }: { readonly story: Story; readonly tit
   )
 }
 
-function chatText({ scope, verdict }: ClusterState, story: Story): string {
-  return `${scope}: ${VERDICTS[verdict.code].word}. ${verdict.sentence}\n${storyTitle(story)}\n${reasonWords(story)}`
+function chatText({ scope, verdict }: ClusterState, story: Incident): string {
+  return `${scope}: ${VERDICTS[verdict.code].word}. ${verdict.sentence}\n${incidentTitle(story)}\n${reasonWords(story)}`
 }
 
 /** Browsers offer the clipboard API only to HTTPS pages, so there is a fallback. */
 async function copy(text: string): Promise<void> {
   try {
     await navigator.clipboard.writeText(text)
-    change({ copied: 'Copied.' })
+    updateModel({ copied: 'Copied.' })
   } catch {
     const area = document.createElement('textarea')
     area.value = text
@@ -239,6 +239,6 @@ async function copy(text: string): Promise<void> {
     area.select()
     const isCopied = document.execCommand('copy')
     area.remove()
-    change({ copied: isCopied ? 'Copied.' : text })
+    updateModel({ copied: isCopied ? 'Copied.' : text })
   }
 }

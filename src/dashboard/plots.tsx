@@ -5,7 +5,7 @@ import type { ComponentChildren } from 'preact'
 import { bytesText } from '../cluster/text/quantities.ts'
 import { type Histories, type Point, replicationLag, walRate } from '../diagnostics/status/views/wal-series.ts'
 import { clock } from './clock.ts'
-import { current } from './model.ts'
+import { currentModel } from './model.ts'
 import { Axis, Canvas, overlaps, percentAt, type Scale } from './scale.tsx'
 
 /** The style sheet has this many pairs of a colour and a dash pattern. */
@@ -88,7 +88,8 @@ function Plot(props: {
   readonly children: ComponentChildren
 }) {
   const { title, scale, top, unit, isEmpty, legend, children } = props
-  const emptyText = current().histories.size === 0 ? 'no member has sent its samples yet' : 'no samples in this period'
+  const emptyText =
+    currentModel().histories.size === 0 ? 'no member has sent its samples yet' : 'no samples in this period'
   return (
     <figure class="plot" aria-label={title}>
       <figcaption>

@@ -2,7 +2,7 @@ import type { ComponentChildren } from 'preact'
 import type { Span } from '../diagnostics/incidents/lanes.ts'
 import { ticksIn } from '../diagnostics/incidents/time-axis.ts'
 import { clock } from './clock.ts'
-import { change } from './model.ts'
+import { updateModel } from './model.ts'
 
 /** The time axis that the timeline and the plots share. */
 export interface Scale extends Span {
@@ -36,11 +36,11 @@ export function Canvas(props: { readonly scale: Scale; readonly label: string; r
   const point = ({ currentTarget, clientX }: PointerEvent): void => {
     if (!(currentTarget instanceof Element)) return
     const { left, width } = currentTarget.getBoundingClientRect()
-    change({ cursor: (clientX - left) / width })
+    updateModel({ cursor: (clientX - left) / width })
   }
   // A touch fires `leave` as soon as the finger is lifted, which would hide the values at the touched time.
   const leave = ({ pointerType }: PointerEvent): void =>
-    pointerType === 'touch' ? undefined : change({ cursor: null })
+    pointerType === 'touch' ? undefined : updateModel({ cursor: null })
   return (
     <svg
       class="canvas"

@@ -1,7 +1,7 @@
 // The dashboard's chart of the members' roles over time. Each member has a lane, which is a row of stretches: periods in which it had one role
 // (`part`).
 
-import { inferredLane, laneUntil, type Stretch } from '../diagnostics/incidents/lanes.ts'
+import { inferredLane, laneUntil, type RolePeriod } from '../diagnostics/incidents/lanes.ts'
 import type { ClusterState, MemberState } from '../diagnostics/status/state.ts'
 import { replicationLag } from '../diagnostics/status/views/wal-series.ts'
 import { clock } from './clock.ts'
@@ -9,7 +9,7 @@ import type { Model } from './model.ts'
 import { Axis, Canvas, overlaps, percentAt, type Scale } from './scale.tsx'
 
 /** Each role has its own bar height or pattern, so that it can be told apart without colour. Heights are percent of a member's row. */
-const ROLE_BARS: Readonly<Record<Stretch['part'], { readonly word: string; readonly height: number }>> = {
+const ROLE_BARS: Readonly<Record<RolePeriod['part'], { readonly word: string; readonly height: number }>> = {
   leads: { word: 'leader', height: 76 },
   follows: { word: 'replica', height: 24 },
   busy: { word: 'in transition', height: 50 },
@@ -54,7 +54,11 @@ export function Timeline(props: { readonly model: Model; readonly state: Cluster
 }
 
 /** A member's lane comes from its own journal. Without that, it is inferred from the other members' journals and from the replication lag. */
-function laneFor({ name, answers, silentForMs }: MemberState, model: Model, state: ClusterState): readonly Stretch[] {
+function laneFor(
+  { name, answers, silentForMs }: MemberState,
+  model: Model,
+  state: ClusterState,
+): readonly RolePeriod[] {
   const { lanes, events, histories } = model
   const downSince = answers ? null : state.at - (silentForMs ?? 0)
   const own = lanes.get(name) ?? []
@@ -65,7 +69,7 @@ function laneFor({ name, answers, silentForMs }: MemberState, model: Model, stat
   return answers ? lane : laneUntil(lane, state.at, downSince)
 }
 
-function Lane(props: { readonly name: string; readonly lane: readonly Stretch[]; readonly scale: Scale }) {
+function Lane(props: { readonly name: string; readonly lane: readonly RolePeriod[]; readonly scale: Scale }) {
   const { name, lane, scale } = props
   const shown = lane.filter((one) => overlaps(one, scale))
   const words = shown.slice(-6).map(stretchText).join(', ')
@@ -90,7 +94,7 @@ function Lane(props: { readonly name: string; readonly lane: readonly Stretch[];
 }
 
 function Bar(props: {
-  readonly part: Stretch['part']
+  readonly part: RolePeriod['part']
   readonly left: number
   readonly right: number
   readonly title?: string
@@ -106,6 +110,6 @@ function Bar(props: {
   )
 }
 
-function stretchText({ part, from, until }: Stretch): string {
+function stretchText({ part, from, until }: RolePeriod): string {
   return `${ROLE_BARS[part].word} ${clock(from)} to ${clock(until)}`
 }

@@ -2,7 +2,7 @@ import { parseJson } from '../cluster/text/json.ts'
 import { readSamples } from '../diagnostics/status/views/wal-history.ts'
 import { ask } from './ask.ts'
 import { DAY_MS } from './journals.ts'
-import { change, current } from './model.ts'
+import { currentModel, updateModel } from './model.ts'
 
 const REFRESH_MS = 5_000
 const LIMIT_MS = 5_000
@@ -13,11 +13,11 @@ let readAt = Number.NEGATIVE_INFINITY
 
 /** Fetches the new WAL samples of each member for the dashboard's charts. Those of a member that stops answering are kept. */
 export async function followWalHistory(): Promise<void> {
-  const { state } = current()
+  const { state } = currentModel()
   if (!state || performance.now() - readAt < REFRESH_MS) return
   // This keeps a second fetch from starting while one runs.
   readAt = Number.POSITIVE_INFINITY
-  const histories = new Map(current().histories)
+  const histories = new Map(currentModel().histories)
   const read = async (member: string): Promise<void> => {
     const before = histories.get(member) ?? []
     const kept = before.length > SAMPLES_MAX ? [] : before
@@ -28,5 +28,5 @@ export async function followWalHistory(): Promise<void> {
   }
   await Promise.all(state.members.filter(({ hasPage }) => hasPage).map(({ name }) => read(name)))
   readAt = performance.now()
-  change({ histories })
+  updateModel({ histories })
 }

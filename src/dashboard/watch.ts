@@ -1,8 +1,8 @@
 import { parseJson } from '../cluster/text/json.ts'
 import { readState } from '../diagnostics/status/reading/read-state.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
-import { ask, BASE, follow } from './ask.ts'
-import { change, current } from './model.ts'
+import { ask, BASE, streamLines } from './ask.ts'
+import { currentModel, updateModel } from './model.ts'
 
 /**
  * The live stream counts as broken after this long without data. A member sends the cluster's state every second, or every two seconds if other
@@ -18,7 +18,7 @@ const PROBE_MS = 2_000
  * Follows the member's live stream of the cluster's state while the page is visible, so a hidden tab costs nothing. If that member falls
  * silent, the browser moves on to another member's page.
  */
-export class Watch {
+export class LiveStateWatch {
   #stream: AbortController | null = null
   #heardAt = performance.now()
 
@@ -40,7 +40,7 @@ export class Watch {
   async #run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const began = performance.now()
-      const status = await follow('dashboard/state?live=1', { silenceMs: SILENCE_MS, signal }, this.#receive)
+      const status = await streamLines('dashboard/state?live=1', { silenceMs: SILENCE_MS, signal }, this.#receive)
       if (signal.aborted) return
       // The member has too many live viewers, so this page polls.
       if (status === 503) this.#receive((await ask('dashboard/state', { limitMs: SILENCE_MS, signal }))?.text ?? '')
@@ -58,16 +58,16 @@ export class Watch {
 
   #show(state: ClusterState, access: unknown): void {
     this.#heardAt = performance.now()
-    const before = current().state
-    const rates = before && before.at < state.at ? ratesBetween(before, state) : current().rates
-    change({ state, silentMs: 0, rates, access: access === 'guarded' || access === 'read-only' ? access : 'open' })
+    const before = currentModel().state
+    const rates = before && before.at < state.at ? ratesBetween(before, state) : currentModel().rates
+    updateModel({ state, silentMs: 0, rates, access: access === 'guarded' || access === 'read-only' ? access : 'open' })
   }
 
   async #handleSilence(): Promise<void> {
     const silentMs = performance.now() - this.#heardAt
-    change({ silentMs })
+    updateModel({ silentMs })
     if (silentMs < SWITCH_MEMBER_AFTER_MS) return
-    const next = await firstThatAnswers(otherPages(current().state))
+    const next = await firstThatAnswers(otherPages(currentModel().state))
     // The browser loads the other member's own page, which matches that member's API. The address bar then shows which member reports the state.
     if (next !== null) location.replace(`${next}/dashboard${location.hash}`)
   }

@@ -34,7 +34,7 @@ export class SectionReader {
     const value = this.#section[key]
     if (!isTruthy(value)) return null
     if (typeof value === 'object') {
-      this.complain(key, `${textForm(value)} is not a text`)
+      this.addProblem(key, `${textForm(value)} is not a text`)
       return null
     }
     return textForm(value)
@@ -59,7 +59,7 @@ export class SectionReader {
   protocol(key: string): 'http' | 'https' {
     const text = (this.text(key) ?? 'http').toLowerCase()
     if (text === 'http' || text === 'https') return text
-    this.complain(key, `'${text}' is neither http nor https`)
+    this.addProblem(key, `'${text}' is neither http nor https`)
     return 'http'
   }
 
@@ -68,7 +68,7 @@ export class SectionReader {
     if (!isTruthy(value)) return this.#defaultPort
     const port = parseInteger(value)
     if (port !== undefined && isPort(port)) return port
-    this.complain('port', `'${textForm(value)}' is not a port number`)
+    this.addProblem('port', `'${textForm(value)}' is not a port number`)
     return this.#defaultPort
   }
 
@@ -79,7 +79,7 @@ export class SectionReader {
     const withScheme = text.includes('://') ? text : `${defaultScheme}://${text}`
     const url = URL.canParse(withScheme) ? new URL(withScheme) : null
     if (!url || (url.protocol !== 'http:' && url.protocol !== 'https:') || url.hostname === '') {
-      this.complain(key, `is not a URL of the form http[s]://host[:port]`)
+      this.addProblem(key, `is not a URL of the form http[s]://host[:port]`)
       return null
     }
     const protocol = url.protocol === 'https:' ? 'https' : 'http'
@@ -118,14 +118,14 @@ export class SectionReader {
     const port = withPort?.[2] === undefined ? defaultPort : Number(withPort[2])
     const shown = name.includes(':') ? `[${name}]` : name
     if (!isPort(port) || !URL.canParse(`http://${shown}:${port}`)) {
-      this.complain(key, `'${text}' is not of the form host[:port]`)
+      this.addProblem(key, `'${text}' is not of the form host[:port]`)
       return []
     }
     return [{ name: shown, port }]
   }
 
   /** Adds a problem with this key. */
-  complain(key: string, message: string): void {
+  addProblem(key: string, message: string): void {
     this.problems.push({ severity: 'error', key: `${this.#name}.${key}`, message, file: null, line: null })
   }
 }

@@ -70,7 +70,7 @@ export function migratingMembersOf(
 /** The agent that is to run all members after the migration. */
 export const DESTINATIONS = ['matriarch', 'patroni'] as const
 export type Destination = (typeof DESTINATIONS)[number]
-export const TITLES: Readonly<Record<AgentKind, string>> = {
+export const AGENT_TITLES: Readonly<Record<AgentKind, string>> = {
   matriarch: 'Matriarch',
   patroni: 'Patroni',
   unknown: 'not known',
@@ -114,11 +114,11 @@ export function nextStep(facts: MigrationFacts, to: Destination): NextStep {
   if (!facts.isInPods || step.kind !== 'exchange' || !step.member.isLeader) return step
   const successor = facts.members.find((one) => one.kind === to && !one.isLeader && !one.isNofailover)
   if (successor) return { kind: 'switchover', from: step.member.name, to: successor.name }
-  return { kind: 'mend', faults: [`No replica run by ${TITLES[to]} could take over from ${step.member.name}`] }
+  return { kind: 'mend', faults: [`No replica run by ${AGENT_TITLES[to]} could take over from ${step.member.name}`] }
 }
 
 function nextStepOnHosts(facts: MigrationFacts, to: Destination): NextStep {
-  const faults = faultsIn(facts, to)
+  const faults = migrationObstacles(facts, to)
   if (faults.length > 0) return { kind: 'mend', faults }
   if (facts.isPaused) return { kind: 'resume' }
   const unmigrated = facts.members.filter(({ kind }) => kind !== to)
@@ -147,7 +147,7 @@ function nextStepOnHosts(facts: MigrationFacts, to: Destination): NextStep {
 }
 
 /** Lists the reasons not to exchange an agent now. A member whose agent or state is unknown is such a reason. */
-export function faultsIn(
+export function migrationObstacles(
   { members, isPaused, ttl, isMoving }: Omit<MigrationFacts, 'isInPods' | 'isOnRaft'>,
   to: Destination,
 ): string[] {
@@ -203,7 +203,7 @@ function differing(
 }
 
 /** Describes the protection against split-brain now, which depends on the agents of the primary and of the replicas. */
-export function protection(members: readonly MigratingMember[]): string {
+export function splitBrainProtectionText(members: readonly MigratingMember[]): string {
   const leader = members.find(({ isLeader }) => isLeader)
   const names = (kind: AgentKind): string =>
     members

@@ -22,8 +22,8 @@ import type { Log } from '../ports/log.ts'
 import { systemClock } from '../system/clock.ts'
 import { LeaseFile, parseLeaseRecord, printLeaseRecord } from './lease-file.ts'
 import { LeaseGuard } from './lease-guard.ts'
-import { LeasePlace, leaseFolders } from './lease-place.ts'
-import { removeIdleLease, type Strike, takeStrike } from './strike.ts'
+import { LeaseFileLocator, leaseFolders } from './lease-place.ts'
+import { type GuardKill, removeIdleLease, takeGuardKill } from './strike.ts'
 
 const PROGRAM = resolve(`fence/guard-linux-${process.arch}`)
 const skip = LeaseGuard.isAvailable(PROGRAM) ? false : `no lease guard for ${process.platform} ${process.arch}`
@@ -104,7 +104,7 @@ test('the guard kills the server and its busy children when the lease expires, a
   const from = systemClock.now()
   await guard.activate(later(from, 700))
   assert.ok(guard.isRunning)
-  assert.equal(await takeStrike(file), null)
+  assert.equal(await takeGuardKill(file), null)
   assert.equal(await server.exited, 'SIGKILL')
   const after = systemClock.now() - from
   assert.ok(after >= 680, `ended after ${after} ms`)
@@ -114,13 +114,13 @@ test('the guard kills the server and its busy children when the lease expires, a
   assert.equal(living(server.pid), 0)
   assert.equal(strike.pid, server.pid)
   assert.ok(strike.atMs >= wall + 680 && strike.atMs <= systemClock.wallMs() + 20, `${strike.atMs} for ${wall}`)
-  assert.equal(await takeStrike(file), null, 'it is told once')
+  assert.equal(await takeGuardKill(file), null, 'it is told once')
 })
 
 /** Waits for the guard's record of a kill, which it writes only after the kill. */
-async function untilStruck(file: string): Promise<Strike> {
+async function untilStruck(file: string): Promise<GuardKill> {
   for (;;) {
-    const strike = await takeStrike(file)
+    const strike = await takeGuardKill(file)
     if (strike) return strike
     await systemClock.sleep(10, AbortSignal.timeout(5000))
   }
@@ -431,7 +431,7 @@ test('the guard and the agent reject a lease file that is writable by other user
     const second = new LeaseFile(() => Promise.resolve(path))
     await assert.rejects(second.read(), /is open to other users|is a symbolic link|is not a regular file/)
     await assert.rejects(second.write(record), /is open to other users|is a symbolic link|is not a regular file/)
-    assert.equal(await takeStrike(path), null)
+    assert.equal(await takeGuardKill(path), null)
   }
   assert.ok(living(server.pid) >= 3)
 })
@@ -443,7 +443,7 @@ test('without a folder for the lease file no guard runs, which is logged once an
   const log = recordedLog()
   const problems = new MemberProblems()
   const guard = new LeaseGuard(
-    { program: PROGRAM, file: () => new LeasePlace('/data', log, ['/nowhere']).path(), safetyMarginMs: 0 },
+    { program: PROGRAM, file: () => new LeaseFileLocator('/data', log, ['/nowhere']).path(), safetyMarginMs: 0 },
     { clock: systemClock, log, problems, postmaster: () => ({ pid: server.pid, startTicks: 1 }), onDeath: () => {} },
   )
   for (let cycle = 0; cycle < 3; cycle += 1) assert.ok(await guard.activate(later(systemClock.now(), 5000)))
@@ -460,7 +460,7 @@ test('without a folder for the lease file no guard runs, which is logged once an
 test('without /dev/shm and /tmp the lease file lies in the data directory, in a folder that copies of the database leave out', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'guard-data-'))
   t.after(() => rmSync(dataDir, { recursive: true, force: true }))
-  const place = new LeasePlace(
+  const place = new LeaseFileLocator(
     dataDir,
     quiet,
     leaseFolders(dataDir).filter((one) => one.startsWith(dataDir)),
@@ -479,13 +479,13 @@ test("if another user has already created a folder with the name of the lease fi
   await asStranger(async () => mkdirSync(join(shared, 'matriarch-65533')))
   await asServerUser(async () => {
     const log = recordedLog()
-    const place = new LeasePlace('/var/lib/data', log, [shared])
+    const place = new LeaseFileLocator('/var/lib/data', log, [shared])
     const path = await place.path()
     assert.match(path, /\/matriarch-65533-\w{6}\/-var-lib-data-[0-9a-f]{16}\.lease$/)
     const lease = new LeaseFile(() => place.path())
     await lease.write({ generation: 1, deadlineMs: 0, pid: 1, startTicks: 1, sequence: 1, writtenMs: 1 })
     await lease.close()
-    assert.equal(await new LeasePlace('/var/lib/data', log, [shared]).path(), path, 'the next agent finds it')
+    assert.equal(await new LeaseFileLocator('/var/lib/data', log, [shared]).path(), path, 'the next agent finds it')
     assert.equal(log.lines.length, 2)
     assert.match(log.lines[0] ?? '', /^ERROR Another user of this machine may be trying to disarm the lease guard/)
     await removeIdleLease(path)

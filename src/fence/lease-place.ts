@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
 import { checkOwnFolder } from '../files/own-folder.ts'
-import { type OwnPlace, ownPlace, usualFolder } from '../files/own-place.ts'
+import { type PrivateFilePath, privateFilePath, usualFolder } from '../files/own-place.ts'
 import type { Log } from '../ports/log.ts'
 
 /** A file system in memory comes first, so that a hung disk delays neither the renewal nor the guard. */
@@ -13,7 +13,7 @@ const FOLDERS = ['/dev/shm', '/tmp']
  * Chooses the path of the lease file, in which the agent renews its lease and which the lease guard (a separate process) watches. The path for a data
  * directory is always the same, because a new agent has to find the file that the previous agent's guard still watches.
  */
-export class LeasePlace {
+export class LeaseFileLocator {
   readonly #name: string
   readonly #log: Log
   readonly #folders: readonly string[]
@@ -39,7 +39,7 @@ export class LeasePlace {
     const refusals: string[] = []
     for (const folder of this.#folders.filter((one) => existsSync(one))) {
       try {
-        const place = await ownPlace(folder, this.#name)
+        const place = await privateFilePath(folder, this.#name)
         this.#logObstacle(place)
         return place.path
       } catch (error) {
@@ -50,7 +50,7 @@ export class LeasePlace {
   }
 
   /** Logs once that the usual folder could not be used, and why. */
-  #logObstacle({ path, obstacle }: OwnPlace): void {
+  #logObstacle({ path, obstacle }: PrivateFilePath): void {
     if (obstacle === null || obstacle === this.#loggedObstacle) return
     this.#loggedObstacle = obstacle
     this.#log.error(

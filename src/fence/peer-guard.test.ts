@@ -126,7 +126,7 @@ test(
     const [first, next] = [newGuard(), newGuard()]
     const terms = { ...TERMS, nonVoters: [] }
     await first.bind(inMs(0), 60_000, TERMS)
-    first.keep(terms)
+    first.saveTerms(terms)
     await untilBoth('T')
     assert.deepEqual(await next.inherit(), { terms })
     await next.unbind()

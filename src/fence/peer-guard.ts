@@ -136,7 +136,7 @@ export class PeerLeaseGuard implements PeerGuard {
     }
   }
 
-  keep(terms: LeaseTerms): void {
+  saveTerms(terms: LeaseTerms): void {
     try {
       if (this.#binding) writeTerms(this.#binding, terms)
     } catch (error) {

@@ -8,7 +8,7 @@ import { openOwn } from '../files/own-file.ts'
 import { parseLeaseRecord, RECORD_BYTES } from './lease-file.ts'
 
 /** The lease guard has killed a server. */
-export interface Strike {
+export interface GuardKill {
   /** The wall-clock time of the kill, in milliseconds since 1970. */
   readonly atMs: number
   /** The process id of the postmaster. */
@@ -20,7 +20,7 @@ const MAGIC = 0x5352544d
 const BYTES = 32
 
 /** Reads the guard's record of a kill and removes it from the lease file, so that it is reported at most once. `null`: there was no kill. */
-export async function takeStrike(leaseFile: string): Promise<Strike | null> {
+export async function takeGuardKill(leaseFile: string): Promise<GuardKill | null> {
   const file = await openOwn(leaseFile, 'update').catch(() => null)
   if (!file) return null
   try {
@@ -55,7 +55,7 @@ async function isIdle(leaseFile: string): Promise<boolean> {
   }
 }
 
-function parseStrike(buffer: Buffer): Strike | null {
+function parseStrike(buffer: Buffer): GuardKill | null {
   let check = 0n
   for (let at = 0; at < BYTES - 8; at += 8) check ^= buffer.readBigUInt64LE(at)
   if (buffer.readUInt32LE(0) !== MAGIC || buffer.readBigUInt64LE(BYTES - 8) !== check) return null

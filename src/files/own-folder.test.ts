@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path'
 import { after, beforeEach, test } from 'node:test'
 import { asServerUser, asStranger, needsRoot } from '../../test/support/other-user.ts'
 import { isPrivateFolder, ownFolder } from './own-folder.ts'
-import { ownPlace } from './own-place.ts'
+import { privateFilePath } from './own-place.ts'
 
 /** This folder is world-writable and sticky, like `/tmp`. */
 let shared = ''
@@ -49,30 +49,30 @@ test("another user's folder is not private", { skip: needsRoot }, async () => {
   assert.equal(await isPrivateFolder(path), false)
 })
 
-test("ownPlace returns a path in a folder named after the user's ID, and the same path on a second call", async () => {
-  const place = await ownPlace(shared, 'a')
+test("privateFilePath returns a path in a folder named after the user's ID, and the same path on a second call", async () => {
+  const place = await privateFilePath(shared, 'a')
   assert.deepEqual(place, { path: join(shared, `matriarch-${process.geteuid?.()}`, 'a'), obstacle: null })
-  assert.deepEqual(await ownPlace(shared, 'a'), place)
+  assert.deepEqual(await privateFilePath(shared, 'a'), place)
 })
 
-test('if another user has already created a folder of that name, ownPlace uses a folder with a random suffix, and finds it again later', {
+test('if another user has already created a folder of that name, privateFilePath uses a folder with a random suffix, and finds it again later', {
   skip: needsRoot,
 }, async () => {
   const usual = join(shared, 'matriarch-65533')
   await asStranger(() => mkdir(usual, { mode: 0o777 }))
   await asStranger(() => mkdir(`${usual}-0`, { mode: 0o777 }))
   await asServerUser(async () => {
-    const place = await ownPlace(shared, 'a')
+    const place = await privateFilePath(shared, 'a')
     assert.match(basename(dirname(place.path)), /^matriarch-65533-\w{6}$/)
     assert.match(place.obstacle ?? '', /matriarch-65533 belongs to another user \(uid 65534\)/)
     await writeFile(place.path, '')
-    assert.deepEqual(await ownPlace(shared, 'a'), place)
+    assert.deepEqual(await privateFilePath(shared, 'a'), place)
     assert.equal((await readdir(shared)).length, 3)
   })
   const [found] = (await readdir(shared)).filter((name) => /-\w{6}$/.test(name))
   await rename(usual, join(shared, 'gone'))
   await asServerUser(async () => {
-    const again = await ownPlace(shared, 'a')
+    const again = await privateFilePath(shared, 'a')
     assert.deepEqual(again, { path: join(shared, found ?? '', 'a'), obstacle: null }, 'where the file is')
   })
 })

@@ -6,7 +6,7 @@ import { checkOwnFolder, ownFolder } from './own-folder.ts'
 /** Another user can create any number of folders with a matching name, so the search is limited. */
 const FOLDERS_CHECKED_MAX = 1000
 
-export interface OwnPlace {
+export interface PrivateFilePath {
   readonly path: string
   /** Why the usual folder cannot be used, or `null` if it can. Another user has no honest reason to take that name. */
   readonly obstacle: string | null
@@ -17,7 +17,7 @@ export interface OwnPlace {
  * goes into the private folder `matriarch-UID`. If another user has taken that name, the folder gets an unpredictable suffix, and the next
  * process recognizes it by the file in it.
  */
-export async function ownPlace(base: string, file: string): Promise<OwnPlace> {
+export async function privateFilePath(base: string, file: string): Promise<PrivateFilePath> {
   const usual = usualFolder(base)
   const random = await randomFolders(usual)
   let obstacle: string | null = null

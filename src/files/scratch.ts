@@ -11,22 +11,22 @@ export interface Scratch {
   readonly prefix: string
   /** The texts of the files that the folder begins with, by name. Only their owner can read them. */
   readonly files?: Readonly<Record<string, string>>
-  /** Default: `scratchPlaces()`. */
+  /** Default: `scratchDirectories()`. */
   readonly places?: readonly string[]
 }
 
 /** Any program on the host can fill the temporary directory, so no work may depend on that alone. */
-export function scratchPlaces(): readonly string[] {
+export function scratchDirectories(): readonly string[] {
   return [tmpdir(), '/dev/shm']
 }
 
 /** Runs `use` once, with a private folder in the first place that has room, and removes the folder afterwards. */
 export async function withScratchFolder<T>(
-  { prefix, files = {}, places = scratchPlaces() }: Scratch,
+  { prefix, files = {}, places = scratchDirectories() }: Scratch,
   use: (folder: string) => Promise<T>,
 ): Promise<T> {
   const remove = (path: string): Promise<void> => rm(path, { recursive: true, force: true })
-  const folder = await inFirstPlace(places, async (place) => {
+  const folder = await inFirstUsableDirectory(places, async (place) => {
     const made = await mkdtemp(join(place, prefix))
     try {
       for (const [name, text] of Object.entries(files)) await writeFile(join(made, name), text, { mode: 0o600 })
@@ -46,7 +46,10 @@ export async function withScratchFolder<T>(
 }
 
 /** @throws the errors of all places, if `put` succeeds in none */
-export async function inFirstPlace<T>(places: readonly string[], put: (place: string) => Promise<T>): Promise<T> {
+export async function inFirstUsableDirectory<T>(
+  places: readonly string[],
+  put: (place: string) => Promise<T>,
+): Promise<T> {
   const errors: string[] = []
   for (const place of new Set(places)) {
     try {

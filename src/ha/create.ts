@@ -5,7 +5,7 @@ import { Alarm } from './alarm.ts'
 import { type ActionStep, LongActions } from './long-action.ts'
 import { Mutex } from './mutex.ts'
 import { newMemory } from './new-memory.ts'
-import { did, type Ha, type World } from './world.ts'
+import { type Ha, journalAction, type World } from './world.ts'
 
 /**
  * Creates the HA core of one agent.
@@ -17,8 +17,13 @@ export function createHa(world: World, dynamicConfig: JsonObject, timing: Timing
     world.log.error(`Unexpected exception in ${text}`, error)
   const onStep = (step: ActionStep): void => {
     const detail = { action: step.action.kind, text: step.action.text }
-    if (step.step === 'begun') did(ha, 'begin action', detail)
-    else did(ha, 'end action', { ...detail, tookMs: Math.round(step.tookMs), ...(step.failed ? { failed: true } : {}) })
+    if (step.step === 'begun') journalAction(ha, 'begin action', detail)
+    else
+      journalAction(ha, 'end action', {
+        ...detail,
+        tookMs: Math.round(step.tookMs),
+        ...(step.failed ? { failed: true } : {}),
+      })
   }
   const ha: Ha = {
     ...world,

@@ -2,7 +2,7 @@ import type { Wait } from '../cluster/reports/waits.ts'
 import type { Cycle } from './world.ts'
 
 /** Shows in `status` what keeps this member from becoming the primary, and runs a cycle when that wait ends. */
-export function noteWait({ memory, alarm }: Pick<Cycle, 'memory' | 'alarm'>, wait: Wait | null): void {
+export function reportWait({ memory, alarm }: Pick<Cycle, 'memory' | 'alarm'>, wait: Wait | null): void {
   memory.wait = wait
   if (wait?.until != null) alarm.set(wait.until)
 }

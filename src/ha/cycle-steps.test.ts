@@ -6,7 +6,7 @@ import { printJson } from '../cluster/text/json.ts'
 import { lsn } from '../cluster/wal/lsn.ts'
 import { timeline } from '../cluster/wal/timeline.ts'
 import { receiveFailsafe } from './lease/failsafe.ts'
-import { endCheckpoint } from './promotion/first-checkpoint.ts'
+import { forgetFirstCheckpoint } from './promotion/first-checkpoint.ts'
 import { Scene } from './testing/scene.ts'
 
 const PRIMARY = { name: 'b', conn_url: 'postgres://b:5432/postgres', api_url: 'http://b:8008/patroni' }
@@ -254,7 +254,7 @@ test('a primary forgets the timeline that it had as a replica, even during a DCS
 
 test('after a promotion the primary runs a checkpoint, and its member key shows checkpoint_after_promote: false until that has ended', async () => {
   const s = new Scene().primary()
-  endCheckpoint(s.ha)
+  forgetFirstCheckpoint(s.ha)
   s.server.timeline = 2
   Object.assign(s.ha.dataDirectory, {
     controlData: async () => ({ checkpointTimeline: 1, clusterState: 'in production' }),

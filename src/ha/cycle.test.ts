@@ -4,7 +4,7 @@ import { printJson } from '../cluster/text/json.ts'
 import { lsn } from '../cluster/wal/lsn.ts'
 import { timeline } from '../cluster/wal/timeline.ts'
 import type { RuleId } from './messages.ts'
-import { noteStartOrdered } from './recovery/start.ts'
+import { recordStartRequested } from './recovery/start.ts'
 import { Scene, SYSTEM_ID } from './testing/scene.ts'
 
 interface Case {
@@ -320,7 +320,7 @@ const CASES: readonly Case[] = [
     title: 'a primary whose start has failed releases the lock',
     scene: (s) => {
       s.primary().stopped('in production')
-      noteStartOrdered(s.ha.memory)
+      recordStartRequested(s.ha.memory)
     },
     rule: 'lock-removed-start-failed',
     did: ['on_role_change demoted', 'release'],

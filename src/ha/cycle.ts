@@ -9,7 +9,7 @@ import { beginCycle } from './local-server.ts'
 import { publishMember } from './member-key.ts'
 import { type CycleResult, result } from './messages.ts'
 import { beginProgressWatch, mustLetLockExpire, watchProgress } from './progress/watch.ts'
-import { settleWalOnDisk } from './recovery/start.ts'
+import { clearUnreadWalEnd } from './recovery/start.ts'
 import { DUTIES } from './situation/duties.ts'
 import { endExpiredState } from './situation/lifetimes.ts'
 import { situationOf } from './situation/situation.ts'
@@ -69,7 +69,7 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
     if (c.storeFailed) return done
     return (await upkeep(c, facts)) ?? done
   })
-  settleWalOnDisk(memory)
+  clearUnreadWalEnd(memory)
   // The member key is left as it is while fast failover has suspended the server. That server cannot report its timeline, and fast failover needs the
   // one in the key to recognize a successor.
   if (c.storeFailed || ha.fastFailover?.awaitedBeforeResuming()) return outcome

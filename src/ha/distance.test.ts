@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '../../test/support/manual-clock.ts'
-import { unattendedServer } from './leadership/gathering/unattended-server.ts'
+import { probeSuspectedPrimary } from './leadership/gathering/unattended-server.ts'
 import { Witness } from './progress/witness.ts'
 import { Scene } from './testing/scene.ts'
 
@@ -41,7 +41,7 @@ test('an election finds a distant former leader that still runs, and waits only 
     const { ha, timed } = await standby(roundTripMs, answerMs)
     const { settings, store } = ha.memory
     const view = { ...(store.view ?? assert.fail()), leader: null }
-    return timed(unattendedServer({ ...ha, view, settings, signal: t.signal }).then((found) => found?.role))
+    return timed(probeSuspectedPrimary({ ...ha, view, settings, signal: t.signal }).then((found) => found?.role))
   }
   assert.deepEqual(await role(200, 1650), ['primary', 1650])
   assert.deepEqual(await role(0, Infinity), ['unknown', 700])

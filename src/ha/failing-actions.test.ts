@@ -33,7 +33,7 @@ const REPEATED: readonly Case[] = [
   {
     action: 'bootstrap (without leader)',
     scene: (s) => Object.assign(s.leader(null).stopped('').server, { directory: { kind: 'empty' } }),
-    fails: { copies: { ...noCopy.copies, areMadeWithoutSource: () => true } },
+    fails: { copies: { ...noCopy.copies, needNoSource: () => true } },
   },
   {
     action: 'restarting after failure',

@@ -1,8 +1,8 @@
 /** The duties of the member that has the lock, apart from the promotion. */
 
-import { pending } from '../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../cluster/keys/failover-request.ts'
 import { stepDown } from './demotion/step-down.ts'
-import { endIdlePrimary } from './failures/idle-primary.ts'
+import { giveUpIfNeverPromoted } from './failures/idle-primary.ts'
 import { endStalledPrimary } from './failures/stalled-primary.ts'
 import { waitOrFailOver } from './failures/starting.ts'
 import { armFence } from './lease/lease.ts'
@@ -13,7 +13,7 @@ import { checkpointAfterPromotion } from './promotion/first-checkpoint.ts'
 import { watchPromotionRequest } from './promotion/passing-on.ts'
 import { finishSlowPromotion } from './promotion/stuck-promotion.ts'
 import { handleRequestAsLeader, manualFailover } from './requests/failover-request.ts'
-import { notePrimaryRecord } from './retention/archive-need.ts'
+import { rememberPrimaryRecord } from './retention/archive-need.ts'
 import type { Facts } from './situation/situation.ts'
 import type { Survey } from './situation/survey.ts'
 import { publishHistory } from './status.ts'
@@ -27,7 +27,7 @@ import type { Cycle } from './world.ts'
  */
 export async function handOverIfDue(c: Cycle, { lock }: Facts): Promise<CycleResult | null> {
   if (lock === 'won') return null
-  const unfit = manualFailover(c) ? null : ((await endStalledPrimary(c)) ?? (await endIdlePrimary(c)))
+  const unfit = manualFailover(c) ? null : ((await endStalledPrimary(c)) ?? (await giveUpIfNeverPromoted(c)))
   return unfit ?? handleRequestAsLeader(c)
 }
 
@@ -35,7 +35,7 @@ export async function handOverIfDue(c: Cycle, { lock }: Facts): Promise<CycleRes
  * Arms the fence (the watchdog and the lease guard), or steps down. Without it this server would go on taking writes beside its successor if the
  * agent hung.
  */
-export async function keepFenced(c: Cycle): Promise<CycleResult | null> {
+export async function armFenceOrStepDown(c: Cycle): Promise<CycleResult | null> {
   if (await armFence(c)) return null
   await stepDown(c, 'fence cannot be activated')
   return result('demote-fence')
@@ -47,8 +47,8 @@ export async function serveAsPrimary(
     Pick<Cycle, 'alarm' | 'slots' | 'dataDirectory' | 'coordinator' | 'probes' | 'actions' | 'wake' | 'problems'>,
   { lock }: Facts,
 ): Promise<CycleResult> {
-  notePrimaryRecord(c, true)
-  c.postgres.becomes('primary')
+  rememberPrimaryRecord(c, true)
+  c.postgres.setRole('primary')
   finishSlowPromotion(c)
   c.coordinator.announcePrimary()
   await checkpointAfterPromotion(c)
@@ -75,10 +75,10 @@ export async function watchLongAction(c: Cycle, { action }: Survey): Promise<Cyc
  * In a pause, releases the lock of a member whose server is no primary. It keeps the lock if a request names it as the candidate, because its
  * promotion is then under way.
  */
-export async function giveUpIdleLock(
+export async function releaseLockInPause(
   c: Pick<Cycle, 'name' | 'view' | 'signal' | 'memory' | 'clock' | 'dcs' | 'log' | 'journal'>,
 ): Promise<CycleResult> {
-  if (pending(c.view.failover)?.candidate === c.name) return result('waiting-to-become-primary')
+  if (pendingRequest(c.view.failover)?.candidate === c.name) return result('waiting-to-become-primary')
   await deleteLock(c, c.signal, null)
   return result('paused-lock-removed-not-primary')
 }

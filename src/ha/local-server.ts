@@ -32,7 +32,7 @@ export function beginCycle(memory: PositionMemory): void {
 }
 
 /** Queries the running server once per cycle, and remembers its WAL position. `null`: it cannot be queried now. */
-export async function observation(c: ServerScope): Promise<Observation | null> {
+export async function observeServer(c: ServerScope): Promise<Observation | null> {
   if (!c.postgres.isAlive()) return null
   const outcome = await c.sql.observe(c.signal)
   return outcome.kind === 'observed' ? rememberPosition(c.memory, outcome.observation) : null
@@ -99,14 +99,14 @@ export function forgetTimeline(memory: PositionMemory): void {
  */
 export function correctTimeline(memory: PositionMemory, seen: Observation): void {
   change(memory, { timeline: seen.inRecovery ? (streamedTimeline(seen) ?? memory.position.timeline) : null })
-  if (streamedTimeline(seen) !== null) noteWalEnd(memory, seen, observedWalEnd(seen))
+  if (streamedTimeline(seen) !== null) recordProvenWalEnd(memory, seen, observedWalEnd(seen))
 }
 
 /**
  * Remembers the proven end of the WAL. One proof is enough until the server is restarted, because after the proof the received and replayed
  * positions show where the WAL ends.
  */
-export function noteWalEnd(memory: PositionMemory, seen: Observation, end: WalEnd | null): void {
+export function recordProvenWalEnd(memory: PositionMemory, seen: Observation, end: WalEnd | null): void {
   const run = runOf(seen)
   // A slow measurement from before a restart must not replace the proof for the server that runs now.
   if (end !== null && memory.position.proof?.run !== run) change(memory, { proof: { run, end }, measuring: null })
@@ -140,7 +140,7 @@ export async function learnTimeline(
   const asked = streamed === null ? await c.sql.identifyTimeline(signal) : null
   const timeline = streamed ?? asked ?? c.memory.position.timeline
   change(c.memory, { timeline: isPromoting ? null : timeline })
-  noteWalEnd(c.memory, seen, observedWalEnd(seen))
+  recordProvenWalEnd(c.memory, seen, observedWalEnd(seen))
   const { proof } = c.memory.position
   if (asked !== null && proof?.run === runOf(seen))
     change(c.memory, { proof: { ...proof, replayed: { lsn: seen.replayedLsn, timeline: asked } } })

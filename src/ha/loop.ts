@@ -11,7 +11,7 @@ import { withBudget } from '../ports/clock.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
 import { runCycle } from './cycle.ts'
 import { isLeader } from './lease/lease.ts'
-import { type CycleResult, isHeartbeat } from './messages.ts'
+import { type CycleResult, isNoActionRule } from './messages.ts'
 import { quickStallLimitMs, watchDisk } from './progress/quick-stall.ts'
 import { archiveFacts } from './retention/archive-need.ts'
 import type { Ha } from './world.ts'
@@ -208,7 +208,7 @@ async function logErrors(ha: Pick<Ha, 'log'>, step: () => Promise<void>): Promis
 /** Whether another member holds the lock, and this cycle had nothing to do. */
 function isIdleFollower({ memory, name }: Pick<Ha, 'name' | 'memory'>, result: CycleResult): boolean {
   const { view } = memory.store
-  return view !== null && isLocked(view) && lockOwner(view) !== name && isHeartbeat(result.rule)
+  return view !== null && isLocked(view) && lockOwner(view) !== name && isNoActionRule(result.rule)
 }
 
 /** The fields of a member key whose change the other members must notice at once. */

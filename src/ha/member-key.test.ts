@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { longAction } from '../cluster/reports/long-action.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { memberData } from './member-key.ts'
-import { endCheckpoint } from './promotion/first-checkpoint.ts'
+import { forgetFirstCheckpoint } from './promotion/first-checkpoint.ts'
 import { Scene } from './testing/scene.ts'
 
 const never = new AbortController().signal
@@ -24,7 +24,7 @@ test('the key of a primary has its position and timeline, and says that its firs
   const s = new Scene().primary()
   const data = await memberData(s.ha, never)
   assert.deepEqual(Object.keys(data), 'conn_url,api_url,state,role,version,routers,xlog_location,timeline'.split(','))
-  endCheckpoint(s.ha)
+  forgetFirstCheckpoint(s.ha)
   assert.equal((await memberData(s.ha, never))['checkpoint_after_promote'], false)
   s.nowMs += 30_000
   assert.equal('checkpoint_after_promote' in (await memberData(s.ha, never)), false, 'only a leader says so')

@@ -13,7 +13,7 @@ import { elapsedMs, later } from '../cluster/time.ts'
 import type { StoreOutcome } from '../ports/dcs.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 import { isUnrepaired } from './data/comparison-plan.ts'
-import { isLeftBehind, reportDeadTimeline } from './data/dead-timeline.ts'
+import { hasWalPastFork, reportDeadTimeline } from './data/dead-timeline.ts'
 import { CLAIM_KEY } from './data/rebuild-turn.ts'
 import { isLeader } from './lease/lease.ts'
 import { correctTimeline, learnTimeline } from './local-server.ts'
@@ -21,7 +21,7 @@ import type { Memory } from './memory.ts'
 import { reportArchiving } from './retention/archiving.ts'
 import type { OwnReport } from './state/own-report.ts'
 import { reportForeignSenders } from './sync/foreign-senders.ts'
-import { type Ha, inStore, saw } from './world.ts'
+import { type Ha, journalSeen, withDcsBudget } from './world.ts'
 
 export const NO_REPORT: OwnReport = {
   problems: [],
@@ -38,7 +38,7 @@ function updateReport(memory: Pick<Memory, 'report'>, changes: Partial<OwnReport
 type TagScope = Pick<Ha, 'memory' | 'identity' | 'actions' | 'name'>
 
 /** Whether the agent is stopping or restarting this standby while it could be chosen as a synchronous standby, so that commits would wait for it. */
-export function isLeaving(ha: TagScope): boolean {
+export function isStandbyBeingStopped(ha: TagScope): boolean {
   const { settings, store, sync } = ha.memory
   const stopsServer = sync.isFinalStop || ha.actions.running?.kind === 'restart'
   return stopsServer && syncMode(settings) !== 'off' && store.owner !== ha.name && !isNosync(ha.identity().tags)
@@ -53,7 +53,7 @@ export function effectiveTags(ha: TagScope): Tags {
   const withoutSync = { ...tags, nosync: true, sync_priority: 0 }
   // A crashed primary with unreadable WAL may have tables that are newer than its WAL. A copy of them would look healthy, and could lead.
   if (ha.memory.wal.doubt?.kind === 'unreadable primary') return { ...withoutSync, clonefrom: false }
-  return isLeaving(ha) ? withoutSync : tags
+  return isStandbyBeingStopped(ha) ? withoutSync : tags
 }
 
 /** A diverged member cannot take over, and its logical slots point into WAL that the cluster has left. */
@@ -117,7 +117,7 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   }
   reportDeadTimeline(ha)
   reportForeignSenders(ha)
-  tellProblems(ha)
+  journalProblemChanges(ha)
   Object.assign(data, problemsJson(problems.list))
   return data
 }
@@ -138,12 +138,12 @@ function sampleOverload({ memory, clock }: Pick<Ha, 'memory' | 'clock'>): readon
 }
 
 /** Journals each change of the problems, so that `why` can tell when a problem began and ended. */
-export function tellProblems(ha: Pick<Ha, 'memory' | 'journal' | 'problems'>): void {
+export function journalProblemChanges(ha: Pick<Ha, 'memory' | 'journal' | 'problems'>): void {
   const { list } = ha.problems
   const { problems } = ha.memory.report
   if (list === problems || (list.length === 0 && problems.length === 0)) return
   updateReport(ha.memory, { problems: list })
-  saw(ha, 'problems', { texts: list.map(({ text }) => text), codes: list.map(({ code }) => code) })
+  journalSeen(ha, 'problems', { texts: list.map(({ text }) => text), codes: list.map(({ code }) => code) })
 }
 
 const DAMAGED_PAGES =
@@ -177,7 +177,7 @@ async function walPositionFields(
   else if (observation.hasRestoreCommand) data['replication_state'] = 'in archive recovery'
   const timeline = await learnTimeline(ha, observation, signal)
   if (timeline !== null && timeline > 0) data['timeline'] = timeline
-  updateReport(ha.memory, { isLeftBehind: isLeftBehind(ha, observation, timeline) ?? ha.memory.report.isLeftBehind })
+  updateReport(ha.memory, { isLeftBehind: hasWalPastFork(ha, observation, timeline) ?? ha.memory.report.isLeftBehind })
   return data
 }
 
@@ -194,7 +194,7 @@ export async function publishMember(
   signal: AbortSignal,
 ): Promise<StoreOutcome['kind']> {
   const data = await memberData(ha, signal)
-  const outcome = await inStore({ ...ha, signal }, (budget) => ha.dcs.touchMember(data, budget))
+  const outcome = await withDcsBudget({ ...ha, signal }, (budget) => ha.dcs.touchMember(data, budget))
   if (!signal.aborted) reportWrite(ha, outcome)
   return outcome.kind
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { printJson } from '../cluster/text/json.ts'
 import { lsn } from '../cluster/wal/lsn.ts'
-import { isHeartbeat, result } from './messages.ts'
+import { isNoActionRule, result } from './messages.ts'
 import { Scene } from './testing/scene.ts'
 
 test('the result lines of cycles are exactly those that outside tools look for', () => {
@@ -58,8 +58,8 @@ test('the result lines that begin with "no action" are classed as routine heartb
     result('following-standby-leader', 'a', 'b'),
     result('no-action', 'a'),
   ]
-  for (const { rule, text } of quiet) assert.ok(isHeartbeat(rule) && text.startsWith('no action. I am ('), rule)
-  assert.equal(isHeartbeat('promote-by-acquiring'), false)
+  for (const { rule, text } of quiet) assert.ok(isNoActionRule(rule) && text.startsWith('no action. I am ('), rule)
+  assert.equal(isNoActionRule('promote-by-acquiring'), false)
 })
 
 test('a member that stands back in a race says why, in the words that outside tools match', async () => {

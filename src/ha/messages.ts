@@ -147,7 +147,7 @@ export function fatal<R extends RuleId>(rule: R, ...facts: Parameters<(typeof TE
 }
 
 /** Whether the line only says that nothing has happened. The log may thin out such lines. */
-export function isHeartbeat(rule: RuleId): boolean {
+export function isNoActionRule(rule: RuleId): boolean {
   return [
     'leader-with-lock',
     'standby-leader-with-lock',

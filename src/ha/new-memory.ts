@@ -19,7 +19,7 @@ import { NO_REBUILD } from './rebuild/rebuild.ts'
 import { NO_START } from './recovery/start.ts'
 import { PARTNER_NOT_ASKED } from './site/inquiry.ts'
 import { NO_READINESS } from './sync/readiness.ts'
-import { nothingRead } from './view-loading.ts'
+import { initialLastRead } from './view-loading.ts'
 
 export function newMemory(
   dynamicConfig: JsonObject,
@@ -27,7 +27,7 @@ export function newMemory(
   startedAt: Instant = LONG_AGO,
 ): Memory {
   return {
-    store: nothingRead(dynamicConfig, timing),
+    store: initialLastRead(dynamicConfig, timing),
     settings: clusterSettings(dynamicConfig, timing),
     lease: NO_LEASE,
     idleness: NOT_IDLE,

@@ -4,7 +4,7 @@ import { type Instant, LONG_AGO, later } from '../cluster/time.ts'
 import { ZERO_LSN } from '../cluster/wal/lsn.ts'
 import type { ProbeReadings } from '../ports/postgres-probes.ts'
 import { enroll } from './fast-failover/enrollment.ts'
-import { Evidence } from './fast-failover/evidence.ts'
+import { TimeoutEvidence } from './fast-failover/evidence.ts'
 import { extendLease } from './lease/lease.ts'
 import { renewWithinLease } from './lock/remaining-lease.ts'
 import { findStalls } from './progress/findings.ts'
@@ -32,7 +32,7 @@ test("a slow enrollment is blamed on the network only if the agent's own waits d
       scene.nowMs += 690
       return { kind: 'granted', ticket: 't' }
     }
-    const c = { ...scene.ha, signal, send, evidence: new Evidence() }
+    const c = { ...scene.ha, signal, send, evidence: new TimeoutEvidence() }
     return (await enroll(c, [{ name: 'b', url: 'http://b' }], 1500)).refusals.join()
   }
   assert.match(await refusal(680), /the agent of a was starved/)

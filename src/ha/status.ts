@@ -14,10 +14,10 @@ import { highestCredible, type Timeline, timeline, UNKNOWN_TIMELINE } from '../c
 import { inTime } from '../ports/clock.ts'
 import type { Observation } from '../ports/postgres-sql.ts'
 import { publishFailsafeRecord } from './lease/failsafe.ts'
-import { observation, type ServerScope, slotPositions, walPosition } from './local-server.ts'
+import { observeServer, type ServerScope, slotPositions, walPosition } from './local-server.ts'
 import { lacksTimeline, maintainHistory } from './lock/history.ts'
 import { retainedSlots } from './retention/retention.ts'
-import { type Cycle, type Ha, inStore } from './world.ts'
+import { type Cycle, type Ha, withDcsBudget } from './world.ts'
 
 /** What the agent needs to build and write the `status` key. */
 export type StatusScope = ServerScope &
@@ -38,7 +38,7 @@ export async function statusForRenewal(c: StatusScope): Promise<Status | undefin
 
 /** Builds the key's content from the server's state; `null`: PostgreSQL does not answer. `hasHistory`: the `history` key was just updated. */
 async function currentStatus(c: StatusScope, hasHistory = false): Promise<Status | null> {
-  const seen = await observation(c)
+  const seen = await observeServer(c)
   if (!seen) return null
   const slots = c.settings.useSlots ? slotPositions(c, seen) : null
   const { shutdownLsn } = c.view.status
@@ -64,7 +64,7 @@ export function currentSlotRecords(
   c: Pick<Cycle, 'view' | 'settings' | 'slots'>,
   seen: Observation | null,
 ): SlotRecords {
-  return c.slots.records(c.view.status.logicalSlots ?? {}, c, seen)
+  return c.slots.recordsToPublish(c.view.status.logicalSlots ?? {}, c, seen)
 }
 
 /**
@@ -104,9 +104,9 @@ export function asLastLeader(
 export async function publishStatus(c: StatusScope): Promise<void> {
   const status = await currentStatus(c)
   if (status) {
-    await inStore(c, (budget) => c.dcs.writeStatus(status, budget))
+    await withDcsBudget(c, (budget) => c.dcs.writeStatus(status, budget))
     if (c.view.members.some((member) => isVersionBelow(member.data.agentVersion, [2, 1, 0]))) {
-      await inStore(c, (budget) => c.dcs.writeLegacyOptime(status.lastLsn, budget))
+      await withDcsBudget(c, (budget) => c.dcs.writeLegacyOptime(status.lastLsn, budget))
     }
   }
   await publishFailsafeRecord(c)
@@ -117,10 +117,10 @@ export async function publishStatus(c: StatusScope): Promise<void> {
  * includes the new timeline.
  */
 export async function publishHistory(c: StatusScope & Pick<Cycle, 'dataDirectory'>): Promise<void> {
-  const seen = await observation(c)
+  const seen = await observeServer(c)
   const isDue = (await maintainHistory(c)) === 'settled' && seen !== null && lacksTimeline(c.view, seen)
   const status = isDue ? await currentStatus(c, true) : null
-  if (status) await inStore(c, (budget) => c.dcs.writeStatus(status, budget))
+  if (status) await withDcsBudget(c, (budget) => c.dcs.writeStatus(status, budget))
 }
 
 /**
@@ -200,7 +200,7 @@ export async function writeLastLsn(
     ...currentSiteField(known?.currentSite),
     ...(known?.leader ? { leader: { ...known.leader, ...(records && { hasRecordedSlots: true }) } } : {}),
   }
-  const outcome = await inStore(ha, (budget) => ha.dcs.writeStatus(status, budget))
+  const outcome = await withDcsBudget(ha, (budget) => ha.dcs.writeStatus(status, budget))
   if (outcome.kind !== 'done') ha.log.warning(`Failed to publish the last WAL position: ${outcome.reason}`)
   return outcome.kind === 'done'
 }
@@ -222,7 +222,7 @@ function lastFailovers({ stallFailoverAt, crashFailoverAt }: Status): LastFailov
 export async function recordFailover(c: StatusScope, failover: LastFailovers): Promise<boolean> {
   const current = c.postgres.state === 'running' ? await currentStatus(c) : null
   const status = { ...(current ?? c.view.status), ...failover }
-  const outcome = await inStore(c, (budget) => c.dcs.writeStatus(status, budget))
+  const outcome = await withDcsBudget(c, (budget) => c.dcs.writeStatus(status, budget))
   if (outcome.kind !== 'done')
     c.log.warning(`The failover is postponed: the DCS has not recorded it: ${outcome.reason}`)
   return outcome.kind === 'done'

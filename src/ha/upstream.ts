@@ -95,7 +95,7 @@ export function withStandbyCommands(c: Pick<Cycle, 'settings'>, upstream: Upstre
  * Whether the source is a primary that another member has replaced. A rewind or copy that has failed with it gets no backoff, because the
  * next attempt has another source.
  */
-export function isReplaced({ memory }: Pick<Cycle, 'memory'>, source: Upstream | null): boolean {
+export function isSourceReplaced({ memory }: Pick<Cycle, 'memory'>, source: Upstream | null): boolean {
   return successorOf(source, memory.store.view) !== null
 }
 

@@ -10,22 +10,22 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import { LONG_AGO } from '../cluster/time.ts'
 import type { PeerStatus } from '../ports/peers.ts'
 import {
-  hasGap,
+  mayHaveMissedLeader,
   NO_TRUST,
   trustAfterAnswers,
   trustAfterFailedRead,
   trustAfterRead,
 } from './leadership/facts/dcs-trust.ts'
 import { restartRaceWaits } from './leadership/facts/free-lock.ts'
-import { endNeedlessPromise, hasPromised } from './lease/failsafe.ts'
+import { endNeedlessPromise, hasGivenFailsafeConsent } from './lease/failsafe.ts'
 import { forgetLease } from './lease/lease.ts'
-import { withPromisedLeader } from './lease/promised-leader.ts'
+import { withFailsafeLeader } from './lease/promised-leader.ts'
 import type { Memory } from './memory.ts'
-import { doubtFrom, hasLostKeys, NO_READ_DOUBT } from './retention/doubtful-read.ts'
+import { beginDcsDistrust, hasLostKeys, NO_READ_DOUBT } from './retention/doubtful-read.ts'
 import type { LastRead } from './state/last-read.ts'
-import { type Cycle, type Ha, inStore, type OneCycle, saw } from './world.ts'
+import { type Cycle, type Ha, journalSeen, type OneCycle, withDcsBudget } from './world.ts'
 
-export function nothingRead(dynamicConfig: JsonObject, timing: Timing): LastRead {
+export function initialLastRead(dynamicConfig: JsonObject, timing: Timing): LastRead {
   const nothing = { view: null, lastSeen: 0, lockedView: null, owner: undefined, isResumed: false }
   return { ...nothing, dynamicConfig, timing, trust: NO_TRUST, doubt: NO_READ_DOUBT }
 }
@@ -45,25 +45,25 @@ export function forgetView(memory: Known): void {
 }
 
 /** Forgets the timelines and the leader that this agent has seen, because they were those of another database. */
-export function forgetDatabase(memory: Known): void {
+export function forgetTimelinesAndLeader(memory: Known): void {
   change(memory, { lockedView: null, trust: NO_TRUST })
 }
 
 /** Records that the DCS has lost keys of this cluster, so that no replication slot is dropped for `ttl` (retention/doubtful-read.ts). */
-export function doubtRead({ memory, clock }: Pick<Ha, 'memory' | 'clock'>): void {
-  change(memory, { doubt: doubtFrom(memory.store, clock.now(), memory.settings.ttlMs) })
+export function recordLostKeys({ memory, clock }: Pick<Ha, 'memory' | 'clock'>): void {
+  change(memory, { doubt: beginDcsDistrust(memory.store, clock.now(), memory.settings.ttlMs) })
 }
 
 /**
  * Remembers the members' timelines, which can show that the DCS was restored. The timelines of a standby cluster are those of its source, and
  * say nothing about the DCS.
  */
-export function noteTimelines(memory: Known & Pick<Memory, 'settings'>, answers: readonly PeerStatus[]): void {
+export function recordMemberTimelines(memory: Known & Pick<Memory, 'settings'>, answers: readonly PeerStatus[]): void {
   if (!memory.settings.standbyCluster) change(memory, { trust: trustAfterAnswers(memory.store.trust, answers) })
 }
 
 /** @returns whether this is the first cycle after a pause */
-export function takeResumed(memory: Known): boolean {
+export function consumeResumeFlag(memory: Known): boolean {
   const { isResumed } = memory.store
   if (isResumed) change(memory, { isResumed: false })
   return isResumed
@@ -75,18 +75,18 @@ export function takeResumed(memory: Known): boolean {
  */
 export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<ClusterView | null> {
   const { memory, dcs, clock, name } = ha
-  const outcome = await inStore({ ...ha, signal }, (budget) => dcs.load(budget))
+  const outcome = await withDcsBudget({ ...ha, signal }, (budget) => dcs.load(budget))
   if (outcome.kind !== 'done') {
     change(memory, { view: null, trust: trustAfterFailedRead(memory.store.trust) })
-    saw(ha, 'store unreachable', { reason: outcome.reason })
+    journalSeen(ha, 'store unreachable', { reason: outcome.reason })
     return null
   }
   const read = outcome.value
   const before = memory.store
-  if (before.lockedView && hasLostKeys(read, before.lockedView, name)) doubtRead(ha)
+  if (before.lockedView && hasLostKeys(read, before.lockedView, name)) recordLostKeys(ha)
   endNeedlessPromise(ha, read)
   // A member that has given failsafe consent treats that primary as the leader, even if its key has expired.
-  const view = hasPromised(ha) ? withPromisedLeader(memory, read) : read
+  const view = hasGivenFailsafeConsent(ha) ? withFailsafeLeader(memory, read) : read
   const owner = lockOwner(view)
   change(memory, {
     view: read,
@@ -95,11 +95,11 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
     owner,
     trust: trustAfterRead(before.trust, read, clock.now(), memory.settings.ttlMs, name),
   })
-  if (hasGap(before.trust, clock.now(), memory.settings.ttlMs))
+  if (mayHaveMissedLeader(before.trust, clock.now(), memory.settings.ttlMs))
     restartRaceWaits(memory, before.lockedView ? clock.now() : LONG_AGO)
   if (owner !== name) forgetLease(memory)
   if (before.owner !== undefined && owner !== before.owner)
-    saw(ha, 'leader', {
+    journalSeen(ha, 'leader', {
       from: before.owner,
       to: owner,
       ttlMs: memory.settings.ttlMs,

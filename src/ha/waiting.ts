@@ -5,10 +5,10 @@
 import { isLocked } from '../cluster/keys/view.ts'
 import { elapsedMs, later } from '../cluster/time.ts'
 import type { StoreEvent } from '../ports/dcs.ts'
-import { type Ha, inStore } from './world.ts'
+import { type Ha, withDcsBudget } from './world.ts'
 
 /** A wait inside a cycle takes at most half of `loop_wait`, so that the next cycle is not late. */
-export function insideCycleMs(ha: Pick<Ha, 'memory'>, wantedMs: number): number {
+export function cappedCycleWaitMs(ha: Pick<Ha, 'memory'>, wantedMs: number): number {
   return Math.min(wantedMs, ha.memory.settings.loopWaitMs / 2)
 }
 
@@ -20,8 +20,8 @@ export function awaitNextLeader(
   limitMs: number,
   signal: AbortSignal,
 ): Promise<void> {
-  return deadlineEvent(ha, limitMs, signal, ['leader'], async (limit) => {
-    const read = await inStore({ ...ha, signal: limit }, (budget) => ha.dcs.load(budget))
+  return awaitDcsEvent(ha, limitMs, signal, ['leader'], async (limit) => {
+    const read = await withDcsBudget({ ...ha, signal: limit }, (budget) => ha.dcs.load(budget))
     return read.kind === 'done' && isLocked(read.value)
   })
 }
@@ -35,11 +35,11 @@ export async function awaitInDcs(
 ): Promise<void> {
   const deadline = later(ha.clock.now(), limitMs)
   while (!signal.aborted && ha.clock.now() < deadline && !(await isOver()))
-    await deadlineEvent(ha, Math.min(limitMs / 10, elapsedMs(ha.clock.now(), deadline)), signal, events)
+    await awaitDcsEvent(ha, Math.min(limitMs / 10, elapsedMs(ha.clock.now(), deadline)), signal, events)
 }
 
 /** Waits for one of these DCS events, for at most `limitMs`. */
-export async function deadlineEvent(
+export async function awaitDcsEvent(
   ha: Pick<Ha, 'clock' | 'dcs'>,
   limitMs: number,
   signal: AbortSignal,

@@ -89,7 +89,7 @@ export function holdsLock(c: Pick<Cycle, 'view' | 'name'>): boolean {
 }
 
 /** Runs one DCS operation, with the whole `retry_timeout` as its limit. */
-export function inStore<T>(
+export function withDcsBudget<T>(
   c: Pick<Cycle, 'clock' | 'memory' | 'signal'>,
   operation: (budget: Budget) => Promise<T>,
 ): Promise<T> {
@@ -97,11 +97,19 @@ export function inStore<T>(
 }
 
 /** Journals what the agent has observed in this cycle. */
-export function saw<W extends keyof Seen>(ha: Pick<Ha, 'journal'>, what: W, ...[detail]: Details<Seen[W]>): void {
+export function journalSeen<W extends keyof Seen>(
+  ha: Pick<Ha, 'journal'>,
+  what: W,
+  ...[detail]: Details<Seen[W]>
+): void {
   ha.journal.record({ kind: 'saw', what, detail: detail ?? null } as JournalEvent)
 }
 
-export function did<W extends keyof Done>(ha: Pick<Ha, 'journal'>, what: W, ...[detail]: Details<Done[W]>): void {
+export function journalAction<W extends keyof Done>(
+  ha: Pick<Ha, 'journal'>,
+  what: W,
+  ...[detail]: Details<Done[W]>
+): void {
   ha.journal.record({ kind: 'did', what, detail: detail ?? null } as JournalEvent)
 }
 

@@ -3,7 +3,7 @@ import { backoff, elapsedMs, type Instant } from '../cluster/time.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
 
 /** Each of the first `endpoints` in the list gets one attempt of `perTryMs`. */
-export interface Division {
+export interface AttemptPlan {
   readonly endpoints: number
   readonly perTryMs: number
   readonly connectMs: number
@@ -24,7 +24,7 @@ const ATTEMPTS_MIN = 3
  * than `leastMs` would fail on a healthy server, so there are fewer where time is short.
  * @returns `null` when there is no time for a single attempt
  */
-export function divide(timeMs: number, endpoints: number, leastMs: number): Division | null {
+export function splitTimeIntoAttempts(timeMs: number, endpoints: number, leastMs: number): AttemptPlan | null {
   // The factor 0.95 tolerates the time spent preparing the request. Without it, a budget of exactly N times `leastMs` would allow only N-1 attempts.
   const attempts = Math.min(Math.max(endpoints, ATTEMPTS_MIN), Math.floor(timeMs / (leastMs * 0.95)))
   if (attempts < 1) return null
@@ -50,12 +50,12 @@ export function isCancelled(clock: Clock, budget: Budget): boolean {
 }
 
 /** Shortens a budget to at most `ms` from now, and keeps its signal. */
-export function atMost(clock: Clock, budget: Budget, ms: number): Budget {
+export function shortenBudget(clock: Clock, budget: Budget, ms: number): Budget {
   return { signal: budget.signal, deadline: Math.min(budget.deadline, clock.now() + ms) as Instant }
 }
 
 /** The backoff between passes over the endpoints. It has jitter, so that the agents do not all return to a recovering DCS at once. */
-export class Pauses {
+export class RetryBackoff {
   readonly #random: Random
   #passes = 0
 

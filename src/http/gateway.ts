@@ -1,8 +1,8 @@
 import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
-import type { DcsTiming, Effort } from '../ports/dcs.ts'
+import type { DcsTiming, RetryPolicy } from '../ports/dcs.ts'
 import type { Log } from '../ports/log.ts'
-import { atMost, divide, isCancelled, leastTryMs, Pauses, timeLeftMs } from './budget.ts'
+import { isCancelled, leastTryMs, RetryBackoff, shortenBudget, splitTimeIntoAttempts, timeLeftMs } from './budget.ts'
 import type { HttpClient, HttpHeaders, HttpRequest, HttpStream } from './client.ts'
 
 /** A request that any of the servers may answer. The path begins with a slash. */
@@ -69,7 +69,7 @@ interface Deps {
    */
   readonly refresh?: (budget: Budget) => Promise<string | null>
   /** This is called when no server has answered a call, because cached facts about the DCS may then be stale. */
-  readonly failedHard?: () => void
+  readonly onAllEndpointsFailed?: () => void
   /** This is called when a call has had to switch to another server for its answer. */
   readonly movedOn?: () => void
 }
@@ -77,7 +77,7 @@ interface Deps {
 const NO_SERVER_FAILURE = { kind: 'failed', reason: 'no server is known', sent: false, stale: false } as const
 
 /** An `Access` without servers, which is used until their addresses are known. */
-export const NOWHERE: Access = {
+export const NO_ACCESS: Access = {
   http: { request: async () => NO_SERVER_FAILURE, stream: async () => NO_SERVER_FAILURE, close() {} },
   endpoints: [],
   headers: {},
@@ -118,9 +118,9 @@ export class Gateway {
     return endpoints[this.#current % endpoints.length] ?? ''
   }
 
-  async call(request: Request, budget: Budget, effort: Effort): Promise<Answer> {
+  async call(request: Request, budget: Budget, effort: RetryPolicy): Promise<Answer> {
     const { clock, random, timing, refresh } = this.#deps
-    const pauses = new Pauses(random)
+    const pauses = new RetryBackoff(random)
     const before = this.endpoint
     let doubtful = false
     let reason: string | null = null
@@ -128,10 +128,17 @@ export class Gateway {
       reason = (await refresh?.(budget)) ?? reason
       const { endpoints } = this.access
       // The remaining time is split among the servers, so that a silent one cannot use it all.
-      const attemptPlan = divide(timeLeftMs(clock, budget), endpoints.length, leastTryMs(timing().retryTimeoutMs))
+      const attemptPlan = splitTimeIntoAttempts(
+        timeLeftMs(clock, budget),
+        endpoints.length,
+        leastTryMs(timing().retryTimeoutMs),
+      )
       let waitMs = 0
       for (let i = 0; i < (attemptPlan?.endpoints ?? 0) && timeLeftMs(clock, budget) > 0; i += 1) {
-        const limits = { ...atMost(clock, budget, attemptPlan?.perTryMs ?? 0), connectMs: attemptPlan?.connectMs ?? 0 }
+        const limits = {
+          ...shortenBudget(clock, budget, attemptPlan?.perTryMs ?? 0),
+          connectMs: attemptPlan?.connectMs ?? 0,
+        }
         const attempt = await this.#try(request, limits)
         if (attempt.kind === 'answer') {
           if (this.endpoint !== before) this.#deps.movedOn?.()
@@ -148,12 +155,12 @@ export class Gateway {
       if (effort === 'once' || timeLeftMs(clock, budget) <= pauseMs) break
       await clock.sleep(pauseMs, budget.signal)
     }
-    if (!isCancelled(clock, budget)) this.#deps.failedHard?.()
+    if (!isCancelled(clock, budget)) this.#deps.onAllEndpointsFailed?.()
     return { kind: 'unreachable', reason: reason ?? 'no time left', doubtful }
   }
 
   /** Makes one attempt at a long poll, which may wait at the server for the whole budget. */
-  async wait(request: Request, budget: Budget): Promise<Answer> {
+  async longPoll(request: Request, budget: Budget): Promise<Answer> {
     const limits = { ...budget, connectMs: this.#deps.timing().retryTimeoutMs }
     const attempt = await this.#try(request, limits)
     if (attempt.kind === 'unreachable' && !budget.signal.aborted) this.#current += 1

@@ -7,7 +7,7 @@ import type { MemberReply } from '../ports/insight.ts'
 import { type Parsed, parseAnswer } from './answer.ts'
 import { ADDRESS_ATTEMPT_MS, basicAuthorization, type HttpClientOptions, PROBE_AFTER_MS } from './client.ts'
 import { failureReason } from './failure.ts'
-import { type Material, materialOf } from './renewing-agent.ts'
+import { type ClientTlsMaterial, materialOf } from './renewing-agent.ts'
 
 /*
  * This client sends the heartbeats of fast failover, which are small POSTs that go out several times a second. With node:http they took most of an
@@ -49,7 +49,7 @@ export class HeartbeatClient {
   readonly #connections = new Set<Connection>()
   /** All connections can share this buffer, because each read is copied out of it at once. */
   readonly #buffer = Buffer.allocUnsafe(4096)
-  #tls: Material | null = null
+  #tls: ClientTlsMaterial | null = null
 
   constructor(path: string, options: Options, clock: Clock) {
     this.#path = path
@@ -136,7 +136,7 @@ export class HeartbeatClient {
   }
 
   /** Reads the TLS files. Halfway through a certificate renewal the certificate does not fit the key, and then the former pair is used. */
-  #currentTls(): Material | string {
+  #currentTls(): ClientTlsMaterial | string {
     const fresh = materialOf(this.#options.tls(), this.#tls)
     if (typeof fresh !== 'string') this.#tls = fresh
     return this.#tls ?? fresh

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { failureReason } from './failure.ts'
 import type { TlsOutcome, TlsSettings } from './tls.ts'
 
-export interface Material {
+export interface ClientTlsMaterial {
   readonly settings: TlsSettings
   readonly secureContext: SecureContext
 }
@@ -13,9 +13,9 @@ export interface Material {
 /** Each new connection of this pool reads the TLS files again, because certificates are renewed under the same path. */
 export class RenewingAgent extends https.Agent {
   readonly #read: () => TlsOutcome
-  #material: Material
+  #material: ClientTlsMaterial
 
-  private constructor(options: https.AgentOptions, read: () => TlsOutcome, material: Material) {
+  private constructor(options: https.AgentOptions, read: () => TlsOutcome, material: ClientTlsMaterial) {
     // TLS sessions are not cached, because a resumed session would still use the certificate from before the renewal.
     super({ ...options, maxCachedSessions: 0 })
     this.#read = read
@@ -40,7 +40,7 @@ export class RenewingAgent extends https.Agent {
   }
 }
 
-export function materialOf(tls: TlsOutcome, known: Material | null): Material | string {
+export function materialOf(tls: TlsOutcome, known: ClientTlsMaterial | null): ClientTlsMaterial | string {
   if (tls.kind === 'failed') return tls.reason
   const { settings } = tls
   const files = ({ ca, cert, key }: TlsSettings): readonly unknown[] => [ca, cert, key]

@@ -15,7 +15,7 @@ import { chosenMajor, serverSection } from './server.ts'
 import { storeSection } from './store.ts'
 import { passwordKeys, readUsers } from './users.ts'
 import { type Environment, Variables } from './variables.ts'
-import { aboutOlderBackups, withoutEffect } from './without-effect.ts'
+import { aboutOlderBackups, unusedVariablesNote } from './without-effect.ts'
 
 export type ImageConfiguration =
   | {
@@ -131,7 +131,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
     certificates: certificates.isOwn ? [certificates] : [],
     folders: [places.data, ...(backups?.folder ? [backups.folder] : [])],
     notes: [
-      withoutEffect(variables),
+      unusedVariablesNote(variables),
       aboutLibraries,
       login.problem,
       ...cron.problems,

@@ -50,7 +50,7 @@ export function readHumanLogin(
     problem: pam?.problem ?? null,
   }
   if (validator === null) return byPam
-  if (variables.text('OAUTH_ISSUER') === null) variables.refuse('OAUTH_ISSUER', 'an https URL')
+  if (variables.text('OAUTH_ISSUER') === null) variables.reportInvalid('OAUTH_ISSUER', 'an https URL')
   const issuer = variables.matching('OAUTH_ISSUER', /^https:\/\/[^\s"\\#]+$/, 'an https URL')
   const scope = variables.matching('OAUTH_SCOPE', ONE_LINE, ONE_LINE_FORM) ?? 'openid'
   if (Number(major) < OAUTH_SINCE) return byPam

@@ -12,7 +12,7 @@ import { errorText } from '../cluster/text/error-text.ts'
 import { systemClock } from '../system/clock.ts'
 import { usableMemoryBytes } from '../system/memory.ts'
 import { imageConfiguration } from './configuration.ts'
-import { keepSchedules, runJob } from './cron/runner.ts'
+import { runJob, runSchedules } from './cron/runner.ts'
 import { type CronJob, parseCrontab } from './cron/table.ts'
 import type { ImageFacts } from './facts.ts'
 import { loginModuleErrors } from './login-modules.ts'
@@ -72,7 +72,7 @@ async function runCron(path: string, isReboot: boolean): Promise<number> {
   const start = (job: CronJob): void =>
     void runJob(job, process.env, end.signal).then((failure) => failure !== null && logLine(failure))
   for (const job of jobs) if (isReboot && job.schedule === null) start(job)
-  await keepSchedules(jobs, systemClock, start, end.signal)
+  await runSchedules(jobs, systemClock, start, end.signal)
   return 0
 }
 

@@ -118,7 +118,7 @@ function readTarget(
   if ([time, lsn, point].filter((one) => one !== null).length > 1)
     variables.problems.push('CLONE_TARGET_TIME, CLONE_TARGET_LSN and CLONE_TARGET_NAME: expected only one of them')
   if (name !== null && (time !== null || !/^\w[\w-]*$/.test(name)))
-    variables.refuse('CLONE_BACKUP_NAME', 'the name of a backup, and no CLONE_TARGET_TIME')
+    variables.reportInvalid('CLONE_BACKUP_NAME', 'the name of a backup, and no CLONE_TARGET_TIME')
   const timelineArguments = timeline === null ? [] : [`--timeline=${timeline}`]
   const backupChoice = [...(name === null ? [] : [`--name=${name}`]), ...timelineArguments]
   if (lsn !== null)
@@ -134,7 +134,7 @@ function readTarget(
   const at = time !== null && /\d:\d\d/.test(time) ? parseTimestamp(time) : null
   const atMs = at && epochMs(at)
   if (time !== null && atMs === null)
-    variables.refuse('CLONE_TARGET_TIME', 'a time with its zone, such as 2026-12-17 17:21:30+00')
+    variables.reportInvalid('CLONE_TARGET_TIME', 'a time with its zone, such as 2026-12-17 17:21:30+00')
   // A time in the future means the latest state.
   if (atMs === null || atMs > nowMs) return { words: [], settings }
   return {

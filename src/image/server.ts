@@ -38,7 +38,7 @@ export function chosenMajor(variables: Variables, facts: ImageFacts, userConfig:
   if (facts.majors.includes(major)) return major
   if (named)
     variables.problems.push(`SPILO_CONFIGURATION: postgresql.bin_dir: this image has ${facts.majors.join(', ')}`)
-  else variables.refuse('PGVERSION', `one of the versions in this image (${facts.majors.join(', ')})`)
+  else variables.reportInvalid('PGVERSION', `one of the versions in this image (${facts.majors.join(', ')})`)
   return newest
 }
 

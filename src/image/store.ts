@@ -30,7 +30,7 @@ export function storeSection(variables: Variables, facts: ImageFacts, places: Pl
   const isWanted = variables.text('DCS_ENABLE_KUBERNETES_API') !== null
   if (isInKubernetes && isWanted) return { kubernetes: kubernetes(variables, facts) }
   if (isWanted)
-    variables.refuse('DCS_ENABLE_KUBERNETES_API', 'to run in Kubernetes, which sets KUBERNETES_SERVICE_HOST')
+    variables.reportInvalid('DCS_ENABLE_KUBERNETES_API', 'to run in Kubernetes, which sets KUBERNETES_SERVICE_HOST')
   for (const name of STORES) {
     const section = sectionOf(name, variables)
     if (!ADDRESSES.some((key) => section[key] !== undefined)) continue

@@ -24,7 +24,7 @@ export class Variables {
   }
 
   /** This is for the few variables whose empty value has a meaning. */
-  evenEmpty(name: string): string | null {
+  textEvenIfEmpty(name: string): string | null {
     return this.text(name) ?? this.#env[name] ?? null
   }
 
@@ -32,7 +32,7 @@ export class Variables {
   matching(name: string, form: RegExp, expected: string): string | null {
     const text = this.text(name)
     if (text === null || form.test(text)) return text
-    this.refuse(name, expected)
+    this.reportInvalid(name, expected)
     return null
   }
 
@@ -52,7 +52,7 @@ export class Variables {
     if (text === null) return null
     const value = /^\d{1,9}$/.test(text.trim()) ? Number(text) : Number.NaN
     if (value >= least && value <= most) return value
-    this.refuse(name, `a whole number from ${least} to ${most}`)
+    this.reportInvalid(name, `a whole number from ${least} to ${most}`)
     return null
   }
 
@@ -60,11 +60,11 @@ export class Variables {
   mapping(name: string): JsonObject | null {
     const value = this.#yaml(name)
     if (value === null || isObject(value)) return value
-    this.refuse(name, `a mapping in YAML (key: value), not a ${Array.isArray(value) ? 'list' : typeof value}`)
+    this.reportInvalid(name, `a mapping in YAML (key: value), not a ${Array.isArray(value) ? 'list' : typeof value}`)
     return null
   }
 
-  refuse(name: string, expected: string): void {
+  reportInvalid(name: string, expected: string): void {
     // The credentials of a URL are masked, because they may include a password.
     const value = (this.#env[name] ?? '').replace(/\/\/.*@/s, '//***@')
     this.problems.push(`${name}: expected ${expected}${SECRET.test(name) ? '' : `, got ${shortForm(value)}`}`)

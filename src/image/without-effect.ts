@@ -8,7 +8,7 @@ const OURS =
   /^(PG(USER|PASSWORD)_|PGBOUNCER_|SPILO_|WAL[EG]?_|BACKUP_|USE_(WALE|WALG|ADMIN|OLD)|CLONE_|STANDBY_|SSL_|LOG_|AWS_|AZURE_|GOOGLE_|SWIFT_|PAM_OAUTH2($|_)|CRONTAB$|ENABLE_(PG_MON|WAL_PATH_COMPAT)$|BGMON_|EIP_ALLOCATION$|DEVELOP$|KUBERNETES_(?!SERVICE_|PORT))/
 
 /** @returns one line that names the variables which match `OURS` and which the image has not read, or `null` if there are none */
-export function withoutEffect(variables: Variables): string | null {
+export function unusedVariablesNote(variables: Variables): string | null {
   const names = variables.unread(OURS)
   const advice = [
     names.includes('PAM_OAUTH2') ? `; for logins with an OAuth token, set PAM_MODULE=${OWN_PAM_MODULE}` : '',

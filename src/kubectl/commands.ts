@@ -5,8 +5,8 @@
 
 import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { BACKUP } from '../operator/core/backups/kinds.ts'
-import { isOpen, oldestFirst, phaseOf } from '../operator/core/backups/progress.ts'
-import { isObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
+import { isBackupUnfinished, oldestFirst, phaseOf } from '../operator/core/backups/progress.ts'
+import { isGenerationObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
 import { printMoment } from '../operator/core/moments.ts'
 import { ordinalOf, RESTARTED_AT } from '../operator/core/names.ts'
 import {
@@ -127,8 +127,9 @@ async function awaitCondition(
     if (textAt(cluster, 'status', 'PostgresClusterStatus') === 'Invalid')
       throw new Error(`nothing happens until the manifest is corrected: ${reason}`)
     const found = listAt(cluster, 'status', 'conditions').find((one) => textAt(one, 'type') === condition)
-    if (isObserved(cluster) && textAt(found, 'status') === 'True') return say(`Success: ${textAt(found, 'message')}`)
-    say(isObserved(cluster) ? reason : 'waits for the operator')
+    if (isGenerationObserved(cluster) && textAt(found, 'status') === 'True')
+      return say(`Success: ${textAt(found, 'message')}`)
+    say(isGenerationObserved(cluster) ? reason : 'waits for the operator')
   }
   throw notDone(name)
 }
@@ -146,7 +147,7 @@ export async function backup(
   for await (const now of kubectl.follow(BACKUPS, metadata.name, waiting)) {
     if (phaseOf(now) === 'Completed') return say(`Success: the repository has it as ${textAt(now, 'status', 'label')}`)
     const phaseText = [phaseOf(now), textAt(now, 'status', 'reason')].filter(Boolean).join(': ')
-    if (!isOpen(now)) throw new Error(phaseText)
+    if (!isBackupUnfinished(now)) throw new Error(phaseText)
     say(phaseText)
   }
   throw notDone(name)

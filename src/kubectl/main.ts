@@ -1,8 +1,8 @@
 import { isatty } from 'node:tty'
 import { errorText } from '../cluster/text/error-text.ts'
 import { systemClock } from '../system/clock.ts'
-import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
-import { visible } from '../terminal/visible.ts'
+import { exitAfterOutput, exitOnClosedPipe } from '../system/exit.ts'
+import { withoutControlCharacters } from '../terminal/visible.ts'
 import { type CommandLine, parseCommandLine, USAGE } from './command-line.ts'
 import { backup, logs, promoteMember, promoteStandby, restart, status } from './commands.ts'
 import { Kubectl } from './kubectl.ts'
@@ -25,7 +25,7 @@ async function perform(args: readonly string[]): Promise<number> {
     line = parseCommandLine(args)
     return await run(line)
   } catch (error) {
-    process.stderr.write(visible(`kubectl matriarch: ${errorText(error)}\n`))
+    process.stderr.write(withoutControlCharacters(`kubectl matriarch: ${errorText(error)}\n`))
     return line ? 1 : 2
   }
 }
@@ -33,7 +33,7 @@ async function perform(args: readonly string[]): Promise<number> {
 async function run({ command, cluster, flags, waitMs }: CommandLine): Promise<number> {
   let last = ''
   const say = (line: string): void => {
-    if (line !== last) process.stdout.write(`${visible(line)}\n`)
+    if (line !== last) process.stdout.write(`${withoutControlCharacters(line)}\n`)
     last = line
   }
   const waiting = waitMs === null ? null : abortAfter(waitMs)
@@ -56,5 +56,5 @@ function abortAfter(waitMs: number | null): AbortSignal {
   return end.signal
 }
 
-endWithReaders()
+exitOnClosedPipe()
 void perform(process.argv.slice(2)).then((code) => exitAfterOutput(code))

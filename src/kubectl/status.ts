@@ -1,7 +1,7 @@
 import type { JsonObject } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
 import { phaseOf } from '../operator/core/backups/progress.ts'
-import { isObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
+import { isGenerationObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
 import { memberKeyOf } from '../operator/core/member-key.ts'
 import { ago, byteText } from '../terminal/backup-text.ts'
 import { prettyTable } from '../terminal/pretty.ts'
@@ -32,7 +32,7 @@ export function statusText({ cluster, pods, backups, nowMs }: StatusFacts): stri
   const stale = whyStale(status, pods)
   const lines = [
     `${textAt(cluster, 'metadata', 'name')}: ${word === '' ? 'no status' : `${word}, ${reason}`}`,
-    ...(isObserved(cluster) || word === 'Invalid'
+    ...(isGenerationObserved(cluster) || word === 'Invalid'
       ? []
       : ['The operator has not looked at the last change of the manifest. Does it run?']),
     ...(stale === null ? [] : [`This status is stale: ${stale}. Does the operator run?`]),

@@ -3,7 +3,7 @@
 import type { Json, JsonObject } from '../cluster/text/json.ts'
 import type { ManagedCluster } from '../diagnostics/kubernetes/overview.ts'
 import type { MemberState } from '../diagnostics/status/state.ts'
-import { isObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
+import { isGenerationObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
 import { HEALTH_CONDITIONS } from '../operator/core/health.ts'
 import { memberKeyOf } from '../operator/core/member-key.ts'
 import { ordinalOf } from '../operator/core/names.ts'
@@ -23,7 +23,7 @@ export function listedCluster(cluster: JsonObject, allPods: readonly JsonObject[
   const scheduled = pods.filter((pod) => textAt(pod, 'spec', 'nodeName') !== '').length
   const hasFailed = statusWord === 'Invalid' || statusWord.endsWith('Failed')
   const stale = whyStale(status, pods)
-  const isRunning = statusWord === 'Running' && isObserved(cluster) && stale === null
+  const isRunning = statusWord === 'Running' && isGenerationObserved(cluster) && stale === null
   const phase = textAt(status, 'phase')
   const isDown = phase === 'Unavailable' && statusWord !== 'Creating'
   const hasProblem = listAt(status, 'conditions').some(
@@ -37,11 +37,11 @@ export function listedCluster(cluster: JsonObject, allPods: readonly JsonObject[
     name,
     status: statusWord || 'Pending',
     tone: hasFailed || isDown ? 'bad' : isRunning && phase !== 'Degraded' && !hasProblem ? 'good' : 'unsure',
-    reason: isObserved(cluster) || hasFailed ? reason : 'waiting for the operator to reconcile the manifest',
+    reason: isGenerationObserved(cluster) || hasFailed ? reason : 'waiting for the operator to reconcile the manifest',
     summary: `PostgreSQL ${version}, ${ready} of ${wanted} instances ready, volume ${textAt(cluster, 'spec', 'volume', 'size')}`,
     poolers: listAt(status, 'poolers').map((one) => ({ name: textAt(one, 'name') })),
     steps: [
-      { text: 'Manifest accepted by the operator', isDone: isObserved(cluster) && statusWord !== 'Invalid' },
+      { text: 'Manifest accepted by the operator', isDone: isGenerationObserved(cluster) && statusWord !== 'Invalid' },
       ...(allPods ? [{ text: `Pods scheduled: ${scheduled} of ${wanted}`, isDone: scheduled >= wanted }] : []),
       { text: 'Leader running', isDone: phase === 'Healthy' || phase === 'Degraded' },
       { text: `Instances ready: ${ready} of ${wanted}`, isDone: ready >= wanted },

@@ -24,7 +24,7 @@ test('if bypass_api_service is set but RBAC does not permit it, requests go thro
   for (let round = 0; round < 2; round++) {
     const access = await connection.access(budgetOf(clock, 30_000, t.signal))
     assert.deepEqual(typeof access === 'string' ? access : access.endpoints, [url])
-    connection.doubt()
+    connection.invalidateCredentials()
   }
   assert.deepEqual(levels, ['info'])
 })

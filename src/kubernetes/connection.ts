@@ -53,7 +53,7 @@ export class Connection {
   }
 
   /** Makes the next request read the addresses and credentials again. Callers use it when credentials were refused or a server is gone. */
-  doubt(): void {
+  invalidateCredentials(): void {
     this.#readAt = LONG_AGO
   }
 

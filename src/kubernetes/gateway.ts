@@ -2,7 +2,7 @@ import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
 import type { HttpRequest, HttpStream } from '../http/client.ts'
 import { type Gateway as HttpGateway, type Meaning, type Request as Sent, usualMeaning } from '../http/gateway.ts'
 import type { Budget } from '../ports/clock.ts'
-import type { Effort } from '../ports/dcs.ts'
+import type { RetryPolicy } from '../ports/dcs.ts'
 
 export interface Request {
   readonly method: HttpRequest['method']
@@ -31,7 +31,7 @@ export class Gateway {
     this.#http = http
   }
 
-  async call(request: Request, budget: Budget, effort: Effort): Promise<Answer> {
+  async call(request: Request, budget: Budget, effort: RetryPolicy): Promise<Answer> {
     const answer = await this.#http.call(toHttpRequest(request), budget, effort)
     if (answer.kind === 'unreachable') return answer
     const { status, body, doubtful } = answer
@@ -47,7 +47,7 @@ export class Gateway {
  * Classifies an answer for the retry loop: `settled` is final, `not-now` was not carried out, and `unclear` may have been. A 401 is retried, because
  * the token may have been replaced a moment ago. So is any answer with a Retry-After header, whatever its status.
  */
-export function meaningOf(
+export function classifyKubernetesAnswer(
   answer: Parameters<typeof usualMeaning>[0] & { readonly headers: Readonly<Record<string, string | undefined>> },
   retriable: readonly number[],
 ): Meaning {

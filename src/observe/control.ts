@@ -13,7 +13,7 @@ import type { Budget } from '../ports/clock.ts'
 import type { MemberStatus, ReadingControl } from '../ports/control.ts'
 import type { Insight, MemberReply } from '../ports/insight.ts'
 import { DCS_GAP_MS } from './record.ts'
-import { shifted, type Watch } from './watch.ts'
+import { type Watch, withPortOffset } from './watch.ts'
 
 const MEMBER_REQUEST = { endpoint: 'dashboard/member' } as const
 /** An agent reports these fields about itself. They are left out here, because an observer cannot know their values for Patroni. */
@@ -22,7 +22,7 @@ const AGENT_ONLY_FIELDS = ['holds_lock', 'lease_left_ms', 'store_heard_ms_ago', 
 export function readingControl(watch: Watch): ReadingControl {
   return {
     status: () => statusOf(watch),
-    observe: (_maxAgeMs, { signal }) => watch.ports.server.look(signal),
+    observe: (_maxAgeMs, { signal }) => watch.ports.server.observeNow(signal),
     loadView: async () => watch.view,
     insight: insightOf(watch),
   }
@@ -106,7 +106,7 @@ function insightOf(watch: Watch): Insight {
  */
 async function memberReply({ ports }: Watch, apiUrl: string, budget: Budget): Promise<MemberReply> {
   const [ofPatroni, ofObserver] = await Promise.all([
-    ports.get(shifted(apiUrl, -ports.portOffset), MEMBER_REQUEST, budget),
+    ports.get(withPortOffset(apiUrl, -ports.portOffset), MEMBER_REQUEST, budget),
     ports.get(apiUrl, MEMBER_REQUEST, budget),
   ])
   const status = documentOf(ofPatroni)

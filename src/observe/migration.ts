@@ -3,7 +3,7 @@ import { type ClusterSettings, syncMode } from '../cluster/settings/settings.ts'
 import { spanText } from '../cluster/text/quantities.ts'
 import type { MemberFile } from '../ports/observer.ts'
 
-export function changesOf(file: MemberFile, settings: ClusterSettings): readonly string[] {
+export function differencesFromPatroni(file: MemberFile, settings: ClusterSettings): readonly string[] {
   const ignored = Object.entries({
     fast_failover: settings.peerLeaseMs !== null,
     backup: settings.backup !== null,
@@ -32,7 +32,7 @@ export function changesOf(file: MemberFile, settings: ClusterSettings): readonly
 }
 
 /** Explains why fast failover could not be armed while this member leads. It returns `null` if no setting prevents it. */
-export function obstacleOf(file: MemberFile, settings: ClusterSettings): string | null {
+export function whyNoFastFailover(file: MemberFile, settings: ClusterSettings): string | null {
   if (settings.standbyCluster) return 'standby clusters are not supported'
   if (file.isCitus) return 'Citus is not supported'
   if (file.requiresWatchdog) return 'watchdog.mode is required'

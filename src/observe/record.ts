@@ -6,7 +6,7 @@
  * heartbeat that arrived to the last read that still showed the old leader lock. And a silence between two heartbeats includes the time in which this
  * observer itself was stalled.
  */
-import { pending } from '../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../cluster/keys/failover-request.ts'
 import { type ClusterView, lockOwner } from '../cluster/keys/view.ts'
 import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import { Silences } from '../cluster/silences.ts'
@@ -99,7 +99,7 @@ export class Recorder {
   }
 
   /** @param at when the read was sent */
-  noteView(view: ClusterView, settings: ClusterSettings, at: Instant, wallMs: number): void {
+  recordView(view: ClusterView, settings: ClusterSettings, at: Instant, wallMs: number): void {
     const sinceMs = elapsedMs(this.#readAt, at)
     this.#readAt = at
     if (sinceMs > DCS_GAP_MS) this.#dcsGapMs += sinceMs
@@ -122,14 +122,14 @@ export class Recorder {
   }
 
   /** @param answer `refused` means that the host answers, but not the member's observer */
-  noteHeartbeat(from: string, answer: Heartbeat | 'refused', now: Instant): void {
+  recordHeartbeat(from: string, answer: Heartbeat | 'refused', now: Instant): void {
     const term = this.#term
     if (term?.leader !== from) return
     if (answer === 'refused') {
       if (term.beat && elapsedMs(term.beat.at, now) < 2 * STOPPED_MS) term.hasObserverEnded = true
       return
     }
-    if (term.beat?.run === answer.run) this.#silences.note(term.beat.at, now)
+    if (term.beat?.run === answer.run) this.#silences.record(term.beat.at, now)
     term.beat = { at: now, run: answer.run }
     term.hasObserverEnded = false
     if (answer.serverDownMs !== null) term.down = { since: later(now, -answer.serverDownMs), seenAt: now }
@@ -150,7 +150,7 @@ export class Recorder {
 }
 
 function isRequestDue(view: ClusterView, wallMs: number): boolean {
-  const request = pending(view.failover)
+  const request = pendingRequest(view.failover)
   const scheduled = request?.scheduledAt ? parseTimestamp(request.scheduledAt) : null
   return request !== null && ((scheduled && epochMs(scheduled)) ?? 0) <= wallMs
 }

@@ -7,7 +7,7 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import type { Instant } from '../cluster/time.ts'
 import { reportText } from './print.ts'
 import { type Heartbeat, Recorder, readMeasured } from './record.ts'
-import { type Report, reportOf, type Testimony } from './report.ts'
+import { type ObserverMeasurements, type Report, reportOf } from './report.ts'
 
 const BEAT: Heartbeat = { run: 'first', serverDownMs: null }
 
@@ -26,7 +26,7 @@ const TAKEOVER: readonly Phase[] = [
 ]
 
 /** Runs an observer through these phases, with a read of the DCS each second and a heartbeat each 200 ms. */
-function testimony(phases: readonly Phase[], dynamic: JsonObject = {}): Testimony {
+function testimony(phases: readonly Phase[], dynamic: JsonObject = {}): ObserverMeasurements {
   const settings = clusterSettings(dynamic, adjustedTiming(dynamic).timing)
   const recorder = new Recorder('n3', 0 as Instant)
   let now = 0
@@ -36,9 +36,9 @@ function testimony(phases: readonly Phase[], dynamic: JsonObject = {}): Testimon
     )
     for (const began = now; now < began + seconds * 1000; now += 200) {
       if (lock !== undefined && now % 1000 === 0)
-        recorder.noteView(viewFromKeys(new Map(keys)), settings, now as Instant, now)
+        recorder.recordView(viewFromKeys(new Map(keys)), settings, now as Instant, now)
       const isDown = typeof beat === 'object' && beat.serverDownMs !== null
-      if (beat) recorder.noteHeartbeat('n1', isDown ? { ...beat, serverDownMs: now - began } : beat, now as Instant)
+      if (beat) recorder.recordHeartbeat('n1', isDown ? { ...beat, serverDownMs: now - began } : beat, now as Instant)
     }
   }
   const measured = readMeasured(recorder.measured(now as Instant))
@@ -46,7 +46,7 @@ function testimony(phases: readonly Phase[], dynamic: JsonObject = {}): Testimon
   return { ...measured, troubles: [], migration: [], obstacle: null, latent_faults: [] }
 }
 
-function report(...said: readonly (Testimony | string)[]): Report {
+function report(...said: readonly (ObserverMeasurements | string)[]): Report {
   const observers = new Map(said.map((one, i) => [`n${i + 2}`, one]))
   return reportOf({ scope: 'orders', teller: 'n2', wallMs: 1e12, dynamic: {}, observers, cluster: null })
 }

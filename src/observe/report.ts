@@ -6,7 +6,7 @@ import { peerLeaseTimeout, SETTINGS } from '../cluster/settings/setting-table.ts
 import { smallestSafeTimeoutMs } from '../cluster/silences.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { sharedFaults } from '../diagnostics/doctor/latent-faults.ts'
-import { differences, faultsIn, type MigrationFacts } from '../diagnostics/migration.ts'
+import { differences, type MigrationFacts, migrationObstacles } from '../diagnostics/migration.ts'
 import type { LatentFault } from '../ports/checkup.ts'
 import { CAUSES, type Cause, type LeaderChange, type Measured } from './record.ts'
 
@@ -16,7 +16,7 @@ const SAME_CHANGE_MS = 10_000
 const SILENCES_SHOWN = 5
 
 /** This is one observer's answer to `GET /report/member`. */
-export type Testimony = Measured & {
+export type ObserverMeasurements = Measured & {
   readonly troubles: readonly string[]
   /** What an agent would do differently from Patroni with this member's configuration. */
   readonly migration: readonly string[]
@@ -36,7 +36,7 @@ export interface ReportFacts {
   readonly wallMs: number
   readonly dynamic: JsonObject
   /** The key is the member's name. A text says why its observer is missing. */
-  readonly observers: ReadonlyMap<string, Testimony | string>
+  readonly observers: ReadonlyMap<string, ObserverMeasurements | string>
   /** It is `null` if the DCS does not answer. */
   readonly cluster: Pick<MigrationFacts, 'members' | 'isPaused' | 'ttl' | 'isMoving'> | null
 }
@@ -95,7 +95,7 @@ export type Report = {
 }
 
 /** The observers that have answered. */
-type Answers = readonly (readonly [member: string, measured: Testimony])[]
+type Answers = readonly (readonly [member: string, measured: ObserverMeasurements])[]
 /** A change of leader, with the member whose observer has recorded it. */
 type ObservedChange = LeaderChange & { readonly member: string }
 
@@ -162,7 +162,7 @@ export function reportOf(facts: ReportFacts): Report {
       }
     }),
     migration: {
-      blockers: cluster ? faultsIn(cluster, 'matriarch') : ['unknown: the DCS does not answer'],
+      blockers: cluster ? migrationObstacles(cluster, 'matriarch') : ['unknown: the DCS does not answer'],
       differences: cluster ? differences(cluster.members) : [],
       risks: sharedFaults(
         all.map(([member, measured]) => [

@@ -8,7 +8,7 @@ import { viewFromKeys } from '../cluster/keys/view.ts'
 import type { MemberReply } from '../ports/insight.ts'
 import type { ObserverPorts } from '../ports/observer.ts'
 import { systemClock as clock } from '../system/clock.ts'
-import { siteOf } from './site.ts'
+import { observerRoutes } from './site.ts'
 import { Watch } from './watch.ts'
 
 const ignore = (): void => {}
@@ -40,7 +40,7 @@ async function observer(
     dcs: { load: async () => ({ kind: 'done', value: VIEW }) },
     server: {
       connect: async () => null,
-      look: async () => ({ kind: 'unreachable', reason: 'down' }),
+      observeNow: async () => ({ kind: 'unreachable', reason: 'down' }),
       commitSettings: unused,
       latentFaults: unused,
     },
@@ -65,7 +65,10 @@ async function observer(
   const watch = new Watch(ports)
   await watch.run(end.signal)
   const authentication = { username: 'admin', password: 'secret' }
-  const server = new RestServer({ control: siteOf(watch), clock, log }, restConfig({ authentication, allowlist }))
+  const server = new RestServer(
+    { control: observerRoutes(watch), clock, log },
+    restConfig({ authentication, allowlist }),
+  )
   const started = await server.start()
   assert.equal(started.kind, 'listening')
   t.after(() => server.stop(0))

@@ -1,13 +1,13 @@
-import { type ReadingCall, type ReadingHandler, within } from '../api/call.ts'
+import { type ReadingCall, type ReadingHandler, withRequestBudget } from '../api/call.ts'
 import { dashboard } from '../api/dashboard/endpoints.ts'
 import { activity } from '../api/endpoints/activity-endpoint.ts'
 import { checkup } from '../api/endpoints/checkup-endpoint.ts'
 import { journal } from '../api/endpoints/journal-page.ts'
 import { gauge, METRICS, metricsText } from '../api/monitoring/metrics.ts'
-import { takePicture } from '../api/monitoring/picture.ts'
+import { takeMemberSnapshot } from '../api/monitoring/picture.ts'
 import { bare, json, text } from '../api/response.ts'
 import type { ReadOnlySite, Route } from '../api/routes.ts'
-import { pending } from '../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../cluster/keys/failover-request.ts'
 import { adjustedTiming, MINIMUM_GUARDED_TIMING } from '../cluster/settings/settings.ts'
 import { smallestSafeTimeoutMs } from '../cluster/silences.ts'
 import { readLatentFaults } from '../diagnostics/doctor/latent-faults.ts'
@@ -17,11 +17,11 @@ import type { Budget } from '../ports/clock.ts'
 import type { ReadingControl } from '../ports/control.ts'
 import type { MemberReply } from '../ports/insight.ts'
 import { documentOf, readingControl } from './control.ts'
-import { changesOf, obstacleOf } from './migration.ts'
+import { differencesFromPatroni, whyNoFastFailover } from './migration.ts'
 import { reportText } from './print.ts'
 import { readMeasured } from './record.ts'
-import { type Report, reportOf, type Testimony } from './report.ts'
-import { shifted, type Watch } from './watch.ts'
+import { type ObserverMeasurements, type Report, reportOf } from './report.ts'
+import { type Watch, withPortOffset } from './watch.ts'
 
 /*
  * The REST routes of `matriarch observe`, which runs beside Patroni and changes nothing. Any observer serves the dashboard and the whole
@@ -33,11 +33,11 @@ const PATIENCE_MS = 2000
 const PAGE_PATHS = ['', '/', '/state', '/member', '/journal', '/history'].map((path) => `/dashboard${path}`)
 
 /** An observer's routes are guarded as an agent's are. It has no health checks, so no load balancer can take it for a member. */
-export function siteOf(watch: Watch): ReadOnlySite {
+export function observerRoutes(watch: Watch): ReadOnlySite {
   const open = (handler: ReadingHandler): Route<ReadingControl> => ({ handler, guard: null, readsBody: false })
   const guarded = (handler: ReadingHandler): Route<ReadingControl> => ({ ...open(handler), guard: 'members-of-view' })
   const report: ReadingHandler = async ({ query }, call) => {
-    const found = await within(call, REPORT_LIMIT_MS, (budget) => gatherReport(watch, call, budget))
+    const found = await withRequestBudget(call, REPORT_LIMIT_MS, (budget) => gatherReport(watch, call, budget))
     return query.get('format') === 'json' ? json(200, found) : text(200, reportText(found))
   }
   const { name, scope } = watch.ports
@@ -57,12 +57,12 @@ export function siteOf(watch: Watch): ReadOnlySite {
   }
 }
 
-function ownMeasurements({ recorder, ports, troubles, file, settings, latentFaults }: Watch): Testimony {
+function ownMeasurements({ recorder, ports, troubles, file, settings, latentFaults }: Watch): ObserverMeasurements {
   return {
     ...recorder.measured(ports.clock.now()),
     troubles: [...troubles].map(([what, trouble]) => `${what}: ${trouble}`),
-    migration: changesOf(file, settings),
-    obstacle: obstacleOf(file, settings),
+    migration: differencesFromPatroni(file, settings),
+    obstacle: whyNoFastFailover(file, settings),
     // The report can be read without credentials, so it must not quote lines of pg_hba.conf.
     latent_faults: latentFaults?.map((fault) => ({ ...fault, quotes: [] })) ?? null,
   }
@@ -82,7 +82,7 @@ async function gatherReport(watch: Watch, { control: { insight } }: ReadingCall,
     return [name, measurements] as const
   })
   const statuses = members.map(async ({ apiUrl }) => {
-    const reply = await ask(apiUrl && shifted(apiUrl, -portOffset), 'patroni')
+    const reply = await ask(apiUrl && withPortOffset(apiUrl, -portOffset), 'patroni')
     return documentOf(reply) ?? whyNot(reply)
   })
   // This observer's measurements are taken before the wait for silent members, so that they are of the same moment as the other observers'
@@ -93,7 +93,7 @@ async function gatherReport(watch: Watch, { control: { insight } }: ReadingCall,
     members: migratingMembersOf(view, settings, answers),
     isPaused: settings.paused,
     ttl: adjustedTiming(dynamic, MINIMUM_GUARDED_TIMING).timing.ttl,
-    isMoving: pending(view.failover) !== null,
+    isMoving: pendingRequest(view.failover) !== null,
   }
   const facts = { scope, teller, wallMs, dynamic, observers: new Map([[teller, own], ...observers]) }
   return reportOf({ ...facts, cluster: insight.isStoreSilent() ? null : cluster })
@@ -103,7 +103,7 @@ function whyNot(reply: MemberReply): string {
   return reply.kind === 'silent' ? reply.reason : `its answer, HTTP ${reply.status}, is not the expected one`
 }
 
-function parseMeasurements(reply: MemberReply, name: string, scope: string): Testimony | string {
+function parseMeasurements(reply: MemberReply, name: string, scope: string): ObserverMeasurements | string {
   const document = documentOf(reply)
   const measured = document?.['name'] === name && document['scope'] === scope ? readMeasured(document) : null
   if (!measured) return whyNot(reply)
@@ -138,7 +138,7 @@ async function metrics({ recorder, ports }: Watch, call: ReadingCall): Promise<R
     ...METRICS.filter(({ name }) => name.startsWith('matriarch_')),
     ...own.map(([name, help, ms]) => gauge(`matriarch_${name}_seconds`, help, () => ms && Math.round(ms) / 1000)),
   ]
-  const picture = takePicture({ ...call.status, name: ports.name }, serverSample)
+  const picture = takeMemberSnapshot({ ...call.status, name: ports.name }, serverSample)
   const outlook = { disks: ports.host.disks(), successors: null, leaseLeftMs: null }
   return { status: 200, shape: 'metrics', body: metricsText(picture, outlook, shown) }
 }

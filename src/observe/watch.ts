@@ -21,7 +21,7 @@ const HEARTBEAT_LIMIT_MS = 1000
  * Adds `offset` to the port of a URL, because each observer listens at the same offset from its Patroni's port. A text that is no URL stays as
  * it is.
  */
-export function shifted(apiUrl: string, offset: number): string {
+export function withPortOffset(apiUrl: string, offset: number): string {
   if (!URL.canParse(apiUrl)) return apiUrl
   const url = new URL(apiUrl)
   url.port = String(Number(url.port || (url.protocol === 'https:' ? 443 : 80)) + offset)
@@ -118,13 +118,13 @@ export class Watch {
       ...read.value,
       members: members.map((member) => {
         const { apiUrl } = member.data
-        return { ...member, data: { ...member.data, apiUrl: apiUrl && shifted(apiUrl, portOffset) } }
+        return { ...member, data: { ...member.data, apiUrl: apiUrl && withPortOffset(apiUrl, portOffset) } }
       }),
     }
     this.viewAt = at
     lost.note(this.view, at)
     const before = this.recorder.leader
-    this.recorder.noteView(this.view, this.settings, at, clock.wallMs())
+    this.recorder.recordView(this.view, this.settings, at, clock.wallMs())
     if (this.recorder.leader !== before) log.info(`The leader is ${this.recorder.leader}`)
   }
 
@@ -146,12 +146,12 @@ export class Watch {
     const fields = new Fields(reply.kind === 'answered' ? parseJson(reply.body) : null)
     const run = fields.json('name') === leader && fields.json('scope') === scope ? fields.text('run') : null
     if (run !== null) {
-      this.recorder.noteHeartbeat(leader, { run, serverDownMs: fields.number('serverDownMs') }, clock.now())
+      this.recorder.recordHeartbeat(leader, { run, serverDownMs: fields.number('serverDownMs') }, clock.now())
       return this.#setTrouble('Heartbeats', null, signal)
     }
     const reason = reply.kind === 'silent' ? reply.reason : `HTTP ${reply.status}`
     if (reply.kind === 'answered' || reason.includes('ECONNREFUSED'))
-      this.recorder.noteHeartbeat(leader, 'refused', clock.now())
+      this.recorder.recordHeartbeat(leader, 'refused', clock.now())
     this.#setTrouble('Heartbeats', `none from the observer of ${leader} (${reason})`, signal)
   }
 
@@ -174,12 +174,12 @@ export class Watch {
     const { loopWaitMs } = this.settings
     if (elapsedMs(this.#examinedAt, clock.now()) < loopWaitMs) return
     this.#examinedAt = clock.now()
-    const outcome = await server.look(signal)
+    const outcome = await server.observeNow(signal)
     this.#setTrouble('PostgreSQL', outcome.kind === 'observed' ? null : outcome.reason, signal)
     const seen = outcome.kind === 'observed' ? outcome.observation : null
     if (seen) {
       this.#loginRefusedAt = LONG_AGO
-      this.history.note(seen, { name, members: this.view?.members ?? [], loopWaitMs, wallMs: clock.wallMs() })
+      this.history.addObservation(seen, { name, members: this.view?.members ?? [], loopWaitMs, wallMs: clock.wallMs() })
     }
     await host.examine(seen)
     if (seen && this.view) this.latentFaults = await server.latentFaults(this.settings, signal)

@@ -1,6 +1,6 @@
 import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import type { Gateway, Meaning, Request } from '../http/gateway.ts'
-import { meaningOf } from '../kubernetes/gateway.ts'
+import { classifyKubernetesAnswer } from '../kubernetes/gateway.ts'
 import type { Budget } from '../ports/clock.ts'
 import { listAt, mapAt, textAt } from './core/fields.ts'
 
@@ -49,9 +49,11 @@ const metadataOnly = (as: string): Pick<Request, 'headers'> => ({
 })
 
 /** The API server answers with status 500 for an unknown field and for a failing webhook. An immediate retry would fix neither, so none is made. */
-export function operatorMeaning(answer: Parameters<typeof meaningOf>[0] & { readonly body: string }): Meaning {
+export function classifyApiAnswer(
+  answer: Parameters<typeof classifyKubernetesAnswer>[0] & { readonly body: string },
+): Meaning {
   const message = answer.status === 500 ? textAt(parseJson(answer.body), 'message') : ''
-  return /typed patch object|webhook/.test(message) ? 'settled' : meaningOf(answer, [])
+  return /typed patch object|webhook/.test(message) ? 'settled' : classifyKubernetesAnswer(answer, [])
 }
 
 /** Reads and writes Kubernetes objects of any kind. It uses server-side apply, which keeps the fields of other managers. */
@@ -84,7 +86,7 @@ export class KubernetesApi {
   }
 
   /** Asks in a dry run whether the API server would create the object. It uses another name, because the object may exist. */
-  rehearse(object: JsonObject, budget: Budget): Promise<ApiOutcome> {
+  dryRunCreate(object: JsonObject, budget: Budget): Promise<ApiOutcome> {
     const trial = { ...object, metadata: { ...mapAt(object, 'metadata'), name: `${MANAGER}-trial` } }
     const path = collectionOf(referenceOf(object))
     return this.#call(
@@ -102,7 +104,7 @@ export class KubernetesApi {
   }
 
   /** Asks in a dry run whether the API server would accept these changes. */
-  rehearseMerge(reference: Reference, changes: JsonObject, budget: Budget): Promise<ApiOutcome> {
+  dryRunMerge(reference: Reference, changes: JsonObject, budget: Budget): Promise<ApiOutcome> {
     return this.#call({ ...patch(pathOf(reference), 'merge-patch+json', changes), query: { dryRun: 'All' } }, budget)
   }
 
@@ -229,7 +231,7 @@ export function referenceOf(object: JsonObject): Reference {
 }
 
 /** Describes a failed request for the status or the log. */
-export function troubleOf({ kind, name }: Reference, outcome: Exclude<ApiOutcome, { kind: 'done' }>): string {
+export function apiFailureText({ kind, name }: Reference, outcome: Exclude<ApiOutcome, { kind: 'done' }>): string {
   return `${kind} ${name}: ${outcome.kind === 'absent' ? 'not found' : outcome.reason}`
 }
 

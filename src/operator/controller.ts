@@ -2,7 +2,14 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { budgetOf, type Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
-import { type ApiFailure, type KubernetesApi, type Reference, referenceOf, troubleOf, type WatchedKind } from './api.ts'
+import {
+  type ApiFailure,
+  apiFailureText,
+  type KubernetesApi,
+  type Reference,
+  referenceOf,
+  type WatchedKind,
+} from './api.ts'
 import { BackupController } from './backups/controller.ts'
 import { BACKUP, SCHEDULED_BACKUP } from './core/backups/kinds.ts'
 import { DATABASE, DATABASE_LABEL, DATABASE_SECRETS } from './core/database-objects/kind.ts'
@@ -22,7 +29,7 @@ import { followNamespace } from './namespaces.ts'
 import { UPDATE_REQUIRED } from './observation.ts'
 import { OWNED_KINDS, type OwnedObject, OwnedObjects } from './owned-objects.ts'
 import type { Reconciler } from './reconciler.ts'
-import { type PlacedPod, placedPod, SilentNodes } from './silent-nodes.ts'
+import { type ScheduledPod, SilentNodes, scheduledPodOf } from './silent-nodes.ts'
 import { type Lane, WorkQueue } from './work-queue.ts'
 
 interface Deps {
@@ -101,7 +108,7 @@ export class Controller {
       log.error(`${keyOf(reference)}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`)
       return durationMs(settings.repair_period) ?? 300_000
     })
-    vitals.noteReconcile(elapsedMs(begun, clock.now()), hasFailed)
+    vitals.countReconcile(elapsedMs(begun, clock.now()), hasFailed)
     return againMs
   }
 
@@ -145,9 +152,9 @@ export class Controller {
             kind,
             namespace,
             settings.cluster_labels,
-            (object, isGone) => objects.notice(object, isGone),
+            (object, isGone) => objects.onEvent(object, isGone),
             signal,
-            (all) => objects.noticeAbsent(all),
+            (all) => objects.detectDeletions(all),
           )
         }),
         ...[BACKUP, SCHEDULED_BACKUP].map((kind) =>
@@ -155,7 +162,7 @@ export class Controller {
             kind,
             namespace,
             {},
-            (object, isGone) => this.#backups.notice(object, isGone),
+            (object, isGone) => this.#backups.onBackupEvent(object, isGone),
             signal,
             () => this.#backups.forget(kind.kind, namespace),
           ),
@@ -175,14 +182,20 @@ export class Controller {
       this.#databases.wake({ namespace: secret.namespace, name: secret.cluster }),
     )
     return [
-      this.#listAndWatch(DATABASE, namespace, {}, (object, isGone) => this.#databases.notice(object, isGone), signal),
+      this.#listAndWatch(
+        DATABASE,
+        namespace,
+        {},
+        (object, isGone) => this.#databases.onDatabaseEvent(object, isGone),
+        signal,
+      ),
       this.#listAndWatch(
         SECRETS,
         namespace,
         DATABASE_SECRETS,
-        (object, isGone) => secrets.notice(object, isGone),
+        (object, isGone) => secrets.onEvent(object, isGone),
         signal,
-        (all) => secrets.noticeAbsent(all),
+        (all) => secrets.detectDeletions(all),
       ),
     ]
   }
@@ -223,7 +236,7 @@ export class Controller {
         if (reason !== loggedReason && !signal.aborted) log.warning(`${kind.kind}s cannot be listed: ${reason}`)
         loggedReason = reason
         const isLeftOut = isLeftOutOfInstallation(kind, listed)
-        if (!isLeftOut && !signal.aborted) this.#deps.vitals.noteListFailure(kind.kind)
+        if (!isLeftOut && !signal.aborted) this.#deps.vitals.countListFailure(kind.kind)
         await clock.sleep(isLeftOut ? FORBIDDEN_POLL_MS : RETRY_MS, signal)
         continue
       }
@@ -247,10 +260,10 @@ export class Controller {
     const key = keyOf(reference)
     const isUnmanaged =
       isGone || textAt(object, 'metadata', 'annotations', CONTROLLER_ANNOTATION) !== this.#deps.controllerId
-    this.#backups.noticeCluster(object, isUnmanaged)
-    this.#databases.noticeCluster(object, isUnmanaged)
-    this.#deps.vitals.noteCluster(object, isUnmanaged)
-    if (isGone) this.#deps.reconciler.predecessors.noticeDeletion(key, object, this.#deps.clock.wallMs())
+    this.#backups.onClusterEvent(object, isUnmanaged)
+    this.#databases.onClusterEvent(object, isUnmanaged)
+    this.#deps.vitals.recordCluster(object, isUnmanaged)
+    if (isGone) this.#deps.reconciler.predecessors.onClusterDeleted(key, object, this.#deps.clock.wallMs())
     if (isUnmanaged) {
       if (isGone && this.#clusters.has(key) && !this.#deps.settings.enable_finalizers)
         void this.#warnOfLeftovers(reference, object)
@@ -287,14 +300,14 @@ export class Controller {
    * Deletes a pooler pod whose node does not answer, because a Service drops a terminating pod at once. If the pod still runs after all, it serves
    * its clients for the grace period, as in a drain.
    */
-  async #deletePooler(pod: PlacedPod): Promise<void> {
+  async #deletePooler(pod: ScheduledPod): Promise<void> {
     const { api, clock, log } = this.#deps
     const { namespace, name, cluster, node, pooler } = pod
     const key = clusterKey(pod)
     const reference = { ...PODS, namespace, name }
     const budget = budgetOf(clock, DELETE_MS, new AbortController().signal)
     const outcome = await api.delete(reference, budget, { uid: pooler?.uid ?? '' })
-    if ('reason' in outcome) log.warning(`${key}: node ${node} does not answer. ${troubleOf(reference, outcome)}`)
+    if ('reason' in outcome) log.warning(`${key}: node ${node} does not answer. ${apiFailureText(reference, outcome)}`)
     if (outcome.kind !== 'done') return
     const event = lostPoolerEvent(name, node)
     log.warning(`${key}: ${event.message}`)
@@ -326,7 +339,7 @@ export class Controller {
     const { namespace, name } = namesOf(object)
     const key = `${namespace}/${textAt(labels, this.#deps.settings.cluster_name_label)}`
     const cluster = this.#clusters.get(key)
-    this.#deps.reconciler.predecessors.noticePod(key, object)
+    this.#deps.reconciler.predecessors.onPodEvent(key, object)
     const ready = listAt(object, 'status', 'conditions').map((one) => textAt(one, 'status'))
     const [ip, deleted] = [textAt(object, 'status', 'podIP'), textAt(object, 'metadata', 'deletionTimestamp')]
     const member = memberKeyOf(object)
@@ -347,13 +360,16 @@ export class Controller {
     ])
     const lane = this.#lastSeen.has(`pod ${namespace}/${name}`) ? 'progress' : 'routine'
     if (this.#hasChanged(`pod ${namespace}/${name}`, seen) && cluster) this.#queue.add(key, cluster, lane)
-    this.#podsOnNodes.notice(placedPod(object, textAt(labels, this.#deps.settings.cluster_name_label), null), isGone)
+    this.#podsOnNodes.onPodEvent(
+      scheduledPodOf(object, textAt(labels, this.#deps.settings.cluster_name_label), null),
+      isGone,
+    )
     if (isGone) this.#lastSeen.delete(`pod ${namespace}/${name}`)
   }
 
   #onPoolerPod(object: JsonObject, isGone: boolean): void {
     const pooler = textAt(object, 'metadata', 'labels', 'connection-pooler')
-    this.#podsOnNodes.notice(placedPod(object, pooler.replace(/-pooler(-repl)?$/, ''), pooler), isGone)
+    this.#podsOnNodes.onPodEvent(scheduledPodOf(object, pooler.replace(/-pooler(-repl)?$/, ''), pooler), isGone)
   }
 
   #onNode(object: JsonObject, isGone: boolean): void {
@@ -371,7 +387,7 @@ export class Controller {
       if (!pod.pooler && names.has(pod.node)) this.#queueClusterOf(pod, 'urgent')
   }
 
-  #queueClusterOf(pod: PlacedPod, lane: Lane): void {
+  #queueClusterOf(pod: ScheduledPod, lane: Lane): void {
     const cluster = this.#clusters.get(clusterKey(pod))
     if (cluster) this.#queue.add(keyOf(cluster), cluster, lane)
   }
@@ -410,6 +426,6 @@ function keyOf({ namespace, name }: Reference): string {
   return `${namespace}/${name}`
 }
 
-function clusterKey({ namespace, cluster }: PlacedPod): string {
+function clusterKey({ namespace, cluster }: ScheduledPod): string {
   return `${namespace}/${cluster}`
 }

@@ -10,17 +10,17 @@ import type { Client } from 'pg'
 import { errorText } from '../cluster/text/error-text.ts'
 import { quoteIdentifier, quoteLiteral } from '../cluster/text/sql.ts'
 import { scramSecret } from '../postgres/bootstrap/scram.ts'
-import { holderOfDatabase, withoutHeld } from './core/database-objects/ownership.ts'
+import { holderOfDatabase, withoutDatabaseOwnedEntries } from './core/database-objects/ownership.ts'
 import { connectGrant } from './core/database-objects/statements.ts'
-import { closedSourcePooler, membershipProvisions } from './core/databases/memberships.ts'
+import { lockOutInheritedPooler, membershipProvisions } from './core/databases/memberships.ts'
 import { poolerLookup } from './core/databases/pooler-lookup.ts'
 import { preparedProvisions } from './core/databases/prepared-provisions.ts'
 import type { Provision } from './core/databases/provision.ts'
 import { roleSteps, type ServerFacts, usersOf } from './core/databases/roles.ts'
-import { isLoginOf, likeUser, loginProvisions } from './core/databases/rotation.ts'
+import { copyUserAttributes, isLoginOf, loginProvisions } from './core/databases/rotation.ts'
 import type { ClusterSpec, PoolerSpec, RoleFlag } from './core/manifest/manifest.ts'
 import type { Observation } from './observation.ts'
-import { type Access, inDatabase, withLeader } from './parts/leader-access.ts'
+import { inDatabase, type LeaderLogin, withLeader } from './parts/leader-access.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
 
 interface Role extends Readonly<Record<string, unknown>> {
@@ -40,7 +40,7 @@ const RIGHTS: readonly (readonly [string, RoleFlag])[] = [
 ]
 
 /** Creates and updates the manifest's users and databases, as soon as there is a primary. @returns what went wrong */
-export async function keepDatabases(
+export async function ensureUsersAndDatabases(
   scope: ReconcileScope,
   { leader, members }: Pick<Observation, 'leader' | 'members'>,
   passwords: ReadonlyMap<string, string>,
@@ -84,7 +84,7 @@ export class Provisioning {
  */
 async function syncDatabases(
   { manifest, settings, clock, log }: Pick<ReconcileScope, 'manifest' | 'settings' | 'clock' | 'log'>,
-  access: Access,
+  access: LeaderLogin,
   passwords: ReadonlyMap<string, string>,
   work: Provisioning,
 ): Promise<undefined> {
@@ -97,26 +97,28 @@ async function syncDatabases(
   await inDatabase(access, 'postgres', async (client) => {
     const rows = await readRoles(client)
     const facts = await serverFacts(client, rows)
-    const { spec, conflicts } = withoutHeld(manifestSpec, facts)
+    const { spec, conflicts } = withoutDatabaseOwnedEntries(manifestSpec, facts)
     work.failures.push(...conflicts)
     for (const step of roleSteps({ spec }, facts)) {
       await work.attempt(step.kind === 'sql' ? step.text : `user ${step.user}`, async () => {
         if (step.kind === 'sql') return client.query(step.text).then(() => 1)
         const rotated = rotatedLoginOf(step.user)
-        const made = rotated ? await provide(client, loginProvisions(step.user, rotated, settings, clock.wallMs())) : 0
+        const made = rotated
+          ? await applyProvisions(client, loginProvisions(step.user, rotated, settings, clock.wallMs()))
+          : 0
         const login = rotated ?? step.user
         const stored = rows.find(({ rolname }) => rolname === login)?.rolpassword ?? ''
         return made + (await setPassword(client, login, passwords.get(login) ?? '', stored))
       })
     }
-    for (const provision of [...closedSourcePooler(spec), ...membershipProvisions(spec, settings)])
-      await work.attempt(provision.make, () => provide(client, [provision]))
+    for (const provision of [...lockOutInheritedPooler(spec), ...membershipProvisions(spec, settings)])
+      await work.attempt(provision.make, () => applyProvisions(client, [provision]))
     await provisionEachDatabase(spec, access, client, work)
     // The settings of each user are copied to its rotated login role again, because a prepared database may just have changed the user's search
     // path.
     for (const user of usersOf(spec).keys()) {
       const login = rotatedLoginOf(user)
-      if (login) await work.attempt(`user ${user}`, () => provide(client, likeUser(user, login)))
+      if (login) await work.attempt(`user ${user}`, () => applyProvisions(client, copyUserAttributes(user, login)))
     }
     for (const failure of spec.pooler ? await admitPooler(spec.pooler, facts, access, client) : [])
       log.warning(`${manifest.namespace}/${manifest.name}: the pooler is not admitted to ${JSON.stringify(failure)}`)
@@ -139,7 +141,7 @@ export async function setPassword(client: Client, login: string, password: strin
 /** Creates the grants, schemas and extensions in each database. The pooler's grant comes first: its clients must not wait for a missing extension. */
 async function provisionEachDatabase(
   { pooler, prepared }: ClusterSpec,
-  access: Access,
+  access: LeaderLogin,
   client: Client,
   work: Provisioning,
 ): Promise<void> {
@@ -157,7 +159,9 @@ async function provisionEachDatabase(
   ]
   for (const [name, provisions] of wanted) {
     access.signal.throwIfAborted()
-    await work.attempt(`database ${name}`, () => inDatabase(access, name, (inside) => provide(inside, provisions)))
+    await work.attempt(`database ${name}`, () =>
+      inDatabase(access, name, (inside) => applyProvisions(inside, provisions)),
+    )
   }
 }
 
@@ -172,7 +176,7 @@ const SHORT_LOCK_TIMEOUT = "SET lock_timeout = '100ms'"
 async function admitPooler(
   pooler: PoolerSpec,
   facts: ServerFacts,
-  access: Access,
+  access: LeaderLogin,
   client: Client,
 ): Promise<readonly string[]> {
   const work = new Provisioning()
@@ -185,7 +189,7 @@ async function admitPooler(
       const provisions = [poolerLookup(pooler), connectGrant(datname, pooler.user, 'CONNECT')]
       await work.attempt(`database ${datname}`, () =>
         inDatabase(access, datname, (inside) =>
-          inside.query(SHORT_LOCK_TIMEOUT).then(() => provide(inside, provisions)),
+          inside.query(SHORT_LOCK_TIMEOUT).then(() => applyProvisions(inside, provisions)),
         ),
       )
     }
@@ -195,7 +199,7 @@ async function admitPooler(
 }
 
 /** Creates what is missing. @returns how many of the provisions had to be carried out */
-export async function provide(client: Client, provisions: readonly Provision[]): Promise<number> {
+export async function applyProvisions(client: Client, provisions: readonly Provision[]): Promise<number> {
   let made = 0
   for (const { isThere, make } of provisions) {
     if ((await client.query(isThere)).rows.length > 0) continue

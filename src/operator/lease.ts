@@ -1,7 +1,7 @@
 import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import { budgetOf, type Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
-import { type KubernetesApi, type Reference, troubleOf } from './api.ts'
+import { apiFailureText, type KubernetesApi, type Reference } from './api.ts'
 import { textAt } from './core/fields.ts'
 import type { Vitals } from './health/vitals.ts'
 
@@ -14,7 +14,7 @@ interface Deps {
   /** The holder publishes these on the Lease. A `null` removes an entry. */
   readonly annotations?: Readonly<Record<string, string | null>>
   /** Receives each attempt's error from the API server, for the operator's health check. */
-  readonly vitals?: Pick<Vitals, 'noteClaim'>
+  readonly vitals?: Pick<Vitals, 'recordLeaseAttempt'>
 }
 
 /** Another operator takes the Lease when it has not changed for this long. */
@@ -80,14 +80,14 @@ export class Lease {
   async #claim(deadline: Instant, signal: AbortSignal): Promise<string | null> {
     const { api, clock, identity, vitals, annotations } = this.#deps
     const reportToHealth = (trouble: string | null): string | null => {
-      vitals?.noteClaim(trouble)
+      vitals?.recordLeaseAttempt(trouble)
       return trouble
     }
     const { apiVersion, kind, ...metadata } = this.#reference
     const budget = { deadline, signal }
     const read = await api.get(this.#reference, budget)
     const found = read.kind === 'absent' ? await api.create({ apiVersion, kind, metadata }, budget) : read
-    if (found.kind !== 'done') return reportToHealth(troubleOf(this.#reference, found))
+    if (found.kind !== 'done') return reportToHealth(apiFailureText(this.#reference, found))
     const version = textAt(found.object, 'metadata', 'resourceVersion')
     const holder = textAt(found.object, 'spec', 'holderIdentity')
     if (this.#seen?.version !== version) this.#seen = { version, since: clock.now() }
@@ -104,7 +104,7 @@ export class Lease {
       { metadata: { resourceVersion: version, ...(annotations && { annotations }) }, spec },
       budget,
     )
-    return reportToHealth(written.kind === 'done' ? null : troubleOf(this.#reference, written))
+    return reportToHealth(written.kind === 'done' ? null : apiFailureText(this.#reference, written))
   }
 
   /** Releases the Lease at shutdown, so that the next operator need not wait for it to expire. */

@@ -8,7 +8,7 @@ import { errorText } from '../cluster/text/error-text.ts'
 import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { VERSION } from '../cluster/version.ts'
 import { EARLY_LOG } from '../config/sections/section-log.ts'
-import { Gateway, NOWHERE } from '../http/gateway.ts'
+import { Gateway, NO_ACCESS } from '../http/gateway.ts'
 import { Connection } from '../kubernetes/connection.ts'
 import { readApiServer } from '../kubernetes/credentials.ts'
 import { createLogging } from '../log/logging.ts'
@@ -17,7 +17,7 @@ import type { Log } from '../ports/log.ts'
 import { systemClock } from '../system/clock.ts'
 import { exitAfterOutput } from '../system/exit.ts'
 import { systemRandom } from '../system/random.ts'
-import { KubernetesApi, operatorMeaning } from './api.ts'
+import { classifyApiAnswer, KubernetesApi } from './api.ts'
 import { checkAdoption } from './check.ts'
 import { Controller } from './controller.ts'
 import { definitions } from './core/definitions.ts'
@@ -120,7 +120,7 @@ async function perform(args: readonly string[]): Promise<number> {
       probe: probeHost,
       reconciler: new Reconciler({ ...common, workingSince: systemClock.now() }, namespaces),
     }).run(held)
-  await lease.whileHeld((held) => vitals.whileWorking(() => work(held)), end.signal)
+  await lease.whileHeld((held) => vitals.whileHoldingLease(() => work(held)), end.signal)
   await logging.flush()
   return 0
 }
@@ -135,15 +135,15 @@ function connect(log: Log, closing: AbortSignal): KubernetesApi {
     bypass: false,
     closing,
   })
-  const gateway = new Gateway(NOWHERE, {
+  const gateway = new Gateway(NO_ACCESS, {
     clock: systemClock,
     random: systemRandom,
     log,
     timing: () => TIMING,
     meaning: (answer) => {
       // The token may have been rotated, so the connection has to read its credentials again.
-      if (answer.status === 401) connection.doubt()
-      return operatorMeaning(answer)
+      if (answer.status === 401) connection.invalidateCredentials()
+      return classifyApiAnswer(answer)
     },
     refresh: async (budget) => {
       const found = await connection.access(budget)

@@ -6,7 +6,7 @@ import { budgetOf } from '../ports/clock.ts'
 import type { Reference } from './api.ts'
 import { textAt } from './core/fields.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
-import { abandon } from './removal.ts'
+import { releaseWithNamespace } from './removal.ts'
 
 type Deps = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'settings'>
 
@@ -33,7 +33,7 @@ export async function followNamespace(
     const found = clusters().length > 0 ? await api.get(reference, budget) : null
     if (found?.kind === 'done' && textAt(found.object, 'metadata', 'deletionTimestamp') !== '') {
       terminating.add(name)
-      await Promise.all(clusters().map((cluster) => abandon({ ...deps, budget }, cluster)))
+      await Promise.all(clusters().map((cluster) => releaseWithNamespace({ ...deps, budget }, cluster)))
     } else if (found?.kind !== 'unknown') terminating.delete(name)
     await clock.sleep(found?.kind === 'refused' ? REFUSED_MS : POLL_MS, signal)
   }

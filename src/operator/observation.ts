@@ -9,14 +9,14 @@ import { errorText } from '../cluster/text/error-text.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import type { Budget } from '../ports/clock.ts'
-import { type KubernetesApi, troubleOf } from './api.ts'
+import { apiFailureText, type KubernetesApi } from './api.ts'
 import { failoverCondition, fitnessOf } from './core/failover-ready.ts'
 import { listAt, textAt, valueAt } from './core/fields.ts'
 import type { Condition } from './core/health.ts'
 import { memberKeyOf } from './core/member-key.ts'
 import { AGENT_USER, authoritySecret, ordinalOf, podsService, restSecret } from './core/names.ts'
 import { type NodeFacts, readNode } from './core/nodes.ts'
-import { heldAs } from './core/objects/budgets.ts'
+import { selectingDisruptionBudget } from './core/objects/budgets.ts'
 import { hasRestTls } from './core/objects/connections.ts'
 import { overloadOf } from './core/overload.ts'
 import { type ListedProblem, listedProblems } from './core/problems.ts'
@@ -63,7 +63,7 @@ export interface Observation {
   /** The dynamic configuration, or `null` if the agent has not sent it. */
   readonly configuration: JsonObject | null
   /** Why the operator refuses the certificate of an agent that it has asked. */
-  readonly distrust: string | null
+  readonly certificateRefusal: string | null
   /** The status condition that says whether a failover would work. It is `null` for a single member, which is not meant to fail over. */
   readonly failover?: Condition | null
   /** Whether clients can write. It is `null` if no member is known to lead. */
@@ -108,7 +108,7 @@ export async function observe(
   const pods = items
     .map((item) => ({
       ...readPod(item, manifest.name, revisions, nodes),
-      heldAs: heldAs(item, settings),
+      heldAs: selectingDisruptionBudget(item, settings),
       recentCrash: recentCrash(item, clock.wallMs()),
       presentCrash: presentCrash(item, clock.wallMs()),
     }))
@@ -159,7 +159,7 @@ export async function observe(
       problems: pods.flatMap(({ isCurrent, problems }) => (isCurrent ? problems : [])),
       listed: listedProblems(state),
       configuration: isObject(configuration) ? configuration : null,
-      distrust,
+      certificateRefusal: distrust,
       failover: pods.length > 1 ? failoverCondition(leaderState, pods) : null,
       verdict: writeVerdict({
         state,
@@ -172,7 +172,17 @@ export async function observe(
   }
   const unknown = { members: null, agent: null, majorVersion: null, leader: null, configuration: null, verdict: null }
   const failover = pods.length > 1 ? failoverCondition(null) : null
-  return { ...unknown, failover, pods, unreadNodes, agents, restarts: [], problems: [], isPaused: false, distrust }
+  return {
+    ...unknown,
+    failover,
+    pods,
+    unreadNodes,
+    agents,
+    restarts: [],
+    problems: [],
+    isPaused: false,
+    certificateRefusal: distrust,
+  }
 }
 
 interface RestTrust {
@@ -231,7 +241,7 @@ export function readPod(
       (one) => textAt(one, 'name') === 'postgres' && valueAt(one, 'ready') === true,
     ),
     isEnding: textAt(pod, 'metadata', 'deletionTimestamp') !== '',
-    mustMove: node?.isDrained ?? false,
+    isOnDrainedNode: node?.isDrained ?? false,
     ...(nodeName === '' ? {} : { nodeName }),
     ...(node ? { node } : {}),
     site: textAt(memberKeyOf(pod), 'site'),
@@ -334,7 +344,7 @@ async function readNodes(
     outcome.kind === 'done' ? [[reference.name, read(outcome.object)] as const] : [],
   )
   const [trouble = null] = found.flatMap(({ reference, outcome }) =>
-    'reason' in outcome ? troubleOf(reference, outcome) : [],
+    'reason' in outcome ? apiFailureText(reference, outcome) : [],
   )
   return { nodes: new Map(nodes), unreadNodes: trouble }
 }

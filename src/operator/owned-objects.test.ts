@@ -8,10 +8,10 @@ test('edits and deletions are reported, even a deletion between two watches, but
   const secret = (name: string, resourceVersion: string) => ({
     metadata: { namespace: 'a', name, resourceVersion, labels: { 'cluster-name': 'shop' } },
   })
-  for (const name of ['x', 'y', 'z', 'x']) objects.notice(secret(name, '1'), false)
+  for (const name of ['x', 'y', 'z', 'x']) objects.onEvent(secret(name, '1'), false)
   assert.equal(told.length, 0)
-  objects.notice(secret('x', '2'), false)
-  objects.notice(secret('y', '2'), true)
-  objects.noticeAbsent([secret('x', '2')])
+  objects.onEvent(secret('x', '2'), false)
+  objects.onEvent(secret('y', '2'), true)
+  objects.detectDeletions([secret('x', '2')])
   assert.deepEqual(told, ['shop x', 'shop y', 'shop z'])
 })

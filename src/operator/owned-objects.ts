@@ -31,7 +31,7 @@ export class OwnedObjects {
     this.#changed = changed
   }
 
-  notice(object: JsonObject, isGone: boolean): void {
+  onEvent(object: JsonObject, isGone: boolean): void {
     const field = (...path: readonly string[]): string => textAt(object, 'metadata', ...path)
     // Edits are noticed only for these two kinds, because the others have a status that changes all the time.
     const isEditNoticed = this.#kind === 'Secret' || this.#kind === 'Service'
@@ -49,7 +49,7 @@ export class OwnedObjects {
   }
 
   /** Reports each known object that is missing from `all`, the list of the objects that exist now. */
-  noticeAbsent(all: readonly JsonObject[]): void {
+  detectDeletions(all: readonly JsonObject[]): void {
     const present = new Set(all.map(keyOf))
     for (const [key, object] of this.#known) {
       if (present.has(key)) continue

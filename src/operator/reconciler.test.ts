@@ -14,10 +14,10 @@ import { dynamicConfiguration } from './core/objects/pod-environment.ts'
 import { statefulSet } from './core/objects/stateful-set.ts'
 import { parseSettings } from './core/settings.ts'
 import { observe } from './observation.ts'
-import { configure } from './parts/configuration.ts'
+import { reconcileDynamicConfig } from './parts/configuration.ts'
 import { RecentWork } from './parts/recent-work.ts'
 import { Reconciler } from './reconciler.ts'
-import { keepVersion } from './upgrade/upgrade.ts'
+import { reconcileMajorVersion } from './upgrade/upgrade.ts'
 
 const { signal } = new AbortController()
 const { settings } = parseSettings({ docker_image: 'image' })
@@ -157,7 +157,7 @@ test('a standby cluster that was promoted is not demoted again, even if its mani
   const agent = new MatriarchClient({ url: 'http://127.0.0.1:1' })
   const { mock } = t.mock.method(agent, 'configure', async () => ({}))
   const scope = { ...deps, manifest: manifest(), budget: budgetOf(clock, null, signal) }
-  const told = await configure(scope, {
+  const told = await reconcileDynamicConfig(scope, {
     agent,
     configuration: { ttl: 30, standby_cluster: {} },
     problems: [],
@@ -165,7 +165,7 @@ test('a standby cluster that was promoted is not demoted again, even if its mani
   })
   assert.equal(mock.callCount(), 0)
   assert.match(JSON.stringify(told), /spec.standby/)
-  await configure(scope, {
+  await reconcileDynamicConfig(scope, {
     agent,
     configuration: { ttl: 30, standby_cluster: { host: 'earlier' } },
     problems: [],
@@ -249,7 +249,9 @@ test('a cluster in strict mode is upgraded once the user has set the upgrade ann
     const seen = await observe(scope, { pods: items, revisions: null, password: '' })
     const reference = { apiVersion: 'v1', kind: 'ConfigMap', namespace: 'a', name: 'shop-config' }
     const store = { reference, resourceVersion: '1', system: '1', isClaimed: true, configuration }
-    return JSON.stringify(await keepVersion(scope, { store, seen, step: { kind: 'nothing' }, passwords: new Map() }))
+    return JSON.stringify(
+      await reconcileMajorVersion(scope, { store, seen, step: { kind: 'nothing' }, passwords: new Map() }),
+    )
   }
   const consent = { 'operator.matriarch/upgrade': 'begin-0' }
   assert.match(await outcomeWith(['5.3.0', '5.3.0'], consent), /the upgrade to PostgreSQL 18 begins/)

@@ -7,17 +7,17 @@ import { errorText } from '../cluster/text/error-text.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { budgetOf } from '../ports/clock.ts'
 import type { Reference } from './api.ts'
-import { whyNoBackupSection } from './backups/needs.ts'
-import { keepCertificates } from './certificates/certificates.ts'
+import { whyBackupSpecUnusable } from './backups/needs.ts'
+import { ensureCertificates } from './certificates/certificates.ts'
 import type { AppliedPasswords, SystemPasswords } from './core/databases/applied-passwords.ts'
 import { chooseImage, type ImageChoice, ImageTurns } from './core/default-image.ts'
-import { deletionAwaits } from './core/deletion-guard.ts'
+import { unmetDeletionConditions } from './core/deletion-guard.ts'
 import { stepEvent } from './core/events.ts'
 import { failoverRecheckMs } from './core/failover-ready.ts'
 import { textAt, valueAt } from './core/fields.ts'
 import { problemsRecheckMs } from './core/health.ts'
 import { parseManifest } from './core/manifest/parse-manifest.ts'
-import { withinPolicy } from './core/manifest/policy.ts'
+import { applyOperatorPolicy } from './core/manifest/policy.ts'
 import { refusedFields } from './core/manifest/refused-fields.ts'
 import { isInWindow } from './core/manifest/windows.ts'
 import { EXPORTER_USER, labelsOf, podCount } from './core/names.ts'
@@ -31,29 +31,29 @@ import { judgeSlowQuery, type SlowQuery } from './core/slow-query.ts'
 import {
   clusterStatus,
   deletingStatus,
-  endOfWrites,
   failedStatus,
   invalidStatus,
   waitingStatus,
+  writesEndedPatch,
 } from './core/status.ts'
 import { mayCorrectBootstrap } from './core/steps/first-start.ts'
 import { judgeRestarts, withRestart } from './core/steps/futile-restarts.ts'
-import { otherStore } from './core/steps/other-store.ts'
+import { whyPodsUseOtherDcs } from './core/steps/other-store.ts'
 import type { WaitingMember } from './core/steps/restart-order.ts'
 import { drainStep, nextStep, type RolloutStep, type Wait } from './core/steps/rollout.ts'
 import { volumesOf } from './core/storage/spec.ts'
 import { writesRecheckMs } from './core/writable.ts'
-import { keepDatabases } from './databases.ts'
+import { ensureUsersAndDatabases } from './databases.ts'
 import { type Observation, observe } from './observation.ts'
 import { prepareOrigin } from './origin/origin.ts'
 import { Predecessors } from './origin/predecessors.ts'
 import { planBootstrapSql, runBootstrapSql } from './parts/bootstrap-sql.ts'
-import { configure } from './parts/configuration.ts'
-import { type Connections, keepConnections } from './parts/connections.ts'
-import { keepBudgets } from './parts/disruption-budgets.ts'
+import { reconcileDynamicConfig } from './parts/configuration.ts'
+import { type Connections, reconcileConnections } from './parts/connections.ts'
+import { ensureDisruptionBudgets } from './parts/disruption-budgets.ts'
 import { withUnknownDynamicKeys } from './parts/dynamic-fields.ts'
 import { addInfrastructureRoles } from './parts/infrastructure-roles.ts'
-import { applyObjects, takenName, workKey } from './parts/objects.ts'
+import { applyObjects, findNameConflict, workKey } from './parts/objects.ts'
 import { keepOptionalObjects } from './parts/optional-objects.ts'
 import { keepPoolers } from './parts/poolers.ts'
 import { observeWithEither } from './parts/previous-password.ts'
@@ -61,23 +61,23 @@ import { RecentWork } from './parts/recent-work.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
 import { announceRemovals } from './parts/removed-members.ts'
 import { Report } from './parts/report.ts'
-import { answerSwitchover, isHandingOver } from './parts/requested-switchover.ts'
+import { answerSwitchover, isUserSwitchoverUnderWay } from './parts/requested-switchover.ts'
 import { rotatePasswords } from './parts/rotation.ts'
 import { serveRunningMembers } from './parts/running-members.ts'
-import { findStatefulSet, keepStatefulSet, type StatefulSetState, templateOf } from './parts/stateful-set.ts'
-import { perform } from './parts/step.ts'
-import { noteStoppedSize, readStoppedSize } from './parts/stopped-size.ts'
-import { checkedStep } from './parts/successor.ts'
+import { findStatefulSet, reconcileStatefulSet, type StatefulSetState, templateOf } from './parts/stateful-set.ts'
+import { performRolloutStep } from './parts/step.ts'
+import { readStoppedSize, recordStoppedSize } from './parts/stopped-size.ts'
+import { withReplacementCheck } from './parts/successor.ts'
 import { applySystemPasswords, readApplied, recordFirstPasswords } from './parts/system-passwords.ts'
-import { keepUserSecrets, type UserSecrets } from './parts/user-secrets.ts'
-import { keepFinalizer, remove } from './removal.ts'
+import { reconcileUserSecrets, type UserSecrets } from './parts/user-secrets.ts'
+import { ensureFinalizer, removeCluster } from './removal.ts'
 import { agentPassword } from './secrets.ts'
 import { databaseSizes, growVolumes } from './storage/volumes.ts'
 import { makeRoomForWal } from './storage/wal-move.ts'
-import { readStore, type Store } from './store.ts'
+import { type DcsConfigObject, readStore } from './store.ts'
 import { TEAMS_VALID_MS, TeamDirectory } from './teams/directory.ts'
-import { keepTeamRoles } from './teams/team-roles.ts'
-import { keepVersion, withVersionOfData } from './upgrade/upgrade.ts'
+import { reconcileTeamRoles } from './teams/team-roles.ts'
+import { reconcileMajorVersion, withVersionOfData } from './upgrade/upgrade.ts'
 
 type Deps = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'settings' | 'workingSince'>
 
@@ -135,20 +135,24 @@ export class Reconciler {
     const { object } = found
     const report = new Report(scope, object)
     // The deletion comes before the parsing, so that an invalid manifest can be deleted too. A protected cluster is reconciled as before.
-    if (textAt(object, 'metadata', 'deletionTimestamp') !== '' && deletionAwaits(object, settings).length === 0) {
-      const obstacle = await remove(scope, object)
+    if (
+      textAt(object, 'metadata', 'deletionTimestamp') !== '' &&
+      unmetDeletionConditions(object, settings).length === 0
+    ) {
+      const obstacle = await removeCluster(scope, object)
       if (obstacle === null) return null
-      await report.tell(() => deletingStatus(obstacle))
+      await report.writeStatus(() => deletingStatus(obstacle))
       return SOON_MS
     }
     const read = parseManifest(object, settings)
-    const parsed = read.kind === 'manifest' ? withinPolicy(withUnknownDynamicKeys(read.manifest), settings) : read
+    const parsed =
+      read.kind === 'manifest' ? applyOperatorPolicy(withUnknownDynamicKeys(read.manifest), settings) : read
     const generation = Number(valueAt(object, 'metadata', 'generation'))
     if (parsed.kind === 'invalid') {
-      await report.tell((previous, now) => invalidStatus({ generation, previous }, parsed.problems, now))
+      await report.writeStatus((previous, now) => invalidStatus({ generation, previous }, parsed.problems, now))
       return (await serveRunningMembers(scope, object, report)) ? null : RETRY_MS
     }
-    const trouble = await keepFinalizer(withDeadline(scope, APPLY_OBJECTS_MS), object)
+    const trouble = await ensureFinalizer(withDeadline(scope, APPLY_OBJECTS_MS), object)
     const outcome =
       trouble !== null
         ? failed(trouble)
@@ -157,7 +161,7 @@ export class Reconciler {
             return failed(errorText(error))
           })
     if (outcome.kind === 'done') return outcome.value
-    await report.tell((previous, now) =>
+    await report.writeStatus((previous, now) =>
       outcome.kind === 'failed'
         ? failedStatus({ generation, previous }, outcome.reason, now)
         : waitingStatus({ generation, previous }, outcome, now),
@@ -180,7 +184,7 @@ function withImage(scope: ReconcileScope, { image }: ImageChoice): ReconcileScop
 /** Holds the objects and passwords that the pods depend on, after they have been applied. */
 interface Foundation {
   /** The state of the cluster's DCS. Its `system` is the system identifier, which is empty until the cluster has data. */
-  readonly store: Store
+  readonly store: DcsConfigObject
   readonly pods: readonly JsonObject[]
   /** The members' StatefulSet. */
   readonly set: StatefulSetState
@@ -203,9 +207,9 @@ interface Foundation {
  */
 async function keepFoundation(
   scope: ReconcileScope,
-  store: Store,
+  store: DcsConfigObject,
   turns: ImageTurns,
-  report: Pick<Report, 'note' | 'status'>,
+  report: Pick<Report, 'createEvent' | 'status'>,
 ): Promise<Outcome<Foundation> | Wait> {
   const { api, manifest, settings, budget } = scope
   const { namespace, name, spec } = manifest
@@ -215,14 +219,14 @@ async function keepFoundation(
   ])
   if ('reason' in pods) return failed(pods.reason)
   const [secrets, agents, certificates] = await Promise.all([
-    keepUserSecrets(scope, { applied, hasData: store.system !== '' }, report),
+    reconcileUserSecrets(scope, { applied, hasData: store.system !== '' }, report),
     agentPassword(scope, applied),
-    keepCertificates(scope),
+    ensureCertificates(scope),
   ])
   if (secrets.kind !== 'done') return secrets
   const known = secrets.value.passwords
   if (agents.kind !== 'done') return agents
-  const obstacle = certificates ?? otherStore(pods.items, settings)
+  const obstacle = certificates ?? whyPodsUseOtherDcs(pods.items, settings)
   if (obstacle !== null) return failed(obstacle)
   const stoppedWith = pods.items.length === 0 && spec.instances > 0 ? await readStoppedSize(scope) : done(0)
   if (stoppedWith.kind !== 'done') return stoppedWith
@@ -235,7 +239,12 @@ async function keepFoundation(
   const found = await findStatefulSet(scope)
   if (found.kind !== 'done') return found
   const before = templateOf(found.value, pods.items)
-  const connections = await keepConnections(scope, { before, pods: pods.items, hasData: store.system !== '', applied })
+  const connections = await reconcileConnections(scope, {
+    before,
+    pods: pods.items,
+    hasData: store.system !== '',
+    applied,
+  })
   if (connections.kind !== 'done') return connections
   const system = {
     ...agents.value,
@@ -253,7 +262,7 @@ async function keepFoundation(
   const isCorrectable = mayCorrectBootstrap({ isClaimed: store.isClaimed, status, pods: pods.items })
   const facts = { size, passwordChanges: applied?.memberChanges ?? 0, isCorrectable }
   const statefulSetScope = withImage({ ...scope, manifest: manifestForData }, image)
-  const set = await keepStatefulSet(statefulSetScope, found.value, pods.items, facts, report)
+  const set = await reconcileStatefulSet(statefulSetScope, found.value, pods.items, facts, report)
   if (set.kind !== 'done') return set
   return done({
     store,
@@ -281,13 +290,13 @@ async function followManifest(
   const { settings } = given
   if (settings.docker_image === '' && given.manifest.spec.image === null) return failed(NO_IMAGE)
   const firstScope = withDeadline(given, APPLY_OBJECTS_MS)
-  const taken = await takenName(firstScope)
+  const taken = await findNameConflict(firstScope)
   if (taken !== null) return failed(taken)
   const read = await readStore(firstScope)
   if (read.kind !== 'done') return read
   const store = read.value
   const obstacle =
-    (await whyNoBackupSection(firstScope)) ??
+    (await whyBackupSpecUnusable(firstScope)) ??
     (await prepareOrigin(given, store, predecessors.ended(`${given.manifest.namespace}/${given.manifest.name}`))) ??
     (await planBootstrapSql(given, store.system !== '', report))
   if (obstacle !== null) return failed(obstacle)
@@ -306,10 +315,10 @@ async function followManifest(
     scope.budget.signal,
   )
   // `Writable` is updated first, because the following work may hang on a lost leader, and the full status comes only after it.
-  await report.tell((previous, now) => endOfWrites(seen, previous, now))
+  await report.writeStatus((previous, now) => writesEndedPatch(seen, previous, now))
   if (await answerSwitchover(scope.api, manifest, seen, scope.budget)) return done(SOON_MS)
   const outcome = await advance(scope, report, { ...foundation.value, seen, failures, directory })
-  turns.note(manifest.uid, report.status, scope.clock.wallMs())
+  turns.recordStatus(manifest.uid, report.status, scope.clock.wallMs())
   return outcome
 }
 
@@ -337,11 +346,16 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   })
   const plannedStep = rolloutStep(manifest.spec.instances, state, members, parts, judged)
   const stepScope = withDeadline(scope, RECONCILE_MS)
-  const upgrade = await keepVersion(stepScope, { store: state.store, seen, step: plannedStep, passwords: state.known })
+  const upgrade = await reconcileMajorVersion(stepScope, {
+    store: state.store,
+    seen,
+    step: plannedStep,
+    passwords: state.known,
+  })
   const { majorVersion, previousMajorVersion } = upgrade
-  const step = await checkedStep(stepScope, upgrade.step, state.set, state.pods)
+  const step = await withReplacementCheck(stepScope, upgrade.step, state.set, state.pods)
   const failures = [
-    seen.distrust,
+    seen.certificateRefusal,
     ...parts.failures,
     upgrade.failure,
     step.kind === 'wait' && step.isOverdue ? step.reason : null,
@@ -355,7 +369,8 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   const isIdleAndWritable = step.kind === 'nothing' && seen.verdict?.writes === 'yes'
   const causes = {
     isUpgrading: previousMajorVersion !== null,
-    isHandingOver: !isIdleAndWritable && (await isHandingOver(stepScope, state.store.reference, seen, report.status)),
+    isHandingOver:
+      !isIdleAndWritable && (await isUserSwitchoverUnderWay(stepScope, state.store.reference, seen, report.status)),
     unchecked: state.set.unchecked,
     imageDelay: state.image.delay?.text,
     reportsSyncFailed: scope.settings.report_sync_failed,
@@ -364,7 +379,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   // Without an answer from the agents, nothing is known about pending restarts.
   const restarts = seen.members === null ? {} : { restarts: judged.records.length > 0 ? judged.records : null }
   // The status is written before the step, because a switchover request returns only when the switchover is over.
-  await report.tell(
+  await report.writeStatus(
     (previous, now) => ({ ...clusterStatus({ ...facts, previous }, now), previousMajorVersion, ...restarts }),
     stepEvent(step),
   )
@@ -406,7 +421,7 @@ interface PartsOutcome {
   /** Why no pod may be replaced now. */
   readonly hold: Connections['hold']
   /** A change of the dynamic configuration may not have reached every member yet. */
-  readonly isSpreading: boolean
+  readonly isConfigPropagating: boolean
   readonly againMs: number | null
 }
 
@@ -422,8 +437,8 @@ async function keepParts(
 ): Promise<PartsOutcome | 'new password'> {
   const { manifest } = scope
   const { set, seen, known, applied, connections } = state
-  const budgets = await keepBudgets(withDeadline(scope, APPLY_OBJECTS_MS), state.pods, members)
-  const configured = await configure(withDeadline(scope, APPLY_OBJECTS_MS), seen)
+  const budgets = await ensureDisruptionBudgets(withDeadline(scope, APPLY_OBJECTS_MS), state.pods, members)
+  const configured = await reconcileDynamicConfig(withDeadline(scope, APPLY_OBJECTS_MS), seen)
   const contents = (): Promise<string> => databaseSizes(scope, seen.leader, known)
   const volumes = await growVolumes(
     withDeadline(scope, APPLY_OBJECTS_MS),
@@ -442,9 +457,9 @@ async function keepParts(
   const passwordFailure = passwordChange.kind === 'done' ? passwordChange.value.lockout : passwordChange.reason
   const skipsSql = isDraining || passwordFailure !== null
   const { failure: databases, slowQuery } = skipsSql ? NO_SQL : await runSql(scope, report, state)
-  // Without a leader, `keepTeamRoles` runs no SQL and only says whether the cluster has team roles.
+  // Without a leader, `reconcileTeamRoles` runs no SQL and only says whether the cluster has team roles.
   const forTeams = skipsSql ? { leader: null, members: null } : seen
-  const teams = await keepTeamRoles(withDeadline(scope, APPLY_OBJECTS_MS), state.directory, forTeams, known)
+  const teams = await reconcileTeamRoles(withDeadline(scope, APPLY_OBJECTS_MS), state.directory, forTeams, known)
   const restScope = withDeadline(scope, APPLY_OBJECTS_MS)
   const [{ poolers, rollout: poolerRollout, failures: poolerFailures }, optional] = await Promise.all([
     keepPoolers({ ...restScope, manifest: connections.ofPoolers }, applied),
@@ -468,7 +483,7 @@ async function keepParts(
     protects: budgets.protects,
     // After a failed password change no pod is replaced, because a pod with an older template would start with a password that the server lacks.
     hold: passwordChange.kind === 'failed' ? { kind: 'wait', reason: passwordChange.reason } : connections.hold,
-    isSpreading: configured.kind === 'failed' || configured.value.isSpreading,
+    isConfigPropagating: configured.kind === 'failed' || configured.value.isConfigPropagating,
     againMs: teamsRetryMs === null ? volumes.againMs : Math.min(teamsRetryMs, volumes.againMs ?? teamsRetryMs),
   }
 }
@@ -482,7 +497,7 @@ const NO_SQL: SqlOutcome = { failure: null, slowQuery: null }
 
 /** Reconciles the users and databases, and then runs the scripts of a new cluster. */
 async function runSql(scope: ReconcileScope, report: Report, { seen, known }: ClusterState): Promise<SqlOutcome> {
-  const failure = await keepDatabases(scope, seen, known)
+  const failure = await ensureUsersAndDatabases(scope, seen, known)
   if (failure === null) return { failure: await runBootstrapSql(scope, seen, known, report), slowQuery: null }
   const moment = { generation: scope.manifest.generation, nowMs: scope.clock.wallMs() }
   const slowQuery = judgeSlowQuery(failure, report.status, moment)
@@ -493,14 +508,14 @@ function rolloutStep(
   wanted: number,
   { set, stoppedWith }: Foundation,
   members: Members,
-  { hold, isSpreading, protects }: PartsOutcome,
+  { hold, isConfigPropagating, protects }: PartsOutcome,
   { restarts, isSettling }: JudgedRestarts,
 ): RolloutStep {
   if (set.revision === null) return { kind: 'wait', reason: 'Kubernetes has not observed the new template yet' }
   const { replicas } = set
   const isOrdered = textAt(set.wanted, 'spec', 'podManagementPolicy') === 'OrderedReady'
   const facts = { ...members, wanted, replicas, isOrdered, stoppedWith, hold, protects, restarts }
-  return nextStep({ ...facts, isSpreading: isSpreading || isSettling })
+  return nextStep({ ...facts, isConfigPropagating: isConfigPropagating || isSettling })
 }
 
 /** Performs the step, and records a restart or a failure in the status. @returns whether it succeeded */
@@ -517,10 +532,13 @@ async function takeStep(
     void restarted.push(...seen.restarts.filter(({ name }) => step.kind === 'restart' && name === step.member))
   const isStop = step.kind === 'scale' && step.to === 0
   const failure =
-    (isStop ? await noteStoppedSize(scope, set.replicas) : null) ??
-    (await perform(withDeadline(scope, RECONCILE_MS), step, seen, onRestart))
+    (isStop ? await recordStoppedSize(scope, set.replicas) : null) ??
+    (await performRolloutStep(withDeadline(scope, RECONCILE_MS), step, seen, onRestart))
   for (const member of restarted)
-    await report.tell(() => ({ restarts: withRestart(records, member, { generation, nowMs: scope.clock.wallMs() }) }))
-  if (failure !== null) await report.tell((previous, now) => failedStatus({ generation, previous }, failure, now))
+    await report.writeStatus(() => ({
+      restarts: withRestart(records, member, { generation, nowMs: scope.clock.wallMs() }),
+    }))
+  if (failure !== null)
+    await report.writeStatus((previous, now) => failedStatus({ generation, previous }, failure, now))
   return failure === null
 }

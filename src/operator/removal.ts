@@ -2,7 +2,7 @@
  * Deletes a cluster's objects when its `postgresql` object is deleted. A finalizer keeps that object until the work is done.
  */
 import type { Json, JsonObject } from '../cluster/text/json.ts'
-import { type Reference, referenceOf, troubleOf } from './api.ts'
+import { apiFailureText, type Reference, referenceOf } from './api.ts'
 import { usersOf } from './core/databases/roles.ts'
 import { isGuarded } from './core/deletion-guard.ts'
 import { listAt, textAt } from './core/fields.ts'
@@ -22,7 +22,7 @@ type Scope = Pick<ReconcileScope, 'api' | 'log' | 'settings' | 'budget'>
 type Kind = readonly [apiVersion: string, kind: string]
 
 /** Adds the finalizer to a `postgresql` object if `enable_finalizers` or deletion protection needs it. @returns what went wrong */
-export async function keepFinalizer(scope: Scope, object: JsonObject): Promise<string | null> {
+export async function ensureFinalizer(scope: Scope, object: JsonObject): Promise<string | null> {
   const finalizers = listAt(object, 'metadata', 'finalizers')
   const isDeleted = textAt(object, 'metadata', 'deletionTimestamp') !== ''
   const isNeeded = scope.settings.enable_finalizers || isGuarded(object, scope.settings)
@@ -34,7 +34,7 @@ export async function keepFinalizer(scope: Scope, object: JsonObject): Promise<s
  * Deletes all objects of a deleted cluster. The pods go first, because an agent that still runs would create its objects again.
  * @returns what the deletion waits for
  */
-export async function remove(scope: Scope, object: JsonObject): Promise<string | null> {
+export async function removeCluster(scope: Scope, object: JsonObject): Promise<string | null> {
   const { api, log, settings, budget } = scope
   const { namespace, name } = referenceOf(object)
   const finalizers = listAt(object, 'metadata', 'finalizers')
@@ -76,7 +76,7 @@ export async function remove(scope: Scope, object: JsonObject): Promise<string |
  * Removes the finalizer of a cluster whose namespace is being deleted. Kubernetes deletes its objects there, regardless of deletion
  * protection.
  */
-export async function abandon(scope: Scope, reference: Reference): Promise<void> {
+export async function releaseWithNamespace(scope: Scope, reference: Reference): Promise<void> {
   const found = await scope.api.get(reference, scope.budget)
   const finalizers = found.kind === 'done' ? listAt(found.object, 'metadata', 'finalizers') : []
   if (found.kind !== 'done' || !finalizers.includes(FINALIZER)) return
@@ -110,14 +110,14 @@ async function deleteOptional({ api, settings, budget }: Scope, object: JsonObje
   }
   for (const reference of references) {
     const found = await api.get(reference, budget)
-    if (found.kind === 'unknown') return troubleOf(reference, found)
+    if (found.kind === 'unknown') return apiFailureText(reference, found)
     const labels =
       reference.namespace === manifest.namespace ? labelsOf(manifest, settings) : foreignSecretLabels(manifest)
     const isOurs =
       found.kind === 'done' &&
       Object.entries(labels).every(([key, value]) => textAt(found.object, 'metadata', 'labels', key) === value)
     const outcome = isOurs ? await api.delete(reference, budget) : null
-    if (outcome && 'reason' in outcome) return troubleOf(reference, outcome)
+    if (outcome && 'reason' in outcome) return apiFailureText(reference, outcome)
   }
   return null
 }
@@ -137,7 +137,7 @@ async function deleteDatabaseSecrets(
     for (const item of 'items' in listed ? listed.items : []) {
       const reference = secretReference({ namespace }, textAt(item, 'metadata', 'name'))
       const outcome = await api.delete(reference, budget)
-      if ('reason' in outcome) return troubleOf(reference, outcome)
+      if ('reason' in outcome) return apiFailureText(reference, outcome)
     }
   }
   return null
@@ -156,7 +156,7 @@ async function deleteAll(
     for (const item of found.items) {
       const reference = { ...referenceOf(item), apiVersion, kind }
       const outcome = await api.delete(reference, budget)
-      if ('reason' in outcome) return troubleOf(reference, outcome)
+      if ('reason' in outcome) return apiFailureText(reference, outcome)
     }
   }
   return null

@@ -2,7 +2,7 @@
 
 import { randomInt } from 'node:crypto'
 import type { JsonObject } from '../cluster/text/json.ts'
-import { type Reference, troubleOf } from './api.ts'
+import { apiFailureText, type Reference } from './api.ts'
 import type { AppliedPasswords } from './core/databases/applied-passwords.ts'
 import { listAt, mapAt, textAt } from './core/fields.ts'
 import type { Manifest } from './core/manifest/manifest.ts'
@@ -72,8 +72,8 @@ export async function ensureSecret(
     outcome = await api.create({ apiVersion: 'v1', kind: 'Secret', metadata, stringData }, budget)
     if (outcome.kind === 'absent') return `Secret ${name}: the namespace ${namespace} does not exist`
   }
-  if (outcome.kind !== 'done') return troubleOf(reference, outcome)
-  const trouble = isOwn(scope, outcome.object) ? await inherit(scope, reference, outcome.object) : null
+  if (outcome.kind !== 'done') return apiFailureText(reference, outcome)
+  const trouble = isOwn(scope, outcome.object) ? await applyInheritedMetadata(scope, reference, outcome.object) : null
   return trouble ?? secretData(outcome.object)
 }
 
@@ -81,7 +81,7 @@ export async function ensureSecret(
 const METADATA_MANAGER = 'matriarch-operator-metadata'
 
 /** Gives a Secret of the cluster the labels, annotations and owner reference that it inherits from the manifest. @returns what went wrong */
-export function inherit(
+export function applyInheritedMetadata(
   { api, manifest, settings, recent, budget }: Scope,
   reference: Reference,
   secret: JsonObject,
@@ -95,7 +95,7 @@ export function inherit(
   const metadata = { ...added, namespace, name, uid, labels: { ...mapAt(labels), ...labelsOf(manifest, settings) } }
   return recent.unlessDone(`${manifest.uid} metadata ${name}`, metadata, async () => {
     const outcome = await api.apply({ apiVersion, kind, metadata }, budget, METADATA_MANAGER)
-    return 'reason' in outcome ? troubleOf(reference, outcome) : null
+    return 'reason' in outcome ? apiFailureText(reference, outcome) : null
   })
 }
 
@@ -110,7 +110,7 @@ export async function updateSecret(
 ): Promise<string | null> {
   const reference = secretReference(manifest, name)
   const outcome = await api.merge(reference, { stringData: data }, budget)
-  return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
+  return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
 }
 
 export function secretReference({ namespace }: Pick<Manifest, 'namespace'>, name: string): Reference {

@@ -22,7 +22,7 @@ async function watching(t: TestContext, layout: string, silent = new Set<string>
   })
   for (const [name = '', node = ''] of layout.split(' ').map((one) => one.split('@'))) {
     const pooler = name.startsWith('m') ? null : { name: name.charAt(0), uid: name }
-    nodes.notice({ namespace: 'a', name, cluster: 'shop', node, ip: name, pooler }, false)
+    nodes.onPodEvent({ namespace: 'a', name, cluster: 'shop', node, ip: name, pooler }, false)
   }
   const end = new AbortController()
   t.after(() => end.abort())

@@ -10,7 +10,7 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import { aborted, type Clock, withBudget } from '../ports/clock.ts'
 import { listAt, textAt } from './core/fields.ts'
 
-export interface PlacedPod {
+export interface ScheduledPod {
   readonly namespace: string
   readonly name: string
   readonly cluster: string
@@ -25,14 +25,14 @@ interface Deps {
   readonly clock: Clock
   /** Whether the host of this address answers before the signal aborts. */
   readonly probe: (ip: string, signal: AbortSignal) => Promise<boolean>
-  readonly isManaged: (pod: PlacedPod) => boolean
+  readonly isManaged: (pod: ScheduledPod) => boolean
   /**
    * Called in each round in which a member's node does not answer, for at most `RECENT_ROUNDS`. The first call comes 3 to 6 seconds after the loss.
    * It only causes a reconcile, so that `Writable` does not stay true until the agents have failed over.
    */
-  readonly memberIsSilent: (pod: PlacedPod, isFirstRound: boolean) => void
+  readonly memberIsSilent: (pod: ScheduledPod, isFirstRound: boolean) => void
   /** Called once each time the node of a pooler pod stops answering. */
-  readonly poolerIsLost: (pod: PlacedPod) => void
+  readonly poolerIsLost: (pod: ScheduledPod) => void
 }
 
 /** Each node is probed this often. One of its pods is tried first, and all of them only if that one does not answer. */
@@ -47,7 +47,7 @@ const PORT = 8008
 
 export class SilentNodes {
   readonly #deps: Deps
-  readonly #pods = new Map<string, PlacedPod>()
+  readonly #pods = new Map<string, ScheduledPod>()
   /** For how many rounds each node has been silent. One that has never answered has no entry. */
   readonly #silentRounds = new Map<string, number>()
 
@@ -55,11 +55,11 @@ export class SilentNodes {
     this.#deps = deps
   }
 
-  get pods(): Iterable<PlacedPod> {
+  get pods(): Iterable<ScheduledPod> {
     return this.#pods.values()
   }
 
-  notice(pod: PlacedPod, isGone: boolean): void {
+  onPodEvent(pod: ScheduledPod, isGone: boolean): void {
     const key = `${pod.namespace}/${pod.name}`
     if (isGone) this.#pods.delete(key)
     else this.#pods.set(key, pod)
@@ -87,7 +87,7 @@ export class SilentNodes {
   async #probeAllNodes(signal: AbortSignal): Promise<void> {
     const { isManaged, memberIsSilent } = this.#deps
     const ready = [...this.pods].filter((pod) => pod.ip !== '' && pod.node !== '' && isManaged(pod))
-    const byNode = new Map<string, PlacedPod[]>()
+    const byNode = new Map<string, ScheduledPod[]>()
     for (const pod of ready) {
       const here = byNode.get(pod.node) ?? []
       byNode.set(pod.node, here)
@@ -115,7 +115,7 @@ export class SilentNodes {
   }
 
   /** Reports a pooler pod as lost, provided that another pod of the same pooler answers. */
-  async #reportLostPooler(pod: PlacedPod, ready: readonly PlacedPod[], signal: AbortSignal): Promise<void> {
+  async #reportLostPooler(pod: ScheduledPod, ready: readonly ScheduledPod[], signal: AbortSignal): Promise<void> {
     const others = ready.filter(
       ({ namespace, pooler, node }) =>
         namespace === pod.namespace && pooler?.name === pod.pooler?.name && this.#silentRounds.get(node) === 0,
@@ -124,7 +124,7 @@ export class SilentNodes {
   }
 
   /** Tells whether any of the pods answers. Each probe has its own signal, since a node can have hundreds of pods. */
-  async #anyAnswers(pods: readonly PlacedPod[], signal: AbortSignal): Promise<boolean> {
+  async #anyAnswers(pods: readonly ScheduledPod[], signal: AbortSignal): Promise<boolean> {
     const { clock, probe } = this.#deps
     if (signal.aborted) return false
     const probes = pods.map(({ ip }) =>
@@ -140,7 +140,7 @@ export class SilentNodes {
 }
 
 /** @param pooler the name of the pod's Deployment, or `null` for a member */
-export function placedPod(pod: JsonObject, cluster: string, pooler: string | null): PlacedPod {
+export function scheduledPodOf(pod: JsonObject, cluster: string, pooler: string | null): ScheduledPod {
   const field = (key: string): string => textAt(pod, 'metadata', key)
   const isReady = listAt(pod, 'status', 'conditions').some(
     (one) => textAt(one, 'type') === 'Ready' && textAt(one, 'status') === 'True',

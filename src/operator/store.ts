@@ -1,11 +1,11 @@
 import { type JsonObject, parseJson } from '../cluster/text/json.ts'
-import { type Reference, troubleOf } from './api.ts'
+import { apiFailureText, type Reference } from './api.ts'
 import { mapAt, textAt } from './core/fields.ts'
 import { done, failed, type Outcome } from './core/outcome.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
 
 /** The agents keep these DCS keys in the object `NAME-config`, which the operator can read while none of them runs. */
-export interface Store {
+export interface DcsConfigObject {
   readonly reference: Reference
   readonly resourceVersion: string
   /** The system identifier, which is empty while the cluster has no data. */
@@ -20,11 +20,11 @@ export async function readStore({
   manifest,
   settings,
   budget,
-}: Pick<ReconcileScope, 'api' | 'manifest' | 'settings' | 'budget'>): Promise<Outcome<Store>> {
+}: Pick<ReconcileScope, 'api' | 'manifest' | 'settings' | 'budget'>): Promise<Outcome<DcsConfigObject>> {
   const kind = settings.kubernetes_use_configmaps ? 'ConfigMap' : 'Endpoints'
   const reference = { apiVersion: 'v1', kind, namespace: manifest.namespace, name: `${manifest.name}-config` }
   const found = await api.get(reference, budget)
-  if ('reason' in found) return failed(troubleOf(reference, found))
+  if ('reason' in found) return failed(apiFailureText(reference, found))
   const metadata = found.kind === 'done' ? mapAt(found.object, 'metadata') : {}
   return done({
     reference,
@@ -41,7 +41,7 @@ export async function readStore({
  */
 export async function writeConfiguration(
   { api, budget }: Pick<ReconcileScope, 'api' | 'budget'>,
-  { reference, resourceVersion }: Store,
+  { reference, resourceVersion }: DcsConfigObject,
   configuration: JsonObject,
 ): Promise<string | null> {
   const outcome = await api.merge(
@@ -49,5 +49,5 @@ export async function writeConfiguration(
     { metadata: { resourceVersion, annotations: { config: JSON.stringify(configuration) } } },
     budget,
   )
-  return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
+  return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
 }

@@ -2,7 +2,7 @@
  * The HTTP client with which an agent calls the REST API of the other members: for their status in an election, for failsafe checks, probes and trial
  * logins, and for the heartbeats of fast failover.
  */
-import { addressRemedy, wrongAnswerer } from '../cluster/reports/answerer.ts'
+import { addressRemedy, whyFromWrongMember } from '../cluster/reports/answerer.ts'
 import { parseLogins, type RehearsedLogin } from '../cluster/reports/rehearsal.ts'
 import { isObject, parseJson, printJson } from '../cluster/text/json.ts'
 import { parseLsn } from '../cluster/wal/lsn.ts'
@@ -24,7 +24,7 @@ import type { Log } from '../ports/log.ts'
 import {
   type FailsafeAnswer,
   type FailsafeBody,
-  type Farewell,
+  type FailsafeRelease,
   type PeerAddress,
   type PeerStatus,
   type Peers,
@@ -101,7 +101,7 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
    * Releases a member from its failsafe consent, the promise not to take the lock while this primary runs without the DCS. The method is DELETE
    * because Patroni and older releases refuse it unread. They could take any POST for a new failsafe check, and renew their consent.
    */
-  async endFailsafe({ name, apiUrl }: PeerAddress, farewell: Farewell, budget: Budget): Promise<boolean> {
+  async endFailsafe({ name, apiUrl }: PeerAddress, farewell: FailsafeRelease, budget: Budget): Promise<boolean> {
     const url = withPath(apiUrl, '/failsafe')
     if (url === null) return false
     const request = { method: 'DELETE', url, body: printJson({ ...farewell }) } as const
@@ -169,7 +169,7 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
       return { kind: 'unreachable', name }
     }
     log?.info(`Got response from ${name} ${apiUrl}: ${answer.body}`)
-    const wrong = wrongAnswerer(name, parseJson(answer.body))
+    const wrong = whyFromWrongMember(name, parseJson(answer.body))
     if (wrong !== null) log?.warning(`${name} cannot be asked: ${wrong}. ${addressRemedy(name)}`)
     return readPeerStatus(name, answer.body)
   }

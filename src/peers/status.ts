@@ -5,7 +5,7 @@
  */
 import { parseRole } from '../cluster/instance.ts'
 import { isNofailover } from '../cluster/keys/tags.ts'
-import { wrongAnswerer } from '../cluster/reports/answerer.ts'
+import { whyFromWrongMember } from '../cluster/reports/answerer.ts'
 import { parsePartnerRecord } from '../cluster/reports/partner-record.ts'
 import { parseVote } from '../cluster/reports/vote.ts'
 import { isObject, type Json, type JsonObject, parseJson } from '../cluster/text/json.ts'
@@ -25,7 +25,7 @@ export function readPeerStatus(name: string, body: string): PeerStatus {
   // If the answer carries another member's name, its vote, its WAL position and its claim to be stopped are ignored. But an election must not
   // overlook a primary, whatever its name.
   const isPrimary = status.kind === 'reachable' && !status.inRecovery
-  if (wrongAnswerer(name, document) !== null) return isPrimary ? status : { kind: 'unreachable', name }
+  if (whyFromWrongMember(name, document) !== null) return isPrimary ? status : { kind: 'unreachable', name }
   const record = isObject(document) ? document['partner_record'] : undefined
   const heardTimeline = isObject(document) ? heardIn(document) : null
   return {

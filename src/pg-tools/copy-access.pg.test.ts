@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { leaveRoot, newCluster, postgresBinDir } from '../../test/support/postgres.ts'
 import { systemClock } from '../../test/support/real.ts'
-import { askCopy, startCopy, stopCopy } from './copy.ts'
+import { queryCopy, startCopy, stopCopy } from './copy.ts'
 
 test("a restored copy starts although the cluster's configuration was outside the data directory, and lets the owner of its files log in", async (t) => {
   await leaveRoot()
@@ -18,6 +18,6 @@ test("a restored copy starts although the cluster's configuration was outside th
   })
   for (const name of ['postgresql.conf', 'pg_hba.conf', 'pg_ident.conf']) await rm(join(dataDir, name))
   assert.equal(await startCopy(place, systemClock, t.signal), null)
-  assert.deepEqual(await askCopy(place, 'postgres', 'SELECT 1', t.signal), { rows: ['1'] })
+  assert.deepEqual(await queryCopy(place, 'postgres', 'SELECT 1', t.signal), { rows: ['1'] })
   assert.equal((await stat(join(socketDir, `.s.PGSQL.${port}`))).mode & 0o777, 0o700)
 })

@@ -75,7 +75,7 @@ export async function readCopyMark(dataDir: string): Promise<CopyMark | null> {
  * Records in a file whether the backup repository has refused this cluster as a writer. A later upgrade needs to know, and does not query the
  * repository.
  */
-export function noteRefusal(dataDir: string, isRefused: boolean): Promise<void> {
+export function recordRepositoryRefusal(dataDir: string, isRefused: boolean): Promise<void> {
   const path = join(dataDir, REFUSED)
   return isRefused ? writeFile(path, '', { mode: 0o600 }) : rm(path, { force: true })
 }
@@ -84,7 +84,7 @@ export function noteRefusal(dataDir: string, isRefused: boolean): Promise<void> 
  * Carries the mark of a copied cluster into the upgraded data directory, because pg_upgrade copies no unknown file. The new data begins again at
  * timeline 1.
  */
-export async function markUpgraded(oldDataDir: string, newDataDir: string): Promise<void> {
+export async function carryMarkToUpgradedData(oldDataDir: string, newDataDir: string): Promise<void> {
   const mark = await readCopyMark(oldDataDir)
   const refused = existsSync(join(oldDataDir, REFUSED)) ? { upgradedRefusedMs: Date.now() } : {}
   if (mark) await write(newDataDir, { id: mark.id, forkedAbove: 0, ...refused })

@@ -16,7 +16,7 @@ import { sessionEnvironmentOf } from './session-environment.ts'
 import { runTool } from './tool.ts'
 
 /** A restored data directory and the server that is started on it. The server neither archives nor replicates. */
-export interface CopyPlace {
+export interface CopyServer {
   readonly dataDir: string
   /** Where the programs of PostgreSQL are. */
   readonly binDir: string
@@ -35,7 +35,10 @@ const TOOL_LIMIT_MS = 60_000
 const ROOM_FOR_WAL = 256 * 1024 * 1024
 
 /** @returns the reason why the backup does not fit at that place, or `null` if it fits */
-export async function roomObstacle({ bytes }: { readonly bytes: number }, dataDir: string): Promise<string | null> {
+export async function whyNotEnoughSpace(
+  { bytes }: { readonly bytes: number },
+  dataDir: string,
+): Promise<string | null> {
   let folder = dirname(dataDir)
   for (;;) {
     const found = await statfs(folder).catch(() => null)
@@ -53,7 +56,7 @@ export async function roomObstacle({ bytes }: { readonly bytes: number }, dataDi
  * Starts the server and waits until recovery has ended.
  * @returns the reason why the server did not start, or `null` once it accepts connections
  */
-export async function startCopy(place: CopyPlace, clock: Clock, signal: AbortSignal): Promise<string | null> {
+export async function startCopy(place: CopyServer, clock: Clock, signal: AbortSignal): Promise<string | null> {
   const { dataDir, binDir, logFile } = place
   await writeSettings(place)
   const words = ['-D', dataDir, '-l', logFile, '-w', '-t', '3600', '-o', '-c hot_standby=off', 'start']
@@ -91,7 +94,7 @@ export function signalCopy(dataDir: string, signal: 'SIGQUIT' | 0): boolean {
 }
 
 export async function stopCopy(
-  { dataDir, binDir }: Pick<CopyPlace, 'dataDir' | 'binDir'>,
+  { dataDir, binDir }: Pick<CopyServer, 'dataDir' | 'binDir'>,
   mode: 'fast' | 'immediate',
 ): Promise<boolean> {
   const { signal } = new AbortController()
@@ -106,7 +109,7 @@ export function copySettings({
   socketDir,
   listen,
   accessFile,
-}: CopyPlace): Readonly<Record<string, string>> {
+}: CopyServer): Readonly<Record<string, string>> {
   return {
     port,
     listen_addresses: listen,
@@ -125,7 +128,7 @@ export function copySettings({
 }
 
 /** Appends the settings, because the last line for a parameter wins. */
-async function writeSettings(place: CopyPlace): Promise<void> {
+async function writeSettings(place: CopyServer): Promise<void> {
   const { dataDir, accessFile } = place
   await appendFile(
     join(dataDir, 'postgresql.conf'),
@@ -147,8 +150,8 @@ async function lastFatalMessage(logFile: string): Promise<string | null> {
 }
 
 /** @returns the rows of a query with one column, or the reason why it failed */
-export async function askCopy(
-  { binDir, dataDir, socketDir, port }: CopyPlace,
+export async function queryCopy(
+  { binDir, dataDir, socketDir, port }: CopyServer,
   user: string,
   sql: string,
   signal: AbortSignal,

@@ -7,7 +7,7 @@ import { readdir, readFile, readlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { appendFile } from '../files/write.ts'
 import type { Clock } from '../ports/clock.ts'
-import { type CopyPlace, copySettings, signalCopy, startCopy } from './copy.ts'
+import { type CopyServer, copySettings, signalCopy, startCopy } from './copy.ts'
 import { printSettings } from './recovery-settings.ts'
 import { runTool } from './tool.ts'
 
@@ -45,7 +45,7 @@ export async function tablespaceObstacle(restoredDir: string, liveDir: string | 
  * stopped too.
  * @returns the reason why the server did not start, or `null` once it accepts connections
  */
-export async function startIsolated(place: CopyPlace, clock: Clock, signal: AbortSignal): Promise<string | null> {
+export async function startIsolated(place: CopyServer, clock: Clock, signal: AbortSignal): Promise<string | null> {
   const { dataDir } = place
   await addOutsideSettings(dataDir)
   // The restored file may name the data directory of the cluster. It is overridden here, because PostgreSQL reads this setting only from the
@@ -85,7 +85,7 @@ async function addOutsideSettings(dataDir: string): Promise<void> {
 
 /** Leaves out preloaded libraries that this host lacks, such as one for monitoring, because the server would not start otherwise. */
 async function installedLibraries(
-  { binDir, dataDir }: CopyPlace,
+  { binDir, dataDir }: CopyServer,
   signal: AbortSignal,
 ): Promise<Readonly<Record<string, string>>> {
   const isInstalled = (name: string): boolean => existsSync(join(binDir, '../lib', `${name}.so`))

@@ -40,7 +40,7 @@ export interface RunOptions {
 }
 
 /** How a caller signals a process and its descendants. */
-export interface Started {
+export interface ProcessSignaller {
   terminate(): void
   kill(): void
 }
@@ -55,7 +55,7 @@ export interface Supervision {
    */
   readonly ownGroup: boolean
   /** Is called once, before the pid can be reused by another process. */
-  readonly started: (pid: number) => Started
+  readonly started: (pid: number) => ProcessSignaller
 }
 
 /** Never throws for anything the command does. @param argv its first word is a path or a name looked up in PATH */
@@ -135,7 +135,7 @@ type End = { readonly code: number | null } | { readonly error: string }
 
 function waitForEnd(
   child: ChildProcess,
-  started: Started | null,
+  started: ProcessSignaller | null,
   signal: AbortSignal,
   supervision: Supervision,
 ): Promise<End> {

@@ -4,7 +4,7 @@ import { inOneLine } from '../cluster/text/values.ts'
 import { later } from '../cluster/time.ts'
 import { systemClock } from '../system/clock.ts'
 import { lowerToBackground } from '../system/priority.ts'
-import { runProcess, type Started } from './process.ts'
+import { type ProcessSignaller, runProcess } from './process.ts'
 
 export type ToolOutcome =
   | { readonly kind: 'done'; readonly output: string }
@@ -41,7 +41,7 @@ export async function runTool(argv: readonly string[], options: ToolOptions): Pr
   const limit = systemClock.deadline(later(systemClock.now(), limitMs), options.signal)
   let group: number | undefined
   const terminate = (): void => signalGroup(group, 'SIGTERM')
-  const started = (pid: number): Started => {
+  const started = (pid: number): ProcessSignaller => {
     group = pid
     options.onStarted?.(pid)
     if (options.inBackground) lowerToBackground(pid)

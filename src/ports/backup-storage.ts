@@ -11,5 +11,5 @@ export interface BackupStorageApi {
   /** Returns the storage settings with that ID, including their secrets, for a member that lacks them. */
   share(id: string, isGuarded: boolean): JsonObject | string
   /** Runs one step of the storage check, which changes no configuration. */
-  step(request: JsonObject, isGuarded: boolean, signal: AbortSignal): Promise<JsonObject | string>
+  runSetupStep(request: JsonObject, isGuarded: boolean, signal: AbortSignal): Promise<JsonObject | string>
 }

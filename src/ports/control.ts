@@ -11,7 +11,7 @@ import type { Seen } from '../cluster/reports/journal-event.ts'
 import type { MemberProblem } from '../cluster/reports/member-problem.ts'
 import type { PartnerRecord } from '../cluster/reports/partner-record.ts'
 import type { ProgressVerdict } from '../cluster/reports/progress.ts'
-import type { Voter } from '../cluster/reports/vote.ts'
+import type { VoteFacts } from '../cluster/reports/vote.ts'
 import type { Wait } from '../cluster/reports/waits.ts'
 import type { Amount } from '../cluster/reports/work-progress.ts'
 import type { ClusterSettings } from '../cluster/settings/settings.ts'
@@ -30,7 +30,7 @@ import type { Budget } from './clock.ts'
 import type { Dcs } from './dcs.ts'
 import type { Insight } from './insight.ts'
 import type { CycleRecord } from './journal.ts'
-import type { Farewell, ProbeAnswer, ProbeQuestion } from './peers.ts'
+import type { FailsafeRelease, ProbeAnswer, ProbeQuestion } from './peers.ts'
 import type { ObservationOutcome } from './postgres-sql.ts'
 import type { RequestAnswer } from './request-answer.ts'
 import type { RoutingApi } from './routers.ts'
@@ -98,12 +98,12 @@ export interface MemberStatus {
   /** Where the WAL ends, for a server that is about to start. `unread` until the agent has read it; `null` or absent if no start is pending. */
   readonly walOnDisk?: WalOnDisk | 'unread' | null
   /** How the agent has established where this standby's WAL ends, which its vote in an election relies on. It is absent if the end is not certain. */
-  readonly walProof?: Voter['proof']
+  readonly walProof?: VoteFacts['proof']
   /** The data directory may lack WAL that this member has confirmed. This field and the next three go into the member's `Vote`. */
-  readonly isIncomplete?: Voter['isIncomplete']
-  readonly heardTimeline?: Voter['heardTimeline']
-  readonly seesPrimary?: Voter['seesPrimary']
-  readonly promotionFailed?: Voter['promotionFailed']
+  readonly isIncomplete?: VoteFacts['isIncomplete']
+  readonly heardTimeline?: VoteFacts['heardTimeline']
+  readonly seesPrimary?: VoteFacts['seesPrimary']
+  readonly promotionFailed?: VoteFacts['promotionFailed']
   /** What keeps this member from taking the free lock, or from being promoted. */
   readonly wait?: Wait | null
   /** Cached timeline of a replica. */
@@ -211,7 +211,7 @@ export interface AgentControl {
    * A primary that ran in failsafe mode has shut down, and releases this member from its consent, so that the election need not wait.
    * @returns false if this member stays bound by a consent that the message does not cover
    */
-  receiveFarewell(farewell: Farewell): boolean
+  receiveFarewell(farewell: FailsafeRelease): boolean
   /** Ends the agent as SIGTERM does. */
   terminate(): void
 }

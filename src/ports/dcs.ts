@@ -45,7 +45,7 @@ export interface ElectionBasis {
 }
 
 /** Lists the keys that must be unchanged when the lock is taken, relative to the cluster's tree. With `null`, the key must still be absent. */
-export function keysAsRead(basis: ElectionBasis): readonly (readonly [key: string, seen: Version | null])[] {
+export function expectedKeyVersions(basis: ElectionBasis): readonly (readonly [key: string, seen: Version | null])[] {
   return (['sync', 'status', 'failsafe'] as const).flatMap((name) => {
     const seen = basis[name]
     return seen === undefined ? [] : [[KEYS[name], seen] as const]
@@ -146,4 +146,4 @@ export interface DcsTiming {
 }
 
 /** `persist`: try again, on other servers too, until the budget is spent. `once`: each server once at most. */
-export type Effort = 'persist' | 'once'
+export type RetryPolicy = 'persist' | 'once'

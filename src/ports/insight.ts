@@ -70,7 +70,7 @@ export interface RaftGroup {
 }
 
 /** How a member would fare in the election if the leader were lost now. */
-export interface Prospect {
+export interface ElectionProspect {
   readonly member: string
   readonly verdict: Verdict
   readonly detail?: Position
@@ -159,7 +159,7 @@ export interface Insight extends Distance {
   readonly rehearsal?: {
     readonly logins: readonly RehearsedLogin[]
     /** Tries the login to one member, or to all, now. */
-    afresh(member?: string): Promise<readonly RehearsedLogin[]>
+    tryNow(member?: string): Promise<readonly RehearsedLogin[]>
   }
   /** Asks the servers of an external DCS for a sign of life, within a deadline of its own. Returns `null` if they are unknown. */
   storeServers?(): Promise<readonly AskedServer[] | null>
@@ -181,7 +181,7 @@ export interface Insight extends Distance {
    * Predicts by the rules of the election how each member would fare if the leader were lost now.
    * @param documents maps each member's name to its answer to `GET /patroni`, or to a document that includes those fields
    */
-  successors(leader: string | null, documents: ReadonlyMap<string, string>): readonly Prospect[]
+  successors(leader: string | null, documents: ReadonlyMap<string, string>): readonly ElectionProspect[]
   /** The members whose tags and sites let them be synchronous standbys of `primary` once `lost` is gone. */
   readonly standbysOf: (primary: string, lost: string) => readonly string[]
 }

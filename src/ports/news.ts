@@ -1,7 +1,7 @@
 import type { Clock } from './clock.ts'
 
 /** A recurring event that callers can wait for, as with a condition variable. */
-export class News {
+export class Notifier {
   readonly #clock: Clock
   readonly #waiting = new Set<AbortController>()
 
@@ -9,12 +9,12 @@ export class News {
     this.#clock = clock
   }
 
-  tell(): void {
+  notifyAll(): void {
     for (const one of this.#waiting) one.abort()
     this.#waiting.clear()
   }
 
-  /** Waits for the next `tell`, but at most for `limitMs`. */
+  /** Waits for the next `notifyAll`, but at most for `limitMs`. */
   async next(limitMs: number, signal: AbortSignal): Promise<void> {
     const waiting = new AbortController()
     const end = (): void => waiting.abort()

@@ -24,7 +24,7 @@ export interface ObserverPorts {
   readonly clock: Clock
   readonly log: Log
   readonly dcs: Pick<Dcs, 'load'>
-  readonly server: Pick<ServerReader, 'connect' | 'look' | 'commitSettings' | 'latentFaults'>
+  readonly server: Pick<ServerReader, 'connect' | 'observeNow' | 'commitSettings' | 'latentFaults'>
   /** A GET request to Patroni or to another observer. */
   readonly get: (
     apiUrl: string,
@@ -53,7 +53,7 @@ export interface ServerReader {
    * @returns `null` if the connection is open
    */
   connect(signal: AbortSignal): Promise<{ readonly reason: string; readonly isDown: boolean } | null>
-  look(signal: AbortSignal): Promise<ObservationOutcome>
+  observeNow(signal: AbortSignal): Promise<ObservationOutcome>
   commitSettings(signal: AbortSignal): Promise<CommitSettings | null>
   sessions(signal: AbortSignal): Promise<SessionList | null>
   /** @returns the findings, or a text that says why the server could not be asked */

@@ -53,7 +53,7 @@ export interface PeerGuard {
    */
   bind(until: Instant, killAfterMs: number, terms: LeaseTerms): Promise<string | null>
   /** Replaces the terms that are kept for `inherit`. */
-  keep(terms: LeaseTerms): void
+  saveTerms(terms: LeaseTerms): void
   /** Never shortens the lease. */
   extend(until: Instant): void
   /**
@@ -95,7 +95,7 @@ export interface Echo {
 }
 
 /** What a voter sees of the guard's session in its own PostgreSQL. While `mark` keeps changing, the guard may be renewing the lease. */
-export type EchoLook =
+export type EchoSessionState =
   /** `mark` is a fingerprint of the session's activity. It changes before the session answers a statement. */
   { readonly kind: 'seen'; readonly mark: string } | { readonly kind: 'gone' | 'unknown' }
 
@@ -103,7 +103,7 @@ export interface EchoSessions {
   /** Logs in to a voter's PostgreSQL for the bound guard. @returns the reason, if that fails */
   open(member: Member, terms: EchoTerms): Promise<Echo | string>
   /** Reads the state of the guard's session on this member's PostgreSQL. */
-  look(session: EchoSession, signal: AbortSignal): Promise<EchoLook>
+  inspect(session: EchoSession, signal: AbortSignal): Promise<EchoSessionState>
   terminate(session: EchoSession, signal: AbortSignal): Promise<void>
 }
 

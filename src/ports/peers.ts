@@ -91,7 +91,7 @@ export interface Peers extends Distance {
    * Releases the member from its consent, by DELETE /failsafe. @returns false: no answer, its consent stays in force, or it runs Patroni or an older
    * release
    */
-  endFailsafe(member: PeerAddress, farewell: Farewell, budget: Budget): Promise<boolean>
+  endFailsafe(member: PeerAddress, farewell: FailsafeRelease, budget: Budget): Promise<boolean>
   /** Has the member run one probe, by GET /probe. */
   probe(member: PeerAddress, question: ProbeQuestion, budget: Budget): Promise<ProbeAnswer>
   /** Has the member try a replication login to `upstream`, by POST /rehearsal. `null`: it does not answer, or runs Patroni or an older release. */
@@ -110,7 +110,7 @@ export interface FailsafeBody {
 }
 
 /** The body of DELETE /failsafe: the primary `name` has shut down, and will never again lead by the consent that it got in this DCS outage. */
-export interface Farewell {
+export interface FailsafeRelease {
   readonly name: string
   readonly outage: number
 }

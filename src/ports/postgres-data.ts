@@ -6,12 +6,12 @@ import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import type { Lsn } from '../cluster/wal/lsn.ts'
 import type { WalSearch } from '../cluster/wal/missing-wal.ts'
 import type { Timeline, TimelineSwitch } from '../cluster/wal/timeline.ts'
-import type { WalDoubt, WalEnd } from '../cluster/wal/wal-end.ts'
+import type { IncompleteWalMarker, WalEnd } from '../cluster/wal/wal-end.ts'
 import type { Upstream } from './upstream.ts'
 
 /** The data directory of this member, whether or not a server runs on it. */
 export interface DataDirectory {
-  look(): Promise<DataDirectoryContent>
+  inspect(): Promise<DataDirectoryContent>
   controlData(signal: AbortSignal): Promise<ControlData | null>
   /** The result is cached until `forgetSystemIdentifier`. `null`: pg_controldata shows no valid identifier. */
   systemIdentifier(signal: AbortSignal): Promise<string | null>
@@ -85,7 +85,7 @@ export interface Bootstrap {
 /** Makes this member a copy of another one (spec postgres.md 5). */
 export interface Copies {
   /** Whether a method in `create_replica_methods` needs no source server (`no_leader`). */
-  areMadeWithoutSource(settings: ClusterSettings): boolean
+  needNoSource(settings: ClusterSettings): boolean
   /**
    * Looks for the WAL that this standby needs next, which shows whether it can do without a new copy. It ends in bounded time, and never rejects.
    */
@@ -140,7 +140,7 @@ export interface CopyRequest {
    */
   readonly destroysData?: boolean
   /** Why the copy may lack WAL that this member has confirmed. It is written into the copy before the copy counts as finished. */
-  readonly doubt?: WalDoubt | null
+  readonly doubt?: IncompleteWalMarker | null
   /** The system identifier of the cluster that is copied. A copy with another one is not used. */
   readonly systemIdentifier?: string | null
 }

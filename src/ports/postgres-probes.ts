@@ -38,7 +38,7 @@ export interface ProbeReadings {
   /** When the server last answered a test connection that had already counted as failed. */
   readonly lateAnswerAt?: Instant
   /** The postmaster sleeps, but not in its wait for connections: its cgroup is frozen, or it waits for a lock or a full pipe. `null`: unknown. */
-  readonly isHeld?: boolean | null
+  readonly isBlockedOutsidePoll?: boolean | null
   /** This is absent if the last login did not fail, or failed for a reason that other checks already detect. */
   readonly login?: LoginFailure
   /** New logins wait for a lock on a system catalog. The text says who holds it. */

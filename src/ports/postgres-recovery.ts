@@ -1,7 +1,7 @@
 import type { DivergedWal } from '../cluster/wal/diverged-wal.ts'
 import type { Lsn } from '../cluster/wal/lsn.ts'
 import type { Ancestry, Timeline, TimelineSwitch } from '../cluster/wal/timeline.ts'
-import type { WalDoubt, WalEnd } from '../cluster/wal/wal-end.ts'
+import type { IncompleteWalMarker, WalEnd } from '../cluster/wal/wal-end.ts'
 import type { Upstream } from './upstream.ts'
 
 /** Brings a server that has crashed or diverged back into the history of the cluster (spec postgres.md 6). */
@@ -19,16 +19,16 @@ export interface Recovery {
    */
   measureWal(replayed: Lsn | null, signal: AbortSignal): Promise<MeasuredWal | null>
   /** Why this data directory may lack WAL that its member has confirmed; `null`: nothing suggests it. */
-  readDoubt(): Promise<WalDoubt | null>
+  readIncompleteWalMarker(): Promise<IncompleteWalMarker | null>
   /** Stores that reason as a marker with the data, so that it survives a restart of the agent. `null` removes the marker. */
-  writeDoubt(doubt: WalDoubt | null): Promise<void>
+  writeIncompleteWalMarker(doubt: IncompleteWalMarker | null): Promise<void>
   /**
    * Finds a relation file that a crash of the stopped server may have left, and that no WAL mentions. Replay could adopt its stale pages, so with
    * such a file the server must neither follow a leader nor be rewound.
    */
   suspectFile(signal: AbortSignal): Promise<string | null>
   /** An implementation leaves this out if its copies, bootstraps and rewinds cannot be interrupted. */
-  readonly unfinished?: UnfinishedData
+  readonly startGuard?: UnfinishedData
   /** End of the local shutdown checkpoint record, 0 when unreadable. */
   shutdownCheckpointEnd(position: LocalPosition, signal: AbortSignal): Promise<Lsn>
   /** The last WAL record of a stopped primary that is a real change, and not just the server's own bookkeeping; `null`: it cannot be found out. */
@@ -41,7 +41,7 @@ export interface Recovery {
   /** Asks the server itself, whether or not its agent runs. */
   roleOf(upstream: Upstream, signal: AbortSignal): Promise<ServerRole>
   /** Works like `roleOf`, for a server that a DBA may have worked on during a pause. A second query recognizes a PITR that is under way. */
-  roleAfterPause(upstream: Upstream, signal: AbortSignal): Promise<RoleAfterPause>
+  roleAfterPause(upstream: Upstream, signal: AbortSignal): Promise<ProbedRole>
   /**
    * Counts and saves the commits of the stopped server that the leader does not have. It ends in bounded time, and a failure is
    * part of the report. @returns `null` if there are no such commits, or they have been reported already
@@ -49,7 +49,7 @@ export interface Recovery {
   saveDivergedWal(request: DivergedWalRequest, signal: AbortSignal): Promise<DivergedWal | null>
   rewind(upstream: Upstream, signal: AbortSignal): Promise<RewindOutcome>
   /** Runs crash recovery in single-user mode, so that pg_rewind accepts the data. It recycles no WAL. */
-  recoverAlone(signal: AbortSignal): Promise<'done' | 'failed'>
+  recoverSingleUser(signal: AbortSignal): Promise<'done' | 'failed'>
   /** How many finished segments wait for `archive_command`. */
   countUnarchived(signal: AbortSignal): Promise<number>
   /** Archives the segments that the stopped server has left unarchived. */
@@ -140,7 +140,7 @@ export type RewindSource =
 export type ServerRole = 'primary' | 'standby' | 'not-running' | 'unknown'
 
 /** `restoring`: the server is in an archive recovery, as for a PITR, at whose end it opens for writes by itself. */
-export type RoleAfterPause = ServerRole | 'restoring'
+export type ProbedRole = ServerRole | 'restoring'
 
 export type RewindOutcome =
   | { readonly kind: 'done' }
@@ -156,7 +156,7 @@ export type RewindOutcome =
  * Where this member could get new data now. `leader`: a leader of the same database answers. `backup`: a replica method needs no
  * leader. `hands off`: nothing may be replaced, as in a pause.
  */
-export type Replacements = 'leader' | 'backup' | 'none' | 'hands off'
+export type NewDataSource = 'leader' | 'backup' | 'none' | 'hands off'
 
 /** `setup`: a bootstrap has made a database, and has not finished its roles and `post_bootstrap`. */
 export type MarkedWork = 'copy' | 'rewind' | 'setup'
@@ -173,5 +173,5 @@ export interface UnfinishedData {
    * offers a source for new ones.
    * @returns the interrupted work whose marker still keeps the server from starting, or `null` if the cycle may go on
    */
-  settle(replacements: Replacements): Promise<MarkedWork | null>
+  cleanUp(replacements: NewDataSource): Promise<MarkedWork | null>
 }

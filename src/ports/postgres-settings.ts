@@ -50,7 +50,7 @@ export interface ReplicationSlots {
    * @param known the records that the DCS has
    * @param seen the current observation of the server, which is `null` just before a promotion
    */
-  records(
+  recordsToPublish(
     known: SlotRecords,
     cluster: { readonly view: ClusterView; readonly settings: ClusterSettings },
     seen: Observation | null,

@@ -14,7 +14,7 @@ export interface ServerSql {
    * Queries the server anew on a separate connection, and leaves the cycle's observation as it is. It is for work beside the loop, such as
    * the REST server.
    */
-  look(signal: AbortSignal): Promise<ObservationOutcome>
+  observeNow(signal: AbortSignal): Promise<ObservationOutcome>
   /** The timeline that a running standby replays; `null`: it cannot be found out now. */
   identifyTimeline(signal: AbortSignal): Promise<Timeline | null>
   checkpoint(signal: AbortSignal): Promise<'done' | 'failed'>

@@ -34,12 +34,12 @@ export interface LocalServer {
   readonly state: InstanceState
   readonly stateSince: Instant
   /** Changes the role that the cluster sees, without doing anything to the server. */
-  becomes(role: Role): void
+  setRole(role: Role): void
   /**
    * Derives the state from whether the postmaster runs, for a server that this agent has neither started nor stopped.
    * @param ended the state if no postmaster runs. `crashed` applies only if the server was running or starting.
    */
-  settle(ended: 'stopped' | 'crashed'): void
+  syncStateWithProcess(ended: 'stopped' | 'crashed'): void
   /** Whether a postmaster of this data directory runs. The process is watched, so the answer is current even within a cycle. */
   isAlive(): boolean
   /** The server was killed, and some of its processes still hang in I/O. They serve no client, but the data directory must be left alone. */

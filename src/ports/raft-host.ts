@@ -11,5 +11,5 @@ export interface RaftHost {
    * The Raft member calls this every second.
    * @param reason why this host must not run PostgreSQL, or `null` if it may
    */
-  dismiss(reason: string | null): void
+  stopIfGroupReplaced(reason: string | null): void
 }

@@ -1,4 +1,4 @@
-import type { Arrival, HandoverReason, HoldAnswer, RoutingPicture } from '../cluster/reports/routing.ts'
+import type { Arrival, HandoverReason, HoldAnswer, RoutingState } from '../cluster/reports/routing.ts'
 
 /** The outcome of asking the poolers to hold their clients. */
 export interface HoldReport {
@@ -30,7 +30,7 @@ export interface RoutingApi {
    * present while it waits.
    * @param request.scope the router's cluster, if it names one. A router of another cluster is answered at once, and never waited for.
    */
-  picture(
+  pollRouting(
     request: {
       readonly router: string
       readonly scope: string | null
@@ -41,13 +41,13 @@ export interface RoutingApi {
       readonly isLeaving?: boolean
     },
     signal: AbortSignal,
-  ): Promise<RoutingPicture>
+  ): Promise<RoutingState>
   /** Returns the current routing state to a router without valid credentials. Such a router does not count as present. */
-  currentPicture(signal: AbortSignal): Promise<RoutingPicture>
+  currentRouting(signal: AbortSignal): Promise<RoutingState>
   /** @returns false if the planned stop that this answer refers to is already over */
-  answer(answer: HoldAnswer): boolean
+  recordHoldAnswer(answer: HoldAnswer): boolean
   /** A router reports that it now sends its clients to this member, as after the cutover of an upgrade. */
-  arrive(arrival: Arrival): void
+  recordArrival(arrival: Arrival): void
   /** Waits until these routers have reported (by an `Arrival`) that they now send their clients to this member. */
   awaitArrivals(routers: readonly string[], limitMs: number, signal: AbortSignal): Promise<readonly string[]>
 }

@@ -3,7 +3,7 @@
  * agent supplies a `Job`, the function that does the work.
  */
 import { TASKS, type TaskName, type TaskSchedule } from '../cluster/background-tasks.ts'
-import type { MemberProblems, Reasoned } from '../cluster/reports/member-problem.ts'
+import type { MemberProblems, ProblemWithReasons } from '../cluster/reports/member-problem.ts'
 import { errorText } from '../cluster/text/error-text.ts'
 import { backoff, type Instant, later } from '../cluster/time.ts'
 import { type Clock, withBudget } from './clock.ts'
@@ -17,7 +17,7 @@ export interface TaskOutcome {
   /** Runs again after this time, without waiting for a cycle. */
   readonly repeatMs?: number
   /** The problem that the member reports under the task's problem code. `null` clears it, and `undefined` leaves it as it is. */
-  readonly problem?: Reasoned | string | null
+  readonly problem?: ProblemWithReasons | string | null
 }
 
 export interface Job {

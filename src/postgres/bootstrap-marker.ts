@@ -9,7 +9,7 @@
  */
 import { join } from 'node:path'
 import type { Context } from './context.ts'
-import { linkedPlaces } from './data-change/move-aside.ts'
+import { linkedDirectories } from './data-change/move-aside.ts'
 import { removeSynced } from './data-change/remove.ts'
 import { entriesOf, errorText, inspectDataDirectory } from './files.ts'
 import { controlIdentity } from './marked-data.ts'
@@ -74,7 +74,7 @@ export class BootstrapMarker {
 
   /** Deletes what initdb has made, but not the directories, which may be mount points or link targets. @returns whether `dataDir` is empty now */
   async #deleteInitdbFiles(dataDir: string): Promise<boolean> {
-    const places = await linkedPlaces(dataDir)
+    const places = await linkedDirectories(dataDir)
     // The other directories were empty before initdb, but the directory of a tablespace may also hold files that the bootstrap did not make.
     if (places.some(({ link }) => link.startsWith(join(dataDir, 'pg_tblspc')))) return false
     this.#context.log.info(`Deleting what initdb has made in ${dataDir}, so that the next attempt can begin`)

@@ -12,7 +12,7 @@ import { isSuperuser } from './connection/credentials.ts'
 import { PasswordFile } from './connection/password-file.ts'
 import type { SqlConnector } from './connection/sql.ts'
 import { Commands } from './tools/command-runner.ts'
-import { WorkNote } from './unfinished-work.ts'
+import { UnfinishedWorkMarker } from './unfinished-work.ts'
 import { dataDirectoryVersion } from './version.ts'
 
 /** What the PostgreSQL adapter calls in the agent. `Agent.serverHooks` implements it. */
@@ -28,7 +28,7 @@ export interface AgentHooks {
 }
 
 /** What every module of the PostgreSQL adapter gets. It contains nothing about the server: each module declares for itself what it needs of that. */
-export interface Context extends Pick<Surroundings, 'agent'> {
+export interface Context extends Pick<ContextOptions, 'agent'> {
   /** The configuration in force now; a reload replaces it. */
   readonly config: () => Config
   /** The configuration with the overrides for a role. */
@@ -44,12 +44,12 @@ export interface Context extends Pick<Surroundings, 'agent'> {
   readonly connector: SqlConnector
   readonly passwordFile: PasswordFile
   /** The marker file that records unfinished work on the configured data directory, such as a copy or a rewind, so that a crash cannot hide it. */
-  readonly note: () => WorkNote
+  readonly note: () => UnfinishedWorkMarker
   /** The umask that the agent was started with: for files outside the data directory. */
   readonly originalUmask: number
 }
 
-export interface Surroundings {
+export interface ContextOptions {
   /** The configuration in force. After a change the caller has to call `Configuration.apply`. */
   readonly config: () => Config
   readonly clock: Clock
@@ -60,7 +60,7 @@ export interface Surroundings {
   readonly agent?: (() => AgentHooks | undefined) | undefined
 }
 
-export function createContext({ config, clock, log, problems, notify, agent }: Surroundings): Context {
+export function createContext({ config, clock, log, problems, notify, agent }: ContextOptions): Context {
   return {
     agent,
     config,
@@ -77,7 +77,8 @@ export function createContext({ config, clock, log, problems, notify, agent }: S
     }),
     passwordFile: new PasswordFile(config, log),
     // These places take the marker if the parent of the data directory is read-only. A container can lose them at a restart.
-    note: () => new WorkNote(config().postgresql.dataDir, [config().postgresql.configDir, ...home(), '/var/tmp']),
+    note: () =>
+      new UnfinishedWorkMarker(config().postgresql.dataDir, [config().postgresql.configDir, ...home(), '/var/tmp']),
     originalUmask: process.umask(),
   }
 }

@@ -48,7 +48,7 @@ export class LocalDataDirectory implements DataDirectory {
     return this.#context.config().postgresql.dataDir
   }
 
-  look(): Promise<DataDirectoryContent> {
+  inspect(): Promise<DataDirectoryContent> {
     return inspectDataDirectory(this.path)
   }
 
@@ -103,7 +103,7 @@ export class LocalDataDirectory implements DataDirectory {
   async remove(): Promise<void> {
     const { log, note, problems } = this.#context
     await this.beforeSlotsAreLost()
-    this.#server.becomes('uninitialized')
+    this.#server.setRole('uninitialized')
     this.forgetSystemIdentifier()
     await note()
       .write({ kind: 'copy' })

@@ -83,10 +83,10 @@ test('the data of an unfinished copy or rewind do not start, even after they wer
 
 test('if release 5.2 has left the marker of an unfinished copy and there is no leader, a data directory fresh from initdb is cleared away, but one that has been used is not', async () => {
   assert.equal(await rowsAfter(ofRelease52({ kind: 'copy' }), 'cp -a cold data'), null)
-  assert.equal(await member.recovery.unfinished.settle('none'), 'copy')
+  assert.equal(await member.recovery.startGuard.cleanUp('none'), 'copy')
   await rm(member.dataDir, { recursive: true })
   await shell('initdb --no-sync --locale=C data')
-  assert.equal(await member.recovery.unfinished.settle('none'), null)
+  assert.equal(await member.recovery.startGuard.cleanUp('none'), null)
   assert.equal(await exists(member.dataDir), false)
 })
 

@@ -6,10 +6,10 @@
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { whileMeasuring } from '../pg-tools/measuring.ts'
-import { freePlaces } from './clone/outside-places.ts'
+import { unusedDirectories } from './clone/outside-places.ts'
 import type { Context } from './context.ts'
 import { peekClusterState, peekSystemIdentifier, peekUpdateTime } from './control-data.ts'
-import { type MarkedFacts, type OriginFacts, originOf, type Writer } from './core/start-verdict.ts'
+import { judgeDataOrigin, type MarkedFacts, type MarkerWriter, type OriginFacts } from './core/start-verdict.ts'
 import { errorCode, exists, inspectDataDirectory, readText } from './files.ts'
 import { type CopyWork, type Marker, rewindState, type UnfinishedWork } from './unfinished-work.ts'
 
@@ -46,16 +46,20 @@ export async function examineMarked(
   const ofWork = { writer: writerOf(work), rewind: work.kind === 'rewind' ? await rewindState(dataDir, work) : null }
   const control = await controlFile(dataDir)
   if (control)
-    return { ...ofWork, content: 'database', origin: originOf(await originFacts(dataDir, marker, control, isRunning)) }
+    return {
+      ...ofWork,
+      content: 'database',
+      origin: judgeDataOrigin(await originFacts(dataDir, marker, control, isRunning)),
+    }
   // The copy's directories outside the data directory, for WAL and tablespaces.
   const places = (work.kind === 'copy' && work.places) || []
   const isEmpty =
-    (await inspectDataDirectory(dataDir)).kind === 'empty' && (await freePlaces(places)).length === places.length
+    (await inspectDataDirectory(dataDir)).kind === 'empty' && (await unusedDirectories(places)).length === places.length
   return { ...ofWork, content: isEmpty ? 'nothing' : 'fragments', origin: 'unknown' }
 }
 
 /** The work that has left the marker. `setup` is a bootstrap that has already created its database. */
-function writerOf(work: UnfinishedWork): Writer {
+function writerOf(work: UnfinishedWork): MarkerWriter {
   if (work.kind === 'rewind') return 'pg_rewind'
   if (work.awaitsSetup) return 'setup'
   return work.label === undefined ? (work.by ?? 'unknown') : 'pg_basebackup'
@@ -107,7 +111,7 @@ async function wasStartedByHand(dataDir: string, sinceMs: number): Promise<boole
  * DBA's restore, so the marker records the identity of the control file as soon as there is one. After an interruption the next agent then recognizes
  * the script's remains, and may try again even without a leader.
  */
-export async function underMarker<T>(
+export async function withUnfinishedMarker<T>(
   { clock, config, note }: Pick<Context, 'clock' | 'config' | 'note'>,
   work: CopyWork,
   script: () => Promise<T>,

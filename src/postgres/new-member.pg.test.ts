@@ -5,7 +5,7 @@ import { after, before, test } from 'node:test'
 import { Herd, until } from '../../test/support/pair.ts'
 import { leaveRoot } from '../../test/support/postgres.ts'
 import { exists } from './files.ts'
-import { wrapped } from './restore-command/wrapper.ts'
+import { wrapRestoreCommand } from './restore-command/wrapper.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
@@ -77,7 +77,10 @@ test('5.2 and 2.8 a replica is copied and streams through its slot, with the pas
   assert.equal(await difference(first.upstream), 'reload')
   await second.lifecycle.follow({ upstream: first.upstream, role: 'replica', timeoutMs: null, reload: true }, never)
   assert.equal(await difference(first.upstream), 'none')
-  await until(async () => (await second.ask('SHOW restore_command')) === wrapped('false', 140000), 'it was reloaded')
+  await until(
+    async () => (await second.ask('SHOW restore_command')) === wrapRestoreCommand('false', 140000),
+    'it was reloaded',
+  )
 })
 
 test('a parameter change that needs a restart is reported as pending, with the old and the new value, until the restart', async () => {

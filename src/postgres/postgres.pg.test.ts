@@ -68,7 +68,7 @@ async function until(holds: () => boolean | Promise<boolean>, what: string, limi
 }
 
 async function look({ sql }: Node) {
-  const seen = await sql.look(never)
+  const seen = await sql.observeNow(never)
   assert.ok(seen.kind === 'observed', JSON.stringify(seen))
   return seen.observation
 }
@@ -95,7 +95,7 @@ test('4 the first member is bootstrapped and runs, and no callback is called mea
   const { server, postgres, dataDirectory, bootstrap, callbacks } = a
   await server.adopt(never)
   assert.equal(postgres.role, 'uninitialized')
-  assert.deepEqual(await dataDirectory.look(), { kind: 'empty' })
+  assert.deepEqual(await dataDirectory.inspect(), { kind: 'empty' })
   assert.equal(await dataDirectory.controlData(never), null)
   assert.ok(bootstrap.isConfigured())
   assert.equal(await bootstrap.create(never), true)
@@ -137,7 +137,7 @@ test('1.7 and 9.1 primary and replica swap their roles; each step calls its call
   await until(async () => (await look(a)).walSenders.some(({ state }) => state === 'streaming'), 'node-b streams')
   // The address must come as PostgreSQL prints it. A cast to text would append the netmask.
   assert.equal((await look(a)).walSenders[0]?.clientAddr, '127.0.0.1')
-  a.postgres.becomes('primary')
+  a.postgres.setRole('primary')
   a.callbacks.fire('on_start', 'primary')
   await until(async () => (await a.calls()).length === 1, 'on_start of the first member')
 
@@ -149,7 +149,7 @@ test('1.7 and 9.1 primary and replica swap their roles; each step calls its call
       onShutdownCheckpoint: async ({ checkpoint }) => {
         const { receivedLsn } = await look(b)
         if (receivedLsn < checkpoint) return false
-        a.postgres.becomes('demoted')
+        a.postgres.setRole('demoted')
         return true
       },
     },
@@ -159,7 +159,7 @@ test('1.7 and 9.1 primary and replica swap their roles; each step calls its call
   assert.equal(await b.lifecycle.promote(10_000, never, timeline(2)), 'promoted')
   assert.equal(b.postgres.role, 'primary')
   assert.equal((await b.dataDirectory.timelineHistory((await look(b)).timeline))?.switches.length, 1)
-  a.postgres.becomes('demoted')
+  a.postgres.setRole('demoted')
   const follow = { upstream: b.upstream, role: 'replica', timeoutMs: null, reload: false } as const
   assert.equal(await a.lifecycle.follow(follow, never), 'running')
   await until(async () => (await a.calls()).length === 3, 'three callbacks')
@@ -196,7 +196,7 @@ test('the end of a killed primary is reported at once, and it restarts on its ti
   await until(() => !existsSync(`/proc/${pid}`), 'it is gone')
   assert.equal(told, 1)
   assert.equal(postgres.isAlive(), false)
-  postgres.settle('crashed')
+  postgres.syncStateWithProcess('crashed')
   assert.equal(await lifecycle.startAsPrimary({ timeoutMs: 60_000 }, never), 'running')
   assert.ok(waitedMs() < 3000, `${waitedMs()} ms`)
   const seen = await look(b)

@@ -10,7 +10,7 @@ import { Configuration } from './configuration/configuration.ts'
 import { ConfigurationFiles } from './configuration/configuration-files.ts'
 import { UpkeepWait } from './configuration/upkeep-wait.ts'
 import { SqlSessions } from './connection/sql-sessions.ts'
-import { type Context, createContext, type Surroundings } from './context.ts'
+import { type Context, type ContextOptions, createContext } from './context.ts'
 import { LocalDataDirectory } from './data-directory.ts'
 import { dataDirectoryModes, errorText } from './files.ts'
 import { Lifecycle, type LifecycleHooks } from './lifecycle/lifecycle.ts'
@@ -24,10 +24,10 @@ import { RestoreWatch } from './restore-command/watch.ts'
 import { ArchiveBacklog } from './rewind/backlog.ts'
 import { ServerRecovery } from './rewind/server-recovery.ts'
 import { StartGuard } from './rewind/start-guard.ts'
-import { SlotWitness } from './slots/slot-witness.ts'
+import { UnrecordedSlotTracker } from './slots/slot-witness.ts'
 import { ServerSlots } from './slots/slots.ts'
 import { CallbackRunner } from './tools/callbacks.ts'
-import { settleWalMove } from './wal/wal-place.ts'
+import { finishOrUndoWalMove } from './wal/wal-place.ts'
 import { WalKeeper } from './wal-space/keeper.ts'
 
 /** The PostgreSQL server beside this agent: its ports, and the operations that the agent needs outside the HA cycle. */
@@ -45,7 +45,7 @@ export interface LocalPostgres {
 }
 
 /** Nothing is touched before `adopt`. */
-export function createPostgres(surroundings: Surroundings): LocalPostgres {
+export function createPostgres(surroundings: ContextOptions): LocalPostgres {
   const context = createContext(surroundings)
   const ports = createPorts(context)
   const { postgres, sql, lifecycle, dataDirectory, configuration } = ports
@@ -59,8 +59,8 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
       process.umask((await dataDirectoryModes(dataDirectory.path)).directory === 0o750 ? 0o027 : 0o077)
       void postgres.watch(() => sql.heartbeat.isOpen)
       try {
-        if (!postgres.isAlive() && !context.settings().paused) await ports.recovery.unfinished.clearBootstrap()
-        if (!postgres.isAlive()) await settleWalMove(dataDirectory.path)
+        if (!postgres.isAlive() && !context.settings().paused) await ports.recovery.startGuard.clearBootstrap()
+        if (!postgres.isAlive()) await finishOrUndoWalMove(dataDirectory.path)
       } catch (error) {
         context.log.error(`What an earlier agent left behind could not be cleaned up: ${errorText(error)}`)
       }
@@ -81,13 +81,13 @@ export function createPostgres(surroundings: Surroundings): LocalPostgres {
 
 /** Each part is given the parts that were made before it. All calls from a part to a later one are wired up here. */
 function createPorts(context: Context) {
-  const server: WatchedServer = new WatchedServer(context, () => sql.serverGone())
+  const server: WatchedServer = new WatchedServer(context, () => sql.onServerEnded())
   // `guard` keeps data with an interrupted copy, bootstrap or rewind from starting.
   const guard = new StartGuard(context, server)
   const callbacks = new CallbackRunner(context)
   const sql: SqlSessions = new SqlSessions(context, server, {
     onObserved: (seen, signal) => {
-      const upkeep = (): Promise<void> => configuration.observed(seen, signal)
+      const upkeep = (): Promise<void> => configuration.afterObservation(seen, signal)
       return seen.inRecovery ? upkeep() : upkeepWait.run(upkeep)
     },
     isPostmasterSilent: () => probes.isPostmasterSilent(),
@@ -95,7 +95,7 @@ function createPorts(context: Context) {
   const probes = new LocalProbes(context, server, sql)
   const upkeepWait = new UpkeepWait(context, probes)
   // `slotWitness` remembers failover slots that the DCS has no record of, before a rewind or a new copy deletes them.
-  const slotWitness = new SlotWitness(context)
+  const slotWitness = new UnrecordedSlotTracker(context)
   const dataDirectory = new LocalDataDirectory(context, server, () => slotWitness.readDisk())
   const files = new ConfigurationFiles({ ...context, server, sql, dataDirectory, guard })
   const configuration = new Configuration({ ...context, server, sql, callbacks, files })
@@ -113,14 +113,14 @@ function createPorts(context: Context) {
       ])
     },
     newestTimeline: () => timelines.newest,
-    inherit: (left) => void backlog.inherit(left),
+    inherit: (left) => void backlog.archiveFormerPrimaryWal(left),
   }
   const hooks: LifecycleHooks = {
     beforeFollowing: (signal, hasUpstream) => backlog.beforeFollowing(signal, hasUpstream),
     beforeStart: (signal) => timelineLimit.beforeStart(signal),
     async beforePromotion(signal) {
       slots.beforePromotion()
-      if (roleClass(server.role) !== 'primary') await restoreCalls.look(signal)
+      if (roleClass(server.role) !== 'primary') await restoreCalls.check(signal)
     },
   }
   const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files }, hooks)

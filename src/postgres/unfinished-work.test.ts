@@ -12,9 +12,9 @@ import type { Config } from '../config/types.ts'
 import type { Clock } from '../ports/clock.ts'
 import { systemClock } from '../system/clock.ts'
 import { exists } from './files.ts'
-import { underMarker } from './marked-data.ts'
+import { withUnfinishedMarker } from './marked-data.ts'
 import { StartGuard } from './rewind/start-guard.ts'
-import { dataFingerprint, orphanedTools, rewindWork, WorkNote } from './unfinished-work.ts'
+import { dataFingerprint, orphanedTools, rewindWork, UnfinishedWorkMarker } from './unfinished-work.ts'
 
 let root: string
 let dataDir: string
@@ -32,7 +32,7 @@ beforeEach(async () => {
     await writeFile(join(dataDir, file), 'x')
 })
 
-const note = () => new WorkNote(dataDir, [join(root, 'elsewhere')])
+const note = () => new UnfinishedWorkMarker(dataDir, [join(root, 'elsewhere')])
 
 test('a marker is read as it was written, and gone when it is removed', async () => {
   assert.equal(await note().read(), null)
@@ -66,7 +66,7 @@ test('if the parent of the data directory is world-writable, the marker gets a f
   assert.deepEqual(await note().read(), { kind: 'copy' })
   assert.equal((await readdir(root)).filter((name) => /^\.matriarch-\d+-\w+$/.test(name)).length, 1)
   // The parent of the data directory is passed as the home directory too, because the two may be the same.
-  await new WorkNote(dataDir, [root]).remove()
+  await new UnfinishedWorkMarker(dataDir, [root]).remove()
   assert.equal(await note().read(), null)
   assert.deepEqual(await readdir(root), ['data'])
 })
@@ -118,7 +118,7 @@ test('a rewind has a marker inside the data directory too, for a volume that is 
   await note().write(work)
   await rm(join(root, '.data.unfinished'))
   await rename(dataDir, join(root, 'volume'))
-  const there = new WorkNote(join(root, 'volume'), [])
+  const there = new UnfinishedWorkMarker(join(root, 'volume'), [])
   assert.deepEqual(await there.read(), work)
   await there.remove()
   assert.equal(await there.read(), null)
@@ -160,9 +160,9 @@ test('if earlier data were already moved aside to a .kept directory, the data of
   await mkdir(earlier)
   await guardAt({ value: 0 }).guard.bootstrap.beginSetup(false)
   const { guard, problems } = guardAt({ value: 0 })
-  assert.equal(await guard.settle('none'), 'setup')
+  assert.equal(await guard.cleanUp('none'), 'setup')
   assert.match(problems.list[0]?.text ?? '', /data.kept-20260101T000000000Z has earlier data.*run: rm /)
-  assert.equal(await guard.settle('leader'), null)
+  assert.equal(await guard.cleanUp('leader'), null)
   assert.deepEqual([await exists(dataDir), await exists(earlier)], [false, true])
   assert.equal((await readdir(root)).filter((name) => name.startsWith('data.kept-')).length, 2)
 })
@@ -185,9 +185,9 @@ test('without a leader, neither the data nor the tablespaces of an unfinished co
   assert.ok(await guard.startForbidden(false))
   assert.deepEqual([await exists(dataDir), await exists(table)], [true, true])
   for (const replacements of ['none', 'backup', 'hands off'] as const)
-    assert.equal(await guard.settle(replacements), 'copy')
+    assert.equal(await guard.cleanUp(replacements), 'copy')
   await rm(join(dataDir, 'global', 'pg_control'))
-  assert.equal(await guard.settle('none'), 'copy', 'a restore may be under way')
+  assert.equal(await guard.cleanUp('none'), 'copy', 'a restore may be under way')
   assert.deepEqual([await exists(dataDir), await exists(table)], [true, true])
   await rm(problems.list[0]?.text.split('run: rm ')[1] ?? assert.fail())
   assert.deepEqual([await guard.isMarked(), problems.list], [false, []])
@@ -198,12 +198,12 @@ test('the remains of a failed bootstrap are moved aside even without a leader, b
   const control = join(dataDir, 'global', 'pg_control')
   const replace = (): Promise<void> => writeFile(`${control}.new`, 'x').then(() => rename(`${control}.new`, control))
   const { guard } = guardAt({ value: 0 })
-  await underMarker(context, { kind: 'copy', by: 'bootstrap' }, replace)
+  await withUnfinishedMarker(context, { kind: 'copy', by: 'bootstrap' }, replace)
   await replace()
-  assert.equal(await guard.settle('none'), 'copy')
-  await underMarker(context, { kind: 'copy', by: 'bootstrap' }, replace)
-  assert.equal(await guard.settle('hands off'), 'copy')
-  assert.equal(await guard.settle('none'), null)
+  assert.equal(await guard.cleanUp('none'), 'copy')
+  await withUnfinishedMarker(context, { kind: 'copy', by: 'bootstrap' }, replace)
+  assert.equal(await guard.cleanUp('hands off'), 'copy')
+  assert.equal(await guard.cleanUp('none'), null)
   assert.deepEqual(await readdir(root), ['data.failed'])
 })
 
@@ -249,9 +249,9 @@ test('tools that an earlier agent left working on the directory are found and en
     await note().write({ kind: 'copy' })
     const ended = Promise.all([rewind, copy].map((one) => once(one, 'exit')))
     const { guard, log } = guardAt({ value: 0 })
-    assert.equal(await guard.settle('hands off'), 'copy')
+    assert.equal(await guard.cleanUp('hands off'), 'copy')
     assert.equal(orphanedTools(dataDir).length, 2, 'in a pause they may be those of a DBA')
-    await guard.settle('leader')
+    await guard.cleanUp('leader')
     await ended
     assert.ok(log.lines.some((line) => line.includes(`Ending process ${copy.pid}`)))
     assert.equal(await exists(dataDir), false)

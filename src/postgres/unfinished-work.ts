@@ -74,7 +74,7 @@ interface FoundMarker extends MarkerLocation {
 }
 
 /** The marker of one data directory. */
-export class WorkNote {
+export class UnfinishedWorkMarker {
   readonly #dataDir: string
   readonly #outsideDirectories: readonly string[]
   readonly #insidePath: string
@@ -133,7 +133,7 @@ export class WorkNote {
    * agent would delete the next copy too.
    * @throws if the marker cannot be replaced
    */
-  async confirm(): Promise<void> {
+  async proveRemovable(): Promise<void> {
     for (const { path, text } of await this.#readAll()) {
       await putFile(path, text, 0o600).catch((error: unknown) => {
         throw new Error(`${this.#dataDir} is left as it is: the note about it cannot be removed (${errorText(error)})`)

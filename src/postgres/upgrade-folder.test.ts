@@ -41,7 +41,7 @@ async function converted(): Promise<string> {
   const folder = new UpgradeFolder(data)
   await folder.make()
   cluster(folder.newData, 17n)
-  await folder.takeData()
+  await folder.moveDataIn()
   renameSync(join(folder.oldData, 'global/pg_control'), join(folder.oldData, 'global/pg_control.old'))
   return data
 }
@@ -73,7 +73,7 @@ for (const [decided, expected] of [
     let change = 0
     for (let hasDied = true; hasDied; change += 1) {
       const data = await converted()
-      const settle = (): Promise<void> => new UpgradeFolder(data).settle(decided, systemClock, signal)
+      const settle = (): Promise<void> => new UpgradeFolder(data).moveDataBack(decided, systemClock, signal)
       hasDied = await diesAt(change, settle)
       await settle()
       assert.equal(await peekSystemIdentifier(data), expected)
@@ -89,7 +89,7 @@ test('a folder with the name of the upgrade folder that an administrator has mad
   const data = join(root, 'own')
   mkdirSync(`${data}.upgrade`, { mode: 0o700 })
   for (const path of [data, `${data}.upgrade`]) cluster(path, 15n)
-  await new UpgradeFolder(data).settle(null, systemClock, signal)
+  await new UpgradeFolder(data).moveDataBack(null, systemClock, signal)
   await assert.rejects(new UpgradeFolder(data).make(), /is in the way/)
 })
 
@@ -97,13 +97,13 @@ test('a folder that an administrator has added to the old data directory moves t
   const data = await converted()
   const folder = new UpgradeFolder(data)
   for (const name of ['pg_archive', 'pg_xact']) mkdirSync(join(folder.oldData, name))
-  await folder.settle('17', systemClock, signal)
+  await folder.moveDataBack('17', systemClock, signal)
   assert.deepEqual(readdirSync(data), ['global', 'pg_archive', 'pg_hba.conf', 'pg_wal'])
 })
 
 test('the old data are not deleted if they are the only copy, because the new cluster was removed by hand', async () => {
   const folder = new UpgradeFolder(await converted())
   rmSync(folder.newData, { recursive: true })
-  await assert.rejects(folder.settle(null, systemClock, signal), /may have the only data/)
+  await assert.rejects(folder.moveDataBack(null, systemClock, signal), /may have the only data/)
   assert.deepEqual(readdirSync(join(folder.oldData, 'global')), ['pg_control.old'])
 })

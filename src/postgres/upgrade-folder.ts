@@ -18,7 +18,7 @@ const KILL_PAUSE_MS = 50
 /**
  * The folder beside the data directory in which pg_upgrade converts the data during an in-place major upgrade. The data directory moves to `old`,
  * pg_upgrade fills `new`, and one of the two then moves back. The location of the directories shows how far it has come, and each step is one rename,
- * so `settle` can continue after any crash.
+ * so `moveDataBack` can continue after any crash.
  */
 export class UpgradeFolder {
   readonly path: string
@@ -56,7 +56,7 @@ export class UpgradeFolder {
   }
 
   /** Moves the data directory into this folder, so that the agent does not see the servers that pg_upgrade starts on it. No server may be running. */
-  async takeData(): Promise<void> {
+  async moveDataIn(): Promise<void> {
     await rename(this.#dataDir, this.oldData)
     await this.#sync()
   }
@@ -65,7 +65,7 @@ export class UpgradeFolder {
    * Puts one of the two clusters in the place of the data directory, and removes this folder.
    * @param acceptedSystemId system identifier of the new cluster that the DCS has accepted; `null`: none
    */
-  async settle(acceptedSystemId: string | null, clock: Clock, signal: AbortSignal): Promise<void> {
+  async moveDataBack(acceptedSystemId: string | null, clock: Clock, signal: AbortSignal): Promise<void> {
     if (!this.isThere) return
     await checkOwnFolder(this.path)
     await this.#killUpgradeProcesses(clock, signal)

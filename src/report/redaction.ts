@@ -1,6 +1,6 @@
 // Secrets are kept out of a support bundle in three steps. First, fields with free text are hidden unless they are known to be harmless. Second, each
 // hidden value is masked wherever else it appears. Third, anything that looks like a secret is masked in all text. Because of the second step,
-// `learn` must have seen every document before the first call of `object` or `text`.
+// `collectSecrets` must have seen every document before the first call of `object` or `text`.
 import { isObject, type Json, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { isSecretName, KnownValues, STARS } from './secret-text.ts'
 
@@ -12,11 +12,11 @@ const AMOUNT = /^(on|off|true|false|all|top|none|-?[\d.]{1,7}\s?[a-zA-Z]{0,3})$/
 /** Removes secrets from documents and logs, so that they can be sent to others. Each kind of report adds the fields that only it has. */
 export class Redaction {
   protected readonly known = new KnownValues()
-  /** False while `learn` collects the secrets, and true from the first call of `object`. Both passes walk a document with the same methods. */
+  /** False while `collectSecrets` collects the secrets, and true from the first call of `object`. Both passes walk a document with the same methods. */
   protected isWriting = false
 
   /** The first pass: collects the secrets of a document. */
-  learn(object: JsonObject): void {
+  collectSecrets(object: JsonObject): void {
     this.whole(object)
   }
 
@@ -61,7 +61,7 @@ export class Redaction {
    */
   protected leaf(_key: string, text: string): Json {
     if (this.isWriting) return this.text(text)
-    this.known.addMarked(text)
+    this.known.addLabelledSecrets(text)
     return text
   }
 
@@ -75,7 +75,7 @@ export class Redaction {
     const text = typeof value === 'string' ? value : JSON.stringify(value)
     if (isSecretName(name)) this.known.addSecret(text)
     else if (isCommand) this.known.addCommand(text)
-    else this.known.addDoubtful(text)
+    else this.known.addPossibleSecret(text)
     return STARS
   }
 }

@@ -43,7 +43,7 @@ export class KnownValues {
   }
 
   /** Adds a value that may be a secret. Short ones, such as `s3` or `debug`, are skipped, because masking them would make the logs unreadable. */
-  addDoubtful(value: string): void {
+  addPossibleSecret(value: string): void {
     this.#forms = null
     if (value.length >= SUBSTRING_MIN_LENGTH) this.#possibleSecrets.add(value)
     this.#addParts(value)
@@ -55,12 +55,12 @@ export class KnownValues {
    */
   addCommand(command: string): void {
     const words = command.split(/[\s"'=:@&?/]+/).filter((word) => !/^[-a-z_.%]*$|^\d+\.[\d.]+$/.test(word))
-    for (const part of [command, ...command.split(/%[a-z]/), ...words]) this.addDoubtful(part.trim())
-    this.addMarked(command)
+    for (const part of [command, ...command.split(/%[a-z]/), ...words]) this.addPossibleSecret(part.trim())
+    this.addLabelledSecrets(command)
   }
 
   /** Adds the passwords in a text that otherwise stays readable, such as a connection string, a URL or an access rule. */
-  addMarked(text: string): void {
+  addLabelledSecrets(text: string): void {
     for (const [, ...values] of text.slice(0, RECORD_MAX).matchAll(LABELLED_SECRET))
       this.addSecret(values.find((one) => one !== undefined) ?? '')
   }
@@ -69,7 +69,7 @@ export class KnownValues {
    * Adds a name that is never masked, because the report shows it anyway. For example, the cluster's name stays readable even if a hidden variable
    * has the same value.
    */
-  addOpen(name: string): void {
+  addPublicName(name: string): void {
     this.#forms = null
     this.#publicNames.add(name)
   }
@@ -88,7 +88,7 @@ export class KnownValues {
   /** A program may print one field of a file, or the password of a URL, without the rest. */
   #addParts(value: string): void {
     const document = /^\s*[[{]/.test(value) ? parseJson(value) : undefined
-    if (typeof document === 'object') for (const leaf of textsIn(document)) this.addDoubtful(leaf)
+    if (typeof document === 'object') for (const leaf of textsIn(document)) this.addPossibleSecret(leaf)
     for (const line of value.split('\n').map((one) => one.trim())) {
       const field = line.replace(/^[^=:]*[=:]\s*/, '').replace(/^["']|["']?,?$/g, '')
       const password = /:\/\/[^\s:/@]*:([^\s/]+)@/.exec(line)?.[1] ?? ''

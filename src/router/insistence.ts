@@ -12,7 +12,7 @@ const NEVER = new AbortController().signal
  * Runs the router's commands (orders) to one PgBouncer or HAProxy in sequence. The latest is retried until it succeeds, because clients would
  * otherwise stay on a former primary.
  */
-export class Insistence {
+export class RetryingQueue {
   readonly #parts: { readonly clock: Clock; readonly log: Log }
   /** How the proxy is named in the log. */
   readonly #proxy: string
@@ -36,7 +36,7 @@ export class Insistence {
    * Resolves after the first attempt. Retries follow in the background until one succeeds.
    * @returns whether the first attempt succeeded
    */
-  async carryOut(work: () => Promise<void>): Promise<boolean> {
+  async runWithRetries(work: () => Promise<void>): Promise<boolean> {
     this.#orders += 1
     const order = this.#orders
     if (await this.#enqueue(() => this.#attempt(work))) return true
@@ -48,7 +48,7 @@ export class Insistence {
    * Runs an order once, without retries.
    * @throws what `work` throws
    */
-  carryOutOnce<T>(work: () => Promise<T>): Promise<T> {
+  runOnce<T>(work: () => Promise<T>): Promise<T> {
     this.#orders += 1
     return this.#enqueue(work)
   }

@@ -6,7 +6,7 @@ import { EARLY_LOG } from '../config/sections/section-log.ts'
 import { createLogging } from '../log/logging.ts'
 import type { Log } from '../ports/log.ts'
 import { systemClock } from '../system/clock.ts'
-import { endWithReaders, exitAfterOutput } from '../system/exit.ts'
+import { exitAfterOutput, exitOnClosedPipe } from '../system/exit.ts'
 import { holdClients } from './announcements/hold.ts'
 import { announcementServer } from './announcements/service.ts'
 import { type ClusterRoute, loadRouterConfiguration, type RouterConfig } from './configuration.ts'
@@ -179,12 +179,12 @@ async function reloadSecrets(path: string, routers: readonly Router[], log: Log)
     return
   }
   for (const warning of loaded.warnings) log.warning(`${path}: ${warning}`)
-  for (const router of routers) router.useSecrets(loaded.config.clusters)
+  for (const router of routers) router.reloadSecrets(loaded.config.clusters)
   log.info('The credentials were read again. Any other change needs a restart')
 }
 
 const args = process.argv.slice(2)
-if (args[0] === 'check' || args[0] === 'print') endWithReaders()
+if (args[0] === 'check' || args[0] === 'print') exitOnClosedPipe()
 runCommand(args).then(
   (code) => exitAfterOutput(code, FLUSH_LIMIT_MS),
   (error: unknown) => {

@@ -6,18 +6,18 @@ import { loadTls } from '../http/tls.ts'
 import type { Clock } from '../ports/clock.ts'
 import { pollUntil } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
-import type { Announcing } from './announcements/service.ts'
+import type { AnnouncementReceiver } from './announcements/service.ts'
 import type { ClusterRoute } from './configuration.ts'
 import { chooseReaders, NO_READERS, type Reader } from './core/readers.ts'
 import type { Action, Facts, Route, Target } from './core/route.ts'
-import { step } from './core/step.ts'
+import { decideRoutingStep } from './core/step.ts'
 import { Haproxy } from './haproxy/haproxy.ts'
 import { discover, fallBackToHosts } from './members/discovery.ts'
 import type { ListenerParts } from './members/listener.ts'
 import { Members } from './members/members.ts'
-import { isSilent, refusesConnections } from './members/probe.ts'
+import { isServerFrozen, refusesConnections } from './members/probe.ts'
 import { hostsInIncludeFile } from './pgbouncer/include-file.ts'
-import { type Held, Pooler } from './pgbouncer/pooler.ts'
+import { type HoldResult, Pooler } from './pgbouncer/pooler.ts'
 
 export interface RouterParts {
   readonly clock: Clock
@@ -34,7 +34,7 @@ const REACTION_MS = 500
 const CONNECT_MS = 4000
 const LOST = 'the primary is lost'
 /** The result of a hold for a pooler that need not be paused, because none of its clients is on the primary. */
-const NOTHING_TO_HOLD: Held = { outcome: 'held', open: 0 }
+const NOTHING_TO_HOLD: HoldResult = { outcome: 'held', open: 0 }
 const NEVER_ABORTED = new AbortController().signal
 
 /**
@@ -69,10 +69,10 @@ export class Router {
     const { clock, log, name } = parts
     this.#config = config
     this.#parts = parts
-    this.#route = { target: null, hold: null, isSpent: false, startedAt: clock.now() }
+    this.#route = { target: null, hold: null, isHoldExhausted: false, startedAt: clock.now() }
     this.#poolers = poolers.map((pooler) => new Pooler(pooler, { clock, log }))
     this.#haproxies = haproxy ? [new Haproxy(haproxy, { clock, log })] : []
-    this.useSecrets([config])
+    this.reloadSecrets([config])
     // Only the chain is verified, because members are often reached by addresses that no certificate names. Without a CA nothing is verified.
     const verification = tls.cacert === null ? 'none' : 'chain'
     const http = createHttpClient(
@@ -96,7 +96,7 @@ export class Router {
   }
 
   /** Takes the secrets of its own cluster from a configuration. Open connections and a hold of the clients go on. */
-  useSecrets(clusters: readonly ClusterRoute[]): void {
+  reloadSecrets(clusters: readonly ClusterRoute[]): void {
     const own = clusters.find(({ scope }) => scope === this.#config.scope)
     if (!own) return
     const { username = '', passwords = [] } = own.credentials ?? {}
@@ -112,7 +112,7 @@ export class Router {
   }
 
   /** Members that run Patroni announce their stops here, because Patroni cannot tell routers by itself. */
-  get announcing(): Announcing {
+  get announcing(): AnnouncementReceiver {
     const authorizations = this.#authorizations
     return {
       scope: this.#config.scope,
@@ -121,7 +121,7 @@ export class Router {
       },
       announce: async (member, limitMs) => {
         if (this.#route.target?.member !== member) return null
-        const answer = await this.#members.announce(member, limitMs)
+        const answer = await this.#members.holdForPatroniStop(member, limitMs)
         return answer ? answer.outcome : this.#awaitHoldAfterLoss(limitMs)
       },
     }
@@ -139,14 +139,14 @@ export class Router {
     await this.#recordEarlierWait()
     while (!signal.aborted) {
       this.#hasNews = false
-      this.#members.follow()
+      this.#members.updateListeners()
       const facts = {
         members: this.#members.seen,
         route: this.#route,
         now: clock.now(),
         holdLimitMs: this.#config.holdLimitMs,
       }
-      const { action, route } = step(facts)
+      const { action, route } = decideRoutingStep(facts)
       const before = this.#route
       this.#route = route
       // The results are discarded, because otherwise each promise in this chain would keep all earlier results in memory.
@@ -186,12 +186,12 @@ export class Router {
       case 'hold':
         // This is not awaited, because the new primary may be ready before the last transaction has ended.
         void this.#hold(action.handover)
-        this.#members.hurry()
+        this.#members.pollPatroniNow()
         return
       case 'point': {
         const { to, cut } = action
         const whom = this.#readers.chosen.some(({ member }) => member === before.target?.member) ? 'all' : 'writers'
-        const proxies = this.#haproxies.map((haproxy) => haproxy.point(to))
+        const proxies = this.#haproxies.map((haproxy) => haproxy.routeTo(to))
         const areRouted = await this.#routePoolers(to)
         const where = `${to.member} (${to.host}:${to.port}, timeline ${to.timeline})`
         if (areRouted && (await Promise.all(proxies)).every(Boolean)) {
@@ -217,9 +217,9 @@ export class Router {
     }
   }
 
-  #disconnectClients(whom: Parameters<Pooler['cut']>[0]): void {
+  #disconnectClients(whom: Parameters<Pooler['disconnectClients']>[0]): void {
     for (const pooler of this.#poolers)
-      pooler.cut(whom).catch((error: unknown) => this.#parts.log.warning(errorText(error)))
+      pooler.disconnectClients(whom).catch((error: unknown) => this.#parts.log.warning(errorText(error)))
   }
 
   /**
@@ -230,7 +230,7 @@ export class Router {
     const { clock, log, name } = this.#parts
     if (await refusesConnections(at, clock, NEVER_ABORTED, CONNECT_MS))
       log.error(`${this.#config.scope}: this host cannot connect to ${at.host}:${at.port}`)
-    else await this.#members.arrive(at.member, { router: name, epoch: at.epoch })
+    else await this.#members.reportArrival(at.member, { router: name, epoch: at.epoch })
   }
 
   /** @param handover the primary's announcement of a planned stop, which is answered with the outcome. It is `null` if the primary was lost */
@@ -247,7 +247,7 @@ export class Router {
     )
     if (!handover || member === undefined) return
     const { outcome, open } = combined(held)
-    await this.#members.answer(member, { router: this.#parts.name, handover: handover.id, outcome, open })
+    await this.#members.reportHold(member, { router: this.#parts.name, handover: handover.id, outcome, open })
   }
 
   /**
@@ -267,7 +267,7 @@ export class Router {
   async #routePoolers(target: Target | null): Promise<boolean> {
     if (!target) return false
     const { chosen } = this.#readers
-    const done = await Promise.all(this.#poolers.map((pooler) => pooler.lead(target, chosen)))
+    const done = await Promise.all(this.#poolers.map((pooler) => pooler.routeTo(target, chosen)))
     return done.every(Boolean)
   }
 
@@ -283,7 +283,7 @@ export class Router {
     const concerned = this.#poolers.filter(({ config }) => Object.keys(config.readers).length > 0)
     if (concerned.length === 0) return
     this.#parts.log.info(`${this.#config.scope}: clients that only read go to ${list(chosen)}`)
-    await Promise.all(concerned.map((pooler) => pooler.lead(target, chosen)))
+    await Promise.all(concerned.map((pooler) => pooler.routeTo(target, chosen)))
     const dropped = before.chosen.filter(({ member }) => ![target, ...chosen].some((one) => one.member === member))
     for (const replica of dropped)
       this.#disconnectIfSilent(replica, concerned).catch((error: unknown) => this.#parts.log.warning(errorText(error)))
@@ -291,7 +291,7 @@ export class Router {
 
   /** Disconnects a replica's clients only if its PostgreSQL is silent. Queries may finish on a replica that only lags, or has only lost its agent. */
   async #disconnectIfSilent(replica: Reader, poolers: readonly Pooler[]): Promise<void> {
-    if (await isSilent(replica, this.#parts.clock))
+    if (await isServerFrozen(replica, this.#parts.clock))
       await Promise.all(poolers.map((pooler) => pooler.cutReaders(replica)))
   }
 
@@ -314,7 +314,7 @@ export class Router {
 }
 
 /** Combines the outcomes of the poolers, of which the worst counts. With only HAProxy the hold fails, because it cannot hold clients. */
-function combined(held: readonly Held[]): Held {
+function combined(held: readonly HoldResult[]): HoldResult {
   if (held.length === 0) return { outcome: 'failed', open: 0 }
   const open = held.reduce((sum, one) => sum + one.open, 0)
   const outcomes = held.map(({ outcome }) => outcome)

@@ -28,8 +28,8 @@ test('a program does not exit until a slow reader has got all of its output, and
 })
 
 test('a program whose standard output was closed by the reader exits with code 1 and prints no error', async () => {
-  const program = `import { endWithReaders } from ${JSON.stringify(EXIT)}
-endWithReaders()
+  const program = `import { exitOnClosedPipe } from ${JSON.stringify(EXIT)}
+exitOnClosedPipe()
 setTimeout(() => process.stdout.write('x'.repeat(${MIB})), 200)`
   const child = spawn(process.execPath, ['--input-type=module', '-e', program], { stdio: ['ignore', 'pipe', 'pipe'] })
   child.stdout.destroy()

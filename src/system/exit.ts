@@ -2,7 +2,7 @@
  * Makes a command-line tool exit when its reader closes the pipe, as `head` does. The agent instead goes on without a reader.
  * @param defer returns true if the tool has to clean up first, and will then exit by itself
  */
-export function endWithReaders(defer: () => boolean = () => false): void {
+export function exitOnClosedPipe(defer: () => boolean = () => false): void {
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => defer() || process.exit(1))
 }
 

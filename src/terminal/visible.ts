@@ -8,6 +8,6 @@ const CONTROL_CHARACTERS = /[^\P{Cc}\n\t]|[\u061c\u200e\u200f\u202a-\u202e\u2066
  * Prevents terminal escape injection, because names and states come from the DCS, where others may write. Each control character is
  * replaced by one visible character, so that tables keep their width.
  */
-export function visible(text: string): string {
+export function withoutControlCharacters(text: string): string {
   return text.replace(CONTROL_CHARACTERS, '\ufffd')
 }

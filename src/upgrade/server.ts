@@ -11,7 +11,7 @@ export interface Server {
    */
   rows(database: string, sql: string): Promise<Rows>
   /** Works like `rows`, but in a separate session, for work that can take minutes. Only servers that keep their sessions need it. */
-  rowsApart?(database: string, sql: string): Promise<Rows>
+  rowsInOwnSession?(database: string, sql: string): Promise<Rows>
 }
 
 /** A server has refused a statement, or has not answered. */
@@ -54,7 +54,7 @@ export const LIFT_TIMEOUTS = `SELECT pg_catalog.set_config(name, '0', false) FRO
  * The settings for a transaction that compares the two clusters. Both print a value alike, no lock is awaited for ever, and no time goes into JIT
  * compilation.
  */
-export const SAME_TEXT = [
+export const COMPARISON_SETTINGS = [
   "timezone = 'UTC'",
   "datestyle = 'iso, mdy'",
   'intervalstyle = postgres',

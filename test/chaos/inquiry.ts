@@ -1,7 +1,7 @@
 import { isObject, type Json } from '../../src/cluster/text/json.ts'
 import { type MemberJournal, mergedEvents } from '../../src/diagnostics/incidents/events.ts'
-import { findStories } from '../../src/diagnostics/incidents/stories.ts'
-import type { Story } from '../../src/diagnostics/incidents/story.ts'
+import { findIncidents } from '../../src/diagnostics/incidents/stories.ts'
+import type { Incident } from '../../src/diagnostics/incidents/story.ts'
 import { parseRecord } from '../../src/ports/journal-records.ts'
 import type { Member, Timing } from '../harness/member.ts'
 import { sleep } from '../harness/wait.ts'
@@ -22,7 +22,7 @@ interface Reading {
   readonly at: Moment
   /** The journals of these members reach back to their first record. */
   readonly whole: readonly string[]
-  readonly stories: readonly Story[]
+  readonly stories: readonly Incident[]
 }
 
 /**
@@ -91,7 +91,7 @@ export class Inquiry {
       const at = now()
       const journals = (await Promise.all(members.map(journalOf))).filter((journal) => journal !== null)
       const whole = journals.filter(({ isWhole }) => isWhole).map(({ member }) => member)
-      this.#readings.push({ at, whole, stories: findStories(mergedEvents(journals)) })
+      this.#readings.push({ at, whole, stories: findIncidents(mergedEvents(journals)) })
       await sleep(READ_EVERY_MS)
     }
   }

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { check, commitsOf, type Findings, longestOutage } from '../../src/ctl/drill/checker.ts'
+import { analyseRecording, commitsOf, type Findings, longestOutage } from '../../src/ctl/drill/checker.ts'
 import type { Commit } from '../../src/ctl/drill/record.ts'
 import { DrillTable } from '../../src/ctl/drill/table.ts'
 import { Writers } from '../../src/ctl/drill/writers.ts'
@@ -94,7 +94,7 @@ export class DrillClients {
     if ('kind' in rows) throw new Error(`${primary.name}: ${rows.message}`)
     const expected = this.#cluster.members.map(({ name }) => name)
     const final = { kind: 'read', member: primary.name, rows } as const
-    const found = check({
+    const found = analyseRecording({
       attempts: this.#writers.attempts,
       readyAt: since,
       causedAt: since,

@@ -7,13 +7,13 @@ import { Connection } from '../../src/dcs/zookeeper/wire/connection.ts'
 import type { JuteReader } from '../../src/dcs/zookeeper/wire/jute.ts'
 import {
   ANY_VERSION,
-  FAULT,
   type Hello,
   multi,
   NO_PASSWORD,
   pathAndWatch,
   REQUEST,
   readStat,
+  ZK_ERROR,
 } from '../../src/dcs/zookeeper/wire/protocol.ts'
 import { systemClock } from '../../src/system/clock.ts'
 import { freePorts } from './ports.ts'
@@ -198,7 +198,7 @@ export class ZooKeeperServer {
     const reply = await opened.connection.call(type, body, budget)
     await opened.connection.leave(budget)
     if (reply.kind === 'lost') throw new Error(reply.reason)
-    if (reply.fault !== 0 && reply.fault !== FAULT.noNode) throw new Error(`ZooKeeper answered ${reply.fault}`)
+    if (reply.fault !== 0 && reply.fault !== ZK_ERROR.noNode) throw new Error(`ZooKeeper answered ${reply.fault}`)
     return reply.fault === 0 ? reply.body : null
   }
 }

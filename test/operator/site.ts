@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { dirname, resolve } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { JsonObject } from '../../src/cluster/text/json.ts'
-import { isObserved, textAt } from '../../src/operator/core/fields.ts'
+import { isGenerationObserved, textAt } from '../../src/operator/core/fields.ts'
 import { kubernetesProgram, NAMESPACE } from '../harness/kubernetes.ts'
 import { CLUSTERS, ManagedCluster } from '../harness/operator/managed-cluster.ts'
 import { type OperatorLab, startImageLab } from '../harness/operator/operator-lab.ts'
@@ -90,7 +90,7 @@ export function statusSays(name: string, field: string, wanted: RegExp): Promise
   return until(`${field} of ${name} is ${wanted}`, LIMIT_MS, async () => {
     await sleep(PAUSE_MS)
     const cluster = (await site.lab.api.ask('GET', `${CLUSTERS}/${name}`))?.json as JsonObject
-    return isObserved(cluster) && wanted.test(textAt(cluster, 'status', ...field.split('.'))) && cluster
+    return isGenerationObserved(cluster) && wanted.test(textAt(cluster, 'status', ...field.split('.'))) && cluster
   })
 }
 

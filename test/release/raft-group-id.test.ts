@@ -156,7 +156,7 @@ test('a voter that was down while the upgrade gave its Raft group an ID joins th
   const upgraded = await first.runCurrent()
   const other = await second.runCurrent()
   const id = await until('the group has an ID', LIMIT_MS, () => {
-    const seen = [upgraded, other].map(({ replica, arrival }) => ({ ...replica.raft.status, arrival }))
+    const seen = [upgraded, other].map(({ replica, joinProgress: arrival }) => ({ ...replica.raft.status, arrival }))
     return upgraded.replica.group ?? assert.fail(JSON.stringify(seen))
   })
   const node = await late.runCurrent()
@@ -177,7 +177,7 @@ test('if two voters lose their disks and found a new Raft group, the third voter
   await survivor.runRelease()
   await until('the release is refused', LIMIT_MS, () => survivor.releaseLog.includes('belongs to another group'))
   const node = await survivor.runCurrent()
-  await until('it stays out', LIMIT_MS, () => JSON.stringify(node.arrival).includes('stays out'))
+  await until('it stays out', LIMIT_MS, () => JSON.stringify(node.joinProgress).includes('stays out'))
   const { voters, learners } = founder.replica.raft.log.membership
   assert.equal(voters.length + learners.length, 2)
   assert.deepEqual(founder.outsiders, [survivor.address])

@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 
 const DESTROYS =
-  /\b(removeDataDirectory|moveDataDirectoryAside|deleteReplacedData|removeSynced|runPgRewind|emptyPlaces|copies\.make|dataDirectory\.(remove|moveAside))\(|rm\(join\((dataDir|this\.path), name\), \{ recursive/
+  /\b(removeDataDirectory|moveDataDirectoryAside|deleteReplacedData|removeSynced|runPgRewind|emptyOutsideDirectories|copies\.make|dataDirectory\.(remove|moveAside))\(|rm\(join\((dataDir|this\.path), name\), \{ recursive/
 
 const DESTROYERS: Readonly<Record<string, string>> = {
   'agent/adopt/take-step.ts': 'It empties only a server without tables, after it has copied the files.',
@@ -34,7 +34,7 @@ const MEANS = [
 ]
 
 const ADVISES =
-  /matriarchctl reinit|delete their data|Delete them if|until you empty it|out of raft\.data_dir|reinitialize this member|way\(\s*'rejoin_site'/
+  /matriarchctl reinit|delete their data|Delete them if|until you empty it|out of raft\.data_dir|reinitialize this member|proposeRemedy\(\s*'rejoin_site'/
 
 const ADVISERS: Readonly<Record<string, string>> = {
   'ctl/upgrade/prepare.ts': 'It names the condition, which only the DBA can check.',

@@ -5,7 +5,7 @@ import { textForm } from '../../src/cluster/text/values.ts'
 import { parseYaml } from '../../src/config/yaml/yaml.ts'
 import { imageConfiguration } from '../../src/image/configuration.ts'
 import { parseManifest } from '../../src/operator/core/manifest/parse-manifest.ts'
-import { applianceConfiguration, podEnvironment } from '../../src/operator/core/objects/pod-environment.ts'
+import { podEnvironment, spiloConfiguration } from '../../src/operator/core/objects/pod-environment.ts'
 import { restoreVariables } from '../../src/operator/core/origin/clone.ts'
 import { DEFAULT_SETTINGS } from '../../src/operator/core/settings.ts'
 
@@ -20,7 +20,7 @@ test('the container image understands every variable that the operator gives its
     },
   })
   assert.ok(read.kind === 'manifest', JSON.stringify(read))
-  const first = JSON.stringify(applianceConfiguration(read.manifest, DEFAULT_SETTINGS))
+  const first = JSON.stringify(spiloConfiguration(read.manifest, DEFAULT_SETTINGS))
   const entries = podEnvironment(read.manifest, { ...DEFAULT_SETTINGS, wal_s3_bucket: 'b' }, first).map((entry) => {
     assert.ok(isObject(entry))
     return [textForm(entry['name']), textForm(entry['value'] ?? ('valueFrom' in entry ? 'from-elsewhere' : ''))]

@@ -27,7 +27,7 @@ class Replica {
     server.walSearch = {
       kind: 'removed',
       said: 'removed',
-      archiveDoubt: null,
+      whyArchiveMayHaveIt: null,
       isDelayed: false,
       blocksStart: false,
       bound,

@@ -18,7 +18,7 @@ export class Herd {
     const made = await this.member(name, changes)
     await made.adopt()
     assert.ok(await made.bootstrap.create(never), made.log.lines.join('\n'))
-    made.postgres.becomes('primary')
+    made.postgres.setRole('primary')
     assert.ok(await made.bootstrap.finish(never), made.log.lines.join('\n'))
     return made
   }

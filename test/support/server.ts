@@ -104,7 +104,7 @@ export function serverOf(cluster: TestCluster, changes: Partial<Config['postgres
   const config = configFor(cluster, changes)
   const log = recordedLog()
   const context = createContext({ config: () => config, clock: systemClock, log })
-  const postgres: WatchedServer = new WatchedServer(context, () => sql.serverGone())
+  const postgres: WatchedServer = new WatchedServer(context, () => sql.onServerEnded())
   const sql = new SqlSessions(context, postgres)
   const dataDirectory = new LocalDataDirectory(context, postgres, async () => {})
   const callbacks = new CallbackRunner(context)

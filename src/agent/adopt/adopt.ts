@@ -14,8 +14,8 @@ import { parseYaml } from '../../config/yaml/yaml.ts'
 import { readTextIfExists } from '../../files/read.ts'
 import type { SqlConnection } from '../../postgres/connection/sql.ts'
 import { inspectDataDirectory } from '../../postgres/files.ts'
-import { findPostgres, oldData, oldServer } from '../installed-postgres.ts'
-import { at, firstConfiguration, joiningConfiguration } from './document.ts'
+import { findPostgres, whyDataVersionIsTooOld, whyServerIsTooOld } from '../installed-postgres.ts'
+import { firstConfiguration, joiningConfiguration, sectionAt } from './document.ts'
 import type { Facts, FoundCluster, FoundServer } from './facts.ts'
 import { agentReport, findCluster } from './find-cluster.ts'
 import { connectLocally, findServer, runningDataDirectories } from './find-server.ts'
@@ -124,7 +124,7 @@ async function inspectHost(options: AdoptOptions): Promise<InspectedHost> {
   const hasService = await startsAgentWith(path)
   // From here on, the command runs as the owner of the data directory.
   owner.become()
-  throwIfRefused(oldData(dataDir))
+  throwIfRefused(whyDataVersionIsTooOld(dataDir))
 
   const connection = running === null ? null : connectLocally(running, owner.name)
   try {
@@ -164,7 +164,7 @@ async function readDocument(path: string): Promise<JsonObject | null> {
   return isObject(parsed.value) ? parsed.value : {}
 }
 
-const dataDirOf = (document: JsonObject): string => textForm(at(document, 'postgresql')['data_dir'] ?? '')
+const dataDirOf = (document: JsonObject): string => textForm(sectionAt(document, 'postgresql')['data_dir'] ?? '')
 
 /** Returns the data directory of the running server to adopt, or `null` if none runs. */
 function runningDirectory(given: string | null, present: JsonObject | null): string | null {
@@ -205,14 +205,14 @@ function newDocument(options: AdoptOptions, { server, dataDir, other, cluster }:
     const keepsStandby = server?.isStandby === true
     // With `config_dir`, a copy of the leader comes with settings that name the leader's data directory, so this host must use the same path.
     const theirDataDir = dataDirOf(other)
-    if (!server && at(other, 'postgresql')['config_dir'] !== undefined && dataDir !== theirDataDir)
+    if (!server && sectionAt(other, 'postgresql')['config_dir'] !== undefined && dataDir !== theirDataDir)
       throw new Error(`a new host has its data where the others have them: ${theirDataDir}`)
     // The other member's `bin_dir` is preferred if it exists here, so that this host gets the same version.
-    const theirBinDir = textForm(at(other, 'postgresql')['bin_dir'] ?? '')
+    const theirBinDir = textForm(sectionAt(other, 'postgresql')['bin_dir'] ?? '')
     const binDir =
       server?.running.binDir ?? (existsSync(join(theirBinDir, 'postgres')) ? theirBinDir : findPostgres(''))
     if (binDir === null) throw new Error('PostgreSQL is not installed here')
-    if (!server) throwIfRefused(oldServer({ dataDir, binDir, binName: {} }))
+    if (!server) throwIfRefused(whyServerIsTooOld({ dataDir, binDir, binName: {} }))
     const host = { name, address, dataDir, binDir, server: keepsStandby ? server : null, voters: cluster?.voters ?? [] }
     return mergePatch(joiningConfiguration(other, host), environment)
   }

@@ -2,7 +2,7 @@ import { dirname, join } from 'node:path'
 import { joinHostPort, splitHostPort } from '../../cluster/text/host-port.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
-import { runningConfiguration, template } from '../../config/generated.ts'
+import { baseConfiguration, runningConfiguration } from '../../config/generated.ts'
 import { mergePatch } from '../../config/merge.ts'
 import { STORE_KINDS } from '../../config/sections/section-store.ts'
 import type { FoundServer } from './facts.ts'
@@ -15,7 +15,7 @@ import type { FoundServer } from './facts.ts'
 export const SUPERUSER = 'matriarch'
 export const REPLICATION_USER = 'matriarch_replication'
 
-export interface Place {
+export interface HostIdentity {
   readonly cluster: string
   readonly name: string
   /** The address at which the other hosts reach this one. */
@@ -31,7 +31,7 @@ export interface Place {
  */
 export function firstConfiguration(
   server: FoundServer,
-  { cluster, name, address, network }: Place,
+  { cluster, name, address, network }: HostIdentity,
   environment: JsonObject,
   secret: () => string,
 ): JsonObject {
@@ -59,23 +59,23 @@ export function firstConfiguration(
     },
   }
   const given = mergePatch(own, environment)
-  const superuser = at(given, 'postgresql', 'authentication', 'superuser')
+  const superuser = sectionAt(given, 'postgresql', 'authentication', 'superuser')
   const running = { ...server.running, superuser, pgHba: [], pgIdent: [], pgHosts: [] }
-  const made = runningConfiguration(template({ name, address }, given), running, given)
+  const made = runningConfiguration(baseConfiguration({ name, address }, given), running, given)
   const { log: _log, tags: _tags, ...rest } = made
-  const dcs = at(made, 'bootstrap', 'dcs')
-  const { parameters: _parameters, ...postgresql } = at(made, 'postgresql')
+  const dcs = sectionAt(made, 'bootstrap', 'dcs')
+  const { parameters: _parameters, ...postgresql } = sectionAt(made, 'postgresql')
   return {
     ...rest,
     scope: cluster,
     bootstrap: { dcs: { ...dcs, ...dynamicPart(server, dcs, accessRulesFor(given, network)) } },
-    postgresql: { ...postgresql, ...localPart(server, at(made, 'postgresql'), address) },
+    postgresql: { ...postgresql, ...localPart(server, sectionAt(made, 'postgresql'), address) },
   }
 }
 
 /** Returns the dynamic configuration: the settings that all members share, and those that only the DCS can hold. */
 function dynamicPart(server: FoundServer, dcs: JsonObject, own: readonly string[]): JsonObject {
-  const { synchronous_standby_names: standbyNames, ...parameters } = at(dcs, 'postgresql', 'parameters')
+  const { synchronous_standby_names: standbyNames, ...parameters } = sectionAt(dcs, 'postgresql', 'parameters')
   const others = server.running.pgHba.filter((rule) => !own.includes(rule))
   const rules = managesAccess(server) ? [...own, ...others] : []
   const maps = server.identFile === join(dirname(server.configFile), 'pg_ident.conf') ? server.running.pgIdent : []
@@ -84,7 +84,7 @@ function dynamicPart(server: FoundServer, dcs: JsonObject, own: readonly string[
     // The agent would drop a slot that matches no member. Such a slot belongs to a standby that has not joined yet, or to a program.
     ...(server.slots.length > 0 ? { ignore_slots: server.slots.map(({ name, type }) => ({ name, type })) } : {}),
     postgresql: {
-      ...at(dcs, 'postgresql'),
+      ...sectionAt(dcs, 'postgresql'),
       use_pg_rewind: true,
       parameters: { ...parameters, ...(server.hasChecksums ? {} : { wal_log_hints: 'on' }) },
       ...(rules.length > 0 ? { pg_hba: rules } : {}),
@@ -116,7 +116,7 @@ export function accessRulesFor(document: JsonObject, network: string): readonly 
 }
 
 export function userOf(document: JsonObject, kind: 'superuser' | 'replication'): string {
-  return textForm(at(document, 'postgresql', 'authentication', kind)['username'] ?? '')
+  return textForm(sectionAt(document, 'postgresql', 'authentication', kind)['username'] ?? '')
 }
 
 /**
@@ -144,7 +144,7 @@ function localPart(server: FoundServer, postgresql: JsonObject, address: string)
     ident_file: join(folder, 'pg_ident.conf'),
     hosts_file: join(folder, 'pg_hosts.conf'),
   }
-  const parameters = Object.entries(at(postgresql, 'parameters')).filter(
+  const parameters = Object.entries(sectionAt(postgresql, 'parameters')).filter(
     ([name, value]) => defaultPaths[name] !== value,
   )
   return {
@@ -178,8 +178,8 @@ export interface JoiningHost {
 /** Builds a joining member's configuration from another member's, with this host's name, addresses and paths. */
 export function joiningConfiguration(other: JsonObject, host: JoiningHost): JsonObject {
   const { server, address } = host
-  const postgresql = at(other, 'postgresql')
-  const restapi = at(other, 'restapi')
+  const postgresql = sectionAt(other, 'postgresql')
+  const restapi = sectionAt(other, 'restapi')
   const former = splitHostPort(textForm(postgresql['connect_address'] ?? ''), 5432)
   const withOwnHost = (value: Json | undefined): string => {
     const { port } = splitHostPort(textForm(value ?? ''), null)
@@ -207,7 +207,7 @@ export function joiningConfiguration(other: JsonObject, host: JoiningHost): Json
           raft: {
             ...raft,
             self_addr: self,
-            partner_addrs: partners(host.voters, self),
+            partner_addrs: raftPartnerAddresses(host.voters, self),
             ...(raft['bind_addr'] === undefined ? {} : { bind_addr: withOwnListen(raft['bind_addr']) }),
           },
         }
@@ -229,12 +229,12 @@ export function joiningConfiguration(other: JsonObject, host: JoiningHost): Json
 }
 
 /** Returns `raft.partner_addrs` for the Raft voter at the address `own`. */
-export function partners(voters: readonly string[], own: string): string[] {
+export function raftPartnerAddresses(voters: readonly string[], own: string): string[] {
   return voters.filter((voter) => voter !== own).sort()
 }
 
 /** Returns the section at that path, or an empty one. */
-export function at(document: JsonObject, ...path: readonly string[]): JsonObject {
+export function sectionAt(document: JsonObject, ...path: readonly string[]): JsonObject {
   return path.reduce<JsonObject>((inner, key) => {
     const found = inner[key]
     return isObject(found) ? found : {}

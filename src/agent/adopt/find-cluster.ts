@@ -16,7 +16,7 @@ import { RaftClient } from '../../raft/client/client.ts'
 import { openTls } from '../../raft/transport/trust.ts'
 import { systemClock } from '../../system/clock.ts'
 import { systemRandom } from '../../system/random.ts'
-import { at } from './document.ts'
+import { sectionAt } from './document.ts'
 import type { FoundCluster } from './facts.ts'
 
 /* Tells `matriarch adopt` what already exists of the cluster: its keys in the DCS, its Raft voters, and an agent on this host. */
@@ -43,7 +43,7 @@ export async function findCluster(written: JsonObject): Promise<FoundCluster> {
     systemIdentifier: view.initialize || null,
     members: view.members.map(({ name, data }) => ({ name, host: addressOf(data.connUrl).host })),
     leader: leaderAddress,
-    leaderSilence: leaderAddress && (await silenceOf(leaderAddress.host, Number(leaderAddress.port))),
+    leaderSilence: leaderAddress && (await tcpConnectError(leaderAddress.host, Number(leaderAddress.port))),
     voters: await votersOf(document),
   }
 }
@@ -100,7 +100,7 @@ async function votersOf(document: JsonObject): Promise<readonly string[]> {
 }
 
 /** Returns why a TCP connection fails, or `null` if it succeeds. */
-export function silenceOf(host: string, port: number): Promise<string | null> {
+export function tcpConnectError(host: string, port: number): Promise<string | null> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, timeout: CONNECT_MS })
     const end = (reason: string | null): void => {
@@ -115,7 +115,7 @@ export function silenceOf(host: string, port: number): Promise<string | null> {
 
 /** Returns the status document of the agent that runs with this configuration, or `null` if none answers. */
 export async function agentReport(document: JsonObject): Promise<JsonObject | null> {
-  const restapi = at(document, 'restapi')
+  const restapi = sectionAt(document, 'restapi')
   const { host, port } = splitHostPort(textForm(restapi['connect_address'] ?? ''), 8008)
   const scheme = restapi['certfile'] === undefined ? 'http' : 'https'
   // The certificate is not verified, because this request only reads the agent's state.
@@ -130,7 +130,7 @@ export async function agentReport(document: JsonObject): Promise<JsonObject | nu
     )
     const report = answer.kind === 'response' ? (JSON.parse(answer.body) as Json) : null
     const found = isObject(report) ? report : null
-    const isOurs = found && textForm(at(found, 'patroni')['name'] ?? '') === textForm(document['name'] ?? '')
+    const isOurs = found && textForm(sectionAt(found, 'patroni')['name'] ?? '') === textForm(document['name'] ?? '')
     return isOurs ? found : null
   } catch {
     return null

@@ -11,7 +11,7 @@ import type { SqlConnection } from '../../postgres/connection/sql.ts'
 import { readPostmasterFile } from '../../postgres/processes/postmaster-file.ts'
 import { executableOf, processIds, processStat, workingDirectoryOf } from '../../postgres/processes/process-table.ts'
 import { systemClock } from '../../system/clock.ts'
-import { binDirOf, recordsOf, SETTINGS, settingsIn, UnknownServerError } from '../running-server.ts'
+import { binDirOf, RUNNING_SETTINGS_QUERY, readAccessRules, settingsIn, UnknownServerError } from '../running-server.ts'
 import type { FoundServer } from './facts.ts'
 import { unitOf } from './units.ts'
 
@@ -78,7 +78,7 @@ export async function findServer(dataDir: string, connection: SqlConnection): Pr
   const version = Number(about['number'])
   const receiver = about['standby'] === true ? await one(RECEIVER) : {}
   const conninfo = parseConninfo(textForm(receiver['conninfo'] ?? ''))
-  const settings = settingsIn(await rowsOf(connection, SETTINGS))
+  const settings = settingsIn(await rowsOf(connection, RUNNING_SETTINGS_QUERY))
   const [configFile, hbaFile, identFile] = [text('config_file'), text('hba_file'), text('ident_file')]
   const hostsFile = settings.find(({ name }) => name === 'hosts_file')?.value ?? ''
   return {
@@ -87,9 +87,10 @@ export async function findServer(dataDir: string, connection: SqlConnection): Pr
       superuser: {},
       port: settings.find(({ name }) => name === 'port')?.value ?? '5432',
       binDir: binDirOf(dataDir),
-      pgHba: await recordsOf(hbaFile, version),
-      pgIdent: await recordsOf(identFile, version),
-      pgHosts: hostsFile === join(dirname(configFile), 'pg_hosts.conf') ? await recordsOf(hostsFile, version) : [],
+      pgHba: await readAccessRules(hbaFile, version),
+      pgIdent: await readAccessRules(identFile, version),
+      pgHosts:
+        hostsFile === join(dirname(configFile), 'pg_hosts.conf') ? await readAccessRules(hostsFile, version) : [],
     },
     dataDir: text('data_directory'),
     configFile,

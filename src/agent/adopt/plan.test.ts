@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { at, firstConfiguration, joiningConfiguration } from './document.ts'
+import { firstConfiguration, joiningConfiguration, sectionAt } from './document.ts'
 import type { Facts, FoundCluster, FoundServer } from './facts.ts'
 import { readOptions } from './options.ts'
 import { planAdoption, type Step } from './plan.ts'
@@ -182,10 +182,10 @@ test("the generated file has the server's directory, access rules, slots and syn
   const found = { ...SETTINGS, synchronous_standby_names: 'ANY 2 (a, b, c)', config_file: PRIMARY.configFile }
   const running = { ...PRIMARY.running, settings: settings(found) }
   const document = first({ ...PRIMARY, running, slots: [{ name: 'cdc', type: 'logical' }] })
-  const dcs = at(document, 'bootstrap', 'dcs')
-  assert.equal(at(document, 'postgresql')['config_dir'], '/etc/postgresql/15/main')
-  assert.equal(at(document, 'postgresql')['parameters'], undefined)
-  assert.deepEqual(at(dcs, 'postgresql')['pg_hba'], [
+  const dcs = sectionAt(document, 'bootstrap', 'dcs')
+  assert.equal(sectionAt(document, 'postgresql')['config_dir'], '/etc/postgresql/15/main')
+  assert.equal(sectionAt(document, 'postgresql')['parameters'], undefined)
+  assert.deepEqual(sectionAt(dcs, 'postgresql')['pg_hba'], [
     'host all matriarch samenet scram-sha-256',
     'host replication matriarch_replication samenet scram-sha-256',
     'local all matriarch scram-sha-256',
@@ -193,13 +193,13 @@ test("the generated file has the server's directory, access rules, slots and syn
   ])
   assert.deepEqual(dcs['ignore_slots'], [{ name: 'cdc', type: 'logical' }])
   assert.deepEqual([dcs['synchronous_mode'], dcs['synchronous_node_count']], ['quorum', 2])
-  assert.equal(at(dcs, 'postgresql', 'parameters')['synchronous_standby_names'], undefined)
+  assert.equal(sectionAt(dcs, 'postgresql', 'parameters')['synchronous_standby_names'], undefined)
 })
 
 test('pg_hba rules that include other files or continue on the next line are not copied into the dynamic configuration', () => {
   for (const rule of ['host all @admins samenet md5', 'include_if_exists more.conf', 'host all all \\']) {
     const running = { ...PRIMARY.running, pgHba: [rule] }
-    assert.equal(at(first({ ...PRIMARY, running }), 'bootstrap', 'dcs', 'postgresql')['pg_hba'], undefined, rule)
+    assert.equal(sectionAt(first({ ...PRIMARY, running }), 'bootstrap', 'dcs', 'postgresql')['pg_hba'], undefined, rule)
   }
 })
 
@@ -211,15 +211,18 @@ test('if environment variables configure etcd, the generated file uses etcd inst
 test("a joining host gets the first member's file, with its own name and addresses", () => {
   const document = joining(null).file.document
   assert.equal(document['name'], 'db2')
-  assert.deepEqual(at(document, 'raft'), {
-    ...at(first(PRIMARY), 'raft'),
+  assert.deepEqual(sectionAt(document, 'raft'), {
+    ...sectionAt(first(PRIMARY), 'raft'),
     self_addr: '192.0.2.12:2380',
     partner_addrs: ['192.0.2.11:2380'],
   })
-  const { listen, connect_address: address } = at(document, 'postgresql')
+  const { listen, connect_address: address } = sectionAt(document, 'postgresql')
   assert.deepEqual([listen, address], ['localhost,192.0.2.12:5432', '192.0.2.12:5432'])
-  assert.equal(at(document, 'restapi')['connect_address'], '192.0.2.12:8008')
-  assert.deepEqual(at(document, 'postgresql', 'authentication'), at(first(PRIMARY), 'postgresql', 'authentication'))
+  assert.equal(sectionAt(document, 'restapi')['connect_address'], '192.0.2.12:8008')
+  assert.deepEqual(
+    sectionAt(document, 'postgresql', 'authentication'),
+    sectionAt(first(PRIMARY), 'postgresql', 'authentication'),
+  )
 })
 
 test('the printed configuration contains no password', () => {

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
-import { accessRulesFor, at, managesAccess, partners, userOf } from './document.ts'
+import { accessRulesFor, managesAccess, raftPartnerAddresses, sectionAt, userOf } from './document.ts'
 import type { Facts, FoundCluster, FoundServer } from './facts.ts'
 
 /*
@@ -52,7 +52,7 @@ export function planAdoption(facts: Facts, network: string): Verdict {
   return {
     kind: 'plan',
     steps,
-    afterRestart: server && !makesRoom(facts) ? settingsAfterRestart(server, facts.file.document) : [],
+    afterRestart: server && !replacesFreshInstall(facts) ? settingsAfterRestart(server, facts.file.document) : [],
     notes: notes(facts),
   }
 }
@@ -60,7 +60,7 @@ export function planAdoption(facts: Facts, network: string): Verdict {
 function refusals({ server, data, file, cluster, joins, agentRuns }: Facts): readonly string[] {
   if (agentRuns) return []
   const { document, path } = file
-  const dataDir = textForm(at(document, 'postgresql')['data_dir'] ?? '')
+  const dataDir = textForm(sectionAt(document, 'postgresql')['data_dir'] ?? '')
   if (!server && data === 'there')
     return [`There are data in ${dataDir}, but no PostgreSQL runs on them: start it first, or move them away`]
   if (!server && !joins) return ['No PostgreSQL runs here']
@@ -113,14 +113,14 @@ function refusalsToJoin(server: FoundServer | null, cluster: FoundCluster, name:
 const isFreshInstall = (server: FoundServer): boolean => !server.isStandby && !server.holdsUserData
 
 /** Whether this host has a new, empty server that is to be replaced by a copy of the cluster. */
-export function makesRoom({ server, joins, agentRuns }: Facts): boolean {
+export function replacesFreshInstall({ server, joins, agentRuns }: Facts): boolean {
   return joins && !agentRuns && server !== null && isFreshInstall(server)
 }
 
 function configurationSteps({ file, cluster, agentRuns }: Facts): readonly Step[] {
   if (!agentRuns) return file.isThere ? [] : [{ kind: 'write configuration', path: file.path }]
-  const raft = at(file.document, 'raft')
-  const wanted = partners(cluster?.voters ?? [], textForm(raft['self_addr'] ?? ''))
+  const raft = sectionAt(file.document, 'raft')
+  const wanted = raftPartnerAddresses(cluster?.voters ?? [], textForm(raft['self_addr'] ?? ''))
   const known = new Set(Array.isArray(raft['partner_addrs']) ? raft['partner_addrs'] : [])
   // Addresses are only added, never removed, because the file may name a member that is away.
   if (wanted.every((address) => known.has(address))) return []
@@ -133,7 +133,7 @@ function serverSteps(facts: Facts, network: string): readonly Step[] {
   const start: readonly Step[] = agentRuns || !hasService ? [] : [{ kind: 'start agent' }]
   if (!server) return start
   const { dataDir, unit } = server
-  if (makesRoom(facts)) return [{ kind: 'stop and move aside', dataDir, unit }, ...start]
+  if (replacesFreshInstall(facts)) return [{ kind: 'stop and move aside', dataDir, unit }, ...start]
   const release: readonly Step[] = unit === null || !hasService ? [] : [{ kind: 'release', unit }]
   const drop = oldSlot(facts)
   return [...(agentRuns ? [] : accessSteps(facts, server, network)), ...start, ...release, ...drop]
@@ -160,8 +160,8 @@ function oldSlot({ server, file, hasService, agentRuns }: Facts): readonly Step[
 /** Lists the changes that need a restart of PostgreSQL. All others take effect at once. */
 function settingsAfterRestart(server: FoundServer, document: JsonObject): readonly SettingChange[] {
   const current = new Map(server.running.settings.map(({ name, value }) => [name, value]))
-  const wanted = at(document, 'bootstrap', 'dcs', 'postgresql', 'parameters')
-  const listen = textForm(at(document, 'postgresql')['listen'] ?? '').replace(/:\d+$/, '')
+  const wanted = sectionAt(document, 'bootstrap', 'dcs', 'postgresql', 'parameters')
+  const listen = textForm(sectionAt(document, 'postgresql')['listen'] ?? '').replace(/:\d+$/, '')
   return Object.entries({ listen_addresses: listen, ...wanted })
     .map(([name, to]) => ({ name, from: current.get(name), to: textForm(to) }))
     .filter((one): one is SettingChange => one.from !== undefined && one.from !== one.to && !RELOAD_ONLY.has(one.name))
@@ -172,7 +172,7 @@ const RELOAD_ONLY = new Set(['wal_keep_size', 'wal_keep_segments'])
 
 /** Whether the primary had slots when it was adopted. They are in `ignore_slots`, so no agent ever drops them. */
 function hadSlots(document: JsonObject): boolean {
-  return at(document, 'bootstrap', 'dcs')['ignore_slots'] !== undefined
+  return sectionAt(document, 'bootstrap', 'dcs')['ignore_slots'] !== undefined
 }
 
 function notes(facts: Facts): readonly string[] {
@@ -188,14 +188,14 @@ function notes(facts: Facts): readonly string[] {
     messages.push(
       'A replication slot that this standby had before its adoption may be left on the leader, and fill its disk. When the agent runs, check there: SELECT slot_name FROM pg_replication_slots WHERE NOT active',
     )
-  if (!server || agentRuns || makesRoom(facts)) return messages
+  if (!server || agentRuns || replacesFreshInstall(facts)) return messages
   if (!server.isStandby && server.standbys.length > 0)
     messages.push(`Standbys go on as they are: ${server.standbys.join(', ')}. Adopt them next`)
   if (!server.isStandby && !managesAccess(server))
     messages.push(
       `${server.hbaFile} stays yours: keep its rules the same on all hosts, or clients cannot connect after a failover`,
     )
-  if (!server.isStandby && at(file.document, 'bootstrap', 'dcs')['synchronous_mode'] !== undefined)
+  if (!server.isStandby && sectionAt(file.document, 'bootstrap', 'dcs')['synchronous_mode'] !== undefined)
     messages.push(
       'synchronous_standby_names becomes synchronous_mode. Until a standby has joined, no commit waits for one',
     )

@@ -1,7 +1,7 @@
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import type { Facts } from './facts.ts'
-import { makesRoom, type SettingChange, type Step, type Verdict } from './plan.ts'
+import { replacesFreshInstall, type SettingChange, type Step, type Verdict } from './plan.ts'
 
 /**
  * `matriarch adopt` puts a running PostgreSQL server under an agent, or joins this host to a cluster. These are the
@@ -14,7 +14,7 @@ export function foundText(facts: Facts): string {
   const port = server.running.settings.find(({ name }) => name === 'port')?.value ?? '?'
   const what = `PostgreSQL ${server.version} at port ${port}, data in ${server.dataDir}`
   if (agentRuns) return `${what}: Matriarch runs it already, as ${textForm(file.document['name'] ?? '')}.\n`
-  if (makesRoom(facts)) return `${what}: it is new and empty. This host will copy the leader instead.\n`
+  if (replacesFreshInstall(facts)) return `${what}: it is new and empty. This host will copy the leader instead.\n`
   return `${what}: a ${server.isStandby ? 'standby' : 'primary'}. It is not restarted, and its clients notice nothing.\n`
 }
 

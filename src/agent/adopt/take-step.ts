@@ -19,13 +19,13 @@ import { sqlConnector } from '../../postgres/connection/connection.ts'
 import type { SqlConnection } from '../../postgres/connection/sql.ts'
 import { replaceFile } from '../../postgres/files.ts'
 import { systemClock } from '../../system/clock.ts'
-import { at, userOf } from './document.ts'
+import { sectionAt, userOf } from './document.ts'
 import type { Facts } from './facts.ts'
 import { agentReport } from './find-cluster.ts'
 import { rowsOf } from './find-server.ts'
 import type { Step } from './plan.ts'
 import type { ServerOwner } from './server-owner.ts'
-import { AGENT_UNIT, forget, startFileOf, systemctl } from './units.ts'
+import { AGENT_UNIT, detachFromUnit, startFileOf, systemctl } from './units.ts'
 
 /* Carries out the steps with which `matriarch adopt` puts a running PostgreSQL under an agent. plan.ts chooses and describes them. */
 
@@ -35,7 +35,7 @@ const AGENT_START_MS = 120_000
 const SLOT_MS = 60_000
 const never = new AbortController().signal
 
-export interface Means {
+export interface StepContext {
   readonly facts: Facts
   readonly owner: ServerOwner
   /** A superuser connection to the server on this host. */
@@ -43,7 +43,7 @@ export interface Means {
 }
 
 /** Throws with a message for the DBA. The earlier steps stay done, and the command can be repeated. */
-export async function takeStep(step: Step, means: Means): Promise<void> {
+export async function takeStep(step: Step, means: StepContext): Promise<void> {
   const { facts, owner } = means
   const { document } = facts.file
   switch (step.kind) {
@@ -66,7 +66,7 @@ export async function takeStep(step: Step, means: Means): Promise<void> {
   }
 }
 
-function connectionOf({ connection }: Means): SqlConnection {
+function connectionOf({ connection }: StepContext): SqlConnection {
   if (!connection) throw new Error('no server runs here')
   return connection
 }
@@ -114,12 +114,12 @@ async function writeRaftPartners(
 async function createRoles(document: JsonObject, connection: SqlConnection): Promise<void> {
   // The server gets a hash, so that it cannot log the password.
   const secret = (password: string): string => scramSecret(password) ?? password
-  const authentication = at(document, 'postgresql', 'authentication')
+  const authentication = sectionAt(document, 'postgresql', 'authentication')
   for (const [kind, right] of [
     ['superuser', 'SUPERUSER'],
     ['replication', 'REPLICATION'],
   ] as const) {
-    const password = textForm(at(authentication, kind)['password'] ?? '')
+    const password = textForm(sectionAt(authentication, kind)['password'] ?? '')
     const user = { username: userOf(document, kind), password, options: {} }
     for (const statement of createOrAlter(user, [right], secret).statements) await rowsOf(connection, statement)
   }
@@ -131,7 +131,7 @@ const RULES_COMMENT = '# For the agents of Matriarch:'
 async function addAccessRules(
   { file, rules }: Extract<Step, { kind: 'let roles in' }>,
   document: JsonObject,
-  means: Means,
+  means: StepContext,
 ): Promise<void> {
   const before = await readFile(file, 'utf8')
   const own = new Set([RULES_COMMENT, ...rules])
@@ -150,9 +150,9 @@ async function addAccessRules(
 }
 
 /** Logs in as the agent will. It retries, because the new rules take effect a moment after the reload. */
-async function loginFailure(document: JsonObject, { facts }: Means): Promise<string | null> {
+async function loginFailure(document: JsonObject, { facts }: StepContext): Promise<string | null> {
   const settings = new Map(facts.server?.running.settings.map(({ name, value }) => [name, value]))
-  const { password } = at(document, 'postgresql', 'authentication', 'superuser')
+  const { password } = sectionAt(document, 'postgresql', 'authentication', 'superuser')
   const agent = sqlConnector(systemClock).connection({
     options: SURVEY_OPTIONS,
     host: tcpHost(settings.get('listen_addresses') ?? ''),
@@ -227,7 +227,7 @@ function isSettledInRole(report: JsonObject): boolean {
 /** Takes the server out of its systemd unit while it keeps running, so that only the agent starts and stops it. */
 async function releaseFromUnit(unit: string, owner: ServerOwner): Promise<void> {
   await disableAtBoot(unit, owner)
-  await owner.asRoot(() => forget(unit))
+  await owner.asRoot(() => detachFromUnit(unit))
 }
 
 /** Keeps the unit from starting PostgreSQL at boot. For a Debian cluster that is decided by its `start.conf`. */
@@ -246,7 +246,7 @@ async function disableAtBoot(unit: string, owner: ServerOwner): Promise<void> {
 async function dropSlot(slot: string, { cluster, file }: Facts): Promise<void> {
   if (!cluster?.leader) return
   const { host, port } = cluster.leader
-  const { password } = at(await withSecrets(file.document), 'postgresql', 'authentication', 'superuser')
+  const { password } = sectionAt(await withSecrets(file.document), 'postgresql', 'authentication', 'superuser')
   const user = userOf(file.document, 'superuser')
   const login = { user, password: textForm(password ?? '') }
   const leader = sqlConnector(systemClock).connection({

@@ -48,7 +48,7 @@ export async function startsAgentWith(path: string): Promise<boolean> {
 const DROP_IN_WITHOUT_KILL = '[Service]\nExecStop=\nPIDFile=\nKillMode=none\nSendSIGKILL=no\nRestart=no\n'
 
 /** Stops a unit while its server keeps running, so that systemd no longer manages the server. This needs root. */
-export async function forget(unit: string): Promise<void> {
+export async function detachFromUnit(unit: string): Promise<void> {
   const folder = `/run/systemd/system/${unit}.d`
   const dropIn = join(folder, 'matriarch.conf')
   await mkdir(folder, { recursive: true })

@@ -31,7 +31,7 @@ import { type FirstCluster, readFirstCluster } from './first-cluster.ts'
 import { isStrict, memberFile, type NewCluster } from './member-file.ts'
 import { CLIENT_FILES, INIT_USAGE, type InitOptions, REPLICATION_MODES, readInitOptions } from './options.ts'
 import {
-  notCopied,
+  keysNotCopied,
   otherSiteFile,
   replicationOf,
   routerPartner,
@@ -223,7 +223,7 @@ function replicationText(cluster: NewCluster): string {
 function standbySummary(cluster: NewCluster, out: string, tls: ClusterTls, sourceCluster: FirstCluster): string {
   const scope = textAt(sourceCluster.file, ['scope'])
   const [lacking = []] = cluster.hosts.map((host) =>
-    notCopied(sourceCluster.file, standbyFile(memberFile(cluster, host, true), cluster, sourceCluster)),
+    keysNotCopied(sourceCluster.file, standbyFile(memberFile(cluster, host, true), cluster, sourceCluster)),
   )
   const settings = [
     sourceCluster.major === null

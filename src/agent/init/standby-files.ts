@@ -1,5 +1,5 @@
 import { fields, hostsIn, rulesIn } from '../../cluster/connections/listed-hosts.ts'
-import { fromOtherSite, OTHER_SITE_SLOT } from '../../cluster/connections/other-site.ts'
+import { configForOtherSite, OTHER_SITE_SLOT } from '../../cluster/connections/other-site.ts'
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import { AGENT_GRACE_MS } from '../../cluster/keys/peer-lease.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
@@ -146,7 +146,7 @@ function standbySettings(cluster: NewCluster, first: FirstCluster): JsonObject {
     port: portOf(first.file, ['postgresql', 'connect_address'], 5432),
     primary_slot_name: OTHER_SITE_SLOT,
   }
-  return { ...fromOtherSite(settings, addresses), standby_cluster: source, partner_site: { ...source } }
+  return { ...configForOtherSite(settings, addresses), standby_cluster: source, partner_site: { ...source } }
 }
 
 /** Returns the first cluster's entry in the new site's `router.yml`, so that its routers follow a swap. */
@@ -184,10 +184,10 @@ export function otherSiteFile(own: JsonObject, first: FirstCluster): JsonObject 
 }
 
 /** The keys of the first cluster's file that the new one lacks. They may describe one host or one site, such as a virtual IP. */
-export function notCopied(first: JsonObject, own: JsonObject, prefix = ''): readonly string[] {
+export function keysNotCopied(first: JsonObject, own: JsonObject, prefix = ''): readonly string[] {
   return Object.entries(first).flatMap(([key, value]) => {
     const kept = own[key]
     if (kept === undefined) return [prefix + key]
-    return isObject(value) && isObject(kept) && key !== 'dcs' ? notCopied(value, kept, `${prefix}${key}.`) : []
+    return isObject(value) && isObject(kept) && key !== 'dcs' ? keysNotCopied(value, kept, `${prefix}${key}.`) : []
   })
 }

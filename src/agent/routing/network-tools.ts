@@ -11,7 +11,7 @@ const LIMIT_MS = 2000
 const DISCARD_PORT = 9
 
 /**
- * Adds, removes and announces the virtual IP. That runs the program `ip`, which needs the capability CAP_NET_ADMIN. `limit` gives the address a
+ * Adds, removes and announces the virtual IP. That runs the program `ip`, which needs the capability CAP_NET_ADMIN. `setLifetime` gives the address a
  * lifetime, after which the kernel removes it even if the agent is gone.
  */
 export function networkTools(random: Random): NetworkTools {
@@ -21,7 +21,7 @@ export function networkTools(random: Random): NetworkTools {
     return run('ip', ipArguments(action, address), { timeout: LIMIT_MS })
   }
   return {
-    limit: (address, seconds) =>
+    setLifetime: (address, seconds) =>
       batch.send([...ipArguments('replace', address), 'valid_lft', `${seconds}`, 'preferred_lft', `${seconds}`]),
     add: async (address) => {
       await ip('replace', address)

@@ -7,7 +7,7 @@ import { RouterWatch } from './router-watch.ts'
 function reported(routersAt: Readonly<Record<number, readonly string[]>>): readonly string[] {
   const watch = new RouterWatch()
   return Object.entries(routersAt).flatMap(([second, names]) =>
-    watch.see(names, (Number(second) * 1000) as Instant) ? [second] : [],
+    watch.checkPresence(names, (Number(second) * 1000) as Instant) ? [second] : [],
   )
 }
 
@@ -23,15 +23,17 @@ test('a router that connects only briefly, restarts or is replaced in a rollout 
 
 test('a router whose PgBouncer fails only briefly, as during its start, is not reported, but a router whose PgBouncer keeps failing is', () => {
   const watch = new RouterWatch()
-  const at = (second: number, ...failing: string[]): string => watch.lasting(failing, (second * 1000) as Instant).join()
+  const at = (second: number, ...failing: string[]): string =>
+    watch.lastingPoolerFailures(failing, (second * 1000) as Instant).join()
   assert.deepEqual([at(0, 'a'), at(10, 'a', 'b'), at(20, 'a', 'b'), at(25), at(40, 'a')], ['', '', 'a', '', ''])
 })
 
 test('of two routers that have disconnected, only the one that did not announce its shutdown is reported as missing', () => {
   const watch = new RouterWatch()
-  const at = (second: number, ...present: string[]): string | null => watch.see(present, (second * 1000) as Instant)
+  const at = (second: number, ...present: string[]): string | null =>
+    watch.checkPresence(present, (second * 1000) as Instant)
   at(0, 'a', 'b')
-  watch.noteLeaving('a', true)
+  watch.setLeaving('a', true)
   assert.deepEqual([at(10, 'a', 'b'), at(20)], [null, null])
   assert.match(String(at(30)), /router on b$/)
 })

@@ -19,19 +19,19 @@ export class RouterWatch {
   readonly #leaving = new Set<string>()
 
   /** Called with each request of a router. A router that has signed off is not reported as missing. */
-  noteLeaving(router: string, isLeaving: boolean): void {
+  setLeaving(router: string, isLeaving: boolean): void {
     if (isLeaving) this.#leaving.add(router)
     else this.#leaving.delete(router)
   }
 
   /** Takes the routers that cannot control a pooler now, and returns those that have failed for long enough to be reported. */
-  lasting(failing: readonly string[], now: Instant): readonly string[] {
+  lastingPoolerFailures(failing: readonly string[], now: Instant): readonly string[] {
     this.#failingSince = new Map(failing.map((router) => [router, this.#failingSince.get(router) ?? now]))
     return failing.filter((router) => elapsedMs(this.#failingSince.get(router) ?? now, now) >= POOLER_START_MS)
   }
 
   /** Takes the routers that are connected now. Returns the problem's text if all have gone, and otherwise `null`. */
-  see(present: readonly string[], now: Instant): string | null {
+  checkPresence(present: readonly string[], now: Instant): string | null {
     for (const router of this.#leaving)
       if (!present.includes(router) && !this.#last?.names.includes(router)) this.#leaving.delete(router)
     this.#presentSince = present.length === 0 ? null : (this.#presentSince ?? now)

@@ -15,7 +15,7 @@ function member() {
     alive: true,
     seen: primarySeen(),
     isAlive: (): boolean => server.alive,
-    look: async () => ({ kind: 'observed', observation: server.seen }) as const,
+    observeNow: async () => ({ kind: 'observed', observation: server.seen }) as const,
   }
   const facts = {
     scope: 's',
@@ -38,7 +38,7 @@ function member() {
     virtualAddress: null,
   })
   const ask = (since: string | null = null, signal = NEVER, router = 'app1') =>
-    routing.picture({ router, scope: 's', since, waitMs: 25_000 }, signal)
+    routing.pollRouting({ router, scope: 's', since, waitMs: 25_000 }, signal)
   return { clock, server, routing, ask }
 }
 
@@ -49,7 +49,7 @@ test("a router's first request is answered at once, and each later one when the 
   const second = ask(first.seq)
   await settle()
   server.alive = false
-  routing.noticeServer()
+  routing.onServerChange()
   assert.equal((await second).server, 'away')
   const third = ask((await second).seq)
   await clock.advance(25_000)
@@ -58,13 +58,13 @@ test("a router's first request is answered at once, and each later one when the 
 
 test('a client that only reads the routing status gets the present state of the server, and a stopping primary does not wait for that client', async () => {
   const { clock, server, routing } = member()
-  assert.equal((await routing.currentPicture(NEVER)).server, 'writable')
+  assert.equal((await routing.currentRouting(NEVER)).server, 'writable')
   assert.equal((await routing.hold('switchover', 5000, NEVER)).routers, 0)
   await clock.advance(60_000)
   server.seen = replicaSeen()
   server.role = 'replica'
-  routing.noticeServer()
-  assert.equal((await routing.currentPicture(NEVER)).server, 'standby')
+  routing.onServerChange()
+  assert.equal((await routing.currentRouting(NEVER)).server, 'standby')
 })
 
 test('routers are told that a new primary is writable only when PostgreSQL has left recovery, not when its promotion begins', async () => {
@@ -75,7 +75,7 @@ test('routers are told that a new primary is writable only when PostgreSQL has l
   assert.equal(first.server, 'standby')
   const next = ask(first.seq)
   server.role = 'promoted'
-  routing.noticeServer()
+  routing.onServerChange()
   await clock.advance(100)
   server.seen = primarySeen()
   await clock.advance(100)
@@ -93,8 +93,11 @@ test('before a planned stop, a primary asks the connected routers to hold their 
   const { handover } = await app1
   assert.equal(handover?.because, 'switchover')
   gone.abort()
-  assert.equal(routing.answer({ router: 'app1', handover: 'old', outcome: 'held', open: 0 }), false)
-  assert.equal(routing.answer({ router: 'app1', handover: handover?.id ?? '', outcome: 'busy', open: 2 }), true)
+  assert.equal(routing.recordHoldAnswer({ router: 'app1', handover: 'old', outcome: 'held', open: 0 }), false)
+  assert.equal(
+    routing.recordHoldAnswer({ router: 'app1', handover: handover?.id ?? '', outcome: 'busy', open: 2 }),
+    true,
+  )
   await clock.advance(1500)
   const { routers, held, open } = await report
   assert.deepEqual([routers, held, open], [2, 0, 2])
@@ -131,7 +134,7 @@ test('a client that polls like a router but never confirms a hold delays the fir
     })
     const { handover } = await ask(null, NEVER, 'app1')
     await clock.advance(answerMs)
-    routing.answer({ router: 'app1', handover: handover?.id ?? '', outcome: 'held', open: 0 })
+    routing.recordHoldAnswer({ router: 'app1', handover: handover?.id ?? '', outcome: 'held', open: 0 })
     await clock.advance(5000 - answerMs)
     await held
     routing.release()
@@ -162,9 +165,9 @@ test('when routers no longer have to hold their clients for a planned stop, they
 test('a router of another cluster is answered at once, and no primary waits for it', async () => {
   const { routing } = member()
   const request = { router: 'app1', scope: 'other', since: null, waitMs: 25_000 }
-  const { seq, scope } = await routing.picture(request, NEVER)
+  const { seq, scope } = await routing.pollRouting(request, NEVER)
   assert.equal(scope, 's')
-  await routing.picture({ ...request, since: seq }, NEVER)
+  await routing.pollRouting({ ...request, since: seq }, NEVER)
   assert.equal((await routing.hold('switchover', 5000, NEVER)).routers, 0)
 })
 
@@ -172,8 +175,8 @@ test('in an upgrade, the agent waits for each router to confirm that it sends it
   const { clock, routing, ask } = member()
   await ask()
   const missing = routing.awaitArrivals(['app1', 'elsewhen', 'silent'], 5000, NEVER)
-  routing.arrive({ router: 'app1', epoch: 0 })
-  routing.arrive({ router: 'elsewhen', epoch: 3 })
+  routing.recordArrival({ router: 'app1', epoch: 0 })
+  routing.recordArrival({ router: 'elsewhen', epoch: 3 })
   await settle()
   await clock.advance(5000)
   assert.deepEqual(await missing, ['elsewhen', 'silent'])
@@ -189,7 +192,7 @@ test('the last router is not reported as missing if it has announced its shutdow
       await clock.advance(waitMs)
     }
     for (const isLeaving of requests)
-      await routing.picture({ router: 'app1', scope: 's', since: null, waitMs: 0, isLeaving }, NEVER)
+      await routing.pollRouting({ router: 'app1', scope: 's', since: null, waitMs: 0, isLeaving }, NEVER)
     gone.abort()
     await polling
     await clock.advance(10_000)
@@ -207,7 +210,7 @@ test('a router that cannot control its PgBouncer is reported 20 s after there is
   server.role = 'uninitialized'
   const reportAfter = async (waitMs: number): Promise<string | null> => {
     await clock.advance(waitMs)
-    await routing.picture({ router: 'app1', scope: 's', since: null, waitMs: 0, isPoolerFailing: true }, NEVER)
+    await routing.pollRouting({ router: 'app1', scope: 's', since: null, waitMs: 0, isPoolerFailing: true }, NEVER)
     return routing.watchRouters()
   }
   await ask()

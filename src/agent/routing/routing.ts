@@ -1,7 +1,7 @@
-import type { Arrival, Handover, HandoverReason, HoldAnswer, RoutingPicture } from '../../cluster/reports/routing.ts'
+import type { Arrival, Handover, HandoverReason, HoldAnswer, RoutingState } from '../../cluster/reports/routing.ts'
 import { elapsedMs, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Random } from '../../ports/clock.ts'
-import { News } from '../../ports/news.ts'
+import { Notifier } from '../../ports/news.ts'
 import type { HoldReport, Routers, RoutingApi } from '../../ports/routers.ts'
 import { RouterRoster } from './roster.ts'
 import { RouterWatch } from './router-watch.ts'
@@ -9,7 +9,7 @@ import { type SeenServer, ServerWatch, type ServerWatchParts } from './server-wa
 import type { VirtualAddress } from './virtual-address.ts'
 
 /** The parts of the answer to a router that the agent supplies. `Routing` adds the rest. */
-export interface RoutingFacts extends Omit<RoutingPicture, 'seq' | 'server' | 'timeline' | 'handover'> {
+export interface RoutingFacts extends Omit<RoutingState, 'seq' | 'server' | 'timeline' | 'handover'> {
   /** This server must get no clients even if it is writable, because the other cluster of a logical upgrade serves them now. */
   readonly isClosed: boolean
 }
@@ -36,17 +36,17 @@ const POLLED_MS = 5000
 
 /**
  * Tells routers, which point a PgBouncer at the primary, where clients can write, and moves the virtual IP with the primary.
- * - A router long-polls `picture` for this member's state. The state's `seq` changes with its content.
+ * - A router long-polls `pollRouting` for this member's state. The state's `seq` changes with its content.
  * - Before a planned stop, `hold` adds a `handover` to the state. It asks the routers to hold (pause) their clients, so that these wait instead of
  *   failing. Each router reports the result to `answer`, and `release` ends the hold.
- * - After the cutover of a logical upgrade, each router calls `arrive` once it has moved its clients to this cluster.
+ * - After the cutover of a logical upgrade, each router calls `recordArrival` once it has moved its clients to this cluster.
  */
 export class Routing implements Routers, RoutingApi {
   readonly #parts: RoutingParts
   readonly #roster: RouterRoster
   readonly #server: ServerWatch
   /** Wakes everything that waits for a change of the picture or for a router's answer. */
-  readonly #changes: News
+  readonly #changes: Notifier
   /** Distinguishes this run of the agent from earlier ones, which used the same sequence numbers. */
   readonly #runId: string
   #seq = 0
@@ -75,7 +75,7 @@ export class Routing implements Routers, RoutingApi {
     const { clock, random, postgres, sql } = parts
     this.#parts = parts
     this.#roster = new RouterRoster(clock)
-    this.#changes = new News(clock)
+    this.#changes = new Notifier(clock)
     this.#runId = Math.floor(random.next() * 2 ** 32).toString(36)
     this.#server = new ServerWatch({
       clock,
@@ -85,22 +85,22 @@ export class Routing implements Routers, RoutingApi {
         parts.virtualAddress !== null || this.present.length > 0 || elapsedMs(this.#polledAt, clock.now()) < POLLED_MS,
       onChange: () => {
         this.#updateVirtualIp()
-        this.#changes.tell()
+        this.#changes.notifyAll()
       },
-      onLooked: () => this.#changes.tell(),
+      onRefreshed: () => this.#changes.notifyAll(),
     })
   }
 
-  async picture(
-    { router, scope, since, waitMs, isPoolerFailing, isLeaving = false }: Parameters<RoutingApi['picture']>[0],
+  async pollRouting(
+    { router, scope, since, waitMs, isPoolerFailing, isLeaving = false }: Parameters<RoutingApi['pollRouting']>[0],
     signal: AbortSignal,
-  ): Promise<RoutingPicture> {
+  ): Promise<RoutingState> {
     const { clock, facts } = this.#parts
     // A router of another cluster holds no clients of this one, so it is not recorded and no stop waits for it.
     if (scope !== null && scope !== facts().scope) return this.#currentState()
     const leave = this.#roster.enter(router)
     this.#failing = this.present.filter((one) => (one === router ? isPoolerFailing : this.#failing.includes(one)))
-    if (this.present.includes(router)) this.#routerWatch.noteLeaving(router, isLeaving)
+    if (this.present.includes(router)) this.#routerWatch.setLeaving(router, isLeaving)
     const deadline = later(clock.now(), waitMs)
     try {
       await this.#refreshServerState(signal)
@@ -109,12 +109,12 @@ export class Routing implements Routers, RoutingApi {
       return this.#currentState()
     } finally {
       leave(!signal.aborted)
-      if (signal.aborted) this.#changes.tell()
+      if (signal.aborted) this.#changes.notifyAll()
     }
   }
 
   /** Answers at once, and does not count the caller as a router that a stop waits for. */
-  async currentPicture(signal: AbortSignal): Promise<RoutingPicture> {
+  async currentRouting(signal: AbortSignal): Promise<RoutingState> {
     this.#polledAt = this.#parts.clock.now()
     await this.#refreshServerState(signal)
     return this.#currentState()
@@ -122,25 +122,25 @@ export class Routing implements Routers, RoutingApi {
 
   /** If the server's state is outdated, has it queried and waits for the result. */
   async #refreshServerState(signal: AbortSignal): Promise<void> {
-    if (this.#server.look()) await this.#changes.next(FIRST_QUERY_MS, signal)
+    if (this.#server.refreshIfOutdated()) await this.#changes.next(FIRST_QUERY_MS, signal)
   }
 
   /** Records a router's answer to a hold. Returns false if that hold is not in force. */
-  answer(answer: HoldAnswer): boolean {
+  recordHoldAnswer(answer: HoldAnswer): boolean {
     const isAsked = this.#askedRouters.includes(answer.router)
     if (isAsked && answer.handover === this.#handoverId()) this.#reliable.add(answer.router)
     if (this.#handover?.id !== answer.handover) return false
     if (isAsked) this.#answers.set(answer.router, answer)
-    this.#changes.tell()
+    this.#changes.notifyAll()
     return true
   }
 
-  arrive({ router, epoch }: Arrival): void {
+  recordArrival({ router, epoch }: Arrival): void {
     // Only the routers in the roster are kept, which bounds the size of the map.
     const { present } = this
     for (const known of this.#arrivals.keys()) if (!present.includes(known)) this.#arrivals.delete(known)
     this.#arrivals.set(router, epoch)
-    this.#changes.tell()
+    this.#changes.notifyAll()
   }
 
   /** Waits until `routers` have moved their clients to this cluster, and returns those that have not. */
@@ -163,10 +163,10 @@ export class Routing implements Routers, RoutingApi {
    */
   watchRouters(): string | null {
     const { present } = this
-    const absenceProblem = this.#routerWatch.see(present, this.#parts.clock.now())
+    const absenceProblem = this.#routerWatch.checkPresence(present, this.#parts.clock.now())
     const isOpen = this.#parts.postgres.role === 'primary' && !this.#parts.facts().isClosed
     // A pooler pod starts PgBouncer only when there is a primary, so the time before that does not count.
-    const failing = this.#routerWatch.lasting(
+    const failing = this.#routerWatch.lastingPoolerFailures(
       this.#failing.filter((router) => isOpen && present.includes(router)),
       this.#parts.clock.now(),
     )
@@ -186,7 +186,7 @@ export class Routing implements Routers, RoutingApi {
     this.#answers.clear()
     this.#askedRouters = asked
     this.#handover = { id: this.#handoverId(), because, limitMs: Math.ceil(limitMs) }
-    this.#changes.tell()
+    this.#changes.notifyAll()
     const deadline = later(begun, limitMs)
     while (this.#stillAwaited(elapsedMs(begun, clock.now())).length > 0 && clock.now() < deadline && !signal.aborted)
       await this.#changes.next(Math.min(DISCONNECT_CHECK_MS, elapsedMs(clock.now(), deadline)), signal)
@@ -205,13 +205,13 @@ export class Routing implements Routers, RoutingApi {
     if (this.#handover === null) return
     this.#handover = null
     // The server counts as away until it is queried again. Otherwise routers would release their clients to the server that has just ended.
-    this.#server.doubt()
-    this.#changes.tell()
+    this.#server.assumeAway()
+    this.#changes.notifyAll()
   }
 
   /** Called when the server's role or state has changed. */
-  readonly noticeServer = (): void => {
-    this.#server.notice()
+  readonly onServerChange = (): void => {
+    this.#server.onServerChange()
     this.#updateVirtualIp()
   }
 
@@ -220,14 +220,14 @@ export class Routing implements Routers, RoutingApi {
     const { virtualAddress, postgres } = this.#parts
     const isLeaving =
       postgres.state === 'stopping' || this.#server.seen.server !== 'writable' || this.#parts.isLedByAnother()
-    void virtualAddress?.follow(!isLeaving)
+    void virtualAddress?.setWanted(!isLeaving)
   }
 
   /** Called when the cluster's state may have changed. */
-  readonly noticeCluster = (): void => {
+  readonly onClusterChange = (): void => {
     if (this.#server.seen.server === 'writable') this.#updateVirtualIp()
     void this.#parts.virtualAddress?.retry()
-    this.#changes.tell()
+    this.#changes.notifyAll()
   }
 
   #handoverId(): string {
@@ -249,7 +249,7 @@ export class Routing implements Routers, RoutingApi {
     this.#hasMissedAnswer ||= silent.length > 0
   }
 
-  #currentState(): RoutingPicture {
+  #currentState(): RoutingState {
     const { isClosed, ...facts } = this.#parts.facts()
     const { seen } = this.#server
     const isHidden = (isClosed || this.#parts.isLedByAnother()) && seen.server === 'writable'

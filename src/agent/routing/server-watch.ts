@@ -1,7 +1,7 @@
 import type { ServerSeen } from '../../cluster/reports/routing.ts'
 import { later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
-import { News } from '../../ports/news.ts'
+import { Notifier } from '../../ports/news.ts'
 import type { LocalServer } from '../../ports/postgres.ts'
 import type { ServerSql } from '../../ports/postgres-sql.ts'
 
@@ -15,12 +15,12 @@ export interface SeenServer {
 export interface ServerWatchParts {
   readonly clock: Clock
   readonly postgres: Pick<LocalServer, 'role' | 'state' | 'isAlive'>
-  readonly sql: Pick<ServerSql, 'look'>
+  readonly sql: Pick<ServerSql, 'observeNow'>
   /** The server is queried only while this returns true. */
   readonly isWanted: () => boolean
   readonly onChange: () => void
   /** Called when the queries have ended, with or without a change. */
-  readonly onLooked: () => void
+  readonly onRefreshed: () => void
 }
 
 const QUERY_LIMIT_MS = 2000
@@ -36,14 +36,14 @@ const NEVER = new AbortController().signal
  */
 export class ServerWatch {
   readonly #parts: ServerWatchParts
-  readonly #changeSignal: News
+  readonly #changeSignal: Notifier
   #seen = AWAY
   #isOutdated = true
   #isQuerying = false
 
   constructor(parts: ServerWatchParts) {
     this.#parts = parts
-    this.#changeSignal = new News(parts.clock)
+    this.#changeSignal = new Notifier(parts.clock)
   }
 
   get seen(): SeenServer {
@@ -51,27 +51,27 @@ export class ServerWatch {
   }
 
   /** Called when the role or the state has changed, or the server has ended. */
-  notice(): void {
+  onServerChange(): void {
     if (!this.#parts.postgres.isAlive()) this.#set(AWAY)
     this.#isOutdated = true
-    this.#changeSignal.tell()
-    if (this.#parts.isWanted()) this.look()
+    this.#changeSignal.notifyAll()
+    if (this.#parts.isWanted()) this.refreshIfOutdated()
   }
 
   /** Treats the server as away until the next query shows otherwise. */
-  doubt(): void {
+  assumeAway(): void {
     this.#set(AWAY)
-    this.notice()
+    this.onServerChange()
   }
 
-  /** Starts a query if the known state is outdated. Returns true if a query is running, and only then will `onLooked` be called. */
-  look(): boolean {
+  /** Starts a query if the known state is outdated. Returns true if a query is running, and only then will `onRefreshed` be called. */
+  refreshIfOutdated(): boolean {
     if (!this.#isOutdated) return false
     if (this.#isQuerying) return true
     this.#isQuerying = true
     void this.#queryUntilSettled().finally(() => {
       this.#isQuerying = false
-      this.#parts.onLooked()
+      this.#parts.onRefreshed()
     })
     return true
   }
@@ -91,7 +91,7 @@ export class ServerWatch {
     }
   }
 
-  /** Whether `notice` was called during the query. It is a method because the compiler would take the field for still false. */
+  /** Whether `onServerChange` was called during the query. It is a method because the compiler would take the field for still false. */
   #hasChanged(): boolean {
     return this.#isOutdated
   }
@@ -103,7 +103,7 @@ export class ServerWatch {
     if (this.#isStartingOrStopping()) return null
     const { signal, done } = clock.deadline(later(clock.now(), QUERY_LIMIT_MS))
     try {
-      const look = await sql.look(signal)
+      const look = await sql.observeNow(signal)
       // A server that is too busy to answer the agent has not gone.
       if (look.kind !== 'observed') return null
       const { inRecovery, timeline } = look.observation
@@ -113,7 +113,7 @@ export class ServerWatch {
     }
   }
 
-  /** Whether the server is starting or stopping. `notice` is called when the start or stop ends, so no polling is needed. */
+  /** Whether the server is starting or stopping. `onServerChange` is called when the start or stop ends, so no polling is needed. */
   #isStartingOrStopping(): boolean {
     return ['starting', 'starting after custom bootstrap', 'restarting', 'stopping'].includes(
       this.#parts.postgres.state,

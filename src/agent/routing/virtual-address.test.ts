@@ -17,49 +17,49 @@ function address(failures = 0) {
     if (done.length <= failures) throw new Error('Operation not permitted')
   }
   const limit = (_: unknown, seconds: number): void => void done.push(`limit ${seconds}`)
-  const tools = { add: act('add'), remove: act('remove'), announce: act('announce'), limit }
+  const tools = { add: act('add'), remove: act('remove'), announce: act('announce'), setLifetime: limit }
   return { done, clock, log, virtual: new VirtualAddress(ADDRESS, tools, { clock, log }) }
 }
 
 test('the address is added on the primary, announced three times, and removed when the server is no longer writable', async () => {
   const { virtual, done, clock } = address()
-  await virtual.follow(false)
+  await virtual.setWanted(false)
   assert.deepEqual(done, ['remove'], 'what an earlier agent left behind')
-  await virtual.follow(true)
+  await virtual.setWanted(true)
   for (let i = 0; i < 5; i += 1) await clock.advance(1000)
-  await virtual.follow(true)
-  await virtual.follow(false)
+  await virtual.setWanted(true)
+  await virtual.setWanted(false)
   assert.deepEqual(done, ['remove', 'add', 'announce', 'announce', 'announce', 'remove'])
 })
 
 test('during a peer lease the address has a lifetime that covers the lease, and afterwards it is permanent again', async () => {
   const { virtual, done, clock } = address()
-  virtual.holdUntil(later(clock.now(), 1250))
+  virtual.expireAfterLease(later(clock.now(), 1250))
   assert.deepEqual(done, [], 'a lease alone does not bring the address')
-  await virtual.follow(true)
+  await virtual.setWanted(true)
   for (let i = 0; i < 3; i += 1) await clock.advance(1000)
   done.length = 0
   for (let beat = 0; beat < 8; beat += 1) {
-    virtual.holdUntil(later(clock.now(), 1250))
+    virtual.expireAfterLease(later(clock.now(), 1250))
     await clock.advance(250)
   }
-  await virtual.holdForGood()
+  await virtual.makePermanent()
   assert.deepEqual(done.splice(0), ['limit 2', 'limit 2', 'add'])
-  virtual.holdUntil(later(clock.now(), 1250))
+  virtual.expireAfterLease(later(clock.now(), 1250))
   await clock.advance(3000)
-  await virtual.holdForGood()
+  await virtual.makePermanent()
   assert.deepEqual(done.splice(0), ['limit 2', 'add', 'announce'], 'it had expired')
-  virtual.holdUntil(later(clock.now(), 1250))
-  await virtual.follow(false)
-  await virtual.holdForGood()
+  virtual.expireAfterLease(later(clock.now(), 1250))
+  await virtual.setWanted(false)
+  await virtual.makePermanent()
   assert.deepEqual(done, ['limit 2', 'remove'])
 })
 
 test("if the server's state changes several times in quick succession, the virtual address ends up matching the last state", async () => {
   const { virtual, done } = address()
-  void virtual.follow(true)
-  void virtual.follow(false)
-  await virtual.follow(true)
+  void virtual.setWanted(true)
+  void virtual.setWanted(false)
+  await virtual.setWanted(true)
   await settle()
   assert.equal(
     done.findLast((what) => what !== 'announce'),
@@ -69,8 +69,8 @@ test("if the server's state changes several times in quick succession, the virtu
 
 test('if the agent lacks the privilege to add the virtual address, the error is logged once and not in every cycle', async () => {
   const { virtual, log } = address(Infinity)
-  await virtual.follow(true)
-  await virtual.follow(true)
+  await virtual.setWanted(true)
+  await virtual.setWanted(true)
   assert.equal(log.lines.filter((line) => line.includes('cannot be added to eth0: Operation not permitted')).length, 1)
 })
 
@@ -80,7 +80,7 @@ for (const [isWanted, change] of [
 ] as const)
   test(`a failure to ${change} the address is repeated with a backoff until it works, and logged once`, async () => {
     const { virtual, done, clock, log } = address(3)
-    await virtual.follow(isWanted)
+    await virtual.setWanted(isWanted)
     const attempts: number[] = []
     for (let second = 1; second <= 30; second += 1) {
       await clock.advance(1000)

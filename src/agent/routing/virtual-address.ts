@@ -9,7 +9,7 @@ export interface NetworkTools {
   /** Adds the address, without a lifetime. */
   add(address: VirtualIpConfig): Promise<void>
   /** Makes the kernel remove the address after that time. It is cheap enough to call every second. A later `add` or `remove` overrides it. */
-  limit(address: VirtualIpConfig, seconds: number): void
+  setLifetime(address: VirtualIpConfig, seconds: number): void
   /** Removes the address, if it is there. */
   remove(address: VirtualIpConfig): Promise<void>
   /** Makes the neighbours update their ARP caches. */
@@ -51,7 +51,7 @@ export class VirtualAddress {
   }
 
   /** Resolves when the address is in the state that was last asked for, or the change has failed. */
-  follow(isWritable: boolean): Promise<void> {
+  setWanted(isWritable: boolean): Promise<void> {
     this.#isWanted = isWritable
     this.#work ??= this.#adjust().finally(() => {
       this.#work = null
@@ -64,25 +64,25 @@ export class VirtualAddress {
     const failure = this.#failure
     if (this.#work || !failure || elapsedMs(failure.at, this.#clock.now()) < failure.retryMs) return
     this.#isAssigned = null
-    await this.follow(this.#isWanted)
+    await this.setWanted(this.#isWanted)
   }
 
   /** With a peer lease the address expires by itself. Otherwise a dead or frozen agent would leave it answering ARP beside the next primary. */
-  holdUntil(leaseEnd: Instant): void {
+  expireAfterLease(leaseEnd: Instant): void {
     if (this.#work || !this.#isAssigned || this.#failure || leaseEnd <= (this.#expiresAt ?? LONG_AGO)) return
     const now = this.#clock.now()
     if (leaseEnd <= now) return
     const seconds = Math.ceil((elapsedMs(now, leaseEnd) + LIFETIME_MARGIN_MS) / 1000)
     this.#expiresAt = later(now, seconds * 1000)
-    this.#tools.limit(this.#address, seconds)
+    this.#tools.setLifetime(this.#address, seconds)
   }
 
   /** Makes the address permanent again when this member stays the primary without a peer lease. The address then stays even if the agent dies. */
-  async holdForGood(): Promise<void> {
+  async makePermanent(): Promise<void> {
     if (this.#expiresAt === null) return
     await this.#work
     if (this.#isAssigned) this.#isAssigned = null
-    await this.follow(this.#isWanted)
+    await this.setWanted(this.#isWanted)
   }
 
   async #adjust(): Promise<void> {

@@ -26,10 +26,10 @@ test('a backend that gets SIGKILL is journalled once and reported as a crash for
   } as unknown as Ha
   let seen: Observation | null = null
   const cycle = async (): Promise<string | null> => {
-    const outcome = await member.sql.look(never)
+    const outcome = await member.sql.observeNow(never)
     if (outcome.kind === 'observed') seen = outcome.observation
     now = seen?.at ?? now
-    return crashes.note(ha, seen)
+    return crashes.sample(ha, seen)
   }
   const endBackend = async (signal: NodeJS.Signals): Promise<void> => {
     const pid = Number(await member.ask('SELECT pg_backend_pid()'))
@@ -44,9 +44,9 @@ test('a backend that gets SIGKILL is journalled once and reported as a crash for
 
   await endBackend('SIGKILL')
   await until(async () => (await cycle()) !== null, 'the crash is reported', LIMIT_MS)
-  assert.match(String(crashes.note(ha, seen)), /killed before 2030-05-01 00:00:00 UTC, which ended all sessions/)
+  assert.match(String(crashes.sample(ha, seen)), /killed before 2030-05-01 00:00:00 UTC, which ended all sessions/)
   assert.notEqual(await cycle(), null)
   now = later(now, 240_000)
-  assert.equal(crashes.note(ha, seen), null)
+  assert.equal(crashes.sample(ha, seen), null)
   assert.deepEqual(steps, ['backend crashed'])
 })

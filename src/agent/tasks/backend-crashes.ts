@@ -1,7 +1,7 @@
 import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import { NO_CRASHES, seenRunning } from '../../ha/progress/crashes.ts'
-import { type Ha, saw } from '../../ha/world.ts'
+import { crashesAfterRunning, NO_CRASHES } from '../../ha/progress/crashes.ts'
+import { type Ha, journalSeen } from '../../ha/world.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 
 /**
@@ -16,13 +16,13 @@ export class BackendCrashes {
   #last: { readonly at: Instant; readonly text: string } | null = null
 
   /** Returns the problem's text, or `null` if there was no recent crash. */
-  note(ha: Pick<Ha, 'clock' | 'journal'>, seen: Observation | null): string | null {
+  sample(ha: Pick<Ha, 'clock' | 'journal'>, seen: Observation | null): string | null {
     const { clock } = ha
-    // A new checkpointer under the same postmaster shows a crash. `seenRunning` then adds the time of this observation to `at`.
+    // A new checkpointer under the same postmaster shows a crash. `crashesAfterRunning` then adds the time of this observation to `at`.
     if (seen?.activity?.checkpointerPid && seen.at !== this.#crashes.ranAt) {
-      this.#crashes = seenRunning(this.#crashes, seen)
+      this.#crashes = crashesAfterRunning(this.#crashes, seen)
       if (this.#crashes.at.includes(seen.at)) {
-        saw(ha, 'backend crashed')
+        journalSeen(ha, 'backend crashed')
         const text = `a PostgreSQL process crashed or was killed before ${printUtcSeconds(clock.wallMs())}, which ended all sessions. Look for it in the PostgreSQL log: signal 9 usually means the OOM killer`
         this.#last = { at: seen.at, text }
       }

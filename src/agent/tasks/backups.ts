@@ -8,11 +8,11 @@ import { defaultUser } from '../../config/system-user.ts'
 import type { Config } from '../../config/types.ts'
 import { isLeader } from '../../ha/lease/lease.ts'
 import type { Ha } from '../../ha/world.ts'
-import { noteRefusal } from '../../pg-tools/copy-mark.ts'
+import { recordRepositoryRefusal } from '../../pg-tools/copy-mark.ts'
 import type { Log } from '../../ports/log.ts'
 import { type RunTask } from '../../ports/scheduler.ts'
 import type { LocalPostgres } from '../../postgres/postgres.ts'
-import { inPlaceRecordOf, otherSystem } from '../../upgrade/core/in-place/record.ts'
+import { inPlaceRecordOf, otherVersionSystemId } from '../../upgrade/core/in-place/record.ts'
 import { storageKeeper } from './backup-storage.ts'
 
 interface Parts {
@@ -42,12 +42,15 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
       return {
         scope,
         // A standby cluster takes no backups, because its primary cluster does.
-        plan: memory.settings.standbyCluster || !storage.serves(memory.settings.backup) ? null : memory.settings.backup,
+        plan:
+          memory.settings.standbyCluster || !storage.isConfiguredFor(memory.settings.backup)
+            ? null
+            : memory.settings.backup,
         leads: isLeader(ha) && postgres.role === 'primary' && postgres.state === 'running',
         tests: testsRestores(ha),
         source: { dataDir: postgresql.dataDir, ...server.ports.sql.socket, user: username ?? defaultUser(), password },
         systemIdentifier: memory.bootstrap.systemIdentifier,
-        formerSystemIdentifier: otherSystem(
+        formerSystemIdentifier: otherVersionSystemId(
           inPlaceRecordOf(memory.store.dynamicConfig),
           memory.bootstrap.systemIdentifier,
         ),
@@ -60,9 +63,9 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
     },
     tool: (plan, scope) => backupTool(plan, plan.stanza ?? scope),
     // Data that are a copy of another cluster must not write into that cluster's backup repository unchecked. The claimant is the identity with
-    // which these data claim the repository, and `noteRefusal` records that the repository has refused them.
+    // which these data claim the repository, and `recordWriterRefusal` records that the repository has refused them.
     claimant: () => readClaimant(config().postgresql.dataDir, config().postgresql.parameters),
-    noteRefusal: (isRefused) => noteRefusal(config().postgresql.dataDir, isRefused),
+    recordWriterRefusal: (isRefused) => recordRepositoryRefusal(config().postgresql.dataDir, isRefused),
     reader: new ArchiveReader(),
     test: (tool, backup, goal, source, signal, onProgress) =>
       testRestore({ tool, backup, goal, source, binDir: config().postgresql.binDir, clock, onProgress }, signal),

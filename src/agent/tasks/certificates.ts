@@ -7,8 +7,8 @@ import { unfinishedRotation } from '../../config/tls/ca-rotation.ts'
 import {
   changeHostCertificates,
   hostTls,
-  OTHER_LAYOUT,
   readHostCertificates,
+  UNSUPPORTED_TLS_LAYOUT,
 } from '../../config/tls/certificate-change.ts'
 import {
   type CertificateUse,
@@ -170,7 +170,7 @@ export class CertificateKeeper implements CertificateApi {
 
   async read(): Promise<HostCertificates | string> {
     const files = hostTls(this.#parts.document())
-    return files ? readHostCertificates(files).catch(errorText) : OTHER_LAYOUT
+    return files ? readHostCertificates(files).catch(errorText) : UNSUPPORTED_TLS_LAYOUT
   }
 
   change(change: CertificateChange, signal: AbortSignal): Promise<string | null> {
@@ -181,7 +181,7 @@ export class CertificateKeeper implements CertificateApi {
     const { document, requestReload, clock, log } = this.#parts
     const refusal = await changeHostCertificates(document(), change, clock.wallMs())
     const path = hostTls(document())?.[change.part]
-    if (refusal !== null || path === undefined) return refusal ?? OTHER_LAYOUT
+    if (refusal !== null || path === undefined) return refusal ?? UNSUPPORTED_TLS_LAYOUT
     log.info(`Replaced ${path} on request`)
     const written = await readText(path)
     requestReload()

@@ -16,18 +16,18 @@ import { type Job, type RunTask, type TaskOutcome } from '../../ports/scheduler.
 import { confirmedErrors } from '../../postgres/configuration/checks/binary-facts.ts'
 import { withIncludes } from '../../postgres/configuration/files/included-files.ts'
 import { autoConfPath, mainFilePath } from '../../postgres/configuration/files/main-file.ts'
-import { stampOf } from '../../postgres/configuration/files/managed-files.ts'
-import { askOnce, type SqlOutcome } from '../../postgres/connection/sql.ts'
+import { fileFingerprint } from '../../postgres/configuration/files/managed-files.ts'
+import { queryOnce, type SqlOutcome } from '../../postgres/connection/sql.ts'
 import { accessRulesDigest, hasAccessByRole } from '../../postgres/monitoring/access-rules.ts'
 import { checkServer } from '../../postgres/monitoring/checkup.ts'
 import { latentFaults } from '../../postgres/monitoring/latent-faults.ts'
 import { accessFileFaults, parameterFileFaults } from '../../postgres/monitoring/unloadable-files.ts'
 import type { LocalPostgres } from '../../postgres/postgres.ts'
-import { UpstreamQuestions } from '../../postgres/rewind/source.ts'
+import { UpstreamQueries } from '../../postgres/rewind/source.ts'
 import { Commands } from '../../postgres/tools/command-runner.ts'
 import { outranks } from '../../system/priority.ts'
 import { hasGuard } from '../guard.ts'
-import { Host } from '../host.ts'
+import { HostMeter } from '../host.ts'
 import { missingProtections } from '../protections.ts'
 import { PeerPorts } from './peer-ports.ts'
 import { Rehearsal } from './rehearsal.ts'
@@ -113,7 +113,7 @@ export class Checkups {
     const { ha, config, server } = this.#parts
     const { sql } = server.ports
     const fingerprintOf = async (paths: readonly string[]): Promise<string> =>
-      [sql.lastObserved?.configurationLoadedAt, ...(await Promise.all(paths.map(stampOf)))].join(' ')
+      [sql.lastObserved?.configurationLoadedAt, ...(await Promise.all(paths.map(fileFingerprint)))].join(' ')
     const last = this.#lastCleanFileCheck
     if (last && last.mark === (await fingerprintOf(last.paths)) && last === this.#lastCleanFileCheck) return {}
     const paths = await withIncludes([mainFilePath(config()), autoConfPath(config())])
@@ -125,7 +125,7 @@ export class Checkups {
     const tools = { commands: new Commands(config, ha.clock), clock: ha.clock }
     const parameterFaults = await parameterFileFaults(
       (text) =>
-        askOnce(
+        queryOnce(
           { connector: sql.connector, clock: ha.clock },
           sql.superuserKeywords,
           { sql: text, limitMs: QUERY_LIMIT_MS },
@@ -154,7 +154,7 @@ export class Checkups {
     const commits = typeof found === 'string' ? null : await server.ports.sql.commitSettings(signal)
     return {
       server: typeof found === 'string' || commits ? found : 'it did not tell its commit settings',
-      memory_bytes: new Host().look(ha.clock.now()).memory?.totalBytes ?? null,
+      memory_bytes: new HostMeter().sample(ha.clock.now()).memory?.totalBytes ?? null,
       is_fenced: hasGuard(config()) || config().watchdog.mode === 'required',
       is_standby_cluster: Boolean(ha.memory.settings.standbyCluster),
       repository,
@@ -176,7 +176,7 @@ export class Checkups {
     const before = problems.list
     this.#lastCleanFileCheck = null
     await runTask('accessFiles')
-    for (const { code, text } of defectsIn(outcome.found))
+    for (const { code, text } of checkupDefects(outcome.found))
       if (problems.report(code, text)) log.warning(`Checkup: ${text}`)
     this.#awaitsFirstCheckup = false
     if (problems.list !== before) wake()
@@ -202,7 +202,7 @@ export class Checkups {
     const missing = missingProtections({ outranksServer: postmaster && outranks(postmaster.pid), lockRefusal })
     const { connector, superuserKeywords } = server.ports.sql
     const own = latentFaults(config(), (sql) =>
-      askOnce({ connector, clock: ha.clock }, superuserKeywords, { sql, limitMs: QUERY_LIMIT_MS }, signal),
+      queryOnce({ connector, clock: ha.clock }, superuserKeywords, { sql, limitMs: QUERY_LIMIT_MS }, signal),
     )
     return [...(await Promise.all([own, this.#tryLogins()])).flat(), ...missing]
   }
@@ -211,10 +211,10 @@ export class Checkups {
   async #tryLogins(): Promise<readonly LatentFault[]> {
     const { ha, config, server, signal } = this.#parts
     const { name, postgresql } = config()
-    const logins = await this.rehearsal.afresh()
+    const logins = await this.rehearsal.tryNow()
     const { view } = ha.memory.store
     if (!view) return []
-    const questions = new UpstreamQuestions({ config, connector: server.ports.sql.connector, clock: ha.clock })
+    const questions = new UpstreamQueries({ config, connector: server.ports.sql.connector, clock: ha.clock })
     const refused = (user: 'replication' | 'rewind', peer: string, error: string): LatentFault => {
       const when = peer === lockOwner(view) ? 'on a new connection' : 'after a change of leader'
       const text = `it could not ${user === 'rewind' ? 'be rewound' : 'replicate'} from ${peer} ${when}: ${error}`
@@ -233,7 +233,7 @@ export class Checkups {
       }
       const member = memberNamed(view, peer)
       const needsRewind = postgresql.useRewind && member && ageMs !== null && peer !== lockOwner(view)
-      const refusal = needsRewind ? await questions.refusalOf({ kind: 'member', member }, 'rewind', signal) : null
+      const refusal = needsRewind ? await questions.loginRefusalOf({ kind: 'member', member }, 'rewind', signal) : null
       return [
         ...(outcome === 'refused' ? [refused('replication', peer, error)] : []),
         ...(refusal === null ? [] : [refused('rewind', peer, refusal)]),
@@ -261,7 +261,7 @@ function outputPlugins({ useSlots, permanentSlots }: ClusterSettings): readonly 
 }
 
 /** Returns the text for each kind of defect, or `null` if the server does not have that defect. */
-export function defectsIn(
+export function checkupDefects(
   found: ServerCheckup,
 ): readonly { readonly code: ProblemCode; readonly text: string | null }[] {
   const defects = [

@@ -15,8 +15,8 @@ test('the journal gets one entry whenever commits begin or cease to wait for a s
       memory: { settings: clusterSettings({ synchronous_mode: mode }, DEFAULT_TIMING), store: { view: EMPTY_VIEW } },
       sql: { commitSettings: async () => ({ fsync: true, standbyNames: 'n2', localCommitSources: [], ...changes }) },
       journal: { record: (event: JournalEvent) => noted.push(event) },
-    } as unknown as Parameters<CommitWaits['note']>[0]
-    await waits.note(ha, { inRecovery: false, timeline: timeline(3) }, new AbortController().signal)
+    } as unknown as Parameters<CommitWaits['journalIfChanged']>[0]
+    await waits.journalIfChanged(ha, { inRecovery: false, timeline: timeline(3) }, new AbortController().signal)
     return noted[0]?.detail
   }
   assert.equal(await journalled(false), undefined)

@@ -1,6 +1,6 @@
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { doCommitsWait } from '../../diagnostics/status/forecast/commit-safety.ts'
-import { type Ha, saw } from '../../ha/world.ts'
+import { type Ha, journalSeen } from '../../ha/world.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 
 type Scope = Pick<Ha, 'memory' | 'sql' | 'journal'>
@@ -12,7 +12,11 @@ type Scope = Pick<Ha, 'memory' | 'sql' | 'journal'>
 export class CommitWaits {
   #lastJournalled: { readonly timeline: number; readonly doWait: boolean } | null = null
 
-  async note(ha: Scope, seen: Pick<Observation, 'inRecovery' | 'timeline'> | null, signal: AbortSignal): Promise<void> {
+  async journalIfChanged(
+    ha: Scope,
+    seen: Pick<Observation, 'inRecovery' | 'timeline'> | null,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { settings, store } = ha.memory
     const isOff = syncMode(settings) === 'off'
     if (!seen || seen.inRecovery || !store.view || (isOff && !this.#lastJournalled?.doWait)) return
@@ -21,6 +25,6 @@ export class CommitWaits {
     const current = { timeline: seen.timeline, doWait: !isOff && doCommitsWait(found, { view: store.view, settings }) }
     if (current.timeline === this.#lastJournalled?.timeline && current.doWait === this.#lastJournalled.doWait) return
     this.#lastJournalled = current
-    saw(ha, 'commits wait for a standby', current)
+    journalSeen(ha, 'commits wait for a standby', current)
   }
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../../cluster/time.ts'
-import { DiskTrend, RETAINED } from './disk-trend.ts'
+import { DiskTrend, RETAINED_WAL_FORECAST } from './disk-trend.ts'
 
 const HOUR_MS = 3_600_000
 const GB = 1e9
@@ -10,7 +10,7 @@ const GB = 1e9
 function after(minutes: number, freeGb: (minute: number) => number): number | null {
   const trend = new DiskTrend()
   for (let second = 0; second <= minutes * 60; second += 10)
-    trend.note((second * 1000) as Instant, freeGb(second / 60) * GB)
+    trend.addSample((second * 1000) as Instant, freeGb(second / 60) * GB)
   return trend.fullInMs()
 }
 
@@ -45,14 +45,14 @@ test('no time until full is predicted for a disk that is not filling, would take
 test('the WAL of a new cluster that grows to its usual size does not cause a prediction that the disk will fill', () => {
   const trend = new DiskTrend()
   for (let minute = 0; minute <= 12; minute += 1)
-    trend.note((minute * 60_000) as Instant, 1.8 * GB - minute * 9e6, minute * 9e6)
+    trend.addSample((minute * 60_000) as Instant, 1.8 * GB - minute * 9e6, minute * 9e6)
   assert.equal(trend.fullInMs(), null)
 })
 
 test('the time until retained WAL fills the disk is predicted after two seconds of samples, and only while that WAL grows', () => {
   const left = (...roomsGb: readonly number[]): number | null => {
-    const trend = new DiskTrend(RETAINED)
-    for (const [second, room] of roomsGb.entries()) trend.note((second * 1000) as Instant, room * GB)
+    const trend = new DiskTrend(RETAINED_WAL_FORECAST)
+    for (const [second, room] of roomsGb.entries()) trend.addSample((second * 1000) as Instant, room * GB)
     return trend.fullInMs()
   }
   assert.deepEqual([left(102, 101), left(102, 101, 100), left(100, 100, 100)], [null, 100_000, null])

@@ -30,7 +30,7 @@ const STEADY_GROWTH: ForecastSettings = {
  * The settings of the forecast while a slot or the archiver, for example, retains WAL. It reacts within seconds, because such WAL is not freed by
  * itself and may fill a disk within a minute.
  */
-export const RETAINED: ForecastSettings = {
+export const RETAINED_WAL_FORECAST: ForecastSettings = {
   everyMs: 1000,
   leastMs: 2000,
   spansMs: [5 * MINUTE_MS],
@@ -53,7 +53,7 @@ export class DiskTrend {
     this.#settings = horizon
   }
 
-  note(at: Instant, freeBytes: number, boundedBytes = 0): void {
+  addSample(at: Instant, freeBytes: number, boundedBytes = 0): void {
     const last = this.#samples.at(-1)
     if (last && elapsedMs(last.at, at) < this.#settings.everyMs) return
     this.#samples.push({ at, freeBytes, boundedBytes })

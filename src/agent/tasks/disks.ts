@@ -1,6 +1,6 @@
 import { stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { MemberProblems, Reasoned } from '../../cluster/reports/member-problem.ts'
+import type { MemberProblems, ProblemWithReasons } from '../../cluster/reports/member-problem.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Config } from '../../config/types.ts'
@@ -10,7 +10,7 @@ import type { DiskSpace } from '../../ports/insight.ts'
 import { type TaskOutcome } from '../../ports/scheduler.ts'
 import type { WalSample } from '../../postgres/wal-space/keeper.ts'
 import { readSpace } from '../../postgres/wal-space/wal-disk.ts'
-import { DiskTrend, RETAINED } from './disk-trend.ts'
+import { DiskTrend, RETAINED_WAL_FORECAST } from './disk-trend.ts'
 import { OtherFiles } from './other-files.ts'
 
 const MB = 2 ** 20
@@ -59,7 +59,7 @@ export class Disks {
     this.#found = disks.map(({ hasWal, ...space }) => {
       const disk = { ...space, ...this.#usedByOthers(now, space, hasWal) }
       const trend = this.#trends[disk.of]
-      trend.note(now, disk.freeBytes, hasWal ? boundedBytes : 0)
+      trend.addSample(now, disk.freeBytes, hasWal ? boundedBytes : 0)
       if (!hasWal || !retention) return { ...disk, fullInMs: trend.fullInMs() }
       return { ...disk, fullInMs: leftMs ?? trend.fullInMs(), retained: { by: retention.by, bytes: retention.bytes } }
     })
@@ -84,8 +84,9 @@ export class Disks {
       this.#retained = null
       return null
     }
-    if (this.#retained?.by !== retention.by) this.#retained = { by: retention.by, trend: new DiskTrend(RETAINED) }
-    this.#retained.trend.note(now, retention.roomBytes)
+    if (this.#retained?.by !== retention.by)
+      this.#retained = { by: retention.by, trend: new DiskTrend(RETAINED_WAL_FORECAST) }
+    this.#retained.trend.addSample(now, retention.roomBytes)
     return this.#retained.trend.fullInMs()
   }
 }
@@ -118,7 +119,7 @@ const PROBLEM_PHRASES = {
 } as const
 
 /** The text has no figures, because it is published in the member key, which would otherwise be rewritten in every cycle. */
-export function diskProblem(disks: readonly Space[]): Reasoned | null {
+export function diskProblem(disks: readonly Space[]): ProblemWithReasons | null {
   for (const { of, freeBytes, totalBytes } of disks) {
     const [what, effect, risk] = PROBLEM_PHRASES[of]
     const reasons = of === 'raft' ? [] : (['disk_of_postgres'] as const)
@@ -130,7 +131,7 @@ export function diskProblem(disks: readonly Space[]): Reasoned | null {
   return null
 }
 
-async function inodeProblem(paths: Readonly<Record<'data' | 'wal', string>>): Promise<Reasoned | null> {
+async function inodeProblem(paths: Readonly<Record<'data' | 'wal', string>>): Promise<ProblemWithReasons | null> {
   for (const kind of ['data', 'wal'] as const) {
     const found = await statfs(paths[kind]).catch(() => null)
     const lack = inodeLack(found)

@@ -19,7 +19,7 @@ const TICKET = /^[\da-f-]{36}$/
 export function peerLeasePorts(
   parts: Pick<AgentParts, 'settings' | 'store' | 'peers' | 'peerGuard' | 'timeGuard' | 'server'>,
   virtualIp: VirtualAddress | null,
-  storeServers: Pick<StoreServers, 'known'>,
+  storeServers: Pick<StoreServers, 'lastKnown'>,
 ): PeerLeasePorts {
   const { settings, peers, store } = parts
   const { guardSessions } = parts.server
@@ -35,19 +35,19 @@ export function peerLeasePorts(
         virtualIp
           ? 'the virtual IP expires while the agent is away'
           : parts.peerGuard.addEcho(terms, () => guardSessions.logIn(member)),
-      look: (session, signal) => guardSessions.look(session, signal),
+      inspect: (session, signal) => guardSessions.readActivity(session, signal),
       terminate: (session, signal) => guardSessions.terminate(session, signal),
     },
-    timeGuard: parts.timeGuard,
+    measureGuardMs: parts.timeGuard,
     newTicket: randomUUID,
     localObstacle: () => localObstacle(settings.config, isGuarded),
     // Only an external DCS can be restored from a backup while the agents keep running. The built-in Raft runs inside the agents, so a restore
     // restarts them, and a restarted agent has forgotten its votes.
     isDcsRestorable: settings.config.store.kind !== 'raft',
     onSessionLost: (listener) => parts.server.ports.sql.heartbeat.onLost(listener),
-    handOnRaft: async () => store.handOnRaft?.(),
+    transferRaftLeadership: async () => store.transferRaftLeadership?.(),
     raftGroup: () => store.raftGroup?.() ?? null,
-    storeServers: () => storeServers.known(),
+    storeServers: () => storeServers.lastKnown(),
     async send(apiUrl, request, budget) {
       const witness = witnessAddress(apiUrl)
       if (witness !== null)
@@ -80,21 +80,21 @@ function withVirtualIp(guard: PeerGuard, virtualIp: VirtualAddress): PeerGuard {
     hasExpired: () => guard.hasExpired(),
     expiredForMs: () => guard.expiredForMs(),
     kill: () => guard.kill(),
-    keep: (terms) => guard.keep(terms),
+    saveTerms: (terms) => guard.saveTerms(terms),
     async bind(until, killAfterMs, terms) {
       isStarting = true
       const failure = await guard.bind(until, killAfterMs, terms)
       isStarting = false
-      if (failure === null) virtualIp.holdUntil(until)
+      if (failure === null) virtualIp.expireAfterLease(until)
       return failure
     },
     extend(until) {
       guard.extend(until)
-      if (!isStarting) virtualIp.holdUntil(until)
+      if (!isStarting) virtualIp.expireAfterLease(until)
     },
     async unbind() {
       // The address is made permanent first, because a package upgrade kills the agent as soon as the guard is unbound.
-      await virtualIp.holdForGood()
+      await virtualIp.makePermanent()
       await guard.unbind()
     },
   }

@@ -3,7 +3,7 @@
 // the coordinator's leader updates the table.
 
 import { NodeKeeper } from '../../citus/node-keeper.ts'
-import { WorkerNews } from '../../citus/worker.ts'
+import { CoordinatorNotifier } from '../../citus/worker.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { storePrefix } from '../../config/sections/section-store.ts'
 import type { Config } from '../../config/types.ts'
@@ -74,7 +74,7 @@ function asCoordinator({ config, clock, open, server, log, ha }: Parts, database
   return {
     coordinator: NO_COORDINATOR,
     api: keeper,
-    notice: () => keeper.notice(),
+    notice: () => keeper.afterCycle(),
     reload: (section) => store.reload(section),
     end: async () => {
       keeper.end()
@@ -85,7 +85,7 @@ function asCoordinator({ config, clock, open, server, log, ha }: Parts, database
 
 function asWorker({ config, clock, open, ask, log, ha }: Parts, group: number): Formation {
   const store = connectedOnFirstUse(open({ group: 0, prefix: storePrefix(config.namespace, config.scope, 0) }))
-  const notifier = new WorkerNews({
+  const notifier = new CoordinatorNotifier({
     clock,
     log,
     name: config.name,

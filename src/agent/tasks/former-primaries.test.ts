@@ -28,8 +28,8 @@ const N1_LEADS = viewOf({ leader: 'n1', 'members/n1': at('one') })
 /** `primaries` has, for each host, the start time of the primary that answers there. */
 async function strays(view: ClusterView, primaries: Record<string, string>, { laterMs = 0, cluster = CLUSTER } = {}) {
   const former = new FormerPrimaries()
-  former.note(N1_LEADS, 0 as Instant)
-  former.note(view, laterMs as Instant)
+  former.recordView(N1_LEADS, 0 as Instant)
+  former.recordView(view, laterMs as Instant)
   const startedAt = (url: string | null): string | undefined => primaries[new URL(url ?? '').hostname]
   const found = await former.find(
     {

@@ -1,6 +1,6 @@
 import type { Member } from '../../cluster/keys/member.ts'
 import { type ClusterView, EMPTY_VIEW, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
-import { type Addresses, authority, isElsewhere } from '../../cluster/namesake.ts'
+import { type Addresses, hostPortOfUrl, isOnAnotherHost } from '../../cluster/namesake.ts'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Ha } from '../../ha/world.ts'
@@ -42,11 +42,11 @@ export class FormerPrimaries {
   /** The key is the member's name and address. */
   readonly #entries = new Map<string, Entry>()
 
-  note(view: ClusterView | null, now: Instant): void {
+  recordView(view: ClusterView | null, now: Instant): void {
     for (const [id, { at }] of this.#entries) if (elapsedMs(at, now) > REMEMBERED_MS) this.#entries.delete(id)
     for (const member of view?.members ?? []) {
       const { role, state, connUrl } = member.data
-      const id = `${member.name} ${authority(connUrl)}`
+      const id = `${member.name} ${hostPortOfUrl(connUrl)}`
       if (role === 'primary' && state !== 'stopped' && connUrl !== null) this.#entries.set(id, { member, at: now })
       else this.#entries.delete(id)
     }
@@ -72,16 +72,16 @@ export class FormerPrimaries {
 async function checkStillPrimary(member: Member, search: PrimarySearch, budget: Budget): Promise<StrayPrimary | null> {
   const { view, self } = search
   const { name, data } = member
-  const address = authority(data.connUrl) ?? ''
+  const address = hostPortOfUrl(data.connUrl) ?? ''
   const listed = name === self.name ? self : memberNamed(view, name)?.data
-  if (listed && isElsewhere(data, listed)) {
+  if (listed && isOnAnotherHost(data, listed)) {
     const [former, current] = await Promise.all(
       [data, listed].map((one) => primaryStartTimeAt(one, name, search, budget)),
     )
     // The postmasters' start times are compared, because the member's old and new address may lead to the same server.
     return former && former !== current ? { name, address, isNamesake: true } : null
   }
-  const isRenamed = view.members.some((one) => one.name !== name && authority(one.data.connUrl) === address)
+  const isRenamed = view.members.some((one) => one.name !== name && hostPortOfUrl(one.data.connUrl) === address)
   if (name === self.name || name === lockOwner(view) || isRenamed) return null
   return (await search.roleOf(member, budget.signal)) === 'primary' ? { name, address, isNamesake: false } : null
 }

@@ -8,7 +8,7 @@ import { exitCode } from '../../diagnostics/status/exit-code.ts'
 import { readState } from '../../diagnostics/status/reading/read-state.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
 import { otherSiteDocument } from '../../diagnostics/status/sites/other-site-report.ts'
-import { type ClusterState, stateOf } from '../../diagnostics/status/state.ts'
+import { type ClusterState, clusterStateOf } from '../../diagnostics/status/state.ts'
 import type { SiteAnswer } from '../../ports/other-site.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { OtherSite } from './other-site.ts'
@@ -56,7 +56,7 @@ class Sites {
     const ha = {
       clock: this.clock,
       wake: () => this.wakes++,
-      sql: { serverVersion: 170_004, look: async () => ({ kind: 'observed', observation: this.#observation() }) },
+      sql: { serverVersion: 170_004, observeNow: async () => ({ kind: 'observed', observation: this.#observation() }) },
       get memory() {
         return memory()
       },
@@ -122,7 +122,7 @@ class Sites {
       replication_state: isStandby && this.showsStream ? 'streaming' : null,
       dashboard: { holds_lock: true, without_wal_ms: seconds * 1000, other_site: report && otherSiteDocument(report) },
     }
-    const state = stateOf({
+    const state = clusterStateOf({
       at: 0,
       teller: 'n1',
       scope: 'here',

@@ -1,7 +1,7 @@
 import { type PartnerSite, parsePartnerSite, type ServerAddress, serversOf } from '../../cluster/partner-site.ts'
-import { OtherSiteWatch, type OwnEnd } from '../../diagnostics/status/sites/other-site-watch.ts'
+import { type LocalReplicationEnd, OtherSiteWatch } from '../../diagnostics/status/sites/other-site-watch.ts'
 import { isLeader } from '../../ha/lease/lease.ts'
-import { closureAhead, notePartnerChange } from '../../ha/site/watch.ts'
+import { askPartnerAgainNow, whySiteWouldClose } from '../../ha/site/watch.ts'
 import type { Ha } from '../../ha/world.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { OtherSiteReport, SiteServers } from '../../ports/other-site.ts'
@@ -43,7 +43,7 @@ export class OtherSite {
   readonly report = (): OtherSiteReport | null => {
     const now = this.#ha.clock.now()
     const report = this.#measurements?.key === this.#whomToAsk()?.key ? this.#measurements?.watch.report(now) : null
-    return report ? { ...report, closure: closureAhead(this.#ha.memory, now) } : null
+    return report ? { ...report, closure: whySiteWouldClose(this.#ha.memory, now) } : null
   }
 
   #whomToAsk(): {
@@ -80,10 +80,10 @@ export class OtherSite {
     const answers = await this.#servers.ask(servers, signal)
     const after = source ? await this.#observeLocalServer(signal) : null
     const kinds = answers.map(({ address, kind }) => `${address} ${kind}`).join()
-    if (kinds !== this.#lastAnswerKinds) notePartnerChange(this.#ha)
+    if (kinds !== this.#lastAnswerKinds) askPartnerAgainNow(this.#ha)
     this.#lastAnswerKinds = kinds
     const members = (memory.store.lockedView?.members ?? []).map(({ name }) => name)
-    measurements.watch.note({
+    measurements.watch.addRound({
       at,
       systemIdentifier: memory.bootstrap.systemIdentifier,
       major: Math.floor(sql.serverVersion / 10_000),
@@ -96,7 +96,7 @@ export class OtherSite {
 
   async #observeLocalServer(signal: AbortSignal): Promise<Observation | null> {
     const { clock, sql } = this.#ha
-    const outcome = await withBudget(clock, LOCAL_QUERY_LIMIT_MS, signal, (budget) => sql.look(budget.signal))
+    const outcome = await withBudget(clock, LOCAL_QUERY_LIMIT_MS, signal, (budget) => sql.observeNow(budget.signal))
     return outcome.kind === 'observed' ? outcome.observation : null
   }
 }
@@ -105,7 +105,7 @@ export class OtherSite {
  * Describes the standby leader's end of the stream between the sites. The stream is `missing` if it should exist and does not, and `optional` if its
  * absence is no fault. `heard` is a value that changes whenever the other site sends something.
  */
-function standbyEnd(seen: Observation | null, hasHost: boolean): OwnEnd | null {
+function standbyEnd(seen: Observation | null, hasHost: boolean): LocalReplicationEnd | null {
   if (!seen?.inRecovery) return null
   const isStreaming = seen.walReceiver?.status === 'streaming'
   return {
@@ -122,7 +122,11 @@ function standbyEnd(seen: Observation | null, hasHost: boolean): OwnEnd | null {
  * Describes the primary's end of the stream to the other site. The stream is found by the slot `partner.primarySlotName`, because both sites give the
  * slot the same name, as `swap-clusters` expects. Without that slot, it is found by the standby leader's address.
  */
-function primaryEnd(seen: Observation | null, partner: PartnerSite, members: readonly string[]): OwnEnd | null {
+function primaryEnd(
+  seen: Observation | null,
+  partner: PartnerSite,
+  members: readonly string[],
+): LocalReplicationEnd | null {
   if (!seen || seen.inRecovery) return null
   const slot = seen.slots.find(({ name }) => name === partner.primarySlotName)
   const hosts = serversOf(partner).map(({ host }) => host)

@@ -72,7 +72,7 @@ test('a reload, a change of the role and a request each end the backoff', async 
   assert.equal(outcomes(), 'b passed, c refused')
   servers.failure = null
   assert.deepEqual(
-    (await rehearsal.afresh('c')).map(({ outcome }) => outcome),
+    (await rehearsal.tryNow('c')).map(({ outcome }) => outcome),
     ['passed'],
   )
 })

@@ -10,7 +10,7 @@ import { withBudget } from '../../ports/clock.ts'
 import type { TaskOutcome } from '../../ports/scheduler.ts'
 import { upstreamKeywords } from '../../postgres/connection/credentials.ts'
 import type { SqlSessions } from '../../postgres/connection/sql-sessions.ts'
-import { type Trial, tryReplicationLogin } from '../../postgres/connection/trial-login.ts'
+import { type TrialLoginResult, tryReplicationLogin } from '../../postgres/connection/trial-login.ts'
 import { hasAccessByRole } from '../../postgres/monitoring/access-rules.ts'
 
 const MINUTE = 60_000
@@ -18,9 +18,9 @@ const LOGIN_MS = 5000
 /** A server that has just appeared is left alone for this long, which keeps the logins out of a switchover. */
 const FIRST_DELAY_MS = 3000
 const ROLE_VERSION = 'SELECT xmin::text AS version FROM pg_catalog.pg_authid WHERE rolname = $1'
-const NOT_TRIED: Trial = { outcome: 'untried', error: 'it has not been tried yet' }
+const NOT_TRIED: TrialLoginResult = { outcome: 'untried', error: 'it has not been tried yet' }
 /** A login to a standby proves nothing if its pg_hba rules change when it is promoted. */
-const NOT_TESTABLE: Trial = { outcome: 'untried', error: 'the access rules depend on the role' }
+const NOT_TESTABLE: TrialLoginResult = { outcome: 'untried', error: 'the access rules depend on the role' }
 
 interface Parts {
   readonly ha: Pick<Ha, 'name' | 'clock' | 'memory' | 'log'>
@@ -33,7 +33,7 @@ interface Parts {
 /** A member that could become this member's upstream, and the state of the trial logins to it. */
 interface Peer {
   member: Member
-  last: Trial
+  last: TrialLoginResult
   triedAt: Instant | null
   dueAt: Instant
   /** The logins in a row that have failed in the same way. */
@@ -74,7 +74,7 @@ export class Rehearsal {
   }
 
   /** Tries the login to one member, or to all, whatever its backoff. */
-  async afresh(member?: string): Promise<readonly RehearsedLogin[]> {
+  async tryNow(member?: string): Promise<readonly RehearsedLogin[]> {
     const isAsked = (name: string): boolean => name === (member ?? name)
     const asked = this.#currentPeers().filter((peer) => isAsked(peer.member.name))
     await Promise.all(asked.map((peer) => this.#startOrJoinLogin(peer)))
@@ -127,7 +127,7 @@ export class Rehearsal {
       log.warning(`A new replication connection to ${peer.member.name} would fail: ${trial.error}`)
   }
 
-  async #trial(member: Member): Promise<Trial> {
+  async #trial(member: Member): Promise<TrialLoginResult> {
     const { ha, config, sql, signal } = this.#parts
     const { view } = ha.memory.store
     const { postgresql } = config()
@@ -163,7 +163,7 @@ export class Rehearsal {
 }
 
 /** Only a rejected password can lock an account, so other failures are tried again sooner, and at least once a minute. */
-function pauseAfter({ outcome, isBadPassword }: Trial, earlierFailures: number): number {
+function pauseAfter({ outcome, isBadPassword }: TrialLoginResult, earlierFailures: number): number {
   if (isBadPassword) return backoff(MINUTE, 10 * MINUTE, earlierFailures)
   return outcome === 'refused' || outcome === 'unanswered' ? backoff(5000, MINUTE, earlierFailures) : MINUTE
 }

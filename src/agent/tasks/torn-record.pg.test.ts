@@ -29,7 +29,7 @@ async function position(member: TestMember, what: string): Promise<Lsn> {
 }
 
 async function look(member: TestMember): Promise<Observation> {
-  const outcome = await member.sql.look(never)
+  const outcome = await member.sql.observeNow(never)
   assert.ok(outcome.kind === 'observed')
   return outcome.observation
 }
@@ -110,7 +110,11 @@ test('a standby that lacks the WAL after the fork does not tell an election that
 test('once a standby has fetched the WAL that it lacked after the fork, its real position and the new timeline are reported again', async () => {
   const tornRecords = new TornRecords()
   const pass = async (): Promise<unknown> => {
-    await tornRecords.pass(successor.sql, { members: [], seen: await look(successor), log: successor.log }, never)
+    await tornRecords.switchWalIfNeeded(
+      successor.sql,
+      { members: [], seen: await look(successor), log: successor.log },
+      never,
+    )
     return successor.ask('SELECT pg_walfile_name(pg_current_wal_lsn())')
   }
   assert.equal(await pass(), await pass(), 'a standby that stands still causes one segment switch, and no more')

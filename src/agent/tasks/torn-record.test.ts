@@ -3,14 +3,14 @@ import { test } from 'node:test'
 import { parseMember } from '../../cluster/keys/member.ts'
 import { version } from '../../cluster/keys/stored.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
-import { waitsBeyond } from './torn-record.ts'
+import { standbyAtTornRecord } from './torn-record.ts'
 
 const SEGMENT = 2 ** 24
 const END = 5 * SEGMENT - 4000
 
 function waits(received: number, replayed: number, end = END): boolean {
   const key = JSON.stringify({ receive_lsn: received, replay_lsn: replayed })
-  return waitsBeyond([parseMember('n2', key, version('1'), null)], lsn(end)) !== null
+  return standbyAtTornRecord([parseMember('n2', key, version('1'), null)], lsn(end)) !== null
 }
 
 test("a standby is recognized as waiting for the rest of a torn WAL record if it has received WAL up to a segment boundary beyond the end of the primary's WAL", () => {

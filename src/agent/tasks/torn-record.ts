@@ -30,7 +30,7 @@ interface Waiting {
 const END_SEGMENT = `SELECT pg_catalog.pg_switch_wal() WHERE pg_catalog.pg_current_wal_flush_lsn() < $1::pg_catalog.pg_lsn`
 
 /** Finds a standby that waits for the rest of a record, beyond the end of the primary's WAL. */
-export function waitsBeyond(members: readonly Member[], end: Lsn): Waiting | null {
+export function standbyAtTornRecord(members: readonly Member[], end: Lsn): Waiting | null {
   for (const { name, data } of members) {
     const { receiveLsn: position, replayLsn: replayed } = data
     if (position === null || replayed === null || position % LEAST_SEGMENT_BYTES !== 0) continue
@@ -47,13 +47,13 @@ export class TornRecords {
   #switchedFor: readonly number[] = []
 
   /** Each call switches to a new WAL segment at most once. */
-  async pass(
+  async switchWalIfNeeded(
     sql: Pick<SqlSessions, 'query' | 'nudgeWal'>,
     { members, seen, log }: { members: readonly Member[]; seen: Observation | null; log: Log },
     signal: AbortSignal,
   ): Promise<void> {
     if (!seen || seen.inRecovery) return
-    const waiting = waitsBeyond(members, seen.primaryLsn) ?? this.#waitsForPage(seen)
+    const waiting = standbyAtTornRecord(members, seen.primaryLsn) ?? this.#waitsForPage(seen)
     if (!waiting) return
     const outcome = await sql.query(END_SEGMENT, [printLsn(waiting.position)], signal)
     if (outcome.kind !== 'rows') return log.warning(`Could not switch WAL for ${waiting.name}: ${failureText(outcome)}`)

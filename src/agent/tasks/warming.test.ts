@@ -24,7 +24,7 @@ function standby() {
     facts: () => world.facts,
     sql: {
       query: async () => ({ kind: 'rows', rows: [{ blocks: world.blocksRead }] }),
-      rolledBack: () => assert.fail('a standby scans nothing'),
+      runAndRollBack: () => assert.fail('a standby scans nothing'),
       warmingSession: () => assert.fail('an empty list needs no session'),
     },
     log: { info: assert.fail },

@@ -1,5 +1,5 @@
 import { TASKS } from '../../cluster/background-tasks.ts'
-import { pending } from '../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { type ClusterView, leaderMember } from '../../cluster/keys/view.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
@@ -18,7 +18,7 @@ import type { SqlConnection } from '../../postgres/connection/sql.ts'
 import type { SqlSessions } from '../../postgres/connection/sql-sessions.ts'
 import { BufferList } from '../../postgres/warm/buffer-list.ts'
 import { DOCUMENT_MAX_BYTES, type HotBlocks, type HotFile, parseHotBlocks } from '../../postgres/warm/hot-blocks.ts'
-import { HURRIED, type Loading, PageCache, STEADY } from '../../postgres/warm/page-cache.ts'
+import { type LoadOptions, NORMAL_PACE, PageCache, SWITCHOVER_PACE } from '../../postgres/warm/page-cache.ts'
 import { PREWARM_OPTIONS, prewarm } from '../../postgres/warm/shared-buffers.ts'
 import { readKernelFile } from '../host.ts'
 import { type CacheUse, cacheRoom } from './cache-room.ts'
@@ -55,7 +55,7 @@ export function warmingFacts(
 
 interface Parts {
   readonly facts: () => WarmingFacts
-  readonly sql: Pick<SqlSessions, 'query' | 'rolledBack' | 'warmingSession'>
+  readonly sql: Pick<SqlSessions, 'query' | 'runAndRollBack' | 'warmingSession'>
   readonly log: Pick<Log, 'info'>
   readonly ask: Insight['ask']
   readonly clock: Clock
@@ -165,16 +165,16 @@ export class Warming implements WarmingApi {
   async #runRound(isTopUp: boolean, signal: AbortSignal): Promise<void> {
     const { facts, room = (use) => cacheRoom(readKernelFile, use) } = this.#parts
     const [source, cache] = [leaderToWarmFrom(facts()), this.#cache]
-    const goesOn = (): boolean =>
+    const shouldContinue = (): boolean =>
       !signal.aborted && !this.#parts.signal.aborted && leaderToWarmFrom(facts())?.name === source?.name
-    if (!source || !goesOn()) return
+    if (!source || !shouldContinue()) return
     const hot = await this.#fetchHotBlocks(source, isTopUp, signal)
-    if (!goesOn()) return
+    if (!shouldContinue()) return
     this.#failure = typeof hot === 'string' ? hot : null
     if (typeof hot === 'string') return
     const roomBytes = room({ hasReaders: await this.#hasReaders(), ownBytes: cache.activeBytes })
-    const pace = isTopUp ? HURRIED : STEADY
-    const loading = { dataDir: facts().dataDir, roomBytes, pace, goesOn, signal }
+    const pace = isTopUp ? SWITCHOVER_PACE : NORMAL_PACE
+    const loading = { dataDir: facts().dataDir, roomBytes, pace, shouldContinue, signal }
     await cache.load(
       hot,
       isTopUp ? { ...loading, prewarm: (files) => this.#prewarm(files, hot.blockBytes, loading) } : loading,
@@ -188,12 +188,12 @@ export class Warming implements WarmingApi {
   async #prewarm(
     files: readonly HotFile[],
     blockBytes: number,
-    { goesOn, signal }: Pick<Loading, 'goesOn' | 'signal'>,
+    { shouldContinue, signal }: Pick<LoadOptions, 'shouldContinue' | 'signal'>,
   ): Promise<ReadonlySet<string>> {
     const { sql, clock, log } = this.#parts
     const session = (database?: string): SqlConnection => sql.warmingSession(PREWARM_OPTIONS, database)
     const begun = clock.now()
-    const { blocks, complete, obstacles } = await prewarm(files, { clock, session, goesOn, signal })
+    const { blocks, complete, obstacles } = await prewarm(files, { clock, session, shouldContinue, signal })
     const tookMs = Math.round(elapsedMs(begun, clock.now()))
     if (blocks > 0)
       log.info(`pg_prewarm has loaded ${bytesText(blocks * blockBytes)} into shared_buffers in ${tookMs} ms`)
@@ -242,7 +242,7 @@ function leaderToWarmFrom({ name, settings, view, role }: WarmingFacts): Source 
 
 /** A scheduled switchover does not wait for a last round of warming, so its candidates begin that round in the last cycle that leaves time for it. */
 function isSwitchoverNear({ name, settings, view }: WarmingFacts, wallMs: number): boolean {
-  const request = view && pending(view.failover)
+  const request = view && pendingRequest(view.failover)
   const at = request?.scheduledAt && (request.candidate ?? name) === name ? parseTimestamp(request.scheduledAt) : null
   const leftMs = ((at && epochMs(at)) ?? 0) - wallMs
   return leftMs > TOP_UP_MS && leftMs <= TOP_UP_MS + settings.loopWaitMs + 1000

@@ -2,14 +2,14 @@ import { leaderMember, memberNamed } from '../../cluster/keys/view.ts'
 import { needsMoreLocks, withDoubledLocks } from '../../cluster/settings/lock-table.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { localTimeMs } from '../../cluster/text/timestamp.ts'
-import { noteSystemIdentifier } from '../../ha/bootstrap/bootstrap.ts'
+import { setSystemIdentifier } from '../../ha/bootstrap/bootstrap.ts'
 import { forgetDivergence } from '../../ha/data/divergence.ts'
 import { whileClientsWait } from '../../ha/demotion/waiting-clients.ts'
 import { isLeader } from '../../ha/lease/lease.ts'
 import { releaseLock } from '../../ha/lock/lock.ts'
 import { obstacleToCopy } from '../../ha/recovery/clone.ts'
-import { noteStartOrdered, permissionToLaunch } from '../../ha/recovery/start.ts'
-import { type Cycle, did, holdsLock, inStore } from '../../ha/world.ts'
+import { permissionToLaunch, recordStartRequested } from '../../ha/recovery/start.ts'
+import { type Cycle, holdsLock, journalAction, withDcsBudget } from '../../ha/world.ts'
 import { pollUntil, withBudget } from '../../ports/clock.ts'
 import { checkpointMark } from '../../upgrade/core/in-place/descent.ts'
 import { type InPlaceRecord, nextStep, withInPlaceRecord } from '../../upgrade/core/in-place/record.ts'
@@ -24,7 +24,11 @@ const CATCH_UP_MS = 5000
 const POLL_MS = 50
 
 /** Writes the changed upgrade record to the DCS, unless the dynamic configuration has changed since `c.view` was read. */
-export async function advance(c: Cycle, record: InPlaceRecord, changes: Partial<InPlaceRecord>): Promise<boolean> {
+export async function updateUpgradeRecord(
+  c: Cycle,
+  record: InPlaceRecord,
+  changes: Partial<InPlaceRecord>,
+): Promise<boolean> {
   const { config } = c.view
   if (!config) return false
   const { phase, reason = null } = changes
@@ -38,9 +42,10 @@ export async function advance(c: Cycle, record: InPlaceRecord, changes: Partial<
     record.phase === 'converting' && phase === 'starting' && needsMoreLocks(record.old.major, record.new.major)
   const withLocks = isDoubled ? withDoubledLocks(dynamic, 'default only') : dynamic
   const document = withInPlaceRecord(withLocks, nextStep(record, changes))
-  if ((await inStore(c, (budget) => c.dcs.writeConfig(document, config.version, budget))).kind !== 'done') return false
+  if ((await withDcsBudget(c, (budget) => c.dcs.writeConfig(document, config.version, budget))).kind !== 'done')
+    return false
   if (phase === 'upgraded' || phase === 'returned' || phase === 'called off')
-    did(c, 'upgrade in place', { phase, from: record.old.major, to: record.new.major, because: reason })
+    journalAction(c, 'upgrade in place', { phase, from: record.old.major, to: record.new.major, because: reason })
   return true
 }
 
@@ -58,12 +63,12 @@ export async function stopServer(c: Cycle): Promise<void> {
 /** Stops the server and releases the lock, for a member whose data must not serve clients now. */
 export async function stayDown(c: Cycle): Promise<void> {
   await stopServer(c)
-  if (c.postgres.role === 'primary') c.postgres.becomes('demoted')
+  if (c.postgres.role === 'primary') c.postgres.setRole('demoted')
   if (holdsLock(c)) await releaseLock(c, c.signal)
 }
 
 /** Throws unless the replica that keeps the old data for a rollback has all WAL of the stopped primary. */
-export async function awaitWayBack(c: Cycle, name: string): Promise<void> {
+export async function awaitRollbackReplica(c: Cycle, name: string): Promise<void> {
   const { clock, peers, signal } = c
   const control = await c.dataDirectory.controlData(signal)
   const end = control?.clusterState === 'shut down' ? control.checkpointLsn : null
@@ -88,11 +93,11 @@ export async function endOfWal(c: Cycle): Promise<Pick<InPlaceRecord, 'lastCheck
 }
 
 /** Resets what the agent remembers about the data directory, which now holds other data. */
-export async function learnData(c: Cycle): Promise<void> {
+export async function reloadDataIdentity(c: Cycle): Promise<void> {
   c.dataDirectory.forgetSystemIdentifier()
   c.slots.scheduleReload()
   forgetDivergence(c.memory)
-  noteSystemIdentifier(c.memory, await c.dataDirectory.systemIdentifier(c.signal))
+  setSystemIdentifier(c.memory, await c.dataDirectory.systemIdentifier(c.signal))
 }
 
 /**
@@ -103,7 +108,7 @@ export async function startPrimary(c: Cycle): Promise<void> {
   if (!isLeader(c) || c.postgres.isAlive()) return
   const permission = await permissionToLaunch(c)
   if (!permission) return
-  noteStartOrdered(c.memory)
+  recordStartRequested(c.memory)
   await c.lifecycle.startAsPrimary({ timeoutMs: null, ...permission }, c.signal)
 }
 
@@ -113,7 +118,7 @@ export async function startPrimary(c: Cycle): Promise<void> {
  */
 export async function isLeaderLost(c: Cycle): Promise<boolean> {
   const member = leaderMember(c.view)
-  const options = { basebackupOnly: c.copies.areMadeWithoutSource(c.settings) }
+  const options = { basebackupOnly: c.copies.needNoSource(c.settings) }
   const obstacle = member ? await obstacleToCopy(c, { kind: 'member', member }, options, c.signal) : 'no member leads'
   if (obstacle !== null) c.log.warning(`The data of the other version are not deleted yet: ${obstacle}`)
   return obstacle !== null

@@ -6,20 +6,20 @@ import { longAction } from '../../cluster/reports/long-action.ts'
 import { ProgressMeter, type RunningWork } from '../../cluster/reports/work-progress.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { isLeader } from '../../ha/lease/lease.ts'
-import { claimStore } from '../../ha/lock/reset-records.ts'
+import { takeLockForUpgrade } from '../../ha/lock/reset-records.ts'
 import { freshCycle } from '../../ha/view-loading.ts'
-import { deadlineEvent } from '../../ha/waiting.ts'
+import { awaitDcsEvent } from '../../ha/waiting.ts'
 import type { Cycle, Ha } from '../../ha/world.ts'
 import { pollUntil } from '../../ports/clock.ts'
 import type { PartnerCopy } from '../../ports/control.ts'
 import type { Log } from '../../ports/log.ts'
-import { whyNotKept } from '../../postgres/clone/old-data.ts'
+import { whyOldDataCannotStay } from '../../postgres/clone/old-data.ts'
 import { peekSystemIdentifier } from '../../postgres/control-data.ts'
 import { moveDataDirectoryAside } from '../../postgres/data-change/move-aside.ts'
 import { errorText } from '../../postgres/files.ts'
 import { UpgradeFolder } from '../../postgres/upgrade-folder.ts'
 import type { Login } from '../../upgrade/check/schema-trial.ts'
-import { lackedLibraries } from '../../upgrade/check/server-settings.ts'
+import { missingPreloadLibraries } from '../../upgrade/check/server-settings.ts'
 import { logFolderOf } from '../../upgrade/copy/logs.ts'
 import { type Duty, dutyOf } from '../../upgrade/core/in-place/duty.ts'
 import {
@@ -30,20 +30,25 @@ import {
   inPlaceRecordOf,
 } from '../../upgrade/core/in-place/record.ts'
 import { checkCluster, checkSlots } from '../../upgrade/in-place/last-checks.ts'
-import { checkRunning, convertInPlace, type Prepared, prepareNewCluster } from '../../upgrade/in-place/pg-upgrade.ts'
+import {
+  checkAgainstRunningServer,
+  convertInPlace,
+  type PreparedUpgrade,
+  prepareNewCluster,
+} from '../../upgrade/in-place/pg-upgrade.ts'
 import type { Server } from '../../upgrade/server.ts'
 import type { SettingsSource } from '../settings-source.ts'
 import {
-  advance,
-  awaitWayBack,
+  awaitRollbackReplica,
   endOfWal,
   isLeaderLost,
-  learnData,
+  reloadDataIdentity,
   startPrimary,
   stayDown,
   stopServer,
+  updateUpgradeRecord,
 } from './in-place-steps.ts'
-import { Programs } from './programs.ts'
+import { BinarySelector } from './programs.ts'
 
 interface Parts {
   readonly ha: Ha
@@ -76,11 +81,11 @@ const WAY_BACK_TAGS: Tags = { nostream: true, nofailover: true, noloadbalance: t
  */
 export class InPlaceUpgrade {
   readonly #parts: Parts
-  readonly #programs: Programs
+  readonly #programs: BinarySelector
   readonly #meter: ProgressMeter
   #view: ClusterView | null = null
   #isPreparing = false
-  #prepared: (Prepared & { readonly system: string | null; readonly at: Instant }) | null = null
+  #prepared: (PreparedUpgrade & { readonly system: string | null; readonly at: Instant }) | null = null
   /** This run of the agent has stopped the primary for pg_upgrade. */
   #hasStopped = false
   #isWayBack = false
@@ -92,7 +97,7 @@ export class InPlaceUpgrade {
 
   constructor(parts: Parts) {
     this.#parts = parts
-    this.#programs = new Programs(parts.settings, parts.log)
+    this.#programs = new BinarySelector(parts.settings, parts.log)
     this.#meter = new ProgressMeter(parts.ha.clock)
   }
 
@@ -118,7 +123,7 @@ export class InPlaceUpgrade {
   }
 
   /** Begins this member's duty in the upgrade, if it has one now. Call it between cycles. */
-  async notice(): Promise<void> {
+  async afterCycle(): Promise<void> {
     const { actions, memory } = this.#parts.ha
     this.#view = memory.store.view ?? this.#view
     if (!this.#view || this.#isPreparing || actions.running?.kind === 'upgrade') return
@@ -138,7 +143,7 @@ export class InPlaceUpgrade {
     const hasData = (await peekSystemIdentifier(this.#dataDir)) !== null
     const found = [
       await this.#checkInstallation({ ...version, system: null }, signal).then(() => null, errorText),
-      hasData ? await whyNotKept(this.#dataDir, bytes, signal).catch(errorText) : null,
+      hasData ? await whyOldDataCannotStay(this.#dataDir, bytes, signal).catch(errorText) : null,
       signal.aborted ? 'the check has not ended in time' : null,
     ]
     return found.filter((text) => text !== null)
@@ -150,7 +155,7 @@ export class InPlaceUpgrade {
    */
   async #checkInstallation(generation: Generation, signal: AbortSignal): Promise<void> {
     const target = await this.#programs.find(generation, signal)
-    const lacked = await lackedLibraries(this.#parts.server, target).catch(() => [])
+    const lacked = await missingPreloadLibraries(this.#parts.server, target).catch(() => [])
     if (lacked.length > 0)
       throw new Error(`its PostgreSQL ${target.major} lacks preloaded libraries: ${lacked.join(', ')}`)
   }
@@ -212,7 +217,7 @@ export class InPlaceUpgrade {
       if (ha.problems.report('upgrade_stuck', problem && `the in-place upgrade is blocked: ${problem}`))
         log.error(`Upgrade in place: ${problem}`)
       const isSame = !isNew && ha.memory.store.view?.config?.version === c?.view.config?.version
-      if (isSame) await deadlineEvent(ha, POLL_MS, signal, ['config', 'leader', 'members'])
+      if (isSame) await awaitDcsEvent(ha, POLL_MS, signal, ['config', 'leader', 'members'])
     }
   }
 
@@ -226,7 +231,7 @@ export class InPlaceUpgrade {
       case 'wait':
         return
       case 'abort':
-        return advance(c, record, { phase: 'called off', reason: duty.reason })
+        return updateUpgradeRecord(c, record, { phase: 'called off', reason: duty.reason })
       case 'promise':
         return this.#runPhase(record, c.signal, async () => {
           await this.#checkInstallation(record.new, c.signal)
@@ -243,11 +248,11 @@ export class InPlaceUpgrade {
         await stayDown(c)
         if (await isLeaderLost(c)) return
         await c.dataDirectory.remove()
-        return learnData(c)
+        return reloadDataIdentity(c)
       case 'put data aside':
         await stayDown(c)
         await moveDataDirectoryAside(this.#dataDir, c.log, `.before-back-${record.step}`)
-        return learnData(c)
+        return reloadDataIdentity(c)
     }
   }
 
@@ -271,9 +276,9 @@ export class InPlaceUpgrade {
       if (c) {
         const now = this.#recordOf(c.view)
         if (now?.phase !== begun.phase || JSON.stringify(now.new) !== JSON.stringify(begun.new)) return
-        if (await advance(c, now, change(now))) return void (await freshCycle(ha, signal))
+        if (await updateUpgradeRecord(c, now, change(now))) return void (await freshCycle(ha, signal))
       }
-      await deadlineEvent(ha, POLL_MS, signal, ['config'])
+      await awaitDcsEvent(ha, POLL_MS, signal, ['config'])
     }
   }
 
@@ -290,7 +295,7 @@ export class InPlaceUpgrade {
       const old = await this.#programs.find(record.old, signal)
       const target = await this.#programs.find(record.new, signal)
       const place = new UpgradeFolder(this.#dataDir)
-      await place.settle(null, ha.clock, signal)
+      await place.moveDataBack(null, ha.clock, signal)
       await place.make()
       this.#meter.report('initdb and checks')
       const { dataDir, parameters } = this.#parts.settings.config.postgresql
@@ -304,7 +309,7 @@ export class InPlaceUpgrade {
         signal,
       )
       if (untried !== null) log.warning(`Upgrade in place: the schema restore was not tested: ${untried}`)
-      const unchecked = await checkRunning(prepared, { ...login, dataDir }, signal)
+      const unchecked = await checkAgainstRunningServer(prepared, { ...login, dataDir }, signal)
       if (unchecked !== null) log.warning(`Upgrade in place: pg_upgrade --check cannot log in: ${unchecked}`)
       const system = await peekSystemIdentifier(place.newData)
       this.#prepared = { ...prepared, system, at: ha.clock.now() }
@@ -328,10 +333,10 @@ export class InPlaceUpgrade {
       this.#meter.report('stopping PostgreSQL')
       await stopServer(c)
       this.#hasStopped = true
-      c.postgres.becomes('uninitialized')
-      if (record.kept !== null) await awaitWayBack(c, record.kept)
+      c.postgres.setRole('uninitialized')
+      if (record.kept !== null) await awaitRollbackReplica(c, record.kept)
       const end = await endOfWal(c)
-      await new UpgradeFolder(this.#dataDir).takeData()
+      await new UpgradeFolder(this.#dataDir).moveDataIn()
       this.#meter.report('pg_upgrade')
       const problem = await this.#whileConverting(c.signal, (signal) =>
         convertInPlace(prepared, signal, { clock: c.clock, onProgress: this.#meter.report }),
@@ -359,11 +364,11 @@ export class InPlaceUpgrade {
    */
   async #cleanUpWorkDirectory(c: Cycle, record: InPlaceRecord | null): Promise<void> {
     const isIrreversible = record !== null && record.phase !== 'called off' && !canBeCalledOff(record)
-    await new UpgradeFolder(this.#dataDir).settle(isIrreversible ? record.new.system : null, c.clock, c.signal)
+    await new UpgradeFolder(this.#dataDir).moveDataBack(isIrreversible ? record.new.system : null, c.clock, c.signal)
     if (c.postgres.isAlive()) return
     await this.#selectBinaries(record)
-    await learnData(c)
-    c.postgres.becomes('demoted')
+    await reloadDataIdentity(c)
+    c.postgres.setRole('demoted')
     const restartsOldPrimary = this.#hasStopped && !isIrreversible
     this.#hasStopped = false
     if (restartsOldPrimary) await startPrimary(c)
@@ -372,12 +377,12 @@ export class InPlaceUpgrade {
   /** Takes the lock after the conversion or in a rollback, and resets the DCS keys that describe the other version. */
   async #lead(c: Cycle, record: InPlaceRecord): Promise<void> {
     const { system } = generationInForce(record)
-    if (system === null || !(await claimStore(c, system))) return
-    await learnData(c)
+    if (system === null || !(await takeLockForUpgrade(c, system))) return
+    await reloadDataIdentity(c)
     // The conversion may have doubled `max_locks_per_transaction` in the DCS, and the agent's loop may not have applied that change yet.
     this.#parts.settings.changeDynamic(c.memory.store.dynamicConfig)
     // In a rollback, the usual cycle starts this replica, which has kept the old data, and promotes it.
-    if (record.phase === 'returning') await advance(c, record, { phase: 'returned' })
-    else if (await advance(c, record, { phase: 'upgraded' })) await startPrimary(c)
+    if (record.phase === 'returning') await updateUpgradeRecord(c, record, { phase: 'returned' })
+    else if (await updateUpgradeRecord(c, record, { phase: 'upgraded' })) await startPrimary(c)
   }
 }

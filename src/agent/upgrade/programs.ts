@@ -8,7 +8,7 @@ import type { SettingsSource } from '../settings-source.ts'
  * Selects the PostgreSQL binaries whose major version fits the data directory, so that no member needs a new `bin_dir` in the middle of an in-place
  * upgrade. A `Generation` describes the cluster under one major version.
  */
-export class Programs {
+export class BinarySelector {
   readonly #settings: SettingsSource
   readonly #log: Log
   #chosenFor = ''
@@ -38,7 +38,7 @@ export class Programs {
     // If this host lacks the binaries of that version, nothing changes. The HA cycle reports the mismatch, and the binaries may be installed later.
     if (generation && !found) return
     this.#chosenFor = wanted
-    this.#settings.usePrograms(found?.binDir ?? null)
+    this.#settings.overrideBinDir(found?.binDir ?? null)
     if (found && found.binDir !== configuredDir)
       this.#log.warning(
         `The cluster has PostgreSQL ${found.major}: using ${found.binDir}. Set postgresql.bin_dir to it`,

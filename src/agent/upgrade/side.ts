@@ -4,7 +4,7 @@ import type { Config } from '../../config/types.ts'
 import { selectStore } from '../../dcs/select.ts'
 import type { Store } from '../../dcs/tree/store.ts'
 import { isLeader } from '../../ha/lease/lease.ts'
-import { did, type Ha } from '../../ha/world.ts'
+import { type Ha, journalAction } from '../../ha/world.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Routers } from '../../ports/routers.ts'
@@ -32,7 +32,7 @@ interface Parts {
 }
 
 const STATEMENT_LIMIT_MS = 5000
-/** The timeout of `rowsApart`, which runs long statements in a separate session. It exceeds the timeouts that those statements set for themselves. */
+/** The timeout of `rowsInOwnSession`, which runs long statements in a separate session. It exceeds the timeouts that those statements set for themselves. */
 const OWN_SESSION_LIMIT_MS = 1_200_000
 
 /** Builds the task that does this cluster's part in a logical upgrade, with this agent's server, routers and DCS. */
@@ -49,7 +49,7 @@ export function upgradeKeeper(parts: Parts): UpgradeKeeper {
       onChange()
       // The leader journals each time that this cluster opens or closes to clients. `routed` is `null` outside an upgrade.
       const isOpen = keeper.routed?.isOpen
-      if (isOpen !== undefined && wasOpen === !isOpen && isLeader(ha)) did(ha, 'admit clients', { isOpen })
+      if (isOpen !== undefined && wasOpen === !isOpen && isLeader(ha)) journalAction(ha, 'admit clients', { isOpen })
       wasOpen = isOpen
     },
     tree: dcsClientFor,
@@ -126,7 +126,7 @@ export function ownServer({ ha, server }: Pick<Parts, 'ha' | 'server'>): Server 
       connections.set(database, connection)
       return run(connection, sql, STATEMENT_LIMIT_MS)
     },
-    rowsApart: (database, sql) => {
+    rowsInOwnSession: (database, sql) => {
       const connection = connect(database)
       return run(connection, sql, OWN_SESSION_LIMIT_MS).finally(() => connection.close())
     },

@@ -5,7 +5,7 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 /** A healthy commit may wait this long for a disk, and a round trip longer for a standby. */
 const NORMAL_WAIT_MS = 500
 
-export interface Stuck {
+export interface StuckCommits {
   readonly forMs: number
   readonly on: 'disk' | 'standby'
 }
@@ -19,7 +19,10 @@ export class CommitWatch {
   #last: { readonly since: Instant; readonly mark: string; readonly isStuck: boolean } | null = null
 
   /** @returns `null` if nothing is stuck, or if it is too early to tell */
-  note({ at, inRecovery, commitsWaitFor, primaryLsn, walSenders }: Observation, distance: Distance): Stuck | null {
+  sample(
+    { at, inRecovery, commitsWaitFor, primaryLsn, walSenders }: Observation,
+    distance: Distance,
+  ): StuckCommits | null {
     const on = inRecovery ? null : (commitsWaitFor ?? null)
     if (on === null) {
       this.#last = null

@@ -7,7 +7,7 @@ import { healthCheck } from '../endpoints/reading.ts'
 import type { ApiRequest } from '../request.ts'
 import { type ApiResponse, errorPage, jsonText, text, unsupportedMethod } from '../response.ts'
 import { memberDocument } from './member.ts'
-import { memberUrls, passedOn } from './pass-on.ts'
+import { forwardRequest, memberUrls } from './pass-on.ts'
 
 const JOURNAL_LIMIT_MS = 3_000
 /** A restart is answered only when PostgreSQL is up again. */
@@ -71,7 +71,7 @@ async function journalOf(request: ApiRequest, call: ReadingCall): Promise<ApiRes
     const value = request.query.get(key)
     return value !== undefined && /^\d{1,16}$/.test(value) ? [`${key}=${value}`] : []
   })
-  return passedOn(call, member, { method: 'GET', endpoint: `journal?${query.join('&')}` }, JOURNAL_LIMIT_MS)
+  return forwardRequest(call, member, { method: 'GET', endpoint: `journal?${query.join('&')}` }, JOURNAL_LIMIT_MS)
 }
 
 /** The WAL rate and the replication lag that one member has measured. */
@@ -79,7 +79,12 @@ async function historyOf({ query }: ApiRequest, call: ReadingCall): Promise<ApiR
   const [member = call.status.name, since = '0'] = [query.get('member'), query.get('since')]
   if (!/^\d{1,16}$/.test(since)) return text(400, 'since: expected milliseconds since 1970')
   if (member !== call.status.name)
-    return passedOn(call, member, { method: 'GET', endpoint: `dashboard/history?since=${since}` }, JOURNAL_LIMIT_MS)
+    return forwardRequest(
+      call,
+      member,
+      { method: 'GET', endpoint: `dashboard/history?since=${since}` },
+      JOURNAL_LIMIT_MS,
+    )
   return jsonText(200, JSON.stringify({ name: member, samples: call.control.insight.walHistory(Number(since)) }))
 }
 
@@ -92,12 +97,12 @@ const ACTIONS: Readonly<Record<string, { readonly method: 'POST' | 'DELETE'; rea
 }
 
 /** `POST /dashboard?member=…&action=…` forwards an action, which the target receives like any request from a member. */
-export const act: Handler = async (request, call) => {
+export const dashboardAction: Handler = async (request, call) => {
   const [member, action] = [request.query.get('member') ?? '', request.query.get('action') ?? '']
   const route = Object.hasOwn(ACTIONS, action) ? ACTIONS[action] : undefined
   if (request.path !== '/dashboard') return unsupportedMethod(request.method)
   if (!route) return errorPage(400)
   if (request.body.kind === 'too-large') return errorPage(413)
   const body = request.body.kind === 'bytes' ? { body: Buffer.from(request.body.bytes).toString('utf8') } : {}
-  return passedOn(call, member, { ...route, ...body }, ACTION_LIMIT_MS)
+  return forwardRequest(call, member, { ...route, ...body }, ACTION_LIMIT_MS)
 }

@@ -7,9 +7,9 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { windowDocument } from '../../cluster/wal/recovery-window.ts'
 import { otherSiteDocument } from '../../diagnostics/status/sites/other-site-report.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import { onItsOwn, type ReadingCall } from '../call.ts'
-import { type Look, statusDocument, takePicture, walHeldFor } from '../monitoring/picture.ts'
-import type { Stuck } from './commit-watch.ts'
+import { type ReadingCall, withDetachedBudget } from '../call.ts'
+import { type ServerQueryResult, statusDocument, takeMemberSnapshot, walHeldFor } from '../monitoring/picture.ts'
+import type { StuckCommits } from './commit-watch.ts'
 
 /** A member waits at most this long for its PostgreSQL, because the caller also wants the other members' answers. */
 const QUERY_LIMIT_MS = 1_000
@@ -53,7 +53,7 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   // A query that failed before the server ran does not show that the running server is silent.
   const isTooEarly = query.kind === 'failed' && status.state !== 'running'
   return {
-    ...statusDocument(takePicture(isTooEarly ? status : latest, query)),
+    ...statusDocument(takeMemberSnapshot(isTooEarly ? status : latest, query)),
     dashboard: {
       now: wallMs,
       holds_lock: latest.holdsLock,
@@ -123,7 +123,9 @@ function fastFailoverOf({ control }: ReadingCall): JsonObject {
 
 /** The query outlives a client that has gone, such as a scrape, because cancelling it would close the connection that health checks use. */
 async function commitSettingsOf(call: ReadingCall): Promise<JsonObject | null> {
-  const found = await onItsOwn(call, QUERY_LIMIT_MS, ({ signal }) => call.control.insight.commitSettings(signal))
+  const found = await withDetachedBudget(call, QUERY_LIMIT_MS, ({ signal }) =>
+    call.control.insight.commitSettings(signal),
+  )
   return (
     found && {
       fsync: found.fsync,
@@ -134,8 +136,8 @@ async function commitSettingsOf(call: ReadingCall): Promise<JsonObject | null> {
   )
 }
 
-function checkForStuckCommits({ dashboard, control }: ReadingCall, query: Look): Stuck | null {
-  return query.kind === 'observed' ? dashboard.commits.note(query.observation, control.insight) : null
+function checkForStuckCommits({ dashboard, control }: ReadingCall, query: ServerQueryResult): StuckCommits | null {
+  return query.kind === 'observed' ? dashboard.commits.sample(query.observation, control.insight) : null
 }
 
 function upstreamOf(observation: Observation | null): string | null {

@@ -1,9 +1,9 @@
 /*
  * The DCS says only what each member last published, so it shows neither a dead agent nor a second primary. For the dashboard, `status` and the
- * metrics, the member that gets the request therefore asks every other member (a *survey*), and passes the answers to the pure `stateOf`. The JSON
+ * metrics, the member that gets the request therefore asks every other member (a *survey*), and passes the answers to the pure `clusterStateOf`. The JSON
  * document names that reporting member as `teller`. `control.insight` is the agent's port for these questions (ports/insight.ts).
  *
- * Concurrent requests share one survey. So its questions run under `onItsOwn`, which gives them a deadline, but does not cancel them when the first
+ * Concurrent requests share one survey. So its questions run under `withDetachedBudget`, which gives them a deadline, but does not cancel them when the first
  * client disconnects.
  */
 import { withDistance } from '../../cluster/distance.ts'
@@ -12,14 +12,14 @@ import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { parseJson } from '../../cluster/text/json.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
-import { answerOf, type ClusterFacts, type SeenMember } from '../../diagnostics/status/facts.ts'
+import { type ClusterFacts, readMemberAnswer, type SeenMember } from '../../diagnostics/status/facts.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
-import { type ClusterState, type MemberState, stateOf } from '../../diagnostics/status/state.ts'
+import { type ClusterState, clusterStateOf, type MemberState } from '../../diagnostics/status/state.ts'
 import { withoutRemoved } from '../../diagnostics/status/store/raft-group.ts'
 import { needsFreshView } from '../../diagnostics/status/verdict.ts'
 import { type Budget } from '../../ports/clock.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
-import { onItsOwn, type ReadingCall } from '../call.ts'
+import { type ReadingCall, withDetachedBudget } from '../call.ts'
 import { CommitWatch } from './commit-watch.ts'
 import { Viewers } from './live.ts'
 import { memberDocument } from './member.ts'
@@ -142,13 +142,13 @@ export class Dashboard {
     for (const lost of lostMembers) known.set(lost.name, { apiUrl: lost.apiUrl, silentForMs: lost.goneForMs })
     const limitMs = withDistance(ASK_LIMIT_MS, 'request', control.insight)
     // Former primaries that still take writes beside the leader.
-    const strays = onItsOwn(
+    const strays = withDetachedBudget(
       call,
       Math.max(limitMs, serverLimitMs(call)),
       async (budget) => (await control.insight.strayPrimaries?.(budget)) ?? [],
     )
     const storeServers = control.insight.storeServers?.()
-    const answers = await onItsOwn(call, limitMs, (budget) =>
+    const answers = await withDetachedBudget(call, limitMs, (budget) =>
       Promise.all(
         [...known].map(([name, { apiUrl, silentForMs }]) =>
           name === reportingMember
@@ -185,7 +185,7 @@ export class Dashboard {
       candidates: control.insight.successors(leader, documents),
       standbysOf: control.insight.standbysOf,
     }
-    return stateOf(await this.#withFreshView(call, withoutRemoved(facts)))
+    return clusterStateOf(await this.#withFreshView(call, withoutRemoved(facts)))
   }
 
   /**
@@ -194,7 +194,7 @@ export class Dashboard {
    */
   async #withFreshView(call: ReadingCall, facts: ClusterFacts): Promise<ClusterFacts> {
     if (!needsFreshView(facts)) return facts
-    const view = await onItsOwn(call, serverLimitMs(call), async (budget) => {
+    const view = await withDetachedBudget(call, serverLimitMs(call), async (budget) => {
       const fresh = await call.control.insight.freshView?.(budget)
       // Kubernetes keeps an expired lock, and only a connection that has watched it for `ttl` knows that it has expired.
       return fresh?.leader && facts.isOnKubernetes ? call.control.loadView(budget) : fresh
@@ -210,7 +210,7 @@ export class Dashboard {
   ): Promise<ServerRole | null> {
     const isSilent = members.some(({ name, report }) => name === owner && report === null)
     if (owner === null || !isSilent || members.some(({ report }) => report?.holdsLock === true)) return null
-    return onItsOwn(call, serverLimitMs(call), (budget) => call.control.insight.serverRole(owner, budget))
+    return withDetachedBudget(call, serverLimitMs(call), (budget) => call.control.insight.serverRole(owner, budget))
   }
 
   async #ownAnswer(call: ReadingCall, apiUrl: string | null): Promise<Answered> {
@@ -230,7 +230,7 @@ export class Dashboard {
       apiUrl === null
         ? ({ kind: 'silent', reason: 'it has published no REST address' } as const)
         : await control.insight.ask(apiUrl, request, budget)
-    const answer = answerOf(name, reply.kind === 'answered' ? parseJson(reply.body) : undefined)
+    const answer = readMemberAnswer(name, reply.kind === 'answered' ? parseJson(reply.body) : undefined)
     if (answer.wrongAddress) return { seen: { name, apiUrl, ...answer, silentForMs: null }, document: null }
     const { report } = answer
     const now = clock.now()

@@ -1,11 +1,11 @@
 import { isTruthy, parseBool } from '../../cluster/text/values.ts'
 import { parseBody } from '../body.ts'
-import { type Call, type Handler, onItsOwn } from '../call.ts'
+import { type Call, type Handler, withDetachedBudget } from '../call.ts'
 import type { ApiRequest } from '../request.ts'
 import { type ApiResponse, errorPage, text } from '../response.ts'
 import { checkRestart } from './restart-request.ts'
 
-/* The endpoints that make this member act. `onItsOwn` gives the work a deadline, and lets it go on if the client disconnects. */
+/* The endpoints that make this member act. `withDetachedBudget` gives the work a deadline, and lets it go on if the client disconnects. */
 
 /**
  * A restart takes as long as PostgreSQL needs to stop and start. This limit only keeps the request from waiting for ever if the agent never
@@ -41,7 +41,7 @@ export const restart: Handler = async (request, call) => {
     const answer = await control.scheduleRestart({ ...checked.request, schedule, raw })
     return answer.ok ? text(202, 'Restart scheduled') : text(409, 'Another restart is already scheduled')
   }
-  const answer = await onItsOwn(call, RESTART_LIMIT_MS, (budget) => control.restart(checked.request, budget))
+  const answer = await withDetachedBudget(call, RESTART_LIMIT_MS, (budget) => control.restart(checked.request, budget))
   return text(answer.ok ? 200 : 503, answer.text)
 }
 
@@ -58,7 +58,7 @@ export const reinitialize: Handler = async (request, call) => {
   const fromLeader = parseBool(body.object['from_leader']) ?? false
   const allowSlotLoss = parseBool(body.object['allow_slot_loss'])
   const consent = typeof allowSlotLoss === 'boolean' ? { allowSlotLoss } : {}
-  const answer = await onItsOwn(call, REINITIALIZE_LIMIT_MS, (budget) =>
+  const answer = await withDetachedBudget(call, REINITIALIZE_LIMIT_MS, (budget) =>
     call.control.reinitialize({ force, fromLeader, ...consent }, budget),
   )
   return text(answer.ok ? 200 : 503, answer.text)
@@ -66,7 +66,7 @@ export const reinitialize: Handler = async (request, call) => {
 
 /** `POST /bootstrap` starts the bootstrap in the background. */
 export const bootstrap: Handler = async (_request, call) => {
-  const answer = await onItsOwn(call, BOOTSTRAP_LIMIT_MS, (budget) => call.control.bootstrap(budget))
+  const answer = await withDetachedBudget(call, BOOTSTRAP_LIMIT_MS, (budget) => call.control.bootstrap(budget))
   return text(answer.ok ? 200 : 503, answer.text)
 }
 
@@ -79,7 +79,9 @@ export const setSuperuserPassword: Handler = async (_request, call) => {
   if (access === 'open') return text(503, 'the REST API demands no password and no certificate')
   if (!status.holdsLock) return text(503, 'this member is not the leader')
   if (status.settings.paused) return text(503, 'the cluster is paused')
-  const failure = await onItsOwn(call, PASSWORD_LIMIT_MS, ({ signal }) => control.setSuperuserPassword(signal))
+  const failure = await withDetachedBudget(call, PASSWORD_LIMIT_MS, ({ signal }) =>
+    control.setSuperuserPassword(signal),
+  )
   return failure === null ? text(200, 'the superuser has the configured password') : text(503, failure)
 }
 

@@ -1,7 +1,7 @@
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import type { Session } from '../../ports/activity.ts'
 import type { ReadingCall, ReadingHandler } from '../call.ts'
-import { passedOn } from '../dashboard/pass-on.ts'
+import { forwardRequest } from '../dashboard/pass-on.ts'
 import { type ApiResponse, jsonText, text } from '../response.ts'
 
 const LIMIT_MS = 3_000
@@ -23,8 +23,8 @@ export const activity: ReadingHandler = async (request, call) => {
 /** Forwards the request. A member without authentication must not fetch for its clients what another member shows only with credentials. */
 async function forwardToMember(call: ReadingCall, member: string): Promise<ApiResponse> {
   const request = { method: 'GET', endpoint: 'activity' } as const
-  if (call.access === 'guarded') return passedOn(call, member, { ...request, needsCredentials: true }, LIMIT_MS)
-  const answer = await passedOn(call, member, request, LIMIT_MS)
+  if (call.access === 'guarded') return forwardRequest(call, member, { ...request, needsCredentials: true }, LIMIT_MS)
+  const answer = await forwardRequest(call, member, request, LIMIT_MS)
   // This member's client certificate goes with every request, and the other member may have accepted it as a credential. So an answer in which the
   // other member says that it requires credentials (`access` is `guarded`) is withheld even if its status is 200.
   const document = parseJson(String(answer.body))

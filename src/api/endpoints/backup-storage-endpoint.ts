@@ -1,6 +1,6 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseBody } from '../body.ts'
-import { type Handler, within } from '../call.ts'
+import { type Handler, withRequestBudget } from '../call.ts'
 import { type ApiResponse, errorPage, json, text } from '../response.ts'
 
 const STATE_LIMIT_MS = 8000
@@ -19,7 +19,7 @@ export const backupStorage: Handler = async ({ query }, call) => {
   const storage = call.control.backups?.storage
   const id = query.get('id')
   if (id !== undefined) return answer(storage?.share(id, call.access === 'guarded'))
-  return answer(storage && (await within(call, STATE_LIMIT_MS, ({ signal }) => storage.state(signal))))
+  return answer(storage && (await withRequestBudget(call, STATE_LIMIT_MS, ({ signal }) => storage.state(signal))))
 }
 
 /** `POST /backup-storage` runs one step of the check that `backups --setup` makes on each member. */
@@ -29,6 +29,9 @@ export const tryBackupStorage: Handler = async (request, call) => {
   const storage = call.control.backups?.storage
   const isGuarded = call.access === 'guarded'
   return answer(
-    storage && (await within(call, STEP_LIMIT_MS, ({ signal }) => storage.step(body.object, isGuarded, signal))),
+    storage &&
+      (await withRequestBudget(call, STEP_LIMIT_MS, ({ signal }) =>
+        storage.runSetupStep(body.object, isGuarded, signal),
+      )),
   )
 }

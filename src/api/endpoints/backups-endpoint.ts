@@ -1,6 +1,6 @@
 import type { BackupWork } from '../../ports/backups.ts'
 import { parseBody } from '../body.ts'
-import { type Handler, onItsOwn, within } from '../call.ts'
+import { type Handler, withDetachedBudget, withRequestBudget } from '../call.ts'
 import { errorPage, json, text } from '../response.ts'
 
 const WORK: readonly string[] = ['full', 'incremental', 'test'] satisfies BackupWork[]
@@ -12,7 +12,7 @@ const NONE = 'the dynamic configuration of this cluster has no section backup'
 /** `GET /backups` reports which backups the repository has, which backup work is due, and how the last attempt went. */
 export const backups: Handler = async (_request, call) => {
   const { backups } = call.control
-  const report = backups ? await within(call, REPORT_LIMIT_MS, (budget) => backups.report(budget)) : null
+  const report = backups ? await withRequestBudget(call, REPORT_LIMIT_MS, (budget) => backups.report(budget)) : null
   return report ? json(200, report) : text(404, NONE)
 }
 
@@ -24,7 +24,7 @@ export const beginBackup: Handler = async (request, call) => {
   const { backups } = call.control
   if (!backups) return text(404, NONE)
   if (work === 'archive') {
-    const answer = await onItsOwn(call, ARCHIVE_LIMIT_MS, (budget) => backups.archive(budget))
+    const answer = await withDetachedBudget(call, ARCHIVE_LIMIT_MS, (budget) => backups.archive(budget))
     return text(answer.ok ? 200 : 503, answer.text)
   }
   if (typeof work !== 'string' || !WORK.includes(work)) return text(400, `work: expected ${WORK.join(', ')} or archive`)

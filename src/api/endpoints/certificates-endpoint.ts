@@ -1,5 +1,5 @@
 import { parseBody } from '../body.ts'
-import { type Handler, onItsOwn } from '../call.ts'
+import { type Handler, withDetachedBudget } from '../call.ts'
 import { errorPage, json, text } from '../response.ts'
 
 const RELOAD_LIMIT_MS = 30_000
@@ -21,6 +21,8 @@ export const changeCertificates: Handler = async (request, call) => {
   const { certificates } = call.control
   if (!certificates) return text(409, NONE)
   if (call.access === 'open') return text(409, 'certificates are replaced only where restapi has authentication')
-  const refusal = await onItsOwn(call, RELOAD_LIMIT_MS, ({ signal }) => certificates.change({ part, pem }, signal))
+  const refusal = await withDetachedBudget(call, RELOAD_LIMIT_MS, ({ signal }) =>
+    certificates.change({ part, pem }, signal),
+  )
   return refusal === null ? text(200, `${part} replaced`) : text(409, refusal)
 }

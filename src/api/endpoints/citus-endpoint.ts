@@ -1,6 +1,6 @@
 import { parseWorkerEvent } from '../../cluster/keys/worker-event.ts'
 import { parseBody } from '../body.ts'
-import { type Handler, within } from '../call.ts'
+import { type Handler, withRequestBudget } from '../call.ts'
 import { text } from '../response.ts'
 import { badRequest } from './actions.ts'
 
@@ -16,7 +16,7 @@ export const workerEvent: Handler = async (request, call) => {
   const { coordinator } = call.control
   if (coordinator) {
     const limitMs = Math.max(event.timeoutMs, call.status.settings.retryTimeoutMs)
-    await within(call, limitMs, (budget) => coordinator.receive(event, budget))
+    await withRequestBudget(call, limitMs, (budget) => coordinator.receive(event, budget))
   }
   return text(200, 'OK')
 }

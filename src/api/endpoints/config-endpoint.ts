@@ -8,7 +8,7 @@ import { at } from '../../config/document-path.ts'
 import { readDynamic } from '../../config/dynamic.ts'
 import { mergePatch, sameDocument } from '../../config/merge.ts'
 import { parseBody } from '../body.ts'
-import { type Call, freshView, type Handler, within } from '../call.ts'
+import { type Call, freshView, type Handler, withRequestBudget } from '../call.ts'
 import type { ApiRequest } from '../request.ts'
 import { type ApiResponse, errorPage, json, storeUnavailable, text } from '../response.ts'
 
@@ -31,7 +31,7 @@ export const patchConfig: Handler = (request, call) =>
     if (merged !== document) {
       const invalid = refuseInvalid(document, merged)
       if (invalid) return invalid
-      const written = await within(call, writeLimitMs(call), (budget) =>
+      const written = await withRequestBudget(call, writeLimitMs(call), (budget) =>
         call.control.dcs.writeConfig(merged, version, budget),
       )
       if (written.kind === 'refused') return written.isFinal ? rejectedByDcs(written.reason) : errorPage(409)
@@ -62,7 +62,7 @@ export const replaceConfig: Handler = (request, call) =>
     if (!view.config?.valid || !sameDocument(view.config.document, document)) {
       const invalid = refuseInvalid(view.config?.valid ? view.config.document : {}, document)
       if (invalid) return invalid
-      const written = await within(call, writeLimitMs(call), (budget) =>
+      const written = await withRequestBudget(call, writeLimitMs(call), (budget) =>
         call.control.dcs.writeConfig(document, null, budget),
       )
       if (written.kind === 'refused' && written.isFinal) return rejectedByDcs(written.reason)

@@ -5,14 +5,14 @@ import type { ReadingCall, ReadingHandler } from '../call.ts'
 import { freshView, settingsOf } from '../call.ts'
 import { healthCode, isDecidedByLock } from '../monitoring/health.ts'
 import { failsafeTopology, metricsText } from '../monitoring/metrics.ts'
-import { isWorthAsking, type Look, takePicture } from '../monitoring/picture.ts'
+import { isWorthAsking, type ServerQueryResult, takeMemberSnapshot } from '../monitoring/picture.ts'
 import { isLive, readiness } from '../monitoring/probes.ts'
 import type { ApiRequest } from '../request.ts'
 import { type ApiResponse, bare, errorPage, json, jsonText, storeUnavailable, text } from '../response.ts'
 
 /**
- * The health checks and the other REST endpoints that only read. A `Look` is the result of the status query on PostgreSQL, which the `observer`
- * shares between requests. `takePicture` combines that result with the agent's own state, and most answers are computed from the combination.
+ * The health checks and the other REST endpoints that only read. A `ServerQueryResult` is the result of the status query on PostgreSQL, which the `observer`
+ * shares between requests. `takeMemberSnapshot` combines that result with the agent's own state, and most answers are computed from the combination.
  */
 
 /**
@@ -40,17 +40,17 @@ export const healthCheck: ReadingHandler = (request, call) => {
 function healthAnswer(
   request: ApiRequest,
   { status, statusText }: Pick<ReadingCall, 'status' | 'statusText'>,
-  sample: Look,
+  sample: ServerQueryResult,
 ): ApiResponse {
-  const snapshot = takePicture(status, sample)
+  const snapshot = takeMemberSnapshot(status, sample)
   const code = healthCode(request, snapshot)
   return request.method === 'GET' ? jsonText(code, statusText.of(status, sample)) : bare(code)
 }
 
 /** Answers synchronously if the observation is at hand, which saves a turn of the event loop. */
 function withSample(
-  sample: Look | Promise<Look>,
-  answer: (sample: Look) => ApiResponse,
+  sample: ServerQueryResult | Promise<ServerQueryResult>,
+  answer: (sample: ServerQueryResult) => ApiResponse,
 ): ApiResponse | Promise<ApiResponse> {
   return sample instanceof Promise ? sample.then(answer) : answer(sample)
 }
@@ -79,7 +79,7 @@ export const metrics: ReadingHandler = async (_request, call) => {
   return {
     status: 200,
     shape: 'metrics',
-    body: metricsText(takePicture(call.status, sample), {
+    body: metricsText(takeMemberSnapshot(call.status, sample), {
       disks: insight.disks(),
       otherSite: insight.otherSite?.(),
       warmRatio: call.control.warming?.warmth?.ratio,
@@ -99,7 +99,7 @@ export const ready: ReadingHandler = (request, { status, observer, log }) => {
   const needsQuery = !status.holdsLock && isWorthAsking(status.state)
   const sample = needsQuery ? observer.recent(status, QUERY_WAIT_MS) : ({ kind: 'not-asked' } as const)
   return withSample(sample, (seen) => {
-    const verdict = readiness(takePicture(status, seen), request.query)
+    const verdict = readiness(takeMemberSnapshot(status, seen), request.query)
     if (!verdict.ready) log.debug(`/readiness answers 503: ${verdict.because}`)
     return bare(verdict.ready ? 200 : 503)
   })

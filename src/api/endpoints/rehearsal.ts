@@ -7,4 +7,4 @@ import { json } from '../response.ts'
  * refused logins could lock the replication user's account.
  */
 export const rehearse: Handler = async ({ query }, { control }) =>
-  json(200, { replication_logins: loginsJson((await control.insight.rehearsal?.afresh(query.get('member'))) ?? []) })
+  json(200, { replication_logins: loginsJson((await control.insight.rehearsal?.tryNow(query.get('member'))) ?? []) })

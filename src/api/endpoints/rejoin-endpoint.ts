@@ -1,5 +1,5 @@
 import { parseBody } from '../body.ts'
-import { type Handler, within } from '../call.ts'
+import { type Handler, withRequestBudget } from '../call.ts'
 import { errorPage, json, text } from '../response.ts'
 
 /** The limit is long, because the check measures the size of the whole data directory. */
@@ -16,5 +16,7 @@ export const checkRejoin: Handler = async (request, call) => {
   const { obstaclesToRejoin } = call.control
   if (!obstaclesToRejoin) return text(503, 'this agent takes no part in upgrades')
   const copy = { major, binDir, bytes }
-  return json(200, { obstacles: await within(call, LIMIT_MS, ({ signal }) => obstaclesToRejoin(copy, signal)) })
+  return json(200, {
+    obstacles: await withRequestBudget(call, LIMIT_MS, ({ signal }) => obstaclesToRejoin(copy, signal)),
+  })
 }

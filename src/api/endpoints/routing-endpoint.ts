@@ -6,7 +6,7 @@ import {
   parseArrival,
   parseHoldAnswer,
   printRoutingPicture,
-  type RoutingPicture,
+  type RoutingState,
 } from '../../cluster/reports/routing.ts'
 import type { AgentControl } from '../../ports/control.ts'
 import { parseBody } from '../body.ts'
@@ -37,10 +37,10 @@ export const routing: Handler = async ({ query }, { control, signal }) => {
     ...(query.get('pooler') === 'failing' ? { isPoolerFailing: true } : {}),
     ...(query.get('leaving') === 'true' ? { isLeaving: true } : {}),
   }
-  return routingResponse(control, await control.routing.picture(request, signal))
+  return routingResponse(control, await control.routing.pollRouting(request, signal))
 }
 
-function routingResponse(control: Pick<AgentControl, 'status'>, picture: RoutingPicture): ApiResponse {
+function routingResponse(control: Pick<AgentControl, 'status'>, picture: RoutingState): ApiResponse {
   return json(200, printRoutingPicture({ ...picture, recoveredAt: control.status().settings.recoveredAt }))
 }
 
@@ -49,7 +49,7 @@ function routingResponse(control: Pick<AgentControl, 'status'>, picture: Routing
  * routers, and so cannot delay the stop of a primary.
  */
 export const routingStatus: Handler = async (_request, { control, signal }) =>
-  routingResponse(control, await control.routing.currentPicture(signal))
+  routingResponse(control, await control.routing.currentRouting(signal))
 
 /** With `POST /routing` a router reports whether it holds its pooler's clients, or that it now sends them to this member after an upgrade. */
 export const routingAnswer: Handler = (request, { control }) => {
@@ -57,10 +57,10 @@ export const routingAnswer: Handler = (request, { control }) => {
   if (body.kind === 'bad') return errorPage(body.status)
   const arrival = parseArrival(body.object)
   if (arrival) {
-    control.routing.arrive(arrival)
+    control.routing.recordArrival(arrival)
     return text(200, 'noted')
   }
   const answer = parseHoldAnswer(body.object)
   if (typeof answer === 'string') return text(400, answer)
-  return control.routing.answer(answer) ? text(200, 'noted') : text(404, 'there is no such handover any more')
+  return control.routing.recordHoldAnswer(answer) ? text(200, 'noted') : text(404, 'there is no such handover any more')
 }

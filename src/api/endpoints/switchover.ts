@@ -19,10 +19,10 @@ import { textForm } from '../../cluster/text/values.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { Fields } from '../../diagnostics/status/reading/fields.ts'
 import { parseBody } from '../body.ts'
-import { type Call, freshView, type Handler, onItsOwn, settingsOf, within } from '../call.ts'
+import { type Call, freshView, type Handler, settingsOf, withDetachedBudget, withRequestBudget } from '../call.ts'
 import { type ApiResponse, errorPage, storeUnavailable, text } from '../response.ts'
 import { badRequest } from './actions.ts'
-import { topUpCandidates } from './warm-endpoint.ts'
+import { prewarmCandidates } from './warm-endpoint.ts'
 
 /*
  * The API performs no switchover itself. It checks a request, writes it into the DCS's `failover` key for the agents' cycles, and watches the
@@ -88,7 +88,7 @@ async function checkAndWrite(
   }
   if (isWarm || !settings.warmsStandbys || asked === 'failover' || request.scheduledAt)
     return writeAndAwait(view, request, call)
-  await topUpCandidates(view, request, call)
+  await prewarmCandidates(view, request, call)
   return checkAndWrite(asked, raw, call, true)
 }
 
@@ -101,7 +101,7 @@ async function obstacle(
 ): Promise<string | null> {
   const possible = checkPossibility(view, settings, request)
   if (possible.kind === 'refused') return possible.text
-  return within(call, PROBE_LIMIT_MS, (budget) =>
+  return withRequestBudget(call, PROBE_LIMIT_MS, (budget) =>
     call.control.switchoverObstacle(view, { ...failoverKeyOf(request), scheduledAt: null }, budget),
   )
 }
@@ -130,7 +130,7 @@ async function writeAndAwait(before: ClusterView, request: ManualRequest, call: 
   // The subscription begins before the request is written, because the leader may act on it before this member's next read.
   const changes = new DcsChanges(call)
   try {
-    const written = await onItsOwn(call, status.settings.retryTimeoutMs, (budget) =>
+    const written = await withDetachedBudget(call, status.settings.retryTimeoutMs, (budget) =>
       control.dcs.writeFailover(failoverKeyOf(request), null, budget),
     )
     if (written.kind !== 'done') return text(503, 'failed to write failover key into DCS')
@@ -161,7 +161,7 @@ async function awaitOutcome(
     if (leftMs <= 0) break
     await changes.next(Math.min(leftMs, waitMs))
     const readMs = Math.max(1, elapsedMs(clock.now(), deadline))
-    const view = await within(call, Math.min(readMs, status.settings.retryTimeoutMs), (budget) =>
+    const view = await withRequestBudget(call, Math.min(readMs, status.settings.retryTimeoutMs), (budget) =>
       control.loadView(budget),
     )
     const progress = view ? requestProgress(view, request, leaderBefore) : null
@@ -203,7 +203,7 @@ async function whyNoWrites(
     writeObstacle(leader.role, leader.problems) ?? (awaitsStandby && !hasStreamingStandby ? NO_STANDBY : null)
   const { apiUrl } = leader
   if (apiUrl === null) return publishedObstacle
-  const reply = await within(call, Math.min(leftMs, POLL_MAX_MS), (budget) =>
+  const reply = await withRequestBudget(call, Math.min(leftMs, POLL_MAX_MS), (budget) =>
     call.control.insight.ask(apiUrl, { method: 'GET', endpoint: 'leader?writable=true' }, budget),
   )
   if (reply.kind === 'silent' || (reply.status !== 200 && reply.status !== 503)) return publishedObstacle
@@ -272,7 +272,7 @@ export const cancelSwitchover: Handler = async (_request, call) => {
   if (!view.failover?.scheduledAt) return text(404, 'no switchover is scheduled')
   const { version } = view.failover
   const blank = { leader: null, candidate: null, scheduledAt: null }
-  const written = await within(call, call.status.settings.retryTimeoutMs, (budget) =>
+  const written = await withRequestBudget(call, call.status.settings.retryTimeoutMs, (budget) =>
     call.control.dcs.writeFailover(blank, version, budget),
   )
   if (written.kind === 'refused') return errorPage(409)

@@ -1,5 +1,5 @@
 import { isRouterName } from '../../cluster/reports/routing.ts'
-import { type Handler, onItsOwn } from '../call.ts'
+import { type Handler, withDetachedBudget } from '../call.ts'
 import { text } from '../response.ts'
 
 const LIMIT_MS = 8000
@@ -12,7 +12,7 @@ const ROUTER_WAIT_MS = 6000
 export const followUpgrade: Handler = async ({ query }, call) => {
   const { control } = call
   if (!control.followUpgrade) return text(503, 'this agent takes no part in upgrades')
-  const answer = await onItsOwn(call, LIMIT_MS, (budget) => control.followUpgrade?.(budget) ?? NOT_ASKED)
+  const answer = await withDetachedBudget(call, LIMIT_MS, (budget) => control.followUpgrade?.(budget) ?? NOT_ASKED)
   if (!answer.ok) return text(503, answer.text)
   const routers = query.get('routers')?.split(',').filter(isRouterName) ?? []
   const missing = await control.routing.awaitArrivals(routers, ROUTER_WAIT_MS, call.signal)

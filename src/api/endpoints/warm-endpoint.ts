@@ -2,7 +2,7 @@ import { mayBePromoted } from '../../cluster/keys/member.ts'
 import { type ClusterView, lockOwner } from '../../cluster/keys/view.ts'
 import type { ManualRequest } from '../../cluster/switchover-check.ts'
 import { TOP_UP_MS } from '../../ports/warming.ts'
-import { type Call, type Handler, within } from '../call.ts'
+import { type Call, type Handler, withRequestBudget } from '../call.ts'
 import { json, jsonText, text } from '../response.ts'
 
 /*
@@ -24,7 +24,7 @@ export const topUp: Handler = async (_request, { control: { warming } }) => {
 }
 
 /** Asks the candidates of a switchover to warm their caches, and ignores failures. Without a named candidate, it asks each member that could win. */
-export async function topUpCandidates(
+export async function prewarmCandidates(
   view: ClusterView,
   { candidate, site }: ManualRequest,
   call: Call,
@@ -36,7 +36,7 @@ export async function topUpCandidates(
   )
   const urls = candidates.flatMap(({ data }) => (data.state === 'running' && data.apiUrl ? [data.apiUrl] : []))
   call.log.info(`warming ${candidates.map(({ name }) => name).join(', ')} for at most ${TOP_UP_MS / 1000} s`)
-  await within(call, TOP_UP_MS, (budget) =>
+  await withRequestBudget(call, TOP_UP_MS, (budget) =>
     Promise.all(urls.map((url) => call.control.insight.ask(url, { method: 'POST', endpoint: 'warm' }, budget))),
   )
 }

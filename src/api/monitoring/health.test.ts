@@ -15,10 +15,10 @@ import {
   viewOf,
 } from '../testing/fake-agent.ts'
 import { healthCode, isDecidedByLock } from './health.ts'
-import { FAILED, type Look, NOT_ASKED, takePicture } from './picture.ts'
+import { FAILED, NOT_ASKED, type ServerQueryResult, takeMemberSnapshot } from './picture.ts'
 import { isLive, readiness } from './probes.ts'
 
-const seen = (observation: Observation): Look => ({ kind: 'observed', observation })
+const seen = (observation: Observation): ServerQueryResult => ({ kind: 'observed', observation })
 const withSync = (mode: JsonObject) => ({
   settings: settingsFrom(mode),
   view: viewOf({ ...HEALTHY_KEYS, sync: { leader: 'n1', sync_standby: 'n2' } }),
@@ -38,7 +38,7 @@ const COLUMNS =
   )
 
 /** The expected answers of spec rest-api.md 6.3. Each row has one sign for each path in `COLUMNS`: `+` means 200, and `.` means 503. */
-const TRUTH: readonly (readonly [node: string, status: MemberStatus, look: Look, row: string])[] = [
+const TRUTH: readonly (readonly [node: string, status: MemberStatus, look: ServerQueryResult, row: string])[] = [
   ['primary with lock, running', statusOf(), seen(primarySeen()), '+ + . . + . + . + . + + +'],
   [
     'primary with lock, restarting',
@@ -143,9 +143,9 @@ const TRUTH: readonly (readonly [node: string, status: MemberStatus, look: Look,
   ],
 ]
 
-function isOk(path: string, status: MemberStatus, look: Look): boolean {
+function isOk(path: string, status: MemberStatus, look: ServerQueryResult): boolean {
   const target = parseTarget(path)
-  const picture = takePicture(status, look)
+  const picture = takeMemberSnapshot(status, look)
   if (target.segment === 'readiness') return readiness(picture, target.query).ready
   if (target.segment === 'liveness') return isLive(status, status.nextRunAt)
   return healthCode(target, picture) === 200
@@ -162,7 +162,7 @@ test('with ?writable=true a leader is healthy only once its server takes writes'
     [statusOf(), FAILED, 503],
     [replicaStatus(), seen(replicaSeen()), 503],
   ] as const)
-    assert.equal(healthCode(target, takePicture(status, look)), code)
+    assert.equal(healthCode(target, takeMemberSnapshot(status, look)), code)
 })
 
 test('/primary?writable=true passes during a short commit stall and fails during a long one, while plain /primary ignores stalls', () => {
@@ -175,7 +175,7 @@ test('/primary?writable=true passes during a short commit stall and fails during
     ['connections_full', 60_000, true, 200],
   ] as const) {
     const progress = { stalls: [{ cause, forMs, confirmed, detail: '' }], failover: null }
-    const picture = takePicture(statusOf({ progress }), seen(primarySeen()))
+    const picture = takeMemberSnapshot(statusOf({ progress }), seen(primarySeen()))
     assert.equal(healthCode(parseTarget('/primary?writable=true'), picture), code, cause)
     assert.equal(healthCode(parseTarget('/primary'), picture), 200)
   }
@@ -243,7 +243,7 @@ const aheadOfStatus = seen(
     walReceiver: { status: 'streaming', slotName: null, timeline: null, latestEndLsn: lsn(OPTIME + 2000) },
   }),
 )
-const LAGS: readonly (readonly [query: string, look: Look, view: boolean, ok: boolean])[] = [
+const LAGS: readonly (readonly [query: string, look: ServerQueryResult, view: boolean, ok: boolean])[] = [
   ['lag=100', behind(100), true, true],
   ['lag=100', behind(101), true, false],
   ['lag=1kB', behind(1024), true, true],
@@ -345,7 +345,13 @@ describe('6.4 liveness', () => {
   })
 })
 
-const READY: readonly (readonly [title: string, status: MemberStatus, look: Look, query: string, answer: string])[] = [
+const READY: readonly (readonly [
+  title: string,
+  status: MemberStatus,
+  look: ServerQueryResult,
+  query: string,
+  answer: string,
+])[] = [
   ['a crashed member that holds the leader lock', statusOf({ state: 'crashed' }), NOT_ASKED, '', 'ready'],
   ['a replica that is starting', replicaStatus({ state: 'starting' }), NOT_ASKED, '', 'PostgreSQL is not running'],
   [
@@ -430,7 +436,7 @@ const READY: readonly (readonly [title: string, status: MemberStatus, look: Look
 describe('6.5 readiness', () => {
   for (const [title, status, look, query, answer] of READY)
     test(`${title}: ${answer}`, () => {
-      const verdict = readiness(takePicture(status, look), parseTarget(`/readiness${query}`).query)
+      const verdict = readiness(takeMemberSnapshot(status, look), parseTarget(`/readiness${query}`).query)
       assert.equal(verdict.ready ? 'ready' : verdict.because, answer)
     })
 })
@@ -446,7 +452,7 @@ test('a check that depends only on the leader lock has the same answer whether P
 test('a new primary fails the replica check, even if the cached observation of its server is from before the promotion', () => {
   for (const role of ['promoted', 'primary'] as const)
     for (const holdsLock of [true, false]) {
-      const picture = takePicture(statusOf({ role, holdsLock }), seen(replicaSeen()))
+      const picture = takeMemberSnapshot(statusOf({ role, holdsLock }), seen(replicaSeen()))
       for (const path of ['/replica', '/async']) assert.equal(healthCode(parseTarget(path), picture), 503, role)
     }
 })

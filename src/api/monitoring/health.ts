@@ -5,11 +5,11 @@ import { parseInteger, textForm } from '../../cluster/text/values.ts'
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import type { MemberStatus } from '../../ports/control.ts'
 import type { Target } from '../request.ts'
-import type { Picture } from './picture.ts'
+import type { MemberSnapshot } from './picture.ts'
 
 /*
  * Decides the health checks that load balancers call, such as `/primary` and `/replica`. Most paths are matched by the words that they
- * contain, as in Patroni. The `Picture` is the agent's state together with its last query of PostgreSQL.
+ * contain, as in Patroni. The `MemberSnapshot` is the agent's state together with its last query of PostgreSQL.
  */
 
 /** All health checks are composed of these conditions (spec rest-api.md 6.1). */
@@ -21,7 +21,7 @@ interface Conditions {
 }
 
 /** A health check answers 200 or 503, whatever its path (spec rest-api.md 6.2). */
-export function healthCode(target: Target, picture: Picture): 200 | 503 {
+export function healthCode(target: Target, picture: MemberSnapshot): 200 | 503 {
   return isHealthy(target, picture) ? 200 : 503
 }
 
@@ -33,7 +33,7 @@ export function isDecidedByLock({ path, query }: Target, { view, settings }: Mem
   )
 }
 
-function isHealthy({ path: asked, query }: Target, picture: Picture): boolean {
+function isHealthy({ path: asked, query }: Target, picture: MemberSnapshot): boolean {
   const path = asked === '/' ? '/primary' : asked
   const has = (...words: readonly string[]): boolean => words.some((word) => path.includes(word))
   const ok = conditions(picture, query)
@@ -67,7 +67,7 @@ function isHealthy({ path: asked, query }: Target, picture: Picture): boolean {
   }
 }
 
-function conditions(picture: Picture, query: Target['query']): Conditions {
+function conditions(picture: MemberSnapshot, query: Target['query']): Conditions {
   const { status, role } = picture
   const replica = isReplicaOk(picture, query)
   // In a pause without the DCS, the lock is unknown and the server's role alone decides.
@@ -102,7 +102,7 @@ function conditions(picture: Picture, query: Target['query']): Conditions {
  */
 const TOLERATED_COMMIT_STALL_MS = 12_000
 
-function isWritable({ observation, status }: Picture): boolean {
+function isWritable({ observation, status }: MemberSnapshot): boolean {
   if (observation?.inRecovery !== false || status.awaitsStandbys) return false
   // Of the limits on writes, only the stop before transaction ID wraparound fails the check. `default_transaction_read_only` is the DBA's choice,
   // and sessions can override it.
@@ -114,7 +114,7 @@ function isWritable({ observation, status }: Picture): boolean {
   )
 }
 
-function isReplicaOk(picture: Picture, query: Target['query']): boolean {
+function isReplicaOk(picture: MemberSnapshot, query: Target['query']): boolean {
   const wanted = query.get('replication_state')
   return (
     picture.role === 'replica' &&
@@ -128,7 +128,7 @@ function isReplicaOk(picture: Picture, query: Target['query']): boolean {
   )
 }
 
-function isLagging({ status, observation }: Picture, lag: string | undefined): boolean {
+function isLagging({ status, observation }: MemberSnapshot, lag: string | undefined): boolean {
   const limit = lag === undefined ? undefined : parseSizeCached(lag)
   if (limit === undefined) return false
   const reference = maxLsn(status.view?.status.lastLsn, observation?.walReceiver?.latestEndLsn)

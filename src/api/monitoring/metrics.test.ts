@@ -16,8 +16,8 @@ import {
   statusOf,
   viewOf,
 } from '../testing/fake-agent.ts'
-import { METRICS, metricsText, type Outlook } from './metrics.ts'
-import { FAILED, type Look, NOT_ASKED, takePicture } from './picture.ts'
+import { METRICS, type MetricsContext, metricsText } from './metrics.ts'
+import { FAILED, NOT_ASKED, type ServerQueryResult, takeMemberSnapshot } from './picture.ts'
 
 const OTHER_SITE: OtherSiteReport = {
   name: 'west',
@@ -59,12 +59,12 @@ patroni_failover_priority gauge`.split('\n')
 const VALUES =
   '# Values: 0=initdb, 1=initdb_failed, 2=custom_bootstrap, 3=custom_bootstrap_failed, 4=creating_replica, 5=running, 6=starting, 7=bootstrap_starting, 8=start_failed, 9=restarting, 10=restart_failed, 11=stopping, 12=stopped, 13=stop_failed, 14=crashed'
 
-const seenPrimary: Look = { kind: 'observed', observation: primarySeen() }
-const text = (status: MemberStatus, look: Look, more: Partial<Outlook> = {}) =>
-  metricsText(takePicture(status, look), { disks: [], successors: null, leaseLeftMs: null, ...more })
+const seenPrimary: ServerQueryResult = { kind: 'observed', observation: primarySeen() }
+const text = (status: MemberStatus, look: ServerQueryResult, more: Partial<MetricsContext> = {}) =>
+  metricsText(takeMemberSnapshot(status, look), { disks: [], successors: null, leaseLeftMs: null, ...more })
 
 /** Maps metric names without the prefix to their values, and leaves out those that are 0. */
-function samples(status: MemberStatus, look: Look): Record<string, string> {
+function samples(status: MemberStatus, look: ServerQueryResult): Record<string, string> {
   const found = [...text(status, look).matchAll(/^patroni_(\w+)\{[^}]*\} (.*)$/gm)].map((m) => [m[1], m[2]] as const)
   return Object.fromEntries(found.filter(([, value]) => value !== '0'))
 }
@@ -277,7 +277,10 @@ test('8 a synchronous standby in a paused failsafe cluster reports each of these
     configuredTags: { failover_priority: 5 },
     localTimeline: timeline(3),
   })
-  const look: Look = { kind: 'observed', observation: replicaSeen({ replayPaused: true, replayedLsn: lsn(1) }) }
+  const look: ServerQueryResult = {
+    kind: 'observed',
+    observation: replicaSeen({ replayPaused: true, replayedLsn: lsn(1) }),
+  }
   assert.deepEqual(samples(status, look), {
     version: '040104',
     postgres_running: '1',

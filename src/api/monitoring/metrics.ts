@@ -14,13 +14,13 @@ import type { WindowInterval } from '../../cluster/wal/recovery-window.ts'
 import type { MemberStatus } from '../../ports/control.ts'
 import type { DiskSpace } from '../../ports/insight.ts'
 import { type OtherSiteReport, SITE_FAULTS } from '../../ports/other-site.ts'
-import { isRestartPending, type Picture, receivedLocation, walHeldFor } from './picture.ts'
+import { isRestartPending, type MemberSnapshot, receivedLocation, walHeldFor } from './picture.ts'
 
 /** The input of the metrics. The agent has all of it already, so a scrape causes no additional query on the server. */
-interface Facts extends Picture, Outlook {}
+interface Facts extends MemberSnapshot, MetricsContext {}
 
 /** The metrics need these facts besides the member's own state. */
-export interface Outlook {
+export interface MetricsContext {
   readonly disks: readonly DiskSpace[]
   /** When each file's certificate expires, in milliseconds since 1970. */
   readonly certificates?: ReadonlyMap<string, number> | undefined
@@ -390,7 +390,11 @@ export function waitingMetrics({ scope, name }: Pick<MemberStatus, 'scope' | 'na
 }
 
 /** The body of `GET /metrics`, in the text format of Prometheus. */
-export function metricsText(picture: Picture, outlook: Outlook, metrics: readonly Metric[] = METRICS): string {
+export function metricsText(
+  picture: MemberSnapshot,
+  outlook: MetricsContext,
+  metrics: readonly Metric[] = METRICS,
+): string {
   const member = `scope="${escapeLabel(picture.status.scope)}",name="${escapeLabel(picture.status.name)}"`
   return metrics
     .map(({ name, type, help, value }) => {

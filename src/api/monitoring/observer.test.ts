@@ -5,7 +5,7 @@ import type { ObservationOutcome } from '../../ports/postgres-sql.ts'
 import { ManualClock, settle } from '../testing/clocks.ts'
 import { fakeAgent, primarySeen, replicaSeen, replicaStatus, statusOf } from '../testing/fake-agent.ts'
 import { Observer } from './observer.ts'
-import type { Look } from './picture.ts'
+import type { ServerQueryResult } from './picture.ts'
 
 /** Fakes a server that shows a higher WAL position at every observation. */
 function world() {
@@ -16,7 +16,7 @@ function world() {
   return { agent, clock, observer: new Observer(agent, clock), looks: () => looks }
 }
 
-const shown = (look: Look) => (look.kind === 'observed' ? look.observation.primaryLsn : look.kind)
+const shown = (look: ServerQueryResult) => (look.kind === 'observed' ? look.observation.primaryLsn : look.kind)
 const HANGS = () => new Promise<ObservationOutcome>(() => {})
 
 describe('21.19 REST requests share one observation, which is the result of a status query to PostgreSQL', () => {

@@ -3,7 +3,7 @@ import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { AgentControl, MemberStatus } from '../../ports/control.ts'
 import type { ObservationOutcome } from '../../ports/postgres-sql.ts'
-import { FAILED, isWorthAsking, type Look, NOT_ASKED } from './picture.ts'
+import { FAILED, isWorthAsking, NOT_ASKED, type ServerQueryResult } from './picture.ts'
 
 /** One observation of the server serves all health checks for this long (spec rest-api.md 21.19). */
 const SHARED_FOR_MS = 1_000
@@ -47,7 +47,7 @@ export class Observer {
    * Returns an observation that is at most a second old. A cached one is returned without a promise, so the hot path stays synchronous.
    * @param patienceMs how long to wait for the server before reporting that it does not answer
    */
-  recent(status: MemberStatus, patienceMs: number): Look | Promise<Look> {
+  recent(status: MemberStatus, patienceMs: number): ServerQueryResult | Promise<ServerQueryResult> {
     if (!isWorthAsking(status.state)) return NOT_ASKED
     const last = this.#last
     if (last && isStillValid(last, status)) {
@@ -59,7 +59,7 @@ export class Observer {
   }
 
   /** Makes a new observation for this request, because peers decide an election by the answer. */
-  async fresh(status: MemberStatus): Promise<Look> {
+  async fresh(status: MemberStatus): Promise<ServerQueryResult> {
     if (!isWorthAsking(status.state)) return NOT_ASKED
     const at = this.#clock.now()
     const outcome = await this.#ask(FRESH_MAX_AGE_MS, FRESH_LIMIT_MS)
@@ -82,7 +82,7 @@ export class Observer {
     this.#last = isRefusal && state !== 'running' ? null : { outcome, at, role, state }
   }
 
-  async #wait(status: MemberStatus, patienceMs: number): Promise<Look> {
+  async #wait(status: MemberStatus, patienceMs: number): Promise<ServerQueryResult> {
     const hasFailed = this.#last?.outcome.kind === 'unreachable' && this.#last.state === status.state
     const sharesEarlierQuery = this.#pendingQuery !== null
     const running = this.#refresh(status)
@@ -142,6 +142,6 @@ function isStillValid({ outcome, role, state }: CachedObservation, status: Membe
   return role === status.role && state === status.state && !isPromoting
 }
 
-function queryResultOf(outcome: ObservationOutcome): Look {
+function queryResultOf(outcome: ObservationOutcome): ServerQueryResult {
   return outcome.kind === 'observed' ? outcome : FAILED
 }

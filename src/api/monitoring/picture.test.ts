@@ -14,10 +14,10 @@ import {
   statusOf,
   viewOf,
 } from '../testing/fake-agent.ts'
-import { FAILED, type Look, NOT_ASKED, statusDocument, takePicture } from './picture.ts'
+import { FAILED, NOT_ASKED, type ServerQueryResult, statusDocument, takeMemberSnapshot } from './picture.ts'
 
-const seen = (observation: Observation): Look => ({ kind: 'observed', observation })
-const document = (status: MemberStatus, look: Look) => statusDocument(takePicture(status, look))
+const seen = (observation: Observation): ServerQueryResult => ({ kind: 'observed', observation })
+const document = (status: MemberStatus, look: ServerQueryResult) => statusDocument(takeMemberSnapshot(status, look))
 
 const SENDER = {
   pid: 4711,
@@ -100,12 +100,12 @@ describe('5.2 the status document equals the example of the specification, byte 
   })
 })
 
-const keys = (status: MemberStatus, look: Look) => Object.keys(document(status, look))
+const keys = (status: MemberStatus, look: ServerQueryResult) => Object.keys(document(status, look))
 
 describe('5.1 which keys the status document has', () => {
   test('a stopped server that is about to be started reports the end of its WAL as wal_on_disk, and other servers omit that key', () => {
     const at = { lsn: lsn(700), timeline: timeline(3) }
-    const onDisk = (walOnDisk: MemberStatus['walOnDisk'], look: Look = NOT_ASKED) =>
+    const onDisk = (walOnDisk: MemberStatus['walOnDisk'], look: ServerQueryResult = NOT_ASKED) =>
       document(statusOf({ state: 'stopped', walOnDisk: walOnDisk ?? null }), look)['wal_on_disk']
     assert.deepEqual(onDisk(at), { location: 700, timeline: 3 })
     assert.deepEqual(onDisk({ ...at, isMeasuring: true }), { location: 700, timeline: 3, measuring: true })

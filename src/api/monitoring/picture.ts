@@ -15,16 +15,16 @@ import type { MemberStatus } from '../../ports/control.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 
 /** The result of querying PostgreSQL for one answer. `not-asked` means that the member is in a state in which no server runs. */
-export type Look =
+export type ServerQueryResult =
   | { readonly kind: 'not-asked' }
   | { readonly kind: 'failed' }
   | { readonly kind: 'observed'; readonly observation: Observation }
 
-export const NOT_ASKED: Look = { kind: 'not-asked' }
-export const FAILED: Look = { kind: 'failed' }
+export const NOT_ASKED: ServerQueryResult = { kind: 'not-asked' }
+export const FAILED: ServerQueryResult = { kind: 'failed' }
 
 /** A snapshot of this member, from which every answer about it is built (spec rest-api.md 5). */
-export interface Picture {
+export interface MemberSnapshot {
   readonly status: MemberStatus
   readonly state: InstanceState | 'unknown'
   readonly role: Role
@@ -40,7 +40,7 @@ export function isWorthAsking(state: InstanceState): boolean {
   return state === 'running' || state === 'restarting' || state === 'starting'
 }
 
-export function takePicture(status: MemberStatus, query: Look): Picture {
+export function takeMemberSnapshot(status: MemberStatus, query: ServerQueryResult): MemberSnapshot {
   if (query.kind !== 'observed') {
     const state = query.kind === 'failed' && status.state === 'running' ? 'unknown' : status.state
     return { status, state, role: status.role, observation: null, replicationState: null, standby: null }
@@ -64,14 +64,14 @@ function replicationState({ inRecovery, walReceiver, hasRestoreCommand }: Observ
   return hasRestoreCommand ? 'in archive recovery' : null
 }
 
-function standbyKind({ name, settings, view }: MemberStatus): Picture['standby'] {
+function standbyKind({ name, settings, view }: MemberStatus): MemberSnapshot['standby'] {
   const mode = syncMode(settings)
   if (mode === 'off' || !view || !isVoter(view.sync, name)) return null
   return mode === 'quorum' ? 'quorum_standby' : 'sync_standby'
 }
 
 /** Builds the document of `GET /patroni` and of health checks, with the keys and their order as in spec rest-api.md 5. */
-export function statusDocument(snapshot: Picture): JsonObject {
+export function statusDocument(snapshot: MemberSnapshot): JsonObject {
   const { status, observation } = snapshot
   const tags = publishedTags(status.effectiveTags)
   return {
@@ -144,7 +144,7 @@ function clonePart({ cloneProgress }: MemberStatus): JsonObject {
   return { clone: { done_bytes: doneBytes, ...(totalBytes === null ? {} : { total_bytes: totalBytes }) } }
 }
 
-function serverPart(snapshot: Picture, observation: Observation): JsonObject {
+function serverPart(snapshot: MemberSnapshot, observation: Observation): JsonObject {
   const { status, role, standby, replicationState } = snapshot
   const senders = observation.walSenders.map((sender) => ({
     usename: sender.userName,

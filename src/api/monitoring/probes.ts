@@ -6,7 +6,7 @@ import type { Instant } from '../../cluster/time.ts'
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import type { MemberStatus } from '../../ports/control.ts'
 import type { Target } from '../request.ts'
-import { type Picture, receivedLocation } from './picture.ts'
+import { type MemberSnapshot, receivedLocation } from './picture.ts'
 
 /** Tells whether the HA loop runs on time. Kubelets ask this, and so does a member that starts under the same name (spec rest-api.md 6.4). */
 export function isLive(status: MemberStatus, now: Instant): boolean {
@@ -21,7 +21,7 @@ export type Readiness = { readonly ready: true } | { readonly ready: false; read
 const READY: Readiness = { ready: true }
 
 /** Tells whether clients may be sent to this member (spec rest-api.md 6.5). The holder of the lock is always ready. */
-export function readiness(picture: Picture, query: Target['query']): Readiness {
+export function readiness(picture: MemberSnapshot, query: Target['query']): Readiness {
   const { status, observation } = picture
   if (status.holdsLock) return READY
   if (status.state !== 'running') return notReady('PostgreSQL is not running')

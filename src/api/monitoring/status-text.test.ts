@@ -5,10 +5,10 @@ import { timeline } from '../../cluster/wal/timeline.ts'
 import type { MemberStatus } from '../../ports/control.ts'
 import { spacedJson } from '../spaced-json.ts'
 import { HEALTHY_KEYS, primarySeen, replicaSeen, settingsFrom, statusOf, viewOf } from '../testing/fake-agent.ts'
-import { FAILED, type Look, NOT_ASKED, statusDocument, takePicture } from './picture.ts'
+import { FAILED, NOT_ASKED, type ServerQueryResult, statusDocument, takeMemberSnapshot } from './picture.ts'
 import { StatusText } from './status-text.ts'
 
-const SEEN: Look = { kind: 'observed', observation: primarySeen() }
+const SEEN: ServerQueryResult = { kind: 'observed', observation: primarySeen() }
 
 /** Each entry changes one field of a member's status. */
 const CHANGES: readonly Partial<MemberStatus>[] = [
@@ -48,12 +48,17 @@ const CHANGES: readonly Partial<MemberStatus>[] = [
 
 test("after any change of the member's status, the cached JSON text equals a newly printed status document", () => {
   const text = new StatusText()
-  const looks: readonly Look[] = [SEEN, { kind: 'observed', observation: replicaSeen() }, FAILED, NOT_ASKED]
+  const looks: readonly ServerQueryResult[] = [
+    SEEN,
+    { kind: 'observed', observation: replicaSeen() },
+    FAILED,
+    NOT_ASKED,
+  ]
   let status = statusOf()
   for (const change of [...CHANGES, ...CHANGES.toReversed()]) {
     status = { ...status, ...change }
     for (const look of looks) {
-      const now = spacedJson(statusDocument(takePicture(status, look)))
+      const now = spacedJson(statusDocument(takeMemberSnapshot(status, look)))
       assert.equal(text.of(status, look), now, JSON.stringify(change))
       assert.equal(text.of({ ...status }, look), now)
     }

@@ -1,6 +1,6 @@
 import type { MemberStatus } from '../../ports/control.ts'
 import { spacedJson } from '../spaced-json.ts'
-import { type Look, statusDocument, takePicture } from './picture.ts'
+import { type ServerQueryResult, statusDocument, takeMemberSnapshot } from './picture.ts'
 
 /**
  * Says for each field whether the status document (the body of `GET /patroni` and of the health checks) shows it. A change of any other field must
@@ -58,19 +58,19 @@ const SHOWN = (Object.keys(IS_SHOWN) as (keyof MemberStatus)[]).filter((key) => 
 
 /** Caches the serialized status document, because thousands of health checks may ask between two changes of this member. */
 export class StatusText {
-  #cached: { readonly status: MemberStatus; readonly look: Look; readonly text: string } | null = null
+  #cached: { readonly status: MemberStatus; readonly look: ServerQueryResult; readonly text: string } | null = null
 
   /** Returns the document for the agent's `status` and for `look`, the result of the last status query to PostgreSQL. */
-  of(status: MemberStatus, look: Look): string {
+  of(status: MemberStatus, look: ServerQueryResult): string {
     if (this.#cached && isSameQueryResult(this.#cached.look, look) && isSameStatus(this.#cached.status, status))
       return this.#cached.text
-    const text = spacedJson(statusDocument(takePicture(status, look)))
+    const text = spacedJson(statusDocument(takeMemberSnapshot(status, look)))
     this.#cached = { status, look, text }
     return text
   }
 }
 
-function isSameQueryResult(one: Look, other: Look): boolean {
+function isSameQueryResult(one: ServerQueryResult, other: ServerQueryResult): boolean {
   if (one.kind === 'observed' && other.kind === 'observed') return one.observation === other.observation
   return one.kind === other.kind
 }

@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { clientAddress } from '../access/access.ts'
-import { SENT_AHEAD_MAX } from './floods.ts'
+import { PIPELINED_REQUESTS_MAX } from './floods.ts'
 
 export interface ConnectionLimits {
   /** All clients together may have this many connections open. */
@@ -12,7 +12,7 @@ export interface ConnectionLimits {
 }
 
 /** These limits are far above what load balancers, monitoring and members need. */
-const LIMITS: ConnectionLimits = { all: 2_048, ofOneClient: 512, sentAhead: SENT_AHEAD_MAX }
+const LIMITS: ConnectionLimits = { all: 2_048, ofOneClient: 512, sentAhead: PIPELINED_REQUESTS_MAX }
 
 interface Connection {
   readonly socket: Socket

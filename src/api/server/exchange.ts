@@ -7,13 +7,13 @@ import type { MemberStatus, ReadingControl } from '../../ports/control.ts'
 import { type Client, clientAddress } from '../access/access.ts'
 import { denial, knownHosts } from '../access/guard.ts'
 import { isFromForeignPage } from '../access/web-page.ts'
-import { knownTarget, NO_BODY, type RequestBody, type Target } from '../request.ts'
+import { NO_BODY, parseTargetCached, type RequestBody, type Target } from '../request.ts'
 import { type ApiResponse, bare, errorPage, text, unsupportedMethod } from '../response.ts'
 import { findRoute, type ReadOnlySite, type Route } from '../routes.ts'
 import { headerList } from './headers.ts'
 import { LiveCall } from './live-call.ts'
-import { pour } from './pour.ts'
-import type { Service, Transport } from './service.ts'
+import { streamAnswer } from './pour.ts'
+import type { RestServerState, Service } from './service.ts'
 import { type WaitingAgent, waitingAnswer } from './waiting.ts'
 
 /* Takes one HTTP request from its route to its answer: size limits, access control, the body, the handler and the log line. */
@@ -24,7 +24,7 @@ import { type WaitingAgent, waitingAnswer } from './waiting.ts'
  */
 export type AnyService =
   | Service
-  | (Transport & { readonly agent: WaitingAgent })
+  | (RestServerState & { readonly agent: WaitingAgent })
   | (Service<ReadingControl> & Pick<ReadOnlySite, 'routes'>)
 
 /** An observer changes nothing, so it answers any other method with 405. */
@@ -80,7 +80,7 @@ function answerTo(
   const { method = '', url = '/' } = message
   if (url.length > REQUEST_LINE_MAX) return errorPage(414)
   if (message.rawHeaders.length > 2 * HEADERS_MAX) return errorPage(431)
-  const target = knownTarget(url)
+  const target = parseTargetCached(url)
   if ('routes' in service) {
     if (!READS.includes(method)) return text(405, READ_ONLY, [['Allow', READS.join(', ')]])
     const found = service.routes.get(target.path)
@@ -162,10 +162,10 @@ function clientOf({ socket }: IncomingMessage): Client {
 
 /** The TLS library counts a resumed session without a certificate as authorized, so this also checks that there is a certificate. */
 export function hasCertificate(socket: TLSSocket): boolean {
-  return socket.authorized && presented(socket)
+  return socket.authorized && hasPeerCertificate(socket)
 }
 
-export function presented(socket: TLSSocket): boolean {
+export function hasPeerCertificate(socket: TLSSocket): boolean {
   return Object.keys(socket.getPeerCertificate()).length > 0
 }
 
@@ -174,7 +174,7 @@ export function presented(socket: TLSSocket): boolean {
  * for keep-alive. Patroni would reuse them and does not retry on a stale one, which would make this member look dead in an election (spec
  * rest-api.md 2.2).
  */
-function isKeptAlive(request: IncomingMessage, { isStopping }: Transport): boolean {
+function isKeptAlive(request: IncomingMessage, { isStopping }: RestServerState): boolean {
   if (isStopping) return false
   const agent = request.headers['user-agent']
   return !agent?.startsWith('Patroni/') || request.headers.connection?.toLowerCase() === 'keep-alive'
@@ -188,7 +188,7 @@ function announcesBody({ headers }: IncomingMessage): boolean {
 async function readBody(
   message: IncomingMessage,
   { readsBody }: Pick<Route, 'readsBody'>,
-  service: Transport,
+  service: RestServerState,
 ): Promise<RequestBody | null> {
   if (!readsBody || !announcesBody(message)) return NO_BODY
   if (Number(message.headers['content-length'] ?? 0) > BODY_BYTES_MAX) return { kind: 'too-large' }
@@ -218,7 +218,7 @@ function internalErrorAnswer(
   request: IncomingMessage,
   remoteAddress: string | undefined,
   error: unknown,
-  { log }: Transport,
+  { log }: RestServerState,
 ): ApiResponse {
   // The client is gone, so there is nothing to log or to answer.
   if ((error as NodeJS.ErrnoException).code === 'ECONNRESET') return bare(400)
@@ -243,7 +243,7 @@ export function dateHeader(wallMs: number): string {
   return dateText
 }
 
-function send(request: IncomingMessage, response: ServerResponse, answer: ApiResponse, service: Transport): void {
+function send(request: IncomingMessage, response: ServerResponse, answer: ApiResponse, service: RestServerState): void {
   if (response.destroyed || response.headersSent) return
   const isBare = answer.shape === 'bare' || request.method === 'HEAD' || request.method === 'OPTIONS'
   const shown = isBare ? bare(answer.status) : answer
@@ -254,7 +254,7 @@ function send(request: IncomingMessage, response: ServerResponse, answer: ApiRes
   if (answer.reason) response.writeHead(answer.status, answer.reason, headers)
   else response.writeHead(answer.status, headers)
   if (shown.more) {
-    void pour(shown.more, response, service.clock)
+    void streamAnswer(shown.more, response, service.clock)
     return
   }
   response.end(shown.body)
@@ -266,7 +266,7 @@ function logRequest(
   remoteAddress: string | undefined,
   status: number,
   latencyMs: number,
-  { log }: Transport,
+  { log }: RestServerState,
 ): void {
   const target = (request.url ?? '').slice(0, LOGGED_TARGET_MAX)
   const line = `${request.method} ${target} HTTP/${request.httpVersion}`

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 
 /** A client may pipeline this many requests. The known clients pipeline none. */
-export const SENT_AHEAD_MAX = 16
+export const PIPELINED_REQUESTS_MAX = 16
 
 const VERSION = ' HTTP/1.'
 const [CR, LF] = [0x0d, 0x0a]
@@ -25,7 +25,7 @@ export function isFlood(piece: Buffer): boolean {
   for (let at = piece.indexOf(VERSION); at >= 0; at = piece.indexOf(VERSION, at + VERSION.length)) {
     const next = piece[at + VERSION.length + 1]
     if (next === CR || next === LF) lines += 1
-    if (lines > SENT_AHEAD_MAX) return true
+    if (lines > PIPELINED_REQUESTS_MAX) return true
   }
   return false
 }

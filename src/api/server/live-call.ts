@@ -8,7 +8,7 @@ import type { StatusText } from '../monitoring/status-text.ts'
 import type { Service } from './service.ts'
 
 /** The part of Node's `ServerResponse` that shows whether the client is gone. */
-export interface Wire {
+export interface ClientConnection {
   readonly destroyed: boolean
   once(event: 'close', listener: () => void): unknown
 }
@@ -20,11 +20,11 @@ export interface Wire {
 export class LiveCall<Control extends ReadingControl> implements Call<Control> {
   #status: MemberStatus | null
   readonly #service: Service<Control>
-  readonly #wire: Wire
+  readonly #wire: ClientConnection
   #abort: AbortController | null = null
 
   /** @param status `null`: it is taken when it is first read */
-  constructor(service: Service<Control>, status: MemberStatus | null, wire: Wire) {
+  constructor(service: Service<Control>, status: MemberStatus | null, wire: ClientConnection) {
     this.#status = status
     this.#service = service
     this.#wire = wire

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { Writable } from 'node:stream'
 import { test } from 'node:test'
 import { ManualClock } from '../testing/clocks.ts'
-import { pour } from './pour.ts'
+import { streamAnswer } from './pour.ts'
 
 async function* numbers(made: number[]): AsyncGenerator<string> {
   for (let i = 0; ; i += 1) {
@@ -15,7 +15,7 @@ test('a stream produces nothing more for a client that does not read, and finall
   const clock = new ManualClock()
   const made: number[] = []
   const client = new Writable({ highWaterMark: 3, write: () => {} })
-  const ended = pour(numbers(made), client, clock)
+  const ended = streamAnswer(numbers(made), client, clock)
   await clock.advance(29_000)
   assert.deepEqual([made, client.destroyed], [[0, 1, 2], false])
   await clock.advance(2_000)
@@ -37,6 +37,6 @@ test('a client that keeps reading gets every piece of a streamed answer, and its
     yield 'b'
     throw new Error('bug')
   }
-  await pour(failing(), client, new ManualClock())
+  await streamAnswer(failing(), client, new ManualClock())
   assert.deepEqual([taken, client.destroyed], [['a', 'b'], true])
 })

@@ -9,7 +9,7 @@ const UNREAD_MAX_MS = 30_000
  * Streams a long answer, such as the dashboard's live state, with backpressure. It ends with the source, or when the client is gone or has
  * long read nothing. It never rejects.
  */
-export async function pour(source: AsyncIterable<string>, response: Writable, clock: Clock): Promise<void> {
+export async function streamAnswer(source: AsyncIterable<string>, response: Writable, clock: Clock): Promise<void> {
   const gone = new AbortController()
   response.once('close', () => gone.abort())
   response.on('error', () => gone.abort())

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { clientAddress } from '../access/access.ts'
 import { type ApiResponse, errorPage, unsupportedMethod } from '../response.ts'
-import { type AnyService, dateHeader, presented, serve } from './exchange.ts'
+import { type AnyService, dateHeader, hasPeerCertificate, serve } from './exchange.ts'
 import { refuseFloods } from './floods.ts'
 import { printAnswer } from './print-answer.ts'
 import type { TlsMaterial } from './tls-material.ts'
@@ -81,7 +81,7 @@ function watchHandshakes(server: https.Server, { verifyClient }: TlsMaterial, { 
   if (verifyClient !== 'optional') return
   // If client certificates are optional, Node.js accepts a connection with an invalid one, so that connection is closed here (spec rest-api.md 4.1).
   server.prependListener('secureConnection', (socket: TLSSocket) => {
-    if (!presented(socket) || socket.authorized) return
+    if (!hasPeerCertificate(socket) || socket.authorized) return
     log.debug(
       `Client certificate of ${clientAddress(socket.remoteAddress)} refused: ${String(socket.authorizationError)}`,
     )

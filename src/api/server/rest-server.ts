@@ -17,7 +17,7 @@ import type { AnyService } from './exchange.ts'
 import { headerSettings } from './headers.ts'
 import { listen, parseListen } from './listen.ts'
 import { createProtocol, type Protocol } from './protocol.ts'
-import type { Service, Transport } from './service.ts'
+import type { RestServerState, Service } from './service.ts'
 import { loadTlsMaterial } from './tls-material.ts'
 import { UnreadAnswers } from './unread.ts'
 import type { WaitingAgent } from './waiting.ts'
@@ -53,7 +53,7 @@ export class RestServer {
     const { pageFile = installedPage(process.argv[1]) } = parts
     // Of the three kinds of `control`, only `matriarch observe` has a `reader`, and only a running agent has `status`.
     const { version } = 'reader' in control ? control.reader.status() : 'status' in control ? control.status() : control
-    const transport: Transport = {
+    const transport: RestServerState = {
       version,
       clock,
       log,

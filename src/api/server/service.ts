@@ -11,7 +11,7 @@ import type { HeaderSettings } from './headers.ts'
 import type { UnreadAnswers } from './unread.ts'
 
 /** The state of the REST server that all requests share. A reload replaces the configuration as a whole. */
-export interface Transport {
+export interface RestServerState {
   readonly version: string
   readonly clock: Clock
   readonly log: Log
@@ -34,7 +34,7 @@ export interface Transport {
 }
 
 /** Adds what the handlers need of the agent. */
-export interface Service<Control extends ReadingControl = AgentControl> extends Transport {
+export interface Service<Control extends ReadingControl = AgentControl> extends RestServerState {
   readonly control: Control
   readonly observer: Observer
   readonly statusText: StatusText

@@ -1,6 +1,6 @@
 import { version } from '../../cluster/keys/stored.ts'
 import { type ClusterView, viewFromKeys } from '../../cluster/keys/view.ts'
-import type { RoutingPicture } from '../../cluster/reports/routing.ts'
+import type { RoutingState } from '../../cluster/reports/routing.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
@@ -114,7 +114,7 @@ export function replicaSeen(changes: Partial<Observation> = {}): Observation {
 }
 
 /** The fake agent's answer to `GET /routing`. */
-export const ROUTING: RoutingPicture = {
+export const ROUTING: RoutingState = {
   seq: 'a-1',
   scope: 'demo',
   member: 'n1',
@@ -192,13 +192,13 @@ export function fakeAgent(
     dcs: dcs as Partial<Dcs> as Dcs,
     status: () => agent.current,
     routing: {
-      picture: async ({ router, since }) => {
+      pollRouting: async ({ router, since }) => {
         note('routing', { router, since })
         return ROUTING
       },
-      currentPicture: async () => ROUTING,
-      answer: ({ handover }) => handover === ROUTING.handover?.id,
-      arrive: () => {},
+      currentRouting: async () => ROUTING,
+      recordHoldAnswer: ({ handover }) => handover === ROUTING.handover?.id,
+      recordArrival: () => {},
       awaitArrivals: async (routers) => routers,
     },
     insight: {

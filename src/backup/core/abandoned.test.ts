@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { timeline } from '../../cluster/wal/timeline.ts'
-import { abandonedIn } from './abandoned.ts'
+import { harmfulWalIn } from './abandoned.ts'
 
 type ByTimeline<T> = Readonly<Record<number, T>>
 
@@ -13,7 +13,7 @@ function verdict(lastSegments: ByTimeline<number>, histories: ByTimeline<string>
   const mapOf = <T>(all: ByTimeline<T>) => Object.entries(all).map(([id, one]) => [timeline(Number(id)), one] as const)
   const runs = new Map(mapOf(lastSegments).map(([id, last]) => [id, [{ first: 1, last, archivedMs: 0 }]]))
   const archive = { segmentBytes: 2 ** 24, runs, histories: new Map(mapOf(histories)) }
-  return abandonedIn(archive, { timeline: timeline(3), history })
+  return harmfulWalIn(archive, { timeline: timeline(3), history })
 }
 
 test("a repository that has WAL outside the cluster's history, as a lost site leaves it, is refused whatever the number of that timeline is", () => {

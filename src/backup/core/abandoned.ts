@@ -10,7 +10,7 @@ import { parseTimelineHistory, type Timeline, type TimelineSwitch } from '../../
 import type { WalArchive } from './wal-archive.ts'
 
 /** The primary's timeline, and the text of its history file. */
-export interface Living {
+export interface CurrentHistory {
   readonly timeline: Timeline
   readonly history: string
 }
@@ -29,7 +29,7 @@ function switchesByNewTimeline(last: Timeline, history: string): ReadonlyMap<Tim
  * that began at the same position and with the same ID as the cluster's.
  * @returns a description of the abandoned WAL in the archive, or `null` if nothing is proved to be harmful
  */
-export function abandonedIn({ runs, histories, segmentBytes }: WalArchive, current: Living): string | null {
+export function harmfulWalIn({ runs, histories, segmentBytes }: WalArchive, current: CurrentHistory): string | null {
   const archived = [...runs.keys(), ...histories.keys()]
   const later = archived.find((one) => one > current.timeline)
   if (later !== undefined) return `it has timeline ${later}, and the cluster is on timeline ${current.timeline}`

@@ -1,5 +1,5 @@
 /*
- * Decides which backup or restore test is due, from the schedule and the contents of the repository. `mismatch` checks that the repository belongs to
+ * Decides which backup or restore test is due, from the schedule and the contents of the repository. `repositoryMismatch` checks that the repository belongs to
  * this cluster at all.
  */
 import {
@@ -60,7 +60,7 @@ export function dueBackup(
 }
 
 /** How long another host may take to make a backup that is due. */
-export const ELSEWHERE_MS = 12 * 3_600_000
+export const OTHER_HOST_GRACE_MS = 12 * 3_600_000
 
 /**
  * Whether a replica should make the backup that is due. Only WAL-G allows that, because pgBackRest must also read the primary's files. The leader
@@ -71,7 +71,7 @@ export function isLeftToStandby(plan: BackupPlan, repository: Repository, nowMs:
   const { backups } = repository
   if (!plan.isFromStandby || plan.isExternal || dueRepair(backups, null) !== null) return false
   const isDue = (atMs: number): boolean => dueBackup(plan, repository, atMs).kind === 'backup'
-  return isDue(nowMs) && !isDue(nowMs - ELSEWHERE_MS)
+  return isDue(nowMs) && !isDue(nowMs - OTHER_HOST_GRACE_MS)
 }
 
 /**
@@ -115,7 +115,7 @@ function commandForMessages(command: readonly string[]): string {
 }
 
 /** @returns the reason why the repository cannot take backups of this server, or `null` if it can */
-export function mismatch(
+export function repositoryMismatch(
   { database }: Repository,
   server: { readonly systemIdentifier: string | null; readonly major: string },
   {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
-import { backupForPoint, positionPoint, type RecoveryPoint, timelineLeftBefore } from './recovery-point.ts'
+import { backupForPoint, positionPoint, type RecoveryPoint, timelineAbandonedBefore } from './recovery-point.ts'
 import type { Backup } from './repository.ts'
 
 const at = (text: string): RecoveryPoint => positionPoint(text) ?? assert.fail(text)
@@ -28,6 +28,6 @@ test('a recovery to an LSN starts from the newest good backup that ends before t
 test('a target LSN after the point where a PITR forked the timeline is ambiguous, but an LSN after the fork of a failover is not', () => {
   const history = '1\t0/10\tno recovery target specified\n2\t0/30\tat restore point "x"\n'
   const facts = { histories: new Map([[timeline(3), history]]) }
-  assert.equal(timelineLeftBefore(facts, timeline(3), at('0/20')), null)
-  assert.equal(timelineLeftBefore(facts, timeline(3), at('0/40')), 2)
+  assert.equal(timelineAbandonedBefore(facts, timeline(3), at('0/20')), null)
+  assert.equal(timelineAbandonedBefore(facts, timeline(3), at('0/40')), 2)
 })

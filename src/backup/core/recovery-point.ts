@@ -38,7 +38,7 @@ export function backupForPoint(backups: readonly Backup[], point: RecoveryPoint)
  * Detects an ambiguous target. After a PITR, an LSN beyond the fork can exist both on the abandoned timeline and on the new one.
  * @returns the timeline that a PITR has abandoned at or before the LSN of `point`, or `null` if there is none
  */
-export function timelineLeftBefore(
+export function timelineAbandonedBefore(
   facts: Pick<TimelineFacts, 'histories'>,
   followed: Timeline,
   point: RecoveryPoint,

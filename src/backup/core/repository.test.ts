@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseBackupPlan } from '../../cluster/settings/backup-plan.ts'
-import { dueBackup, dueTest, mismatch } from './due.ts'
+import { dueBackup, dueTest, repositoryMismatch } from './due.ts'
 import { backupBefore, parseRepository, type Repository } from './repository.ts'
 import { backupFor, databaseFor } from './restorable.ts'
 
@@ -120,13 +120,19 @@ test('a restore to a time needs a backup that was complete by then and has no er
 test('a stanza of another version or another cluster is reported with the remedy', () => {
   const server = { systemIdentifier: '7720399824455700627', major: '15' }
   const tool = { name: 'pgbackrest', stanza: 'orders' } as const
-  assert.match(mismatch(read(), { ...server, major: '17' }, { ...tool, name: 'wal-g' }) ?? '', /a prefix of its own/)
-  assert.equal(mismatch(read(), server, tool), null)
-  assert.match(mismatch(read(), { ...server, major: '17' }, tool) ?? '', /--stanza=orders stanza-upgrade/)
+  assert.match(
+    repositoryMismatch(read(), { ...server, major: '17' }, { ...tool, name: 'wal-g' }) ?? '',
+    /a prefix of its own/,
+  )
+  assert.equal(repositoryMismatch(read(), server, tool), null)
+  assert.match(repositoryMismatch(read(), { ...server, major: '17' }, tool) ?? '', /--stanza=orders stanza-upgrade/)
   const command = ['env', 'KEY=secret', 'pgbackrest', '--config=/var/lib/o.conf']
   assert.match(
-    mismatch(read(), { ...server, major: '18' }, { ...tool, command }) ?? '',
+    repositoryMismatch(read(), { ...server, major: '18' }, { ...tool, command }) ?? '',
     /needs pgBackRest 2.55 or later.*: pgbackrest --config=\/var\/lib\/o.conf --no-online --stanza=orders stanza-upgrade$/,
   )
-  assert.match(mismatch(read(), { ...server, systemIdentifier: '7' }, tool) ?? '', /belongs to another cluster/)
+  assert.match(
+    repositoryMismatch(read(), { ...server, systemIdentifier: '7' }, tool) ?? '',
+    /belongs to another cluster/,
+  )
 })

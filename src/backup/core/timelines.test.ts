@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
-import { withInService } from '../../cluster/wal/pitr-reason.ts'
+import { withInServiceTime } from '../../cluster/wal/pitr-reason.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Backup } from './repository.ts'
 import { backupsLeadingTo, type TimelineFacts, timelineAt } from './timelines.ts'
@@ -33,14 +33,14 @@ test('if there were only failovers, a recovery to any time follows the newest ti
 test('a recovery to a given time follows the history that the cluster was on at that time', () => {
   // The cluster fails over. At 14:00 it is restored to the state of 11:00, and then fails over again. At 18:00 it is restored to the state of 13:00,
   // which is on the timeline that the first restore had abandoned.
-  const first = withInService(pitr(1, 11), at(14))
-  const second = withInService(failover(1) + pitr(2, 13), at(18))
+  const first = withInServiceTime(pitr(1, 11), at(14))
+  const second = withInServiceTime(failover(1) + pitr(2, 13), at(18))
   const facts = archive({ 2: failover(1), 3: first, 4: first + failover(3), 5: second })
   assert.deepEqual(chosen(facts, [10, 12, 13, 15, 17, 19, NEWEST]), [2, 2, 2, 4, 4, 5, 5])
 })
 
 test('a timeline that began with a restore to the end of an abandoned timeline is chosen only for times after that restore, unlike the timeline of a failover', () => {
-  const facts = archive({ 2: withInService(pitr(1, 11), at(14)), 3: withInService(failover(1), at(18)) })
+  const facts = archive({ 2: withInServiceTime(pitr(1, 11), at(14)), 3: withInServiceTime(failover(1), at(18)) })
   assert.deepEqual(chosen(facts, [12, 15, 19]), [1, 2, 3])
 })
 
@@ -51,7 +51,7 @@ test('if it was not recorded when a PITR was made, the backups before and after 
 })
 
 test('if the archive has a timeline from a PITR that the cluster is not on, the user must choose the timeline for any target after that PITR', () => {
-  const facts = archive({ 2: withInService(pitr(1, 11), at(14)) }, [backup(1, 9)], 1)
+  const facts = archive({ 2: withInServiceTime(pitr(1, 11), at(14)) }, [backup(1, 9)], 1)
   assert.equal(timelineAt(facts, at(12)), 1)
   for (const found of chosen(facts, [15, NEWEST])) assert.match(String(found), /^timeline 2 began with a recovery/)
 })

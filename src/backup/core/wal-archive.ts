@@ -13,7 +13,7 @@ export interface ArchivedFile {
 }
 
 /** Consecutive segments, by their numbers from the beginning of the WAL. */
-export interface Run {
+export interface ArchivedRun {
   readonly first: number
   readonly last: number
   /** When the last of the segments was archived. Nothing in them is newer, but all of it may be much older. */
@@ -24,7 +24,7 @@ export interface Run {
 export interface WalArchive {
   readonly segmentBytes: number
   /** The runs of each timeline, in ascending order. */
-  readonly runs: ReadonlyMap<Timeline, readonly Run[]>
+  readonly runs: ReadonlyMap<Timeline, readonly ArchivedRun[]>
   readonly histories: Histories
 }
 
@@ -41,7 +41,7 @@ export class ArchiveListing {
   /** The name and time of each history file. */
   readonly historyFiles: string[] = []
   readonly #segmentBytes: number
-  readonly #runs = new Map<Timeline, Run[]>()
+  readonly #runs = new Map<Timeline, ArchivedRun[]>()
 
   constructor(segmentBytes: number) {
     this.#segmentBytes = segmentBytes
@@ -61,18 +61,18 @@ export class ArchiveListing {
   }
 
   get runs(): WalArchive['runs'] {
-    return new Map([...this.#runs].map(([timeline, runs]) => [timeline, joined(runs)]))
+    return new Map([...this.#runs].map(([timeline, runs]) => [timeline, mergeRuns(runs)]))
   }
 }
 
 /** Sorts the runs, and merges those that touch or overlap. */
-export function joined(runs: readonly Run[]): readonly Run[] {
-  const all: Run[] = []
+export function mergeRuns(runs: readonly ArchivedRun[]): readonly ArchivedRun[] {
+  const all: ArchivedRun[] = []
   for (const run of runs.toSorted((a, b) => a.first - b.first)) append(all, run)
   return all
 }
 
-function append(runs: Run[], run: Run): void {
+function append(runs: ArchivedRun[], run: ArchivedRun): void {
   const before = runs.at(-1)
   if (!before || run.first < before.first || run.first > before.last + 1) runs.push(run)
   else

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lsn, printLsn } from '../../cluster/wal/lsn.ts'
-import { withInService } from '../../cluster/wal/pitr-reason.ts'
+import { withInServiceTime } from '../../cluster/wal/pitr-reason.ts'
 import { parseWindow, windowDocument, windowLines } from '../../cluster/wal/recovery-window.ts'
 import { timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { segmentName } from '../../cluster/wal/wal-segment.ts'
 import type { Backup } from './repository.ts'
 import { ArchiveListing, segmentBytesOf, type WalArchive } from './wal-archive.ts'
-import { type Present, reachesEnd, recoveryWindow, replayGoal, spansOf } from './window.ts'
+import { type PrimaryArchiveState, reachesEnd, recoveryWindow, replayGoal, spansOf } from './window.ts'
 
 const MB16 = 16 * 2 ** 20
 const name = (on: number, number: number, bytes = MB16): string => segmentName(timelineHex(timeline(on)), number, bytes)
@@ -36,7 +36,7 @@ function archive(
   return { segmentBytes: MB16, runs: listing.runs, histories }
 }
 
-const ARCHIVING: Present = { timeline: null, isArchiving: true }
+const ARCHIVING: PrimaryArchiveState = { timeline: null, isArchiving: true }
 /** Prints each interval of the recovery window as the labels of its backups, its last segment, and the reason why it ends. */
 const spans = (wal: WalArchive, backups: readonly Backup[], present = ARCHIVING): readonly string[] =>
   spansOf(wal, backups, present).map(
@@ -156,7 +156,7 @@ test('after a PITR, the window still includes the times on the abandoned timelin
     [1, 10, 14],
     [2, 5, 7],
   ] as const
-  const wal = archive(ranges, { 2: withInService(pitr, minute(16)) })
+  const wal = archive(ranges, { 2: withInServiceTime(pitr, minute(16)) })
   const backups = [backup(1, 2), backup(1, 12)]
   assert.deepEqual(spans(wal, backups), ['b2..8 gap', 'b12..14 restore', 'b2..7 open'])
   assert.equal(spansOf(wal, backups, ARCHIVING).at(-1)?.fromMs, minute(16) + 1000)

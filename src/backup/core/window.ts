@@ -16,7 +16,7 @@ import { segmentName, segmentNumber } from '../../cluster/wal/wal-segment.ts'
 import type { Backup } from './repository.ts'
 import { damagedSegments, soundBackups } from './sound.ts'
 import { switchesOf } from './timelines.ts'
-import { joined, type Run, type WalArchive } from './wal-archive.ts'
+import { type ArchivedRun, mergeRuns, type WalArchive } from './wal-archive.ts'
 
 /** Unbroken WAL, and the backups from which it can be replayed. */
 export interface Span {
@@ -42,7 +42,7 @@ export interface Span {
 type Ending = Pick<Span, 'end' | 'missing'>
 
 /** What is known of the primary. */
-export interface Present {
+export interface PrimaryArchiveState {
   /** If it is `null`, the newest timeline in the archive is used. */
   readonly timeline: Timeline | null
   readonly isArchiving: boolean
@@ -54,7 +54,7 @@ const SEARCHED_FOR_COMMIT = 8
 /** The WAL that a recovery to one timeline reads. The segment in which a timeline begins is read from that timeline. */
 class RecoveryPath {
   /** The ranges of consecutive segments that the archive has along this history, without the damaged ones. */
-  readonly runs: readonly Run[]
+  readonly runs: readonly ArchivedRun[]
   readonly #segmentBytes: number
   /** The newest segment that is known to have been finished. */
   readonly #lastFinished: number
@@ -79,7 +79,7 @@ class RecoveryPath {
       const number = segmentNumber(name, this.#segmentBytes) ?? 0
       if (this.name(number) !== name) return runs
       return runs.flatMap((run) => [...within(run, 0, number - 1), ...within(run, number + 1, run.last)])
-    }, joined(present))
+    }, mergeRuns(present))
   }
 
   name(number: number): string {
@@ -99,13 +99,13 @@ class RecoveryPath {
   }
 
   /** The run of consecutive segments that has all of the backup's own WAL. */
-  runOf(backup: Backup): Run | undefined {
+  runOf(backup: Backup): ArchivedRun | undefined {
     const own = this.segmentsOf(backup)
     return own ? this.runs.find(({ first, last }) => first <= own[0] && own[1] <= last) : undefined
   }
 
   /** Returns the first and last of the segments that are missing after a run, or `null` if the run reaches the end. */
-  holeAfter(run: Run): readonly [number, number] | null {
+  holeAfter(run: ArchivedRun): readonly [number, number] | null {
     const next = this.runs.find(({ first }) => first > run.last)
     return run.last >= this.#lastFinished ? null : [run.last + 1, next ? next.first - 1 : this.#lastFinished]
   }
@@ -115,7 +115,7 @@ class RecoveryPath {
   }
 }
 
-function within(run: Run, first: number, last: number): readonly Run[] {
+function within(run: ArchivedRun, first: number, last: number): readonly ArchivedRun[] {
   const cut = { ...run, first: Math.max(run.first, first), last: Math.min(run.last, last) }
   return cut.first <= cut.last ? [cut] : []
 }
@@ -128,7 +128,7 @@ function newestTimeline(archive: WalArchive, upTo: number | null): Timeline | nu
 }
 
 /** Returns everything that can be restored, oldest first. Each time is reached along the timeline that `timelineAt` chooses for it. */
-export function spansOf(archive: WalArchive, all: readonly Backup[], present: Present): readonly Span[] {
+export function spansOf(archive: WalArchive, all: readonly Backup[], present: PrimaryArchiveState): readonly Span[] {
   const spans: Span[] = []
   let tip = newestTimeline(archive, present.timeline)
   const isLive = present.isArchiving && (present.timeline ?? tip) === tip
@@ -179,7 +179,7 @@ function spansAlong(
   era: { readonly first: number; readonly sinceMs: number; readonly ending: Ending },
 ): readonly Span[] {
   const backups = soundBackups(all).filter(({ hasErrors }) => !hasErrors)
-  const byRun = new Map<Run | undefined, Backup[]>()
+  const byRun = new Map<ArchivedRun | undefined, Backup[]>()
   for (const backup of backups) {
     const run = lineage.runOf(backup)
     if (byRun.get(run)?.push(backup) === undefined) byRun.set(run, [backup])
@@ -217,7 +217,7 @@ export function reachesEnd(spans: readonly Span[]): boolean {
  * Returns the last whole second that can be restored. It is before the last commit, because PostgreSQL knows that it has reached a target time only
  * when it reads a commit after that time.
  */
-export function lastMoment(commitMs: number): number {
+export function lastRestorableMs(commitMs: number): number {
   return Math.floor((commitMs - 1) / 1000) * 1000
 }
 
@@ -229,7 +229,7 @@ export function recoveryWindow(spans: readonly Span[], lastCommits: ReadonlyMap<
     const { fromMs, end, missing } = span
     if (end === 'expired') continue
     const commitMs = lastCommits.get(span)
-    const untilMs = commitMs === undefined ? null : lastMoment(commitMs)
+    const untilMs = commitMs === undefined ? null : lastRestorableMs(commitMs)
     if (untilMs === null || untilMs >= fromMs) intervals.push({ fromMs, untilMs, isOpen: end === 'open' })
     if (missing !== null) gaps.push({ fromMs: untilMs, untilMs: spans[i + 1]?.fromMs ?? null, missing })
   }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Backup } from './repository.ts'
-import { type ClaimFacts, judgeClaim, WATCH_MS } from './writers.ts'
+import { type ClaimFacts, judgeRepositoryClaim, WATCH_MS } from './writers.ts'
 
 const HOUR = 3_600_000
 const USE = { lastWriteMs: 2 * HOUR, lowestTimeline: 1, highestTimeline: 3 }
@@ -11,7 +11,7 @@ const USED: ClaimFacts = {
   timelines: [1, 4],
   promotedMs: HOUR,
   isGuarded: false,
-  isPlaceByVersion: false,
+  isPathPerVersion: false,
   archiveTimeoutMs: HOUR / 2,
   unchangedMs: WATCH_MS,
   writers: [],
@@ -22,7 +22,7 @@ const USED: ClaimFacts = {
 
 function verdict(more: Partial<ClaimFacts>, isListed = true): string {
   const { use, ...facts } = { ...USED, ...more }
-  const claim = judgeClaim(isListed ? { ...facts, use: use ?? null } : facts)
+  const claim = judgeRepositoryClaim(isListed ? { ...facts, use: use ?? null } : facts)
   return claim.kind === 'refused' ? claim.reason : claim.kind
 }
 
@@ -71,7 +71,7 @@ test('a copied cluster whose archive_command archives nothing until the cluster 
 
 test("a copied cluster that was refused its source's repository before a major upgrade is also refused the empty storage prefix for the new version, until backup.take_over is set to a time after that refusal", () => {
   const mark = { id: 'ours', forkedAbove: 0, upgradedRefusedMs: 2 * HOUR }
-  const upgraded = { mark, repository: { backups: [] }, use: null, isPlaceByVersion: true }
+  const upgraded = { mark, repository: { backups: [] }, use: null, isPathPerVersion: true }
   assert.match(verdict({ ...upgraded, takeOverMs: HOUR }), /refused this cluster before the upgrade/)
   assert.equal(verdict({ ...upgraded, takeOverMs: 3 * HOUR }), 'unused')
 })

@@ -39,7 +39,7 @@ export interface Claimant {
 export interface ClaimFacts extends Claimant {
   readonly repository: Pick<Repository, 'backups'>
   /** The repository's location depends on the major version, as WAL-G's prefix does. */
-  readonly isPlaceByVersion: boolean
+  readonly isPathPerVersion: boolean
   /** The IDs of the clusters that the repository lists as writers, and the bids by which other clusters ask to be listed. */
   readonly writers: readonly string[]
   /** The time in `backup.take_over`, by which the user declares that the former writer is gone. */
@@ -57,7 +57,7 @@ export interface ClaimFacts extends Claimant {
  * - `unused`, `taken over`: it may be added as a writer, because the repository has had none, or because the former one is gone.
  * - `needs listing`: the caller has to list the WAL archive and ask again with `use`.
  */
-export type Claim =
+export type WriterVerdict =
   | { readonly kind: 'listed' | 'unused' | 'taken over' | 'needs listing' }
   /** `untilMs` is the time at which the refusal ends, if the repository stays as it is. */
   | { readonly kind: 'refused'; readonly reason: string; readonly untilMs?: number }
@@ -70,7 +70,7 @@ const USUAL_TIMEOUT_MS = 1_800_000
 /** Before a takeover, this agent must itself have seen the repository unchanged for this long. */
 export const WATCH_MS = 65_000
 
-export function judgeClaim(facts: ClaimFacts): Claim {
+export function judgeRepositoryClaim(facts: ClaimFacts): WriterVerdict {
   const { mark, repository, writers, use, isGuarded } = facts
   if (writers.includes(mark.id)) return { kind: 'listed' }
   const hasOwner = writers.length > 0 || repository.backups.length > 0
@@ -81,7 +81,7 @@ export function judgeClaim(facts: ClaimFacts): Claim {
   if (hasOwner || !isOnlyOwnWal) return judgeTakeOver(facts)
   // After a major upgrade WAL-G's prefix is new and empty. If this cluster was refused before the upgrade, that prefix is the one which its source
   // will use after its own upgrade.
-  const isSourcesFuturePrefix = facts.isPlaceByVersion && (mark.upgradedRefusedMs ?? 0) > (facts.takeOverMs ?? 0)
+  const isSourcesFuturePrefix = facts.isPathPerVersion && (mark.upgradedRefusedMs ?? 0) > (facts.takeOverMs ?? 0)
   return isSourcesFuturePrefix
     ? refused(
         `it refused this cluster before the upgrade. First ${USE_OWN_REPOSITORY}, then set backup.take_over to the present time`,
@@ -93,7 +93,7 @@ export function judgeClaim(facts: ClaimFacts): Claim {
  * A used repository is taken over only if its former writer was declared gone, has written nothing since, has no timeline that collides with this
  * cluster's, and has been silent for long enough.
  */
-function judgeTakeOver(facts: ClaimFacts): Claim {
+function judgeTakeOver(facts: ClaimFacts): WriterVerdict {
   const { mark, repository, nowMs, use, timelines } = facts
   // For a promoted standby cluster, the promotion serves in place of `backup.take_over`: the former primary cluster counts as gone from `QUIET_MS`
   // after it. That margin is needed because, in a swap of sites, the former primary's last WAL can reach the archive shortly after the promotion.
@@ -137,7 +137,7 @@ function hasLastWriterEnded({ endedWriter, repository, use }: ClaimFacts): boole
   return repository.backups.some(({ label }) => label === endedWriter.backup)
 }
 
-function refused(detail: string, untilMs?: number): Claim {
+function refused(detail: string, untilMs?: number): WriterVerdict {
   const reason = `this cluster is a copy, and the repository is another cluster's: ${detail}`
   return { kind: 'refused', reason, ...(untilMs === undefined ? {} : { untilMs }) }
 }

@@ -61,7 +61,7 @@ function member(t: TestContext, script: string | null, shared: JsonObject = STOR
     folder,
     file,
     step: (step: string, isGuarded = true) =>
-      keeper.step({ step, storage: STORAGE, config_dir: folder }, isGuarded, t.signal),
+      keeper.runSetupStep({ step, storage: STORAGE, config_dir: folder }, isGuarded, t.signal),
     configured: async (more: JsonObject = {}): Promise<string | undefined> => {
       Object.assign(facts, { plan: parseBackupPlan({ ...section, ...more }) })
       await tasks.run('backupStorage')
@@ -115,14 +115,14 @@ test("storage settings from backups --setup go into pgBackRest's file only once 
   assert.deepEqual(await retention({ keep_full: 4 }), ['full=4'])
   assert.deepEqual(await retention({ keep_days: 30 }), ['full-type=time', 'full=30'])
   assert.equal(await retention({ keep_full: 4, keep_days: 30 }), null)
-  assert.ok(keeper.serves(facts.plan))
+  assert.ok(keeper.isConfiguredFor(facts.plan))
 })
 
 test('a member refuses storage settings from another member if they do not match the storage ID in the DCS', async (t) => {
   const other = { ...STORAGE, s3: { ...S3, endpoint: '127.0.0.1:2' } }
   const { keeper, facts, file, configured } = member(t, standIn(`echo '${WITH_STANZA}'`), other)
   assert.match((await configured()) ?? '', /no other member hands over the repository's settings \(n2: status 200\)$/)
-  assert.ok(!existsSync(file) && !keeper.serves(facts.plan))
+  assert.ok(!existsSync(file) && !keeper.isConfiguredFor(facts.plan))
 })
 
 test('a member that joins later and finds no stanza in its storage reports that the storage is not shared, and does not configure pgBackRest', async (t) => {

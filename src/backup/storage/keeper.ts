@@ -20,7 +20,13 @@ import {
 } from '../core/storage.ts'
 import type { BackupSource } from '../tools/port.ts'
 import { fileObstacle, installedStorage, storageId, writeStorage } from './file.ts'
-import { findMarks, leaveMark, removeMark, type Trial, tryRepository } from './trial.ts'
+import {
+  checkSharingMarkers,
+  type RepositoryTrial,
+  removeSharingMarker,
+  tryRepository,
+  writeSharingMarker,
+} from './trial.ts'
 
 /**
  * `matriarchctl backups --setup` must put the same repository settings, with their secrets, on every member, but the DCS must not hold secrets. So
@@ -76,7 +82,7 @@ export class StorageKeeper implements BackupStorageApi {
   }
 
   /** Whether this member's pgBackRest configuration is the one that `plan` needs, or the agent does not manage that file. */
-  serves(plan: BackupPlan | null): boolean {
+  isConfiguredFor(plan: BackupPlan | null): boolean {
     return managedFile(plan) === null || plan?.storageId === this.#installedId
   }
 
@@ -168,7 +174,7 @@ export class StorageKeeper implements BackupStorageApi {
    * - `create`: creates the stanza, on the leader only.
    * - `offer`: checks that this member sees the stanza, and keeps the settings in memory.
    */
-  async step(request: JsonObject, isGuarded: boolean, signal: AbortSignal): Promise<JsonObject | string> {
+  async runSetupStep(request: JsonObject, isGuarded: boolean, signal: AbortSignal): Promise<JsonObject | string> {
     const { scope, plan, source, systemIdentifier, timeline } = this.#parts.facts()
     const storage = parseStorage(request['storage'])
     if (typeof storage === 'string') return storage
@@ -188,19 +194,19 @@ export class StorageKeeper implements BackupStorageApi {
     return refusal ?? (storageId({ ...storage, salt }) === this.#installedId ? { salt } : {})
   }
 
-  async #step({ step, members }: JsonObject, trial: Trial, signal: AbortSignal): Promise<string | null> {
+  async #step({ step, members }: JsonObject, trial: RepositoryTrial, signal: AbortSignal): Promise<string | null> {
     const { name } = this.#parts.facts()
     switch (textForm(step)) {
       case 'check':
         return (
           (await this.#parts.conflict(trial.file, signal)) ??
           (await tryRepository(trial, 'optional', signal)) ??
-          leaveMark(trial, name)
+          writeSharingMarker(trial, name)
         )
       case 'compare':
-        return findMarks(trial, Array.isArray(members) ? textItems(members) : [])
+        return checkSharingMarkers(trial, Array.isArray(members) ? textItems(members) : [])
       case 'clean':
-        return removeMark(trial, name)
+        return removeSharingMarker(trial, name)
       case 'create':
         return tryRepository(trial, 'created', signal)
       case 'offer': {

@@ -9,7 +9,7 @@ import { timeline } from '../../cluster/wal/timeline.ts'
 import { commandWith, type Storage } from '../core/storage.ts'
 import { pgBackRest } from '../tools/pgbackrest.ts'
 import { writeStorage } from './file.ts'
-import { type Trial, tryRepository } from './trial.ts'
+import { type RepositoryTrial, tryRepository } from './trial.ts'
 
 const skip = withoutPgBackRest(await postgresBinDir())
 
@@ -27,7 +27,7 @@ test('the storage check of a promoted site refuses a repository into which the f
   const push = [...commandWith(file), `--stanza=${stanza}`, 'archive-push %p'].join(' ')
   await east.configure(`archive_mode = on\narchive_command = '${push}'\n`)
   await east.start()
-  const trialOn = ({ root, dataDir, socketDir, port }: TestCluster, on: number): Trial => {
+  const trialOn = ({ root, dataDir, socketDir, port }: TestCluster, on: number): RepositoryTrial => {
     const source = { dataDir, socketDir, port: String(port), user: 'postgres', password: null }
     return {
       storage,

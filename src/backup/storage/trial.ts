@@ -12,17 +12,17 @@ import { putFile } from '../../files/put-file.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import { RepositoryClaim, readClaimant } from '../claim.ts'
-import { abandonedIn } from '../core/abandoned.ts'
+import { harmfulWalIn } from '../core/abandoned.ts'
 import type { Repository } from '../core/repository.ts'
 import { commandWith, locationOf, type Storage, secretsOf } from '../core/storage.ts'
 import { supportOf } from '../core/tool-versions.ts'
 import { ArchiveListing, segmentBytesOf } from '../core/wal-archive.ts'
 import { pgBackRest } from '../tools/pgbackrest.ts'
-import { type BackupSource, type BackupTool, QUESTION_LIMIT_MS } from '../tools/port.ts'
+import { type BackupSource, type BackupTool, REPOSITORY_QUERY_LIMIT_MS } from '../tools/port.ts'
 import { fileObstacle, storageId, withTrialFile } from './file.ts'
 
 /** A backup location as one member would use it. Each check in this file returns why the member cannot use it, or `null` if it can. */
-export interface Trial {
+export interface RepositoryTrial {
   readonly storage: Storage
   readonly file: string
   readonly stanza: string
@@ -42,7 +42,7 @@ const OLDEST_MINOR = 41
  * @param stanzaIs whether the stanza has to exist. With `created`, this call creates a missing one
  */
 export async function tryRepository(
-  trial: Trial,
+  trial: RepositoryTrial,
   stanzaIs: 'optional' | 'created' | 'required',
   signal: AbortSignal,
 ): Promise<string | null> {
@@ -70,13 +70,13 @@ export async function tryRepository(
     if (stanzaIs === 'optional') return null
     const made = await tool.createStanza?.(source, signal)
     if (made?.kind === 'failed') return `pgBackRest cannot create the stanza ${stanza}: ${made.reason}`
-    return claimant && claim?.kind !== 'listed' ? ownership.enter(tool, claimant.mark.id, signal) : null
+    return claimant && claim?.kind !== 'listed' ? ownership.registerAsWriter(tool, claimant.mark.id, signal) : null
   }).catch((error: Error) => `the agent cannot write into ${dirname(file)} (see --config-dir): ${error.message}`)
   return failure && secretsOf(storage).reduce((text, secret) => text.replaceAll(secret, '***'), failure)
 }
 
 async function toolObstacle(dataDir: string, signal: AbortSignal): Promise<string | null> {
-  const versionOutput = await runTool(['pgbackrest', 'version'], { limitMs: QUESTION_LIMIT_MS, signal })
+  const versionOutput = await runTool(['pgbackrest', 'version'], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal })
   if (versionOutput.kind === 'failed')
     return `pgBackRest does not run: ${versionOutput.reason}. Install the package pgbackrest`
   const [version = '', major, minor] = /(\d+)\.(\d+)(?:\.\d+)?/.exec(versionOutput.output) ?? []
@@ -89,7 +89,10 @@ async function toolObstacle(dataDir: string, signal: AbortSignal): Promise<strin
   return isRecent ? null : `pgBackRest is ${version}: expected 2.${OLDEST_MINOR} or later`
 }
 
-function whyUnusable({ problem, database }: Repository, { storage, stanza, systemIdentifier }: Trial): string | null {
+function whyUnusable(
+  { problem, database }: Repository,
+  { storage, stanza, systemIdentifier }: RepositoryTrial,
+): string | null {
   if (problem !== null) return unreadable(storage, problem)
   return database && systemIdentifier !== null && database.systemIdentifier !== systemIdentifier
     ? `${locationOf(storage)} has the backups of another cluster named ${stanza}: their system identifier is ${database.systemIdentifier}, not ${systemIdentifier}. Choose another path`
@@ -100,7 +103,7 @@ function whyUnusable({ problem, database }: Repository, { storage, stanza, syste
 async function whyArchiveHasAbandonedWal(
   tool: BackupTool,
   repository: Repository,
-  { storage, source, timeline }: Trial,
+  { storage, source, timeline }: RepositoryTrial,
   signal: AbortSignal,
 ): Promise<string | null> {
   if (timeline === undefined || !repository.database) return null
@@ -114,7 +117,7 @@ async function whyArchiveHasAbandonedWal(
   if (typeof histories === 'string') return unreadable(storage, histories)
   // The first timeline has no history file.
   const history = await readFile(join(folder, historyFileName(timeline)), 'utf8').catch(() => '')
-  const found = abandonedIn({ segmentBytes, runs: listing.runs, histories }, { timeline, history })
+  const found = harmfulWalIn({ segmentBytes, runs: listing.runs, histories }, { timeline, history })
   return (
     found &&
     `${locationOf(storage)} has abandoned WAL, which can crash a member that restores it: ${found}. Choose a new, empty location`
@@ -136,7 +139,7 @@ const NOT_SHARED = 'is not the same storage on every member'
  * The path of the file by which the members check that they share the backup directory. Its name depends only on the stanza and the member, so
  * that a later run replaces what a killed run has left.
  */
-function markerPath({ storage, stanza }: Trial, member: string): string {
+function markerPath({ storage, stanza }: RepositoryTrial, member: string): string {
   const name = createHash('sha256').update(`${stanza}/${member}`).digest('hex').slice(0, 16)
   return join(storage.path, `.matriarch-setup-${name}`)
 }
@@ -145,7 +148,7 @@ function markerPath({ storage, stanza }: Trial, member: string): string {
  * Writes a file into the backup directory, for the other members to find. A missing directory is not created, because an empty mount point would
  * then become a local repository.
  */
-export async function leaveMark(trial: Trial, member: string): Promise<string | null> {
+export async function writeSharingMarker(trial: RepositoryTrial, member: string): Promise<string | null> {
   const { storage, source } = trial
   if (storage.s3) return null
   try {
@@ -159,7 +162,7 @@ export async function leaveMark(trial: Trial, member: string): Promise<string | 
 }
 
 /** Checks that the file which each of these members has written into the backup directory can be read here. */
-export async function findMarks(trial: Trial, members: readonly string[]): Promise<string | null> {
+export async function checkSharingMarkers(trial: RepositoryTrial, members: readonly string[]): Promise<string | null> {
   const { storage } = trial
   const missing: string[] = []
   for (const member of storage.s3 ? [] : members)
@@ -169,7 +172,7 @@ export async function findMarks(trial: Trial, members: readonly string[]): Promi
     : `${storage.path} ${NOT_SHARED}: a file written by ${missing.join(', ')} cannot be read here. Mount one shared file system there, or use S3`
 }
 
-export async function removeMark(trial: Trial, member: string): Promise<null> {
+export async function removeSharingMarker(trial: RepositoryTrial, member: string): Promise<null> {
   if (!trial.storage.s3) await rm(markerPath(trial, member), { force: true })
   return null
 }

@@ -55,7 +55,7 @@ async function scene(t: TestContext) {
     )
     assert.deepEqual(outcome, { kind: 'good' })
     assert.deepEqual(await by.histories(await read(by), null, t.signal), new Map())
-    assert.deepEqual(await by.noteTest(backup, { atMs: 1000, problem: null }, t.signal), DONE)
+    assert.deepEqual(await by.recordTest(backup, { atMs: 1000, problem: null }, t.signal), DONE)
   }
   return { cluster, authority, command, configure, source, tool, read, restoresNewest }
 }

@@ -14,7 +14,7 @@ import { backupLogReader } from './pgbackrest-progress.ts'
 import {
   type BackupSource,
   type BackupTool,
-  QUESTION_LIMIT_MS,
+  REPOSITORY_QUERY_LIMIT_MS,
   type RecoveryEnd,
   type RestoreOutcome,
   TRANSFER_LIMIT_MS,
@@ -50,7 +50,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
         verb,
         `archive/${stanza}/${database?.version}-${databaseId}${path}`,
       ],
-      { limitMs: QUESTION_LIMIT_MS, signal },
+      { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal },
     )
   return {
     name: 'pgbackrest',
@@ -60,7 +60,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
     writers: pgBackRestWriters(command, stanza),
     async list(signal, major) {
       const outcome = await run([...quiet, INFO_IO_TIMEOUT, '--output=json', 'info'], {
-        limitMs: QUESTION_LIMIT_MS,
+        limitMs: REPOSITORY_QUERY_LIMIT_MS,
         signal,
       })
       if (outcome.kind === 'failed') return { kind: 'unknown', reason: outcome.reason }
@@ -91,14 +91,14 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
       const listed = names.length === 0 ? DONE : await runInArchive(repository, 'repo-ls', '', signal)
       if (listed.kind === 'failed') return listed
       for (const name of names.filter((one) => !listed.output.includes(one))) {
-        const pushed = await run([...quiet, ...PUSH_NOW, pathOf(name)], { limitMs: QUESTION_LIMIT_MS, signal })
+        const pushed = await run([...quiet, ...PUSH_NOW, pathOf(name)], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal })
         if (pushed.kind === 'failed') return pushed
       }
       return DONE
     },
     createStanza: async (source, signal, how = 'create') =>
       run([...quiet, ...serverOptions(source), `stanza-${how}`], {
-        limitMs: 2 * QUESTION_LIMIT_MS,
+        limitMs: 2 * REPOSITORY_QUERY_LIMIT_MS,
         signal,
         env: { ...password(source), ...(await sessionEnvironmentOf(source.dataDir)) },
       }),
@@ -137,9 +137,9 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
         ],
         { limitMs: TRANSFER_LIMIT_MS, signal, inBackground: true },
       ).then(lockAsRefusal),
-    noteTest: (backup, test, signal) =>
+    recordTest: (backup, test, signal) =>
       run([...quiet, ...setOptions(backup), `--annotation=${TEST_ANNOTATION}=${printTest(test)}`, 'annotate'], {
-        limitMs: QUESTION_LIMIT_MS,
+        limitMs: REPOSITORY_QUERY_LIMIT_MS,
         signal,
       }),
   }

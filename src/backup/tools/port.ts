@@ -91,10 +91,10 @@ export interface BackupTool {
   /** Restores into an empty or missing directory. A server that is started on it ends recovery by itself and archives nothing. */
   restore(request: RestoreRequest, signal: AbortSignal): Promise<RestoreOutcome>
   /** Stores the result of a restore test with the backup. */
-  noteTest(backup: WhichBackup, test: NonNullable<Backup['test']>, signal: AbortSignal): Promise<ToolOutcome>
+  recordTest(backup: WhichBackup, test: NonNullable<Backup['test']>, signal: AbortSignal): Promise<ToolOutcome>
 }
 
 /** The time limit for a query of the repository. */
-export const QUESTION_LIMIT_MS = 60_000
+export const REPOSITORY_QUERY_LIMIT_MS = 60_000
 /** The time limit for making or restoring a backup. */
 export const TRANSFER_LIMIT_MS = 7 * 86_400_000

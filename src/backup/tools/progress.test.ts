@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Amount } from '../../cluster/reports/work-progress.ts'
 import { systemClock } from '../../system/clock.ts'
-import { restoreWatched } from '../restore-progress.ts'
+import { restoreWithProgress } from '../restore-progress.ts'
 import { pgBackRest } from './pgbackrest.ts'
 import { backupLogReader } from './pgbackrest-progress.ts'
 import { WalG } from './wal-g.ts'
@@ -60,7 +60,7 @@ test('a restore reports the bytes in its directory and its tablespaces against t
   } as const
   const enough = new AbortController()
   let last: unknown
-  await restoreWatched(
+  await restoreWithProgress(
     pgBackRest(['sh', '-c', script, into], 's'),
     { into, backup, until: { kind: 'newest' } },
     {

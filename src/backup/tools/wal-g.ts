@@ -25,7 +25,7 @@ import { type ArchiveFiles, walGFiles } from './archive-files.ts'
 import {
   type BackupSource,
   type BackupTool,
-  QUESTION_LIMIT_MS,
+  REPOSITORY_QUERY_LIMIT_MS,
   type RecoveryEnd,
   type RepositoryOutcome,
   type RestoreOutcome,
@@ -148,11 +148,15 @@ export class WalG implements BackupTool {
     return fetched
   }
 
-  async noteTest({ label }: WhichBackup, test: NonNullable<Backup['test']>, signal: AbortSignal): Promise<ToolOutcome> {
+  async recordTest(
+    { label }: WhichBackup,
+    test: NonNullable<Backup['test']>,
+    signal: AbortSignal,
+  ): Promise<ToolOutcome> {
     const earlier = Object.entries(await this.#readTestResults(signal)).slice(-TESTS_MAX)
     const input = JSON.stringify({ ...Object.fromEntries(earlier), [label]: printTest(test) })
     const words = ['st', 'put', '--force', '--no-compress', '--no-encrypt', '--read-stdin', TESTS_FILE]
-    return runTool([...this.#command, ...words], { limitMs: QUESTION_LIMIT_MS, signal, input })
+    return runTool([...this.#command, ...words], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal, input })
   }
 
   /**
@@ -164,7 +168,7 @@ export class WalG implements BackupTool {
     if (names.kind === 'failed') return names
     const all = await this.#ask(['backup-list', '--json', '--detail'], signal)
     if (all.kind === 'done') return all
-    const limited = AbortSignal.any([signal, AbortSignal.timeout(5 * QUESTION_LIMIT_MS)])
+    const limited = AbortSignal.any([signal, AbortSignal.timeout(5 * REPOSITORY_QUERY_LIMIT_MS)])
     const entries: string[] = []
     for (const name of backupNames(names.output)) {
       const one = await this.#ask(['st', 'cat', `basebackups_005/${name}/metadata.json`], limited)
@@ -193,7 +197,7 @@ export class WalG implements BackupTool {
   }
 
   #ask(words: readonly string[], signal: AbortSignal): Promise<ToolOutcome> {
-    return runTool([...this.#command, ...words], { limitMs: QUESTION_LIMIT_MS, signal })
+    return runTool([...this.#command, ...words], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal })
   }
 
   #transfer(

@@ -63,7 +63,7 @@ export function withOtherSite(dynamic: JsonObject, addresses: readonly string[])
  * Converts the configuration for use in the other site. In its `pg_hba` rules, `addresses` become the cluster's own hosts, and the present hosts
  * become the other site.
  */
-export function fromOtherSite(dynamic: JsonObject, addresses: readonly string[]): JsonObject {
+export function configForOtherSite(dynamic: JsonObject, addresses: readonly string[]): JsonObject {
   const hosts = hostsIn(rulesIn(dynamic))
   const rules = rulesIn(dynamic).flatMap((rule) => {
     const host = hosts.find((address) => isFor(rule, address))

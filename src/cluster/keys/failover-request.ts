@@ -66,7 +66,7 @@ export function printFailoverRequest(request: Omit<FailoverRequest, 'version'>):
 }
 
 /** @returns `null` if the key is missing or blank, which is its usual state */
-export function pending(request: FailoverRequest | null): FailoverRequest | null {
+export function pendingRequest(request: FailoverRequest | null): FailoverRequest | null {
   return request && (request.leader || request.candidate) ? request : null
 }
 
@@ -74,7 +74,7 @@ export type FailoverAction = 'switchover' | 'manual failover' | 'failover'
 
 /** Messages call the action by this name. A plain `failover` is an automatic one, without a request. */
 export function actionName(request: FailoverRequest | null): FailoverAction {
-  const asked = pending(request)
+  const asked = pendingRequest(request)
   if (!asked) return 'failover'
   return asked.leader ? 'switchover' : 'manual failover'
 }

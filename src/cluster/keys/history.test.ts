@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lsn } from '../wal/lsn.ts'
 import { parseTimelineHistory, timeline } from '../wal/timeline.ts'
-import { clusterTimeline, parseHistory, printHistory, sharedWalEnd, withPassedOver } from './history.ts'
+import { clusterTimeline, parseHistory, printHistory, sharedWalEnd, withSkippedTimelines } from './history.ts'
 import { version } from './stored.ts'
 
 const stored = (text: string) => parseHistory({ text, version: version('1'), session: null })
@@ -40,8 +40,8 @@ test('a server on a former timeline shares the WAL of the cluster only up to the
 test("a server that left a timeline at another LSN than the cluster did shares the cluster's WAL only up to the lower of the two LSNs", () => {
   const history = stored('[[1,300,"why"],[2,300,"passed over"]]')
   const left = (at: number) => [{ timeline: timeline(1), switchpoint: lsn(at), reason: 'why' }]
-  const shared = (cameBy: ReturnType<typeof left> | null): number =>
-    sharedWalEnd(history, timeline(2), lsn(900), cameBy)
+  const shared = (timelineSwitches: ReturnType<typeof left> | null): number =>
+    sharedWalEnd(history, timeline(2), lsn(900), timelineSwitches)
   assert.equal(shared(null), 300)
   assert.equal(shared(left(200)), 200)
   assert.equal(shared(left(400)), 300)
@@ -51,7 +51,7 @@ test("a server that left a timeline at another LSN than the cluster did shares t
 test('skipped timeline numbers appear in the history as timelines without WAL', () => {
   const one = (number: number, at: number) => ({ timeline: timeline(number), switchpoint: lsn(at), reason: 'why' })
   const numbers = (current: number, ...switches: ReturnType<typeof one>[]): (readonly [number, number])[] =>
-    withPassedOver(switches, timeline(current)).map((line) => [line.timeline, line.switchpoint])
+    withSkippedTimelines(switches, timeline(current)).map((line) => [line.timeline, line.switchpoint])
   assert.deepEqual(numbers(3, one(1, 100), one(2, 200)), [
     [1, 100],
     [2, 200],
@@ -89,11 +89,11 @@ test("after a PITR to before a failover, servers on either earlier timeline shar
   for (const [own, position, shared] of cases)
     assert.equal(sharedWalEnd(stored(text), timeline(own), lsn(position)), shared, `timeline ${own} at ${position}`)
   assert.equal(JSON.stringify(printHistory(stored(text)?.records ?? [])), text)
-  const cameBy = parseTimelineHistory('1\t0/1F4\twhy\n2\t0/C8\tbefore')
+  const timelineSwitches = parseTimelineHistory('1\t0/1F4\twhy\n2\t0/C8\tbefore')
   assert.deepEqual(
-    withPassedOver(cameBy, timeline(4)).map(({ switchpoint }) => switchpoint),
+    withSkippedTimelines(timelineSwitches, timeline(4)).map(({ switchpoint }) => switchpoint),
     [500, 200, 200],
   )
   for (const key of [text, '[[1,500,"why"]]'])
-    assert.equal(sharedWalEnd(stored(key), timeline(3), lsn(900), cameBy), 900, key)
+    assert.equal(sharedWalEnd(stored(key), timeline(3), lsn(900), timelineSwitches), 900, key)
 })

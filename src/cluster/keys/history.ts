@@ -6,7 +6,7 @@ import { type Json, parseJson } from '../text/json.ts'
 import { type Lsn, parseLsn } from '../wal/lsn.ts'
 import {
   asWritten,
-  MOST_PASSED_OVER,
+  MAX_SKIPPED_TIMELINES,
   parseTimeline,
   type Timeline,
   type TimelineSwitch,
@@ -84,7 +84,7 @@ const SKIPPED_REASON = 'passed over, the number may be in use elsewhere'
  * Whether the cluster skipped the timeline number `own`. A server on that timeline has diverged at any position, because the cluster was never on
  * it.
  */
-export function isPassedOver(history: History | null, own: number | null): boolean {
+export function isSkippedTimeline(history: History | null, own: number | null): boolean {
   return history?.records?.some((record) => record.timeline === own && record.reason === SKIPPED_REASON) ?? false
 }
 
@@ -99,10 +99,13 @@ export function parentTimeline(history: History | null, current: Timeline): Time
  * that ended where it began. Without those added lines, the history of a timeline 3 that forked from 1 would look like the history of timeline 2,
  * and a server that really is on 2 would seem to be on the cluster's own timeline.
  */
-export function withPassedOver(switches: readonly TimelineSwitch[], current: Timeline): readonly TimelineSwitch[] {
+export function withSkippedTimelines(
+  switches: readonly TimelineSwitch[],
+  current: Timeline,
+): readonly TimelineSwitch[] {
   return asWritten(switches).flatMap((one, i) => {
     const count = (switches[i + 1]?.timeline ?? current) - one.timeline - 1
-    if (count <= 0 || count > MOST_PASSED_OVER) return [one]
+    if (count <= 0 || count > MAX_SKIPPED_TIMELINES) return [one]
     const skipped = Array.from({ length: count }, (_, k) => timeline(one.timeline + 1 + k))
     return [
       one,

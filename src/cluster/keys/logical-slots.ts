@@ -60,7 +60,7 @@ export function isUpgradeSlot(name: string): boolean {
 }
 
 /** Reads own properties only, because a slot may be called `constructor`. */
-export function ofSlot<T>(bySlot: Readonly<Record<string, T>> | null | undefined, name: string): T | undefined {
+export function entryForSlot<T>(bySlot: Readonly<Record<string, T>> | null | undefined, name: string): T | undefined {
   return bySlot && Object.hasOwn(bySlot, name) ? bySlot[name] : undefined
 }
 
@@ -68,13 +68,13 @@ export function ofSlot<T>(bySlot: Readonly<Record<string, T>> | null | undefined
  * Whether the slot has a gap because the primary lacks the slot or has lost it. Only a copy of the slot on another member may then still deliver the
  * missing changes.
  */
-export function isInterrupted(record: SlotRecord | undefined): boolean {
+export function hasSlotGap(record: SlotRecord | undefined): boolean {
   return record?.gap !== undefined && record.gap.cause !== 'ahead'
 }
 
 /** The slots that a successor must have. */
 export function requiredSlots(records: SlotRecords | undefined): readonly string[] {
-  return Object.entries(records ?? {}).flatMap(([name, record]) => (isInterrupted(record) ? [] : [name]))
+  return Object.entries(records ?? {}).flatMap(([name, record]) => (hasSlotGap(record) ? [] : [name]))
 }
 
 export interface SlotShortfall {
@@ -85,12 +85,12 @@ export interface SlotShortfall {
 /** @param states `null` if the member publishes none, as Patroni does. Such a member counts as lacking nothing. */
 export function slotShortfall(required: readonly string[], states: SlotStates | null): SlotShortfall {
   const inState = (state: SlotState | undefined): readonly string[] =>
-    states === null ? [] : required.filter((name) => ofSlot(states, name) === state)
+    states === null ? [] : required.filter((name) => entryForSlot(states, name) === state)
   return { missing: inState(undefined), unverified: inState('unverified') }
 }
 
 /** @returns words that follow the member's name in a message, or `null` if the member has all slots */
-export function shortfallWords({ missing, unverified }: SlotShortfall): string | null {
+export function slotShortfallText({ missing, unverified }: SlotShortfall): string | null {
   const named = (names: readonly string[]): string => `logical slot${names.length > 1 ? 's' : ''} ${names.join(', ')}`
   if (missing.length > 0) return `lacks ${named(missing)}`
   return unverified.length > 0 ? `has not yet verified its copy of ${named(unverified)}` : null

@@ -113,7 +113,7 @@ export function mayBePromoted(member: Member): boolean {
   return !isNofailover(member.data.tags)
 }
 
-export function streams(member: Member): boolean {
+export function mayStream(member: Member): boolean {
   return !isNostream(member.data.tags)
 }
 

@@ -8,7 +8,7 @@ const NAME_MAX = 100
  * to another member. An old Patroni sends no name, and is believed.
  * @returns why the document is no answer of `member`, or `null` if it is one
  */
-export function wrongAnswerer(member: string, document: Json | undefined): string | null {
+export function whyFromWrongMember(member: string, document: Json | undefined): string | null {
   const agent = isObject(document) ? document['patroni'] : undefined
   const name = isObject(agent) ? agent['name'] : undefined
   if (typeof name !== 'string' || name === member) return null

@@ -22,7 +22,7 @@ export function isDefect({ code }: Pick<MemberProblem, 'code'>): boolean {
  * left out.
  * @param leaderProblems the leader's problems from its own REST answer, which is newer than its member key
  */
-export function unfitness(
+export function defectsAsLeader(
   view: ClusterView,
   name: string,
   leaderProblems: readonly MemberProblem[] = [],
@@ -65,11 +65,11 @@ function causesOf({ code, text }: MemberProblem): {
 }
 
 /** @returns words that follow the member's name in a message, or `null` if no defect is known */
-export function unfitnessWords(
+export function takeoverDefectsText(
   view: ClusterView,
   name: string,
   leaderProblems?: readonly MemberProblem[],
 ): string | null {
-  const words = unfitness(view, name, leaderProblems).map(({ code }) => DEFECTS[code])
+  const words = defectsAsLeader(view, name, leaderProblems).map(({ code }) => DEFECTS[code])
   return words.length === 0 ? null : words.join(' and ')
 }

@@ -2,7 +2,7 @@ import { isObject, type Json, type JsonObject } from '../text/json.ts'
 import { type Lsn, parseLsn } from '../wal/lsn.ts'
 import { parseTimeline, type Timeline } from '../wal/timeline.ts'
 
-export interface WalPlace {
+export interface TimelinePosition {
   readonly timeline: Timeline
   readonly lsn: Lsn
 }
@@ -14,7 +14,7 @@ export interface HostReport {
   readonly systemIdentifier: string | null
   readonly isPrimary: boolean
   /** `null`: the WAL cannot be read. */
-  readonly walEnd: WalPlace | null
+  readonly walEnd: TimelinePosition | null
   /** Why the member's data directory may lack WAL that the member has confirmed; `null` if nothing suggests that. */
   readonly doubt: string | null
   /** The commit time of the last transaction that a running standby has replayed. */

@@ -399,7 +399,7 @@ export interface MemberProblem extends Pick<Problem<ProblemCode>, 'code' | 'text
 }
 
 /** The text of a problem with its reasons. */
-export type Reasoned = Required<Pick<MemberProblem, 'text' | 'reasons'>>
+export type ProblemWithReasons = Required<Pick<MemberProblem, 'text' | 'reasons'>>
 
 /** The text is short, because all members read each member key in every cycle. */
 const TEXT_MAX = 300
@@ -422,7 +422,7 @@ export class MemberProblems {
    * @param problem a plain text has no reasons, and `null` clears the problem
    * @returns whether the problem is new, or has another text now
    */
-  report(code: ProblemCode, problem: Reasoned | string | null): boolean {
+  report(code: ProblemCode, problem: ProblemWithReasons | string | null): boolean {
     const { text, reasons } = typeof problem === 'string' || problem === null ? { text: problem, reasons: [] } : problem
     const shown = text === null ? null : inOneLine(text, TEXT_MAX)
     const known = this.#list.find((one) => one.code === code)

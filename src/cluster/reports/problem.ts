@@ -14,7 +14,7 @@ export interface Loss {
 }
 
 /** One possible remedy for a problem. */
-export interface Way {
+export interface Remedy {
   readonly action: Action
   /** The member to act on. It is `null` if the remedy concerns the whole cluster, or if `text` says which member is meant. */
   readonly member: string | null
@@ -40,7 +40,7 @@ export interface Problem<Code extends string = string, Level extends string = Se
   /** A command that fixes the problem. `null` if there is none, or if the text already gives it. */
   readonly command: string | null
   /** The remedies in order, those without loss first. An agent up to release 5.3 sends none. */
-  readonly ways: readonly Way[]
+  readonly ways: readonly Remedy[]
   /** Copies of the problems that this one causes, without the advice that cannot work until this one is fixed. Absent if it causes none. */
   readonly consequences?: readonly Problem[]
   /** The problem in the same list that has this problem among its `consequences`. */
@@ -56,9 +56,9 @@ export function rootCauses(problems: readonly Problem[]): readonly Problem[] {
  * Returns the remedies for display, each with what it loses. A remedy's text is left out if the problem's own text contains it, and appears only
  * once if several members have the same remedy. An older agent's advice is shown as one remedy.
  */
-export function shownWays(
+export function shownRemedies(
   problem: Pick<Problem, 'text' | 'ways' | 'todo' | 'command'>,
-): readonly Pick<Way, 'text' | 'command'>[] {
+): readonly Pick<Remedy, 'text' | 'command'>[] {
   const remedies = problem.ways.map(({ text, command, loses }) => {
     const sentences = [
       problem.text.includes(text.replace(/\.$/, '')) ? '' : text,

@@ -3,7 +3,7 @@
  * So each member rehearses them: it regularly tries a new replication login to each possible leader. This file says which logins those are, and how
  * their results are published. No election reads them.
  */
-import { type Member, mayBePromoted, streams } from '../keys/member.ts'
+import { type Member, mayBePromoted, mayStream } from '../keys/member.ts'
 import { replicatefrom } from '../keys/tags.ts'
 import { type ClusterView, leaderMember, lockOwner, memberNamed } from '../keys/view.ts'
 import { isObject, type Json, type JsonObject } from '../text/json.ts'
@@ -36,7 +36,7 @@ const FRESH_MS = 150_000
 /** The running members from which `name` streams, or may have to after a change of leader. */
 export function possibleUpstreams(view: ClusterView, name: string): readonly Member[] {
   const [own, leader] = [memberNamed(view, name), lockOwner(view)]
-  if (!own || !streams(own)) return []
+  if (!own || !mayStream(own)) return []
   const others = view.members.filter((one) => one.name !== name && one.data.state === 'running')
   // A cascading replica keeps its upstream through a change of leader, so the other members need not admit it.
   const upstream = others.find((one) => one.name === replicatefrom(own.data.tags) && one.name !== leader)
@@ -44,7 +44,7 @@ export function possibleUpstreams(view: ClusterView, name: string): readonly Mem
 }
 
 /** Whether the login shows that its member could not become a standby of the other one. */
-export function barsStream(login: RehearsedLogin | undefined): boolean {
+export function preventsStreaming(login: RehearsedLogin | undefined): boolean {
   return login?.outcome === 'refused' && !login.isStreaming
 }
 

@@ -20,12 +20,12 @@ export interface Handover {
   readonly because: HandoverReason
   /** How long the primary waits for the poolers at most. */
   readonly limitMs: number
-  /** The time since the handover was announced. Older agents leave it out, and its growth does not change `RoutingPicture.seq`. */
+  /** The time since the handover was announced. Older agents leave it out, and its growth does not change `RoutingState.seq`. */
   readonly ageMs?: number
 }
 
 /** The answer of `GET /routing`, from which routers learn where to send clients. */
-export interface RoutingPicture {
+export interface RoutingState {
   /** This changes whenever any other field changes, and when the agent restarts. */
   readonly seq: string
   readonly scope: string
@@ -66,7 +66,7 @@ export interface HoldAnswer {
   readonly open: number
 }
 
-/** With this `POST /routing`, a router tells a member that it now sends its clients to that member. `epoch` is that of `RoutingPicture`. */
+/** With this `POST /routing`, a router tells a member that it now sends its clients to that member. `epoch` is that of `RoutingState`. */
 export interface Arrival {
   readonly router: string
   readonly epoch: number
@@ -81,7 +81,7 @@ export function isRouterName(name: string): boolean {
   return /^[\w.:-]{1,64}$/.test(name)
 }
 
-export function printRoutingPicture(picture: RoutingPicture): JsonObject {
+export function printRoutingPicture(picture: RoutingState): JsonObject {
   const { handover } = picture
   return {
     seq: picture.seq,
@@ -110,7 +110,7 @@ export function printRoutingPicture(picture: RoutingPicture): JsonObject {
 const MEMBERS_MAX = 200
 
 /** @returns `null` if the value is not the answer of a Matriarch member, in which case none of it is used */
-export function parseRoutingPicture(value: Json | undefined): RoutingPicture | null {
+export function parseRoutingPicture(value: Json | undefined): RoutingState | null {
   if (!isObject(value)) return null
   const { seq, scope, member, system_identifier: systemIdentifier, server, timeline, host, port } = value
   const handover = parseHandover(value['handover'])

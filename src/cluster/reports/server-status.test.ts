@@ -13,7 +13,7 @@ class Server extends ServerStatus {
 
 function server(...states: InstanceState[]): Server {
   const made = new Server(() => 0 as Instant)
-  for (const state of states) made.enters(state)
+  for (const state of states) made.setState(state)
   return made
 }
 
@@ -31,10 +31,10 @@ for (const [before, next, after] of [
 
 test('a server that this agent neither started nor stopped takes its state from whether its postmaster runs', () => {
   const found = server('running')
-  found.settle('stopped')
+  found.syncStateWithProcess('stopped')
   assert.equal(found.state, 'stopped')
   found.alive = true
-  found.settle('crashed')
+  found.syncStateWithProcess('crashed')
   assert.equal(found.state, 'running')
 })
 
@@ -46,10 +46,10 @@ test('setting the same state or role again does not call the listener or reset s
     () => told++,
   )
   now = 5
-  one.enters('running')
-  one.becomes('replica')
+  one.setState('running')
+  one.setRole('replica')
   now = 9
-  one.enters('running')
-  one.becomes('replica')
+  one.setState('running')
+  one.setRole('replica')
   assert.deepEqual([told, one.stateSince], [2, 5])
 })

@@ -45,14 +45,14 @@ export abstract class ServerStatus {
 
   abstract isAlive(): boolean
 
-  becomes(role: Role): void {
+  setRole(role: Role): void {
     if (role === this.#role) return
     this.#role = role
     this.#onChange?.()
   }
 
   /** Changes the state, unless `ONLY_AFTER` forbids that transition. */
-  enters(state: InstanceState): void {
+  setState(state: InstanceState): void {
     if (state === this.#state || ONLY_AFTER[state]?.includes(this.#state) === false) return
     this.#state = state
     this.#stateSince = this.#now()
@@ -60,7 +60,7 @@ export abstract class ServerStatus {
   }
 
   /** Derives the state from whether the postmaster runs, for a server that this agent has neither started nor stopped. */
-  settle(ended: 'stopped' | 'crashed'): void {
-    this.enters(this.isAlive() ? 'running' : ended)
+  syncStateWithProcess(ended: 'stopped' | 'crashed'): void {
+    this.setState(this.isAlive() ? 'running' : ended)
   }
 }

@@ -47,7 +47,7 @@ type Standby = Parameters<typeof provenWalEnd>[0] & {
 }
 
 /** What the agent knows for its vote besides what PostgreSQL reports. `isIncomplete` is `null` until the agent has read the data directory. */
-export interface Voter {
+export interface VoteFacts {
   readonly view: ClusterView | null
   /** The end of this standby's WAL, if the agent has established it. It counts only until the server restarts or a backend crashes. */
   readonly proof: WalProof | null
@@ -63,7 +63,7 @@ export interface Voter {
  */
 export function voteOf(
   standby: Standby,
-  { view, proof, isIncomplete, heardTimeline, promotionFailed, seesPrimary }: Voter,
+  { view, proof, isIncomplete, heardTimeline, promotionFailed, seesPrimary }: VoteFacts,
 ): Vote {
   return {
     walEnd: isIncomplete === false ? provenWalEnd(standby, proof) : null,

@@ -6,7 +6,7 @@ import { isObject, type Json, type JsonObject } from '../text/json.ts'
 import { epochMs, parseTimestamp } from '../text/timestamp.ts'
 import { isTruthy, parseInteger, textForm } from '../text/values.ts'
 import { type Cron, nearestMs, parseCron } from './cron.ts'
-import { BOOLEAN, type Kind, optional, setting, table } from './setting.ts'
+import { BOOLEAN, type Kind, optional, pureTable, setting } from './setting.ts'
 
 /**
  * A recurring due time. Intervals are counted in UTC from the start of 1970, not from the last run, so every host computes the same due times.
@@ -144,7 +144,7 @@ const STANZA: Kind<string> = {
 }
 
 /** Section `backup` of the table in `setting-table.ts`. */
-export const BACKUP_SETTINGS = /* @__PURE__ */ table(() => ({
+export const BACKUP_SETTINGS = /* @__PURE__ */ pureTable(() => ({
   tool: setting(TOOL, 'pgbackrest', { meaning: 'Backup tool: `pgbackrest` or `wal-g`.' }),
   command: optional(WORDS, {
     meaning: 'Starts the tool, which has its own file for the repository.',

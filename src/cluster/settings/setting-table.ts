@@ -3,7 +3,7 @@ import { isRouterName } from '../reports/routing.ts'
 import { isObject, type Json, type JsonObject } from '../text/json.ts'
 import { isTruthy, parseBool, parseInteger, parseReal, shortForm, textForm } from '../text/values.ts'
 import { BACKUP_SETTINGS } from './backup-plan.ts'
-import { BOOLEAN, type Kind, MAPPING, optional, type Setting, setting, table, whole } from './setting.ts'
+import { BOOLEAN, integerKind, type Kind, MAPPING, optional, pureTable, type Setting, setting } from './setting.ts'
 import { CROSS_SITE_MODES, type CrossSiteMode, parseCrossSiteMode } from './sites.ts'
 
 /**
@@ -31,9 +31,9 @@ const SECONDS_MAX = 2 ** 31 - 1
 /** The highest limit for holding clients in a pooler, because no client would wait for longer than a minute. */
 const HOLD_LIMIT_MAX_S = 60
 
-const SECONDS = whole('a whole number of seconds')
-const BYTES = whole('a whole number of bytes, without a unit')
-const NUMBER = whole('a whole number')
+const SECONDS = integerKind('a whole number of seconds')
+const BYTES = integerKind('a whole number of bytes, without a unit')
+const NUMBER = integerKind('a whole number')
 
 /** Parses like Python's int(): it accepts whole numbers and their decimal text, and truncates a fraction. */
 const TIMING: Kind<number> = {
@@ -103,7 +103,7 @@ const HOLD_LIMIT = seconds(
 /** Eight WAL segments of the usual size. Each member checks the value against its own disk too. */
 const LEAST_WAL_SPACE = 128 * 2 ** 20
 const WAL_SPACE: Kind<number> = {
-  ...whole('a size of at least 128MB, such as 20GB', 'B'),
+  ...integerKind('a size of at least 128MB, such as 20GB', 'B'),
   parse: (value) => {
     const bytes = parseInteger(value, 'B')
     return bytes !== undefined && bytes >= LEAST_WAL_SPACE ? bytes : undefined
@@ -165,7 +165,7 @@ const NO_SLOTS = 'there are none'
 const atLeast = (least: number) => ({ kind: 'whole', least }) as const
 
 /** The settings at the top level of the dynamic configuration. `--validate-config` reports in this order. */
-export const SETTINGS = /* @__PURE__ */ table(() => ({
+export const SETTINGS = /* @__PURE__ */ pureTable(() => ({
   ttl: setting(TIMING, 30, {
     meaning: 'Leader lease, in seconds: at least 20, or 5 with the lease guard.',
     inFile: atLeast(LEAST_SECONDS.ttl),
@@ -200,7 +200,7 @@ export const SETTINGS = /* @__PURE__ */ table(() => ({
     meaning: 'Replication lag, in bytes, above which a synchronous standby is replaced; 0 or less: never.',
     inFile: atLeast(-1),
   }),
-  member_slots_ttl: setting(whole('a time, such as 30min', 's'), '30min', {
+  member_slots_ttl: setting(integerKind('a time, such as 30min', 's'), '30min', {
     meaning: 'Slot retention for an absent member; seconds, or with a unit.',
     inFile: { ...atLeast(0), unit: 's' },
   }),
@@ -358,12 +358,12 @@ export const SETTINGS = /* @__PURE__ */ table(() => ({
   }),
 }))
 
-export const ROUTING_SETTINGS = /* @__PURE__ */ table(() => ({
+export const ROUTING_SETTINGS = /* @__PURE__ */ pureTable(() => ({
   hold_limit: setting(HOLD_LIMIT, 5, {
     meaning:
       'Seconds that a primary waits before a planned stop until poolers with `matriarch router` hold their clients.',
   }),
-  max_lag: setting(whole('a number of bytes, such as 10MB', 'B'), '10MB', {
+  max_lag: setting(integerKind('a number of bytes, such as 10MB', 'B'), '10MB', {
     meaning: 'Maximum replication lag of a standby that serves readers, such as `10MB`.',
   }),
   required: setting(ROUTERS, [], {
@@ -373,7 +373,7 @@ export const ROUTING_SETTINGS = /* @__PURE__ */ table(() => ({
 }))
 
 /** The other keys of this section are those of a member's file: see `src/config/sections/section-postgresql.ts`. */
-export const POSTGRESQL_SETTINGS = /* @__PURE__ */ table(() => ({
+export const POSTGRESQL_SETTINGS = /* @__PURE__ */ pureTable(() => ({
   use_slots: setting(BOOLEAN, true, { meaning: 'Standbys have replication slots.', inFile: { kind: 'boolean' } }),
 }))
 
@@ -390,7 +390,7 @@ function section(name: string, notes: Pick<Setting, 'instead' | 'isOurs'>, rows:
   ]
 }
 
-const RULES: Rules = /* @__PURE__ */ table(() => [
+const RULES: Rules = /* @__PURE__ */ pureTable(() => [
   ...Object.entries(SETTINGS),
   ...section('standby_cluster', { instead: LAST_GOOD }, {}),
   ...section('routing', { isOurs: true }, ROUTING_SETTINGS),

@@ -49,7 +49,7 @@ export interface Setting<T = unknown> extends Kind<T>, Notes {
  * Builds a table in a call that can be annotated with `__PURE__`. The bundler can then drop the table and its parsers from a program that reads
  * no setting. The dashboard imports `settings.ts`, and would exceed its size limit with them.
  */
-export const table = <Rows>(rows: () => Rows): Rows => rows()
+export const pureTable = <Rows>(rows: () => Rows): Rows => rows()
 
 /** A setting without a fixed default: the code that reads it calls `parse`. */
 export function optional<T>(kind: Kind<T>, notes: Notes): Setting<T> {
@@ -67,7 +67,7 @@ export function setting<T>(
   return { ...kind, ...notes, default: defaultValue, read: (value) => kind.parse(value) ?? fallback }
 }
 
-export const whole = (expected: string, unit?: string): Kind<number> => ({
+export const integerKind = (expected: string, unit?: string): Kind<number> => ({
   parse: (value) => parseInteger(value, unit),
   expected,
   schema: { type: unit === undefined ? 'integer' : ['integer', 'string'] },

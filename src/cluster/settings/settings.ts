@@ -4,7 +4,7 @@ import { isObject, type Json, type JsonObject } from '../text/json.ts'
 import { isTruthy, textForm, textItems } from '../text/values.ts'
 import type { Lsn } from '../wal/lsn.ts'
 import { type BackupPlan, parseBackupPlan } from './backup-plan.ts'
-import { type Setting, table } from './setting.ts'
+import { pureTable, type Setting } from './setting.ts'
 import {
   LEAST_SECONDS,
   MINIMUM_STALL_TIMEOUT,
@@ -117,7 +117,7 @@ export interface Timing {
   readonly retryTimeout: number
 }
 
-export const DEFAULT_TIMING: Timing = /* @__PURE__ */ table(() => ({
+export const DEFAULT_TIMING: Timing = /* @__PURE__ */ pureTable(() => ({
   ttl: SETTINGS.ttl.read(undefined),
   loopWait: SETTINGS.loop_wait.read(undefined),
   retryTimeout: SETTINGS.retry_timeout.read(undefined),

@@ -17,7 +17,7 @@ export interface RemovedWal {
   /** The name of a member that was asked for the segment, with the error that its PostgreSQL gave. */
   readonly said: string
   /** Why the archive may have the segment after all. `null` if there is no archive, or if it delivers other segments. */
-  readonly archiveDoubt: string | null
+  readonly whyArchiveMayHaveIt: string | null
   /** `recovery_min_apply_delay` is set. */
   readonly isDelayed: boolean
   /** The server is starting, and the whole segment lies before its minimum recovery point: it can never become consistent. */

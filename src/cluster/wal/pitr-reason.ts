@@ -10,7 +10,7 @@ const IN_SERVICE = '; in service since '
 const STOPPED_AT_TARGET = /^(?:reached consistency|at restore point .*|(?:before|after) (.*))$/
 
 /** Adds `nowMs` to the last line of a history file, as the time at which the restored data went into service. */
-export function withInService(history: string, nowMs: number): string {
+export function withInServiceTime(history: string, nowMs: number): string {
   return history.trim() === '' ? history : `${history.trimEnd()}${IN_SERVICE}${printTimestamp(utcTimestamp(nowMs))}\n`
 }
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { asWritten, highestCredible, MOST_PASSED_OVER, parseTimelineHistory, timeline } from './timeline.ts'
+import { asWritten, highestCredible, MAX_SKIPPED_TIMELINES, parseTimelineHistory, timeline } from './timeline.ts'
 
 test("a reported timeline that is implausibly far above the server's own is ignored when the timeline for a promotion is chosen", () => {
   const own = timeline(7)
-  for (const told of [8, 7 + MOST_PASSED_OVER - 1, 7 + MOST_PASSED_OVER, 3000, 4_294_967_295]) {
+  for (const told of [8, 7 + MAX_SKIPPED_TIMELINES - 1, 7 + MAX_SKIPPED_TIMELINES, 3000, 4_294_967_295]) {
     const begins = highestCredible(own, [timeline(told)]) + 1
-    assert.ok(begins - own <= MOST_PASSED_OVER, `told ${told}, begins ${begins}`)
+    assert.ok(begins - own <= MAX_SKIPPED_TIMELINES, `told ${told}, begins ${begins}`)
   }
   assert.equal(highestCredible(own, [null, timeline(9), undefined, timeline(8)]), 9)
 })

@@ -21,7 +21,7 @@ export function parseTimeline(value: unknown): Timeline | null {
  * A promotion skips timeline numbers that may be in use elsewhere, but begins a timeline at most this far above the server's own. A reported
  * timeline that is higher still must be a mistake in the DCS. If it were believed, no member could ever begin a timeline above it.
  */
-export const MOST_PASSED_OVER = 1000
+export const MAX_SKIPPED_TIMELINES = 1000
 
 /**
  * The content of a placeholder history file. A promotion begins the first timeline after the server's own for which PostgreSQL finds no history
@@ -29,7 +29,7 @@ export const MOST_PASSED_OVER = 1000
  * that as a timeline without ancestors, so no standby follows N. The file is kept, because a standby that follows N+1 fetches the history files of
  * all numbers up to N+1.
  */
-export const MARK = '# passed over: this number may be in use elsewhere\n'
+export const PLACEHOLDER_HISTORY = '# passed over: this number may be in use elsewhere\n'
 
 /**
  * Says that the data began as a copy of another cluster, such as a clone. A copy has the system identifier of its source, so only its random `id`
@@ -47,10 +47,13 @@ export interface CopyMark {
 
 /**
  * Returns the highest of the server's `own` timeline and the timelines that others report (`reported`). A reported timeline that is
- * `MOST_PASSED_OVER` or more above `own` is ignored as a mistake.
+ * `MAX_SKIPPED_TIMELINES` or more above `own` is ignored as a mistake.
  */
 export function highestCredible(own: Timeline, reported: readonly (Timeline | null | undefined)[]): Timeline {
-  return reported.reduce<Timeline>((most, one) => (one && one > most && one - own < MOST_PASSED_OVER ? one : most), own)
+  return reported.reduce<Timeline>(
+    (most, one) => (one && one > most && one - own < MAX_SKIPPED_TIMELINES ? one : most),
+    own,
+  )
 }
 
 /** The highest timeline that a control file names. A standby is on that of its minimum recovery point before any checkpoint has recorded it. */

@@ -75,13 +75,13 @@ export function provenWalEnd(seen: Standby, proof: WalProof | null): WalEnd | nu
  * - `unreadable`: valid records follow a damaged or missing part.
  * - `unreadable primary`: like `unreadable`, after the crash of a primary, whose tables may hold changes from beyond the damage.
  */
-export const WAL_DOUBTS = ['copy', 'lost', 'unreadable', 'unreadable primary'] as const
+export const INCOMPLETE_WAL_KINDS = ['copy', 'lost', 'unreadable', 'unreadable primary'] as const
 
-export interface WalDoubt {
-  readonly kind: (typeof WAL_DOUBTS)[number]
+export interface IncompleteWalMarker {
+  readonly kind: (typeof INCOMPLETE_WAL_KINDS)[number]
   readonly evidence: string
 }
 
-export function isWalUnreadable(doubt: WalDoubt | null): boolean {
+export function isWalUnreadable(doubt: IncompleteWalMarker | null): boolean {
   return doubt?.kind === 'unreadable' || doubt?.kind === 'unreadable primary'
 }

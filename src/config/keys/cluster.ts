@@ -6,11 +6,11 @@ import { BACKUP_SETTINGS } from '../../cluster/settings/backup-plan.ts'
 import { DEFAULT_LOCKS } from '../../cluster/settings/lock-table.ts'
 import type { FileRule, Setting } from '../../cluster/settings/setting.ts'
 import { POSTGRESQL_SETTINGS, ROUTING_SETTINGS, SETTINGS } from '../../cluster/settings/setting-table.ts'
-import { boolean, booleanLike, type Check, INT_MAX, port, text, whole } from '../validation/check.ts'
+import { boolean, booleanLike, type Check, INT_MAX, integerInRange, port, text } from '../validation/check.ts'
 import { type Key, section } from './key.ts'
-import { lines, toolOptions } from './postgresql.ts'
+import { linesCheck, toolOptions } from './postgresql.ts'
 
-const processCount = whole(0, 262143)
+const processCount = integerInRange(0, 262143)
 
 /** Converts the rows from which the agent reads its cluster settings (setting-table.ts) into keys of this table. */
 function settingKeys(path: string, rows: Readonly<Record<string, Setting>>): readonly Key[] {
@@ -29,7 +29,7 @@ function settingKeys(path: string, rows: Readonly<Record<string, Setting>>): rea
 function settingCheck(key: string, { parse, expected }: Setting, rule: FileRule): Check {
   switch (rule.kind) {
     case 'whole':
-      return whole(rule.least, Number.POSITIVE_INFINITY, rule)
+      return integerInRange(rule.least, Number.POSITIVE_INFINITY, rule)
     case 'boolean':
       return boolean
     case 'boolean-or':
@@ -129,12 +129,12 @@ export const CLUSTER_KEYS: readonly Key[] = [
   ...section('bootstrap.dcs.postgresql', 'reload', {
     size_memory: ['As in the file, for all members.', { default: false, type: 'boolean' }],
     use_pg_rewind: ['As in the file, for all members.', { default: false }],
-    pg_hba: ['As in the file, for all members.', { check: lines }],
-    pg_ident: ['As in the file, for all members.', { check: lines }],
-    pg_hosts: ['As in the file, for all members.', { check: lines }],
+    pg_hba: ['As in the file, for all members.', { check: linesCheck }],
+    pg_ident: ['As in the file, for all members.', { check: linesCheck }],
+    pg_hosts: ['As in the file, for all members.', { check: linesCheck }],
     basebackup: ['As in the file, for all members.', { check: toolOptions }],
     rewind: ['As in the file, for all members.', { check: toolOptions }],
-    pg_ctl_timeout: ['As in the file, for all members.', { default: 60, check: whole(0) }],
+    pg_ctl_timeout: ['As in the file, for all members.', { default: 60, check: integerInRange(0) }],
     parameters: 'Parameters of PostgreSQL, for all members.',
   }),
   ...section('bootstrap.dcs.postgresql.parameters', 'PostgreSQL', {
@@ -143,7 +143,7 @@ export const CLUSTER_KEYS: readonly Key[] = [
       { default: 'hot_standby', schema: { examples: ['replica', 'logical'] } },
     ],
     hot_standby: ['Standbys answer queries; always on.', { default: 'on', type: 'boolean' }],
-    max_connections: ['Maximum concurrent connections.', { default: 100, check: whole(1, 262143) }],
+    max_connections: ['Maximum concurrent connections.', { default: 100, check: integerInRange(1, 262143) }],
     max_wal_senders: ['Maximum WAL sender processes.', { default: 10, check: processCount }],
     wal_keep_segments: [
       'WAL files that are kept, before PostgreSQL 13.',
@@ -156,7 +156,7 @@ export const CLUSTER_KEYS: readonly Key[] = [
     max_prepared_transactions: ['Maximum prepared transactions.', { default: 0, check: processCount }],
     max_locks_per_transaction: [
       'Lock table size per transaction. PostgreSQL 19 needs twice the value for the same number of locks, so a new cluster on 19 gets 128 in its dynamic configuration.',
-      { default: DEFAULT_LOCKS, check: whole(10, INT_MAX) },
+      { default: DEFAULT_LOCKS, check: integerInRange(10, INT_MAX) },
     ],
     track_commit_timestamp: ['Records commit timestamps.', { default: 'off', type: 'boolean' }],
     max_replication_slots: ['Maximum replication slots.', { default: 10, check: processCount }],

@@ -4,7 +4,7 @@
  * restart of PostgreSQL or of the agent. `otherwise` describes a default that is not a constant.
  */
 import { isObject } from '../../cluster/text/json.ts'
-import { described, dictionary, either, list, schemaOf, string, strings, whole } from '../validation/check.ts'
+import { dictionary, either, integerInRange, list, schemaOf, string, strings, withSchema } from '../validation/check.ts'
 import { address, listen } from '../validation/network.ts'
 import { binary, binDir, dataDir } from '../validation/server-files.ts'
 import { type Key, section, sectionWithVariables } from './key.ts'
@@ -12,11 +12,11 @@ import { type Key, section, sectionWithVariables } from './key.ts'
 const TOOL_OPTIONS_SCHEMA = { type: ['array', 'object'], items: { type: ['string', 'object'] } } as const
 
 /** Accepts a list of lines, or one text that may hold several lines. */
-export const lines = described((value, context) => (typeof value === 'string' ? [] : strings(value, context)), {
+export const linesCheck = withSchema((value, context) => (typeof value === 'string' ? [] : strings(value, context)), {
   anyOf: [schemaOf(strings), schemaOf(string)],
 })
 const optionList = list(either(string, dictionary))
-export const toolOptions = described((value, context) => (isObject(value) ? [] : optionList(value, context)), {
+export const toolOptions = withSchema((value, context) => (isObject(value) ? [] : optionList(value, context)), {
   anyOf: [schemaOf(optionList), schemaOf(dictionary)],
 })
 
@@ -112,12 +112,12 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
   }),
   ...keysPerRole('parameters', (role) => `Parameters over those, while this member is ${role}.`, 'mapping'),
   ...section('postgresql', 'reload', {
-    pg_hba: ['The lines of pg_hba.conf.', { otherwise: 'the file stays as it is', check: lines }],
+    pg_hba: ['The lines of pg_hba.conf.', { otherwise: 'the file stays as it is', check: linesCheck }],
     pg_hosts: [
       'The lines of pg_hosts.conf, from PostgreSQL 19 on. PostgreSQL reports a wrong line only in its log.',
-      { otherwise: 'the file stays as it is', check: lines },
+      { otherwise: 'the file stays as it is', check: linesCheck },
     ],
-    pg_ident: ['The lines of pg_ident.conf.', { otherwise: 'the file stays as it is', check: lines }],
+    pg_ident: ['The lines of pg_ident.conf.', { otherwise: 'the file stays as it is', check: linesCheck }],
   }),
   ...keysPerRole('pg_hba', (role) => `The lines of pg_hba.conf while this member is ${role}.`, 'strings'),
   ...keysPerRole('pg_hosts', (role) => `The lines of pg_hosts.conf while this member is ${role}.`, 'strings'),
@@ -148,7 +148,7 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
     ],
     pg_ctl_timeout: [
       'Seconds that a start may take before the agent goes on with its cycle.',
-      { default: 60, check: whole(0) },
+      { default: 60, check: integerInRange(0) },
     ],
     pre_promote: [
       'Command that runs before a promotion; if it fails, the member does not become primary.',

@@ -18,7 +18,7 @@ export interface HostTls {
   readonly authorities: string
 }
 
-export const OTHER_LAYOUT =
+export const UNSUPPORTED_TLS_LAYOUT =
   'its servers do not share one certificate, key and CA file, as those of matriarch init do. Replace the files yourself, and reload the agent'
 
 /**
@@ -55,7 +55,7 @@ export async function changeHostCertificates(
   nowMs: number,
 ): Promise<string | null> {
   const files = hostTls(document)
-  if (!files) return OTHER_LAYOUT
+  if (!files) return UNSUPPORTED_TLS_LAYOUT
   const text = certificatesIn(pem).join('')
   if (text === '') return `${part}: expected certificates in PEM format`
   const uses = certificateUses(document)
@@ -83,7 +83,7 @@ export async function answerCertificates(
   nowMs: number,
 ): Promise<JsonObject> {
   const files = hostTls(document)
-  if (!files) return { failed: OTHER_LAYOUT }
+  if (!files) return { failed: UNSUPPORTED_TLS_LAYOUT }
   try {
     if (part !== undefined) {
       if ((part !== 'certificate' && part !== 'authorities') || typeof pem !== 'string')

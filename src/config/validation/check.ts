@@ -5,11 +5,11 @@
 import type { KeyProblem } from '../../cluster/reports/problem.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { parseBool, parseInteger, parseReal, textForm } from '../../cluster/text/values.ts'
-import type { World } from './world.ts'
+import type { HostProbes } from './world.ts'
 
 /** Everything a check may look at besides the value. */
 export interface Context {
-  readonly world: World
+  readonly world: HostProbes
   readonly ignoreListenPort: boolean
   /** Ports that this member holds itself, because it runs already. */
   readonly ownPorts: ReadonlySet<number>
@@ -32,7 +32,7 @@ export type Check = (value: Json, context: Context) => readonly Issue[] | Promis
 /** The JSON Schema of each check. It is declared where the check is built, so that both come from one place. */
 const SCHEMAS = new WeakMap<Check, JsonObject>()
 
-export function described(check: Check, schema: JsonObject): Check {
+export function withSchema(check: Check, schema: JsonObject): Check {
   SCHEMAS.set(check, schema)
   return check
 }
@@ -59,7 +59,7 @@ export const missing = (path: readonly string[]): Issue => ({
 })
 
 const typed = (fits: (value: Json) => boolean, name: string, type: string): Check =>
-  described((value) => (fits(value) ? [] : [issue(value, `is not ${name}`, 'type')]), { type })
+  withSchema((value) => (fits(value) ? [] : [issue(value, `is not ${name}`, 'type')]), { type })
 
 export const string = typed((value) => typeof value === 'string', 'a string', 'string')
 export const boolean = typed((value) => typeof value === 'boolean', 'a boolean', 'boolean')
@@ -67,14 +67,14 @@ export const integer = typed((value) => Number.isInteger(value) || typeof value 
 export const dictionary = typed(isObject, 'a dictionary', 'object')
 
 /** Accepts a value that parses as an integer from `least` to `most`. With `strict`, it must have the integer type. */
-export function whole(
+export function integerInRange(
   least: number,
   most = Number.POSITIVE_INFINITY,
   { strict = false, unit }: { readonly strict?: boolean; readonly unit?: string } = {},
 ): Check {
   const range = { minimum: least, ...(Number.isFinite(most) ? { maximum: most } : {}) }
   const schema = strict ? { type: 'integer', ...range } : { type: ['integer', 'number', 'string'], ...range }
-  return described((value) => {
+  return withSchema((value) => {
     if (strict && !Number.isInteger(value)) return [issue(value, 'is not an integer', 'type')]
     const parsed = parseInteger(value, unit)
     return parsed !== undefined && parsed >= least && parsed <= most ? [] : wrong(value)
@@ -82,7 +82,7 @@ export function whole(
 }
 
 export function real(accepts: (value: number) => boolean): Check {
-  return described(
+  return withSchema(
     (value) => {
       const parsed = parseReal(value)
       return parsed !== undefined && accepts(parsed) ? [] : wrong(value)
@@ -93,7 +93,7 @@ export function real(accepts: (value: number) => boolean): Check {
 
 export function oneOf(words: readonly string[], { anyCase = false } = {}): Check {
   const schema = anyCase ? { type: 'string', examples: words } : { enum: words }
-  return described((value) => {
+  return withSchema((value) => {
     if (typeof value !== 'string') return [issue(value, 'is not a string', 'type')]
     const given = anyCase ? value.toLowerCase() : value
     return words.some((word) => (anyCase ? word.toLowerCase() : word) === given) ? [] : wrong(value)
@@ -102,7 +102,7 @@ export function oneOf(words: readonly string[], { anyCase = false } = {}): Check
 
 /** Accepts a text for which `accepts` returns no complaint. */
 export function text(accepts: (value: string) => string | null): Check {
-  return described(
+  return withSchema(
     (value) => {
       if (typeof value !== 'string') return [issue(value, 'is not a string', 'type')]
       const complaint = accepts(value)
@@ -113,7 +113,7 @@ export function text(accepts: (value: string) => string | null): Check {
 }
 
 export const booleanLike = (complaint: string, ...words: readonly string[]): Check =>
-  described(
+  withSchema(
     (value) =>
       parseBool(value) !== undefined || words.includes(textForm(value).toLowerCase()) ? [] : wrong(value, complaint),
     { type: ['boolean', 'string', 'integer'], examples: ['on', 'off', ...words] },
@@ -121,13 +121,13 @@ export const booleanLike = (complaint: string, ...words: readonly string[]): Che
 
 export function list(item: Check, typeName = 'a list', emptyIsFine = false): Check {
   const schema = { type: 'array', items: schemaOf(item), ...(emptyIsFine ? {} : { minItems: 1 }) }
-  return described(async (value, context) => {
+  return withSchema(async (value, context) => {
     if (!Array.isArray(value)) return [issue(value, `is not ${typeName}`, 'type')]
     if (value.length === 0 && !emptyIsFine) return [issue(value, 'is an empty list')]
     const found: Issue[] = []
     // A null item is skipped, because YAML parses `- # comment` as null.
     for (const [i, one] of (value as readonly Json[]).entries())
-      if (one !== null) found.push(...(await item(one, context)).map((problem) => below(String(i), problem)))
+      if (one !== null) found.push(...(await item(one, context)).map((problem) => underKey(String(i), problem)))
     return found
   }, schema)
 }
@@ -135,12 +135,12 @@ export function list(item: Check, typeName = 'a list', emptyIsFine = false): Che
 export const strings = list(string)
 export const INT_MAX = 2147483647
 /** Accepts an integer, but not a text that parses as one. */
-export const strictInteger = (least: number, most = INT_MAX): Check => whole(least, most, { strict: true })
+export const strictInteger = (least: number, most = INT_MAX): Check => integerInRange(least, most, { strict: true })
 export const port = strictInteger(0, 65535)
 
 /** Accepts any of the alternatives. If all fail, errors in the value are reported rather than errors of type, because they tell the user more. */
 export function either(...alternatives: readonly Check[]): Check {
-  return described(
+  return withSchema(
     async (value, context) => {
       const answers: (readonly Issue[])[] = []
       for (const check of alternatives) {
@@ -156,8 +156,8 @@ export function either(...alternatives: readonly Check[]): Check {
 }
 
 /** Runs the checks in order, until one finds an issue. */
-export function both(...checks: readonly Check[]): Check {
-  return described(
+export function allOf(...checks: readonly Check[]): Check {
+  return withSchema(
     async (value, context) => {
       for (const check of checks) {
         const answer = await check(value, context)
@@ -178,7 +178,7 @@ export interface Rule {
 
 /** Checks the known keys of a mapping, and ignores others. At least one key of `anyOf` must be present. */
 export function mapping(keys: Readonly<Record<string, Rule>>, anyOf: readonly string[] = []): Check {
-  return described(
+  return withSchema(
     async (value, context) => {
       if (!isObject(value)) return [issue(value, 'is not a dictionary', 'type')]
       const noneOf = anyOf.length > 0 && !anyOf.some((key) => key in value)
@@ -187,7 +187,7 @@ export function mapping(keys: Readonly<Record<string, Rule>>, anyOf: readonly st
         const present = value[name]
         if (present !== undefined || key.always) {
           const answer = await key.check(present ?? '', context)
-          found.push(...answer.map((problem) => below(name, problem)))
+          found.push(...answer.map((problem) => underKey(name, problem)))
         } else if (key.mandatory || (noneOf && anyOf.includes(name))) {
           found.push(missing([name]))
         }
@@ -213,6 +213,6 @@ function mappingSchema(keys: Readonly<Record<string, Rule>>, anyOf: readonly str
   }
 }
 
-export function below(key: string, problem: Issue): Issue {
+export function underKey(key: string, problem: Issue): Issue {
   return { ...problem, path: [key, ...problem.path] }
 }

@@ -5,13 +5,13 @@ import { isTruthy, textForm } from '../../cluster/text/values.ts'
 import { at, textAt } from '../document-path.ts'
 import { asWritten, type LocalConfiguration, locate } from '../local.ts'
 import type { Problem } from '../types.ts'
-import type { World } from './world.ts'
+import type { HostProbes } from './world.ts'
 
 /**
  * Reports what this machine lacks for a configuration that is valid in itself. These are only warnings, because the check may run as
  * another user, or before everything is installed.
  */
-export async function machineWarnings(local: LocalConfiguration, world: World): Promise<Problem[]> {
+export async function machineWarnings(local: LocalConfiguration, world: HostProbes): Promise<Problem[]> {
   const { document } = local
   const warnings: Problem[] = []
   const add = (path: readonly string[], message: string): void => {
@@ -47,7 +47,7 @@ function holdsPassword(value: Json): boolean {
 }
 
 /** Returns an entry for each Raft partner, in the configured order. It is `null` for this member itself and for a partner that answers. */
-async function silentPartners(document: JsonObject, world: World): Promise<readonly (string | null)[]> {
+async function silentPartners(document: JsonObject, world: HostProbes): Promise<readonly (string | null)[]> {
   const partners = at(document, ['raft', 'partner_addrs'])
   const self = textAt(document, ['raft', 'self_addr'])
   if (!Array.isArray(partners)) return []
@@ -66,7 +66,7 @@ const USE_REWIND_PATHS = [
 ]
 
 /** Returns the directory itself, or the nearest existing parent in which it would be created. */
-async function nearestExistingDirectory(path: string, world: World): Promise<string | null> {
+async function nearestExistingDirectory(path: string, world: HostProbes): Promise<string | null> {
   for (let candidate = path; ; candidate = dirname(candidate)) {
     const kind = await world.kind(candidate)
     if (kind === 'directory') return candidate

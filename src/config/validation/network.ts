@@ -1,11 +1,11 @@
 /*
- * The checks of network addresses for `--validate-config`. A `Check` returns the issues of one value, and `described` attaches the JSON Schema of the
+ * The checks of network addresses for `--validate-config`. A `Check` returns the issues of one value, and `withSchema` attaches the JSON Schema of the
  * values that it accepts. `world` makes the real connection attempts.
  */
 import { isIPv4, isIPv6 } from 'node:net'
 import { isOneHost, ONE_HOST, splitHostPort } from '../../cluster/text/host-port.ts'
 import type { Json } from '../../cluster/text/json.ts'
-import { type Check, type Context, described, type Issue, issue, text, wrong } from './check.ts'
+import { type Check, type Context, type Issue, issue, text, withSchema, wrong } from './check.ts'
 
 interface Address {
   readonly hosts: readonly string[]
@@ -26,7 +26,7 @@ const WRONG = 'contains a wrong value'
 export const UNREACHABLE_FROM_ELSEWHERE = ['127.0.0.1', '0.0.0.0', '*', '::1', 'localhost']
 
 /** Checks an address that is published to other members, and so must be reachable from other hosts. */
-export const address: Check = described((value: Json) => {
+export const address: Check = withSchema((value: Json) => {
   if (typeof value !== 'string') return NOT_A_STRING(value)
   const parsed = addressOf(value, 1)
   if (!parsed) return wrong(value, WRONG)
@@ -37,7 +37,7 @@ export const address: Check = described((value: Json) => {
 
 /** Checks that a server listens at the address. */
 export function reachable(defaultPort: number): Check {
-  return described(async (value: Json, { world }: Context) => {
+  return withSchema(async (value: Json, { world }: Context) => {
     if (typeof value !== 'string') return NOT_A_STRING(value)
     const parsed = addressOf(value.replace(/^https?:\/\//, ''), defaultPort)
     if (!parsed) return wrong(value, WRONG)
@@ -51,7 +51,7 @@ export function reachable(defaultPort: number): Check {
 }
 
 /** Checks the address of a Raft partner. The partner need not answer, because no member runs yet while a new cluster is being set up. */
-export const partner: Check = described(async (value: Json, { world }: Context) => {
+export const partner: Check = withSchema(async (value: Json, { world }: Context) => {
   if (typeof value !== 'string') return NOT_A_STRING(value)
   const parsed = addressOf(value, null)
   if (!parsed || !isOneHost(value)) return wrong(value, WRONG)
@@ -63,7 +63,7 @@ export const partner: Check = described(async (value: Json, { world }: Context) 
 /** Checks a comma-separated text or a list of addresses, each of which must be reachable. */
 export function reachableHosts(defaultPort: number): Check {
   const one = reachable(defaultPort)
-  return described(async (value: Json, context: Context) => {
+  return withSchema(async (value: Json, context: Context) => {
     const parts = typeof value === 'string' ? textParts(value) : value
     if (!Array.isArray(parts)) return [issue(value, 'is not a list', 'type')]
     if (parts.length === 0) return [issue(value, 'is an empty list')]
@@ -88,7 +88,7 @@ export function listen({
   readonly defaultPort?: number | null
   readonly severalHosts?: boolean
 }): Check {
-  return described(async (value: Json, context: Context) => {
+  return withSchema(async (value: Json, context: Context) => {
     if (typeof value !== 'string') return NOT_A_STRING(value)
     const parsed = addressOf(value, defaultPort)
     if (!parsed || (!severalHosts && parsed.hosts.length > 1)) return wrong(value, WRONG)

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { splitHostPort } from '../../cluster/text/host-port.ts'
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
-import type { World } from './world.ts'
+import type { HostProbes } from './world.ts'
 
 /** The line of postmaster.pid that has the port. */
 const PORT_LINE = 3
@@ -10,7 +10,7 @@ const PORT_LINE = 3
  * Returns the ports that this member itself is using, which must not be reported as taken. A file may be validated while its agent runs, before a
  * reload, or beside a running PostgreSQL that is to be adopted.
  */
-export async function ownPorts(document: JsonObject, world: World): Promise<ReadonlySet<number>> {
+export async function ownPorts(document: JsonObject, world: HostProbes): Promise<ReadonlySet<number>> {
   const dataDir = textAt(document, 'postgresql', 'data_dir')
   const postmaster = dataDir === '' ? null : await world.read(join(dataDir, 'postmaster.pid'))
   const ports = [postmaster?.split('\n')[PORT_LINE]?.trim()]
@@ -22,7 +22,7 @@ export async function ownPorts(document: JsonObject, world: World): Promise<Read
   return new Set(ports.filter((port) => port !== undefined && port !== '').map(Number))
 }
 
-async function isOwnAgentRunning(document: JsonObject, world: World): Promise<boolean> {
+async function isOwnAgentRunning(document: JsonObject, world: HostProbes): Promise<boolean> {
   const address = textAt(document, 'restapi', 'connect_address')
   const scheme = textAt(document, 'restapi', 'certfile') === '' ? 'http' : 'https'
   const url = `${scheme}://${address}/patroni`

@@ -3,7 +3,7 @@ import { isObject, type JsonObject, sectionOf } from '../../cluster/text/json.ts
 import { KEYS } from '../keys/all.ts'
 import type { Key } from '../keys/key.ts'
 import { isWitness, STORE_KINDS } from '../sections/section-store.ts'
-import { both, type Check, type Context, type Issue, mapping, type Rule, schemaOf } from './check.ts'
+import { allOf, type Check, type Context, type Issue, mapping, type Rule, schemaOf } from './check.ts'
 
 const MANDATORY_SECTIONS = /^(?:restapi|bootstrap\.dcs|postgresql(?:\.authentication(?:\.replication|\.superuser)?)?)$/
 
@@ -63,7 +63,7 @@ function ruleAt(path: string): Rule {
   const own = KEYS.find((key) => key.path === path)?.rule
   if (own && Object.keys(rules).length === 0) return own
   const check = mapping(rules, ANY_OF[path])
-  return { check: path === 'tags' ? both(exclusiveTags, check) : check, mandatory: MANDATORY_SECTIONS.test(path) }
+  return { check: path === 'tags' ? allOf(exclusiveTags, check) : check, mandatory: MANDATORY_SECTIONS.test(path) }
 }
 
 const exclusiveTags: Check = (value) =>

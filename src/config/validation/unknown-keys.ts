@@ -1,5 +1,5 @@
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
-import { derivedFrom, isEnforced } from '../enforced-parameters.ts'
+import { derivedParameterWarning, isEnforced } from '../enforced-parameters.ts'
 import { DYNAMIC, keysBelow } from '../keys/all.ts'
 import { validCitus } from '../merged-document.ts'
 import type { Finding } from '../sections/section.ts'
@@ -104,7 +104,9 @@ function postgresql(document: JsonObject): Finding[] {
   return [
     ...strange.map(([key]) => finding(['postgresql', key], unknownKey(key, POSTGRESQL))),
     ...('use_slots' in section ? [finding(['postgresql', 'use_slots'], ONLY_DYNAMIC)] : []),
-    ...enforced.map((name) => finding(['postgresql', 'parameters', name], derivedFrom(name) ?? ONLY_DYNAMIC)),
+    ...enforced.map((name) =>
+      finding(['postgresql', 'parameters', name], derivedParameterWarning(name) ?? ONLY_DYNAMIC),
+    ),
   ]
 }
 

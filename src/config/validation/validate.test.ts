@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tooOld } from '../../cluster/supported-server.ts'
-import { type ValidationResult, validation } from './validate.ts'
-import type { World } from './world.ts'
+import { runValidation, type ValidationResult } from './validate.ts'
+import type { HostProbes } from './world.ts'
 
 const RIGHT = `
 name: n1
@@ -33,7 +33,13 @@ interface Machine {
 
 const PROGRAMS = ['pg_ctl', 'initdb', 'pg_controldata', 'pg_basebackup', 'postgres', 'pg_isready']
 
-function world({ listening = ['etcd:2379'], files = { '/bin': null }, programs, version, ...machine }: Machine): World {
+function world({
+  listening = ['etcd:2379'],
+  files = { '/bin': null },
+  programs,
+  version,
+  ...machine
+}: Machine): HostProbes {
   const executables = programs ?? PROGRAMS.map((name) => `/bin/${name}`)
   return {
     connect: async (host, port) => {
@@ -69,7 +75,7 @@ async function check(
 ): Promise<ValidationResult> {
   const { ignoreListenPort = false, print = false, env = {} } = options
   const files = { kind: async () => 'file' as const, list: async () => [], read: async () => text }
-  return validation({ configPath: '/p.yml', ignoreListenPort, print }, { env, files, world: world(machine) })
+  return runValidation({ configPath: '/p.yml', ignoreListenPort, print }, { env, files, world: world(machine) })
 }
 
 /** Replaces `what` in the valid configuration with `instead`, and returns the error lines. */

@@ -18,7 +18,7 @@ import type { Issue } from './check.ts'
 import { machineWarnings } from './machine-warnings.ts'
 import { ownPorts } from './own-ports.ts'
 import { configurationIssues } from './schema.ts'
-import { realWorld, type World } from './world.ts'
+import { type HostProbes, realHostProbes } from './world.ts'
 
 export interface ValidationRequest {
   readonly configPath: string | null
@@ -35,21 +35,21 @@ export interface ValidationResult {
   readonly stderr: string
 }
 
-export interface ValidationMeans {
+export interface ValidationDeps {
   readonly env: Readonly<Record<string, string | undefined>>
   readonly files: ConfigFiles
-  readonly world: World
+  readonly world: HostProbes
 }
 
 /** Runs `--validate-config`, prints the result and returns the exit code (spec configuration.md 9). */
 export async function validateConfiguration(request: ValidationRequest): Promise<number> {
-  const result = await validation(request, { env: process.env, files: realFiles, world: realWorld })
+  const result = await runValidation(request, { env: process.env, files: realFiles, world: realHostProbes })
   process.stdout.write(result.stdout)
   process.stderr.write(result.stderr)
   return result.exitCode
 }
 
-export async function validation(request: ValidationRequest, means: ValidationMeans): Promise<ValidationResult> {
+export async function runValidation(request: ValidationRequest, means: ValidationDeps): Promise<ValidationResult> {
   const environment = readEnvironment(means.env)
   const loaded = await loadLocal({ path: request.configPath, environment, files: means.files })
   if (loaded.kind === 'broken') return failed(loaded.problems.map(printProblem))
@@ -95,7 +95,10 @@ function agentProblems(local: LocalConfiguration): Problem<Finding['severity']>[
   return [...fatal, ...localWarnings(local), ...bootstrapWarnings(local)]
 }
 
-async function certificateProblems(local: LocalConfiguration, world: World): Promise<Problem<Finding['severity']>[]> {
+async function certificateProblems(
+  local: LocalConfiguration,
+  world: HostProbes,
+): Promise<Problem<Finding['severity']>[]> {
   const uses = certificateUses(local.document)
   const { findings } = judgeCertificates(uses, await readCertificateFiles(uses, (path) => world.read(path)), Date.now())
   return findings.map(({ key, kind, message }) => ({

@@ -16,7 +16,7 @@ export type Connection =
   | { readonly kind: 'unresolved'; readonly message: string }
 
 /** What validation reads from the machine that it runs on. None of these calls changes anything. */
-export interface World {
+export interface HostProbes {
   connect(host: string, port: number): Promise<Connection>
   localAddresses(): readonly string[]
   /** Returns the agent's status at this URL, or `null` if nothing answers in time. */
@@ -36,7 +36,7 @@ export interface World {
 const LIMIT_MS = 3000
 const STATUS_MAX = 1_000_000
 
-export const realWorld: World = {
+export const realHostProbes: HostProbes = {
   connect(host, port) {
     return new Promise((resolve) => {
       const socket = connect({ host, port })
@@ -102,7 +102,7 @@ export const realWorld: World = {
         () => true,
         () => false,
       )
-      if (runs && (await realWorld.kind(path)) === 'file') return path
+      if (runs && (await realHostProbes.kind(path)) === 'file') return path
     }
     return null
   },

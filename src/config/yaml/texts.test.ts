@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isObject } from '../../cluster/text/json.ts'
-import { textsIn } from './texts.ts'
+import { withNamesAsText } from './texts.ts'
 import { parseYaml } from './yaml.ts'
 
 function read(text: string) {
   const yaml = parseYaml(text)
   assert.ok(yaml.kind === 'document' && isObject(yaml.value))
-  return textsIn(yaml.value, yaml)
+  return withNamesAsText(yaml.value, yaml)
 }
 
 test('an unquoted name or password such as 0123 is read as Patroni reads it, and is reported if the result differs from what is written', () => {

@@ -32,7 +32,7 @@ export interface Texts {
  * writes a password does not mean that, so each such place is reported. The text is still that of the value which YAML reads, such as "83". Patroni
  * has created the roles of existing clusters with that password, and its members log in with it.
  */
-export function textsIn(document: JsonObject, { writtenAt }: Pick<YamlDocument, 'writtenAt'>): Texts {
+export function withNamesAsText(document: JsonObject, { writtenAt }: Pick<YamlDocument, 'writtenAt'>): Texts {
   const ambiguous: (readonly (string | number)[])[] = []
   const read = (value: Json, path: readonly (string | number)[]): Json => {
     if (Array.isArray(value)) {

@@ -10,7 +10,7 @@ import { type ConfigurationRequest, type CtlConfiguration, loadConfiguration } f
 import { isReadable } from '../configuration/configuration-file.ts'
 import { CtlError } from '../errors.ts'
 import type { MemberApi, Session } from '../session.ts'
-import { readThrough } from './relayed-store.ts'
+import { readViewFromMembers } from './relayed-store.ts'
 import { isRouterFile, type RoutedCluster, routedCluster, type Site } from './router-file.ts'
 
 const ROUTER_FILE = '/etc/matriarch/router.yml'
@@ -69,7 +69,9 @@ async function siteWithPrimary(
   sites: readonly Site[],
 ): Promise<Site | null> {
   for (const site of sites) {
-    const read = await withBudget(clock, SITE_MS, signal, (budget) => readThrough({ members, clock }, site, budget))
+    const read = await withBudget(clock, SITE_MS, signal, (budget) =>
+      readViewFromMembers({ members, clock }, site, budget),
+    )
     if (read.kind === 'done' && leaderMember(read.value)?.data.role === 'primary') return site
   }
   return null

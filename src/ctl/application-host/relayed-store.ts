@@ -23,7 +23,7 @@ type Link = Pick<Session, 'members' | 'clock'>
 export function relayedStores(link: Link, { scope, agentUrls }: Site): Stores {
   const origins = new Set(agentUrls.map((url) => new URL(url).origin))
   const load = async (budget: Budget): Promise<StoreOutcome<ClusterView>> => {
-    const outcome = await readThrough(link, { scope, agentUrls: [...origins] }, budget)
+    const outcome = await readViewFromMembers(link, { scope, agentUrls: [...origins] }, budget)
     for (const { data } of outcome.kind === 'done' ? outcome.value.members : [])
       if (data.apiUrl !== null && URL.canParse(data.apiUrl)) origins.add(new URL(data.apiUrl).origin)
     return outcome
@@ -46,7 +46,7 @@ export function relayedStores(link: Link, { scope, agentUrls }: Site): Stores {
 }
 
 /** Asks all members. A member that is cut off may answer from its cache, so the answer that knows the latest timeline counts. */
-export async function readThrough(link: Link, site: Site, budget: Budget): Promise<StoreOutcome<ClusterView>> {
+export async function readViewFromMembers(link: Link, site: Site, budget: Budget): Promise<StoreOutcome<ClusterView>> {
   const answers: (ClusterView | string)[] = site.agentUrls.map((url) => `${url}: timed out`)
   let resolveFirstAnswer = (): void => {}
   const firstAnswer = new Promise<void>((resolve) => {

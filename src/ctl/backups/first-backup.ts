@@ -6,7 +6,7 @@ import { elapsedMs } from '../../cluster/time.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import { allTargets, type Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { callMember, isAnswer, QUICK_MS } from '../members/calls.ts'
+import { callMember, hasStatus, QUICK_MS } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
 import { awaitBackup } from './backup-wait.ts'
@@ -103,7 +103,7 @@ async function requestWork(session: Session, target: Target, work: Work): Promis
     body: { work },
     limitMs: QUICK_MS,
   })
-  if (!isAnswer(answer, 202))
+  if (!hasStatus(answer, 202))
     return `${target.name}: ${answer.kind === 'answered' ? answer.body.trim() : answer.reason}`
   await awaitBackup(session, target.name, () => reportOf(session, target))
   return null

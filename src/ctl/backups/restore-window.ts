@@ -6,8 +6,8 @@ import { ArchiveReader, type ReadingHost } from '../../backup/archive-reader.ts'
 import type { Backup, Repository } from '../../backup/core/repository.ts'
 import { soundBackups } from '../../backup/core/sound.ts'
 import type { Histories } from '../../backup/core/timelines.ts'
-import { lastMoment, type Span, spansTo } from '../../backup/core/window.ts'
-import { type BackupTool, QUESTION_LIMIT_MS } from '../../backup/tools/port.ts'
+import { lastRestorableMs, type Span, spansTo } from '../../backup/core/window.ts'
+import { type BackupTool, REPOSITORY_QUERY_LIMIT_MS } from '../../backup/tools/port.ts'
 import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import { flag } from '../cli/options.ts'
@@ -33,7 +33,7 @@ interface RestoreRequest {
   readonly host: ReadingHost
 }
 
-export interface Reach {
+export interface RestorableBackups {
   /** The backups from which the restore may start. */
   readonly backups: readonly Backup[]
   /** Why a restore to the end of the archive lacks later commits, or `null` if none is known to be missing. */
@@ -46,12 +46,12 @@ const ANYWAY = 'See matriarchctl backups. To try all the same: --outside-window'
  * Checks a restore against the recovery window, before anything is written.
  * @throws {CtlError} if the recovery target time is outside the window
  */
-export async function reachOf(session: Session, wanted: RestoreRequest): Promise<Reach> {
+export async function checkRecoveryWindow(session: Session, wanted: RestoreRequest): Promise<RestorableBackups> {
   const { tool, repository, histories, atMs, host } = wanted
   const { signal } = session
   const reader = new ArchiveReader()
   const files = { archive: tool.archive, histories: async (): Promise<Histories> => histories }
-  const archive = await withProgress(session, 'Listing the WAL archive', 5 * QUESTION_LIMIT_MS, () =>
+  const archive = await withProgress(session, 'Listing the WAL archive', 5 * REPOSITORY_QUERY_LIMIT_MS, () =>
     reader.read(files, repository, null, signal),
   )
   if (typeof archive === 'string')
@@ -68,7 +68,7 @@ export async function reachOf(session: Session, wanted: RestoreRequest): Promise
   if (!span) throw refusal(whyNoBackup(repository.backups, atMs))
   if (span.end === 'open') return { backups: span.backups, shortfall: null }
   const commitMs = await reader.lastCommit(files, repository, span, host, signal)
-  const untilMs = commitMs === null ? null : lastMoment(commitMs)
+  const untilMs = commitMs === null ? null : lastRestorableMs(commitMs)
   const why = `${whyItEnds(span)}${untilMs === null ? '' : `, so replay stops at ${printUtcSeconds(untilMs)}`}`
   const gapAt = /^[0-9A-F]{24}/.exec(span.missing ?? '')?.[0]
   const backups = span.backups.map((one) => (gapAt === undefined ? one : { ...one, gapAt }))

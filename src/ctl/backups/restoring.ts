@@ -4,32 +4,42 @@
  */
 
 import { join } from 'node:path'
-import { backupForPoint, pointText, type RecoveryPoint, timelineLeftBefore } from '../../backup/core/recovery-point.ts'
+import {
+  backupForPoint,
+  pointText,
+  type RecoveryPoint,
+  timelineAbandonedBefore,
+} from '../../backup/core/recovery-point.ts'
 import { type Backup, backupBefore, type Repository } from '../../backup/core/repository.ts'
 import { backupFor, databaseFor, parseMoment } from '../../backup/core/restorable.ts'
 import { backupsLeadingTo, knownTimelines, type TimelineFacts, timelineAt } from '../../backup/core/timelines.ts'
 import { followedTimeline, NOT_AS_ROOT } from '../../backup/make-copy.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
-import { type BackupTool, QUESTION_LIMIT_MS, type RecoveryEnd, type RestoreRequest } from '../../backup/tools/port.ts'
+import {
+  type BackupTool,
+  REPOSITORY_QUERY_LIMIT_MS,
+  type RecoveryEnd,
+  type RestoreRequest,
+} from '../../backup/tools/port.ts'
 import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import type { BackupToolName } from '../../cluster/settings/backup-plan.ts'
 import { tooOld } from '../../cluster/supported-server.ts'
 import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
 import { type Timeline, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
 import { runTool } from '../../pg-tools/tool.ts'
-import { passTimelines } from '../../postgres/lifecycle/passed-timelines.ts'
+import { skipTimelines } from '../../postgres/lifecycle/passed-timelines.ts'
 import { integer } from '../cli/options.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { callMember, isAnswer } from '../members/calls.ts'
+import { callMember, hasStatus } from '../members/calls.ts'
 import { leaderFirst } from '../members/roles.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
-import { reachOf } from './restore-window.ts'
+import { checkRecoveryWindow } from './restore-window.ts'
 import { type GivenPoint, readPoint } from './target-options.ts'
 
 /** The backup and the recovery target of a restore. They are chosen before anything is written. */
-export interface Origin {
+export interface RestorePlan {
   readonly tool: BackupTool
   readonly repository: Repository
   readonly backup: Backup
@@ -43,7 +53,7 @@ export interface Origin {
 }
 
 /** The options of the command line. An option that was not given is `null`. */
-export interface Given extends GivenPoint {
+export interface RestoreOptions extends GivenPoint {
   readonly at: string | null
   readonly timeline: number | null
   readonly outsideWindow: boolean
@@ -74,12 +84,12 @@ const PACKAGE_BIN_DIRS: readonly ((major: string) => string)[] = [
  * @param group the cluster in the DCS, or `null` if the DCS does not answer or the cluster is gone
  * @throws {CtlError} with the reason why nothing can be restored
  */
-export async function findOrigin(
+export async function planRestore(
   session: Session,
   cluster: string,
   group: Group | null,
-  given: Given,
-): Promise<Origin> {
+  given: RestoreOptions,
+): Promise<RestorePlan> {
   const { clock, signal } = session
   const point = readPoint(given)
   const atMs = given.at === null ? null : parseMoment(given.at, clock.wallMs())
@@ -94,7 +104,9 @@ export async function findOrigin(
         : { tool: name, command: [name] },
     given.stanza ?? plan?.stanza ?? cluster,
   )
-  const read = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () => tool.list(signal))
+  const read = await withProgress(session, 'Waiting for the repository', REPOSITORY_QUERY_LIMIT_MS, () =>
+    tool.list(signal),
+  )
   const hint = given.repositoryHint && name === 'pgbackrest' ? `\n${given.repositoryHint}` : ''
   if (read.kind === 'unknown') {
     // The advice not to run as root is given for any backup tool. pgBackRest refuses root from 2.59 on, and PostgreSQL always does.
@@ -124,7 +136,7 @@ export async function findOrigin(
   const isOwnRepository = group !== null && !isForeign && !isBeforeUpgrade && tool.stanza === (plan?.stanza ?? cluster)
   // The leader's current timeline, which is of use only if these backups are of its database.
   const live = (isOwnRepository && leaderMember(group.view)?.data.timeline) || null
-  const histories = await withProgress(session, 'Waiting for the repository', QUESTION_LIMIT_MS, () =>
+  const histories = await withProgress(session, 'Waiting for the repository', REPOSITORY_QUERY_LIMIT_MS, () =>
     tool.histories(repository, live, signal),
   )
   if (typeof histories === 'string') throw new CtlError(`The timelines of the archive cannot be read: ${histories}`)
@@ -140,7 +152,7 @@ export async function findOrigin(
       `No backup ${atMs === null ? '' : 'from before that moment '}leads to timeline ${followed}. For later moments: matriarchctl backups --make full`,
     )
   // The same LSN may also exist on a timeline that an earlier recovery abandoned. Only the user knows which is meant.
-  const left = point && followed !== null && given.timeline === null && timelineLeftBefore(facts, followed, point)
+  const left = point && followed !== null && given.timeline === null && timelineAbandonedBefore(facts, followed, point)
   if (left)
     throw new CtlError(
       `${pointText(point)} may be in two histories. Choose: --timeline ${followed} for the data after the recovery that left timeline ${left}, or --timeline ${left} for those that it left behind`,
@@ -154,7 +166,15 @@ export async function findOrigin(
   const restorable =
     followed === null || given.outsideWindow || point !== null
       ? null
-      : await reachOf(session, { tool, repository, histories, atMs, followed, present: timelineToReach, host })
+      : await checkRecoveryWindow(session, {
+          tool,
+          repository,
+          histories,
+          atMs,
+          followed,
+          present: timelineToReach,
+          host,
+        })
   const backup = point
     ? backupOfPoint(backups, point, given.backup)
     : ((restorable && backupBefore(restorable.backups, atMs ?? Number.POSITIVE_INFINITY)) ?? backupOnTimeline)
@@ -200,19 +220,19 @@ function chooseTimeline(facts: TimelineFacts, atMs: number | null, given: number
  * Makes the restored data skip the timeline IDs that are in use. Call it before their first start, if they will archive WAL. PostgreSQL would take
  * the first ID that the archive lacks, which may be lower than an ID in use.
  */
-export async function passUsedTimelines(origin: Origin, dataDir: string): Promise<void> {
+export async function skipUsedTimelines(origin: RestorePlan, dataDir: string): Promise<void> {
   const followed = followedTimeline(origin)
-  const passed = followed === null ? null : await passTimelines(dataDir, followed, timelineOf(origin.lastTimeline + 1))
+  const passed = followed === null ? null : await skipTimelines(dataDir, followed, timelineOf(origin.lastTimeline + 1))
   if (passed && 'refusal' in passed) throw new CtlError(passed.refusal)
 }
 
 /** Returns the warning that the restored data lack later commits, for the confirmation prompt. It is empty if none is known to be missing. */
-export function shortfallText({ shortfall }: Origin): string {
+export function shortfallText({ shortfall }: RestorePlan): string {
   return shortfall === null ? '' : `WARNING: the restored data lack later commits: ${shortfall}\n`
 }
 
 /** Names the backup and the timeline, for the line that announces a restore. */
-export function sourceText(origin: Origin): string {
+export function sourceText(origin: RestorePlan): string {
   const followed = followedTimeline(origin)
   return `from the backup ${origin.backup.label}${followed === null ? '' : `, along timeline ${followed}`}`
 }
@@ -252,10 +272,10 @@ async function archiveNow(session: Session, group: Group): Promise<string | null
     body,
     limitMs: ARCHIVE_LIMIT_MS,
   })
-  if (isAnswer(answer, 200)) return null
+  if (hasStatus(answer, 200)) return null
   const reason = answer.kind === 'answered' ? answer.body.trim() : answer.reason
   session.log.warning(`What was written last may not be in the archive: ${reason}`)
-  return isAnswer(answer, 503) && !group.settings.standbyCluster ? `the newest WAL is not archived: ${reason}` : null
+  return hasStatus(answer, 503) && !group.settings.standbyCluster ? `the newest WAL is not archived: ${reason}` : null
 }
 
 export function untilText(until: RecoveryEnd): string {

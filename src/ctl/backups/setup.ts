@@ -22,10 +22,10 @@ import { readSnapshot } from '../dcs/reading.ts'
 import { allTargets, type Group, promotionCandidates, type Snapshot, type Target } from '../dcs/snapshot.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
 import { CtlError, UsageError } from '../errors.ts'
-import { answerText, callMember, isAnswer, QUICK_MS } from '../members/calls.ts'
+import { answerText, callMember, hasStatus, QUICK_MS } from '../members/calls.ts'
 import { nameList } from '../members/selection.ts'
 import { poll } from '../poll.ts'
-import { COME_BACK_MS } from '../restart/rolling-restart.ts'
+import { BACK_IN_SERVICE_MS } from '../restart/rolling-restart.ts'
 import { rollingUpdate } from '../restart/rolling-update.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
@@ -169,7 +169,7 @@ function stepRunner(session: Session, storage: Storage, folder: string, members:
     for (const target of on) {
       const answer = await callMember(session, target, call)
       last = answer.kind === 'answered' ? parseJson(answer.body) : undefined
-      if (!isAnswer(answer, 200)) refusals.set(reasonOf(answer), [...(refusals.get(reasonOf(answer)) ?? []), target])
+      if (!hasStatus(answer, 200)) refusals.set(reasonOf(answer), [...(refusals.get(reasonOf(answer)) ?? []), target])
     }
     const texts = [...refusals].map(([reason, refusing]) => `${nameList(refusing)}: ${reason}`)
     if (texts.length > 0) throw new CtlError(texts.join('; '))
@@ -226,7 +226,7 @@ function consequences(found: ClusterState, storage: Storage): readonly string[] 
 async function restartWhereNeeded(session: Session, found: ClusterState): Promise<void> {
   const { snapshot, members, leader } = found
   const restart = (target: Target, body: JsonObject): Promise<MemberAnswer> =>
-    callMember(session, target, { method: 'POST', endpoint: 'restart', body, limitMs: COME_BACK_MS })
+    callMember(session, target, { method: 'POST', endpoint: 'restart', body, limitMs: BACK_IN_SERVICE_MS })
   const isInPlace = needsRestartInPlace(found)
   const names = toRestart(members).flatMap((one) => (isInPlace && one === leader ? [] : [one.name]))
   // The restart request demands the role `replica`, so that a member that has become the leader meanwhile refuses it.
@@ -237,5 +237,5 @@ async function restartWhereNeeded(session: Session, found: ClusterState): Promis
   if (!isInPlace) return
   session.terminal.write(`Restarting ${leader.name}\n`)
   const answer = await restart(leader, {})
-  if (!isAnswer(answer, 200)) throw new CtlError(`${leader.name} did not restart: ${reasonOf(answer)}`)
+  if (!hasStatus(answer, 200)) throw new CtlError(`${leader.name} did not restart: ${reasonOf(answer)}`)
 }

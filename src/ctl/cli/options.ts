@@ -23,7 +23,7 @@ export interface Argument<T> {
 const spellings = (names: string): string[] => names.split(', ')
 
 /** `'--role' / '-r'`, as error messages name an option. */
-export function hint(option: Pick<Option<unknown>, 'names'>): string {
+export function optionLabel(option: Pick<Option<unknown>, 'names'>): string {
   return option.names.map((name) => `'${name}'`).join(' / ')
 }
 
@@ -55,7 +55,7 @@ export function integer(names: string, help: string): Option<number | null> {
   const option = { names: spellings(names), metavar: 'INTEGER', help }
   return converted(option, (given) => {
     if (/^\s*[-+]?\d+\s*$/.test(given) && Number.isSafeInteger(Number(given))) return Number(given)
-    throw new UsageError(`Invalid value for ${hint(option)}: '${given}' is not a valid integer.`)
+    throw new UsageError(`Invalid value for ${optionLabel(option)}: '${given}' is not a valid integer.`)
   })
 }
 
@@ -63,7 +63,7 @@ export function float(names: string, help: string): Option<number | null> {
   const option = { names: spellings(names), metavar: 'FLOAT', help }
   return converted(option, (given) => {
     if (/^\s*[-+]?(\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?\s*$/i.test(given)) return Number(given)
-    throw new UsageError(`Invalid value for ${hint(option)}: '${given}' is not a valid float.`)
+    throw new UsageError(`Invalid value for ${optionLabel(option)}: '${given}' is not a valid float.`)
   })
 }
 
@@ -77,7 +77,7 @@ export function choice<const C extends readonly string[]>(
   return converted(option, (given) => {
     if (choices.includes(given)) return given
     const known = choices.map((one) => `'${one}'`).join(', ')
-    throw new UsageError(`Invalid value for ${hint(option)}: '${given}' is not one of ${known}.`)
+    throw new UsageError(`Invalid value for ${optionLabel(option)}: '${given}' is not one of ${known}.`)
   })
 }
 

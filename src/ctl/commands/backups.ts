@@ -13,7 +13,7 @@ import { choice, flag, optional, text as textOption, withDefault } from '../cli/
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
 import { CtlError, UsageError } from '../errors.ts'
-import { callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { callMember, hasStatus, QUICK_MS, reportFailure } from '../members/calls.ts'
 import { leaderFirst } from '../members/roles.ts'
 import type { Session } from '../session.ts'
 
@@ -74,7 +74,7 @@ async function requestWork(session: Session, group: Group, work: string, wait: b
     body: { work },
     limitMs: QUICK_MS,
   })
-  if (wait && isAnswer(answer, 202)) {
+  if (wait && hasStatus(answer, 202)) {
     await awaitBackup(session, target.name, () => ask(session, target))
     session.terminal.write(
       `Success: the ${work === 'test' ? 'test restore' : `${work} backup`} on ${target.name} is complete\n`,

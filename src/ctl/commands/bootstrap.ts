@@ -3,7 +3,7 @@ import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
-import { callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { callMember, hasStatus, QUICK_MS, reportFailure } from '../members/calls.ts'
 import { membersOfRole } from '../members/roles.ts'
 import { nameList } from '../members/selection.ts'
 import { confirm } from '../term/prompts.ts'
@@ -26,7 +26,7 @@ export default defineCommand({
     if (!force && !(await confirm(terminal, question))) throw new CtlError('Aborted bootstrap')
     const call = { method: 'POST', endpoint: 'bootstrap', body: null, limitMs: QUICK_MS } as const
     const answer = await callMember(session, target, call)
-    if (!isAnswer(answer, 200)) {
+    if (!hasStatus(answer, 200)) {
       reportFailure(session, `bootstrap for member ${target.name}`, answer)
       throw new CtlError(`${target.name} has not confirmed the bootstrap. See matriarchctl status`)
     }

@@ -13,13 +13,18 @@ import {
   type Authority,
   BOTH_AUTHORITIES,
   DAYS_OPTION,
-  daysOf,
   isTrusted,
   mustBeTrusted,
   readAuthority,
   readOrCreateAuthority,
+  validityDays,
 } from '../hosts/authority.ts'
-import { clusterHolders, type Holder, type Holders, localHolder } from '../hosts/certificate-holders.ts'
+import {
+  type CertificateHost,
+  type CertificateHosts,
+  clusterCertificates,
+  localCertificates,
+} from '../hosts/certificate-holders.ts'
 import type { Session } from '../session.ts'
 import { confirm } from '../term/prompts.ts'
 
@@ -39,10 +44,10 @@ export default defineCommand({
     force: flag('--force', 'Do not ask whether the clients trust the new CA'),
   },
   async run(session, { action }, { ca, days: givenDays, local, force }) {
-    const days = daysOf(givenDays)
+    const days = validityDays(givenDays)
     // A holder is a host with its certificate, the CAs that it trusts (`authorities`), and a way to replace either.
-    const localHost = await localHolder(session)
-    const holders = local ? { present: [localHost], absent: [] } : await clusterHolders(session)
+    const localHost = await localCertificates(session)
+    const holders = local ? { present: [localHost], absent: [] } : await clusterCertificates(session)
     if (action === 'status') show(session, holders.present)
     else if (action === 'renew') await renew(session, holders.present, readAuthority(session, ca), days)
     else await rotate(session, holders, { ca, days, force, own: localHost })
@@ -52,7 +57,7 @@ export default defineCommand({
   },
 })
 
-function show({ terminal }: Session, holders: readonly Holder[]): void {
+function show({ terminal }: Session, holders: readonly CertificateHost[]): void {
   const columns = ['Member', 'Valid until', 'Trusted CA', 'CA valid until', 'Is its signer'].map(
     (header) => ({ header, align: 'left' }) as const,
   )
@@ -73,7 +78,12 @@ function lastDay(pem: string): string {
   return first ? new Date(first.validTo).toISOString().slice(0, 10) : 'unknown'
 }
 
-async function renew(session: Session, holders: readonly Holder[], authority: Authority, days: number): Promise<void> {
+async function renew(
+  session: Session,
+  holders: readonly CertificateHost[],
+  authority: Authority,
+  days: number,
+): Promise<void> {
   for (const { name, authorities } of holders) mustBeTrusted(authority, authorities, name)
   await checkCaMaySign(session, holders, authority)
   for (const holder of holders) await sign(session, holder, authority, days)
@@ -86,14 +96,23 @@ async function renew(session: Session, holders: readonly Holder[], authority: Au
  * Checks beforehand that the CA may sign every host's certificate. A company's CA may be restricted to some names or purposes, and a member whose
  * certificate violates that would be cut off.
  */
-async function checkCaMaySign({ clock }: Session, holders: readonly Holder[], authority: Authority): Promise<void> {
+async function checkCaMaySign(
+  { clock }: Session,
+  holders: readonly CertificateHost[],
+  authority: Authority,
+): Promise<void> {
   for (const holder of holders)
     await checkSigner(authority, holder, clock.wallMs()).catch((error: unknown) => {
       throw new CtlError(`Nothing was changed: ${errorText(error)}`)
     })
 }
 
-async function sign({ clock, terminal }: Session, holder: Holder, authority: Authority, days: number): Promise<void> {
+async function sign(
+  { clock, terminal }: Session,
+  holder: CertificateHost,
+  authority: Authority,
+  days: number,
+): Promise<void> {
   if (certificatesIn(holder.certificate).length === 0) throw new CtlError(`${holder.name} has no certificate to renew`)
   const pem = renewedHostCertificate(authority, holder, holder.certificate, clock.wallMs(), days)
   await holder.change({ part: 'certificate', pem })
@@ -107,13 +126,13 @@ async function sign({ clock, terminal }: Session, holder: Holder, authority: Aut
  */
 async function rotate(
   session: Session,
-  { present, absent }: Holders,
+  { present, absent }: CertificateHosts,
   {
     ca,
     days,
     force,
     own: localHost,
-  }: { readonly ca: string | null; readonly days: number; readonly force: boolean; readonly own: Holder },
+  }: { readonly ca: string | null; readonly days: number; readonly force: boolean; readonly own: CertificateHost },
 ): Promise<void> {
   const { terminal } = session
   if (absent.length > 0)
@@ -124,7 +143,7 @@ async function rotate(
   })
   const { directory, certificate } = authority
   const [signer] = certificatesIn(certificate)
-  const hasNewCertificate = (holder: Holder): boolean =>
+  const hasNewCertificate = (holder: CertificateHost): boolean =>
     certificatesIn(holder.certificate).some((one) => signer && isSignedBy(one, signer))
   if (present.every((holder) => hasNewCertificate(holder) && holder.authorities === certificate))
     return terminal.write(

@@ -4,13 +4,13 @@ import { isAbsolute, join, resolve } from 'node:path'
 import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
 import { BACKUP_TOOLS } from '../../cluster/settings/backup-plan.ts'
 import { appendFile } from '../../files/write.ts'
-import type { CopyPlace } from '../../pg-tools/copy.ts'
+import type { CopyServer } from '../../pg-tools/copy.ts'
 import { markAsCopy } from '../../pg-tools/copy-mark.ts'
 import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
 import {
-  findOrigin,
-  type Origin,
-  passUsedTimelines,
+  planRestore,
+  type RestorePlan,
+  skipUsedTimelines,
   sourceText,
   TIMELINE_OPTION,
   untilText,
@@ -28,7 +28,7 @@ import { choice, integer, optional, text, withDefault } from '../cli/options.ts'
 import { requireSecrets } from '../configuration/unread-secrets.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
-import { StoreAway } from '../dcs/without-store.ts'
+import { DcsUnreachableError } from '../dcs/without-store.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
@@ -75,7 +75,7 @@ export default defineCommand({
     const storage =
       givenStorage ?? (group?.settings.backup || tool === 'wal-g' ? null : await storageOfHost(stanza ?? cluster))
     await withStorage(session, storage, async (command) => {
-      const origin = await findOrigin(session, cluster, group, {
+      const origin = await planRestore(session, cluster, group, {
         tool,
         at,
         lsn,
@@ -95,12 +95,12 @@ export default defineCommand({
 
 async function cloneFrom(
   session: Session,
-  origin: Origin,
+  origin: RestorePlan,
   { cluster, into, port }: { readonly cluster: string; readonly into: string; readonly port: number },
 ): Promise<void> {
   const { terminal, clock, signal, config } = session
   const dataDir = resolve(into)
-  const place: CopyPlace = {
+  const place: CopyServer = {
     dataDir,
     binDir: origin.binDir,
     port: String(port),
@@ -117,7 +117,7 @@ async function cloneFrom(
   // that turning archive_mode on does not archive into that cluster's repository.
   const beforeStart = async (): Promise<void> => {
     await markAsCopy(dataDir, origin.lastTimeline)
-    await passUsedTimelines(origin, dataDir)
+    await skipUsedTimelines(origin, dataDir)
     await appendFile(join(dataDir, 'postgresql.auto.conf'), "archive_command = ''\n")
   }
   const display = new ProgressDisplay(session)
@@ -158,7 +158,7 @@ async function groupOrNull(session: Session, cluster: string, isNeeded: boolean)
   } catch (error) {
     if (isNeeded) throw error
     // There is no warning if no DCS is configured, because that is normal on a host that only tests restores.
-    if (error instanceof StoreAway) session.log.warning(error.message)
+    if (error instanceof DcsUnreachableError) session.log.warning(error.message)
     return null
   }
 }

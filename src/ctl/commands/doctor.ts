@@ -11,7 +11,7 @@ import type { MemberState } from '../../diagnostics/status/state.ts'
 import type { Checkup } from '../../ports/checkup.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text } from '../cli/options.ts'
-import { clusterName, groupOrConfigured, type Place, tryStore } from '../dcs/reading.ts'
+import { clusterName, groupOrConfigured, type KeyTreeId, tryStore } from '../dcs/reading.ts'
 import { answerText, callAt } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 import { askAgents } from '../status/ask.ts'
@@ -90,7 +90,7 @@ async function gatherFindings(
 }
 
 /** The names of the members for which the leader retains a replication slot. They reveal a member that is missing from the DCS. */
-async function slotsOfMembers(session: Session, place: Place): Promise<readonly string[]> {
+async function slotsOfMembers(session: Session, place: KeyTreeId): Promise<readonly string[]> {
   // A failure is ignored here, because the agents already report a DCS that does not answer.
   const read = await tryStore(session, place, (store, budget) => store.load(budget)).catch(() => null)
   if (read?.kind !== 'done') return []

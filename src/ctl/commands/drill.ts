@@ -6,10 +6,10 @@ import { defineCommand } from '../cli/command.ts'
 import { optional } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { asApplication } from '../drill/application-login.ts'
-import { check } from '../drill/checker.ts'
-import { Drill, type DrillPlan, refusalOf } from '../drill/drill.ts'
+import { analyseRecording } from '../drill/checker.ts'
+import { Drill, type DrillPlan, unhealthyClusterError } from '../drill/drill.ts'
 import { reportPage } from '../drill/page.ts'
-import { checkOptions, DRILL_OPTIONS, loginsOf, serversOf, unhealthiness } from '../drill/plan.ts'
+import { checkOptions, DRILL_OPTIONS, loginsOf, serversOf, whyNotReadyForDrill } from '../drill/plan.ts'
 import { EXIT_CODES, reportOf } from '../drill/report.ts'
 import { DrillTable } from '../drill/table.ts'
 import { takeoverSince } from '../drill/takeover.ts'
@@ -46,8 +46,8 @@ export default defineCommand({
     const server = serversOf(group, logins.member).get(primary ?? '')
     if (primary === null || !server) throw new CtlError(`${place.cluster} has no leader on which to create a table`)
     const { state } = await askAgents(session, place.cluster, place.group)
-    const unhealthy = unhealthiness(group, state)
-    if (unhealthy.length > 0 && !options.allowUnhealthy) throw refusalOf(unhealthy)
+    const unhealthy = whyNotReadyForDrill(group, state)
+    if (unhealthy.length > 0 && !options.allowUnhealthy) throw unhealthyClusterError(unhealthy)
     const precheck = await askServer(session, server, PRECHECK_SQL)
     if ('kind' in precheck)
       throw new CtlError(`${server['user']} cannot use database ${server['dbname']} on ${primary}: ${precheck.message}`)
@@ -86,7 +86,7 @@ export default defineCommand({
         limits: { outageMs: options.maxOutageMs, lost: options.maxLost, recoveryMs: options.maxRecoveryMs },
         ...noDcsAccessField(session),
       } as const
-      const report = reportOf(circumstances, check(recording))
+      const report = reportOf(circumstances, analyseRecording(recording))
       session.exitWith(EXIT_CODES[report.result])
       terminal.write(
         options.json ? `${JSON.stringify(report, null, 2)}\n` : `\n${reportText(report, terminal.width || 100)}`,

@@ -4,13 +4,13 @@ import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text, texts } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { changedConfig, isSameValue, parseMapping } from '../edit-config/config-edit.ts'
-import { newFindings, refuseUnusable, tellFindings, tellTimingOfPatroni } from '../edit-config/config-findings.ts'
+import { logFindings, newFindings, refuseUnusable, warnOfPatroniTiming } from '../edit-config/config-findings.ts'
 import { type EditedConfig, editConfig } from '../edit-config/editing.ts'
 import { parametersOfLeader } from '../edit-config/server-parameters.ts'
 import { showDiff } from '../edit-config/show-diff.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
 import { SetupError } from '../errors.ts'
-import { tellSlotOutcome } from '../failover/slot-outcome.ts'
+import { warnIfSlotUnusable } from '../failover/slot-outcome.ts'
 import type { Session } from '../session.ts'
 import { yamlText } from '../table/format.ts'
 import { confirm } from '../term/prompts.ts'
@@ -59,13 +59,13 @@ export default defineCommand({
     }
     const found = await findingsOf(after.value)
     if (!options.force) refuseUnusable(found)
-    tellFindings(session.log, found)
-    tellTimingOfPatroni(session.log, members, after.value)
+    logFindings(session.log, found)
+    warnOfPatroniTiming(session.log, members, after.value)
     if (!options.quiet) await showDiff(session, before, after.text)
     if (!(await mayApply(session, options))) return
     await storeConfig(session, { cluster, group }, after.value, config.version)
     terminal.write('Configuration changed\n')
-    await tellSlotOutcome(session, cluster, read, after.value)
+    await warnIfSlotUnusable(session, cluster, read, after.value)
   },
 })
 

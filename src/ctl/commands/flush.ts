@@ -2,7 +2,7 @@ import { defineCommand } from '../cli/command.ts'
 import { choice, flag, integer, required, variadic, withDefault, word } from '../cli/options.ts'
 import { readSnapshot, tryStore } from '../dcs/reading.ts'
 import type { Snapshot } from '../dcs/snapshot.ts'
-import { answerText, callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { answerText, callMember, hasStatus, QUICK_MS, reportFailure } from '../members/calls.ts'
 import { leaderFirst, ROLE_FILTERS, type RoleFilter } from '../members/roles.ts'
 import { confirmMembers, selectMembers } from '../members/selection.ts'
 import type { Session } from '../session.ts'
@@ -44,7 +44,7 @@ async function flushRestarts(
     }
     const call = { method: 'DELETE', endpoint: 'restart', body: null, limitMs: QUICK_MS } as const
     const answer = await callMember(session, target, call)
-    if (isAnswer(answer, 200)) terminal.write(`Success: flush scheduled restart for member ${name}\n`)
+    if (hasStatus(answer, 200)) terminal.write(`Success: flush scheduled restart for member ${name}\n`)
     else reportFailure(session, `flush scheduled restart for member ${name}`, answer)
   }
 }
@@ -67,7 +67,7 @@ async function flushSwitchover(session: Session, snapshot: Snapshot): Promise<vo
     const body = answerText(answer.body)
     if (answer.status === 200 || answer.status === 404) {
       terminal.write(`${answer.status === 200 ? 'Success' : 'Failed'}: ${body}\n`)
-      if (answer.status !== 200) session.noteFailure()
+      if (answer.status !== 200) session.recordFailure()
       return
     }
     terminal.write(`Failed: member=${target.name}, status_code=${answer.status}, (${body})\n`)
@@ -88,5 +88,5 @@ async function clearRequestInDcs(session: Session, snapshot: Snapshot): Promise<
   )
   if (written.kind === 'done') return
   log.error(`The request was not removed from ${stores.description}: ${written.reason}`)
-  session.noteFailure()
+  session.recordFailure()
 }

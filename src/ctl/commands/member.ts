@@ -20,8 +20,8 @@ import { isSameValue } from '../edit-config/config-edit.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
 import { CtlError, SetupError, UsageError } from '../errors.ts'
 import { removalLoss } from '../failover/lost-commits.ts'
-import { DAYS_OPTION, daysOf, trustedDirectory, writeDirectory } from '../hosts/authority.ts'
-import { type LocalHolder, localHolder, memberHost } from '../hosts/certificate-holders.ts'
+import { DAYS_OPTION, trustedDirectory, validityDays, writeDirectory } from '../hosts/authority.ts'
+import { type LocalCertificateHost, localCertificates, memberHost } from '../hosts/certificate-holders.ts'
 import { type MemberRequest, planMembers } from '../hosts/member-plan.ts'
 import type { Session } from '../session.ts'
 import { confirm } from '../term/prompts.ts'
@@ -45,11 +45,11 @@ export default defineCommand({
     if (witness && action === 'remove') throw new UsageError('--witness describes a new host; remove has none.')
     if (isWitness(session.config.document))
       throw new CtlError('This host is a witness: run the command on a host with PostgreSQL')
-    const thisHost = await localHolder(session)
+    const thisHost = await localCertificates(session)
     const joining = request.joining && {
       host: request.joining,
       directory: out ?? request.joining.name,
-      tls: await certificateFor(session, thisHost, request.joining, { ca, days: daysOf(days) }),
+      tls: await certificateFor(session, thisHost, request.joining, { ca, days: validityDays(days) }),
       copied: witness ? {} : otherSiteFile(thisHost),
     }
     const cluster = clusterName(session, null)
@@ -110,7 +110,7 @@ interface Joining {
 }
 
 /** A new server gets this host's `other-site.yml` as it is, even if the addresses in it are outdated. */
-function otherSiteFile({ files }: LocalHolder): Joining['copied'] {
+function otherSiteFile({ files }: LocalCertificateHost): Joining['copied'] {
   const path = join(dirname(files.certificate), OTHER_SITE_FILE)
   try {
     return existsSync(path) ? { [OTHER_SITE_FILE]: readFileSync(path, 'utf8') } : {}
@@ -121,7 +121,7 @@ function otherSiteFile({ files }: LocalHolder): Joining['copied'] {
 
 function certificateFor(
   { clock }: Session,
-  { authorities, name }: LocalHolder,
+  { authorities, name }: LocalCertificateHost,
   host: Host,
   { ca, days }: { readonly ca: string | null; readonly days: number },
 ): Promise<HostCertificate> {
@@ -142,7 +142,7 @@ function listeningAt(file: JsonObject, { address }: Host): JsonObject {
  */
 function writeHost(
   { terminal }: Session,
-  { files: paths, authorities }: LocalHolder,
+  { files: paths, authorities }: LocalCertificateHost,
   { host, directory, copied, tls: { certificate, key, hasLocalhost } }: Joining,
   planned: JsonObject,
 ): void {

@@ -1,4 +1,4 @@
-import { pending } from '../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import { adjustedTiming, MINIMUM_GUARDED_TIMING } from '../../cluster/settings/settings.ts'
 import { DESTINATIONS, type MigrationFacts, nextStep } from '../../diagnostics/migration.ts'
 import { defineCommand } from '../cli/command.ts'
@@ -8,7 +8,7 @@ import { SetupError } from '../errors.ts'
 import { latentFaultsText } from '../migration/latent-faults.ts'
 import { readMigrationStates } from '../migration/members.ts'
 import { lossesText, membersText, stepText } from '../migration/print.ts'
-import { takeStep } from '../migration/take-step.ts'
+import { migrateMember } from '../migration/take-step.ts'
 
 /** Guides a migration from Patroni or back, one member at a time. */
 export default defineCommand({
@@ -32,7 +32,7 @@ export default defineCommand({
       members: await readMigrationStates(session, groups[0]),
       isPaused: settings.paused,
       ttl: adjustedTiming(view.config?.document ?? {}, MINIMUM_GUARDED_TIMING).timing.ttl,
-      isMoving: pending(view.failover) !== null,
+      isMoving: pendingRequest(view.failover) !== null,
       isInPods: session.stores.section === 'kubernetes',
       isOnRaft: session.stores.section === 'raft',
     }
@@ -42,10 +42,10 @@ export default defineCommand({
     else terminal.write(await latentFaultsText(session, groups[0], facts.members))
     // `exchange` replaces the agent of one member. `mend` names faults to repair first, and `all at once` rules out going member by member.
     if (next.kind === 'exchange' && step) {
-      await takeStep(session, { cluster, group }, next.member, { to, force })
+      await migrateMember(session, { cluster, group }, next.member, { to, force })
       return
     }
     terminal.write(stepText(session, { cluster, group }, next, to))
-    if (next.kind === 'mend' || next.kind === 'all at once') session.noteFailure()
+    if (next.kind === 'mend' || next.kind === 'all at once') session.recordFailure()
   },
 })

@@ -1,7 +1,7 @@
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { prettyTable } from '../../terminal/pretty.ts'
 import { defineCommand } from '../cli/command.ts'
-import { choice, flag, hint, integer, optional, text, withDefault } from '../cli/options.ts'
+import { choice, flag, integer, optional, optionLabel, text, withDefault } from '../cli/options.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { allTargets, type Snapshot, type Target } from '../dcs/snapshot.ts'
 import { CtlError, messageOf, UsageError } from '../errors.ts'
@@ -49,7 +49,7 @@ export default defineCommand({
     const render = async (): Promise<string> => {
       const snapshot = await readSnapshot(session, cluster, options.group)
       const answer = await ask(session, candidatesOf(snapshot, role, member), { role, member, sql, login })
-      if (answer.kind === 'row') session.noteFailure()
+      if (answer.kind === 'row') session.recordFailure()
       // The JSON and YAML output has no place for the error message, so the message is logged.
       if (answer.kind === 'row' && !['tsv', 'pretty'].includes(options.format))
         session.log.warning(answer.fields.at(-1) ?? '')
@@ -63,7 +63,7 @@ async function readSql(session: Session, path: string): Promise<string> {
   try {
     return path === '-' ? await session.terminal.readAll() : await session.tools.readFile(path)
   } catch (error) {
-    throw new UsageError(`Invalid value for ${hint(FILE)}: ${messageOf(error)}`)
+    throw new UsageError(`Invalid value for ${optionLabel(FILE)}: ${messageOf(error)}`)
   }
 }
 

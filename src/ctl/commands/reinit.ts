@@ -1,11 +1,11 @@
-import { lastSlotsWords } from '../../cluster/last-slots.ts'
+import { lastSlotCopiesText } from '../../cluster/last-slots.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, required, variadic, withDefault } from '../cli/options.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import type { Target } from '../dcs/snapshot.ts'
 import { newCopyLoss } from '../failover/lost-commits.ts'
-import { follow, isInService, statusOf, type Work } from '../follow.ts'
+import { isInService, type MemberWait, statusOf, waitForMembers } from '../follow.ts'
 import { callMember, QUICK_MS, reportFailure } from '../members/calls.ts'
 import { confirmMembers, selectMembers } from '../members/selection.ts'
 import type { MemberAnswer, Session } from '../session.ts'
@@ -18,7 +18,7 @@ const COPYING_LIMIT_S = 86_400
  * Describes for `--wait` when a member's reinitialization is done. The old server keeps streaming while the agent prepares the copy, so the
  * postmaster's start time must differ from that in `before`, the status from before the request.
  */
-function reinitializeWait(before: ReadonlyMap<string, JsonObject | null>, limitMs: number): Work {
+function reinitializeWait(before: ReadonlyMap<string, JsonObject | null>, limitMs: number): MemberWait {
   return {
     announcement: 'Waiting for reinitialize to complete on: ',
     finished: (name) => `Reinitialize is completed on: ${name}`,
@@ -61,7 +61,7 @@ export default defineCommand({
       if (wait) before.set(target.name, await statusOf(session, target))
       if (await reinitialize(session, target, { force, fromLeader })) started.push(target)
     }
-    if (wait) await follow(session, started, reinitializeWait(before, waitLimit * 1000))
+    if (wait) await waitForMembers(session, started, reinitializeWait(before, waitLimit * 1000))
   },
 })
 
@@ -81,7 +81,7 @@ async function reinitialize(
 ): Promise<boolean> {
   const { terminal } = session
   // The warning that this member has the last copy of a logical replication slot, which the reinitialization would delete.
-  const slotLossWarning = lastSlotsWords(target.group, target.name, target.member.data.logicalSlots)
+  const slotLossWarning = lastSlotCopiesText(target.group, target.name, target.member.data.logicalSlots)
   if (slotLossWarning !== null) {
     session.log.warning(slotLossWarning)
     if (!force && !(await confirm(terminal, `Delete it and reinitialize ${target.name} anyway?`))) return false

@@ -3,7 +3,7 @@ import { defineCommand } from '../cli/command.ts'
 import { choice, integer, required, withDefault } from '../cli/options.ts'
 import { askStore, readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
-import { forgettingLoss } from '../failover/lost-commits.ts'
+import { clusterRemovalLoss } from '../failover/lost-commits.ts'
 import { FORMATS } from '../table/format.ts'
 import { memberTable } from '../table/member-table.ts'
 import { askText } from '../term/prompts.ts'
@@ -21,7 +21,7 @@ export default defineCommand({
     if (config.citus !== null && group === null) throw new CtlError('For Citus clusters the --group must me specified')
     const snapshot = await readSnapshot(session, cluster, group)
     terminal.write(await memberTable(snapshot, { format }))
-    const loss = forgettingLoss(snapshot.groups[0].view)
+    const loss = clusterRemovalLoss(snapshot.groups[0].view)
     if (loss !== null) session.log.warning(loss)
     if ((await askText(terminal, 'Please confirm the cluster name to remove')) !== cluster)
       throw new CtlError('Cluster names specified do not match')

@@ -21,7 +21,7 @@ export default defineCommand({
     const place = { cluster: clusterName(session, args.cluster), group: groupOrConfigured(session, group) }
     const nowMs = clock.wallMs()
     const collected = await withProgress(session, 'Collecting the report', REPORT_MS, () => collect(session, place))
-    if (collected.gaps.length > 0) session.noteFailure()
+    if (collected.gaps.length > 0) session.recordFailure()
     const about = { cluster: place.cluster, author: `matriarchctl ${session.version}` }
     const bundle = { ...about, nowMs, ...redactedFiles(collected, { ...about, config }) }
     const lines = await writeBundle(bundle, output ?? undefined).catch((error: unknown) => {

@@ -7,7 +7,7 @@ import { choice, flag, integer, optional, text, variadic, withDefault } from '..
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { loopWaitSeconds, type Snapshot, type Target } from '../dcs/snapshot.ts'
 import { CtlError, UsageError } from '../errors.ts'
-import { callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { callMember, hasStatus, QUICK_MS, reportFailure } from '../members/calls.ts'
 import { ROLE_FILTERS } from '../members/roles.ts'
 import { nameList, selectMembers } from '../members/selection.ts'
 import { inRestartOrder } from '../restart/restart-order.ts'
@@ -132,18 +132,18 @@ function isPaused({ groups: [main] }: Snapshot): boolean {
 async function dropSchedule(session: Session, target: Target): Promise<void> {
   const call = { method: 'DELETE', endpoint: 'restart', body: null, limitMs: QUICK_MS } as const
   const answer = await callMember(session, target, call)
-  if (!isAnswer(answer, 200)) reportFailure(session, `flush scheduled restart for member ${target.name}`, answer)
+  if (!hasStatus(answer, 200)) reportFailure(session, `flush scheduled restart for member ${target.name}`, answer)
 }
 
 async function restart(session: Session, target: Target, body: JsonObject, limitMs: number): Promise<MemberAnswer> {
   const { terminal } = session
   const { name } = target
   const answer = await callMember(session, target, { method: 'POST', endpoint: 'restart', body, limitMs })
-  if (isAnswer(answer, 200)) terminal.write(`Success: restart on member ${name}\n`)
-  else if (isAnswer(answer, 202)) terminal.write(`Success: restart scheduled on member ${name}\n`)
-  else if (isAnswer(answer, 409)) {
+  if (hasStatus(answer, 200)) terminal.write(`Success: restart on member ${name}\n`)
+  else if (hasStatus(answer, 202)) terminal.write(`Success: restart scheduled on member ${name}\n`)
+  else if (hasStatus(answer, 409)) {
     terminal.write(`Failed: another restart is already scheduled on member ${name}\n`)
-    session.noteFailure()
+    session.recordFailure()
   } else reportFailure(session, `restart for member ${name}`, answer)
   return answer
 }

@@ -8,12 +8,18 @@ import { rm } from 'node:fs/promises'
 import { carryHistory } from '../../backup/carry-history.ts'
 import { copyPlaceObstacle, makeCopy, removeCopy } from '../../backup/make-copy.ts'
 import { removeUnfinished } from '../../backup/rebuild-member.ts'
-import { isRunning, noteFile, readNote, removeNote, writeNote } from '../../backup/restore-note.ts'
 import {
+  isRunning,
+  readRestoreMarker,
+  removeRestoreMarker,
+  restoreMarkerFile,
+  writeRestoreMarker,
+} from '../../backup/restore-note.ts'
+import {
+  beforeRestoreDir,
   completeSwap,
   removeInterrupted,
-  replacedBy,
-  restoredBeside,
+  restoreStagingDir,
   swapBack,
   swapIn,
   swapObstacle,
@@ -22,13 +28,13 @@ import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import type { RestartPurpose } from '../../cluster/reports/journal-event.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import { type CopyPlace, signalCopy, stopCopy } from '../../pg-tools/copy.ts'
+import { type CopyServer, signalCopy, stopCopy } from '../../pg-tools/copy.ts'
 import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
 import {
-  findOrigin,
-  type Origin,
-  passUsedTimelines,
+  planRestore,
+  type RestorePlan,
   shortfallText,
+  skipUsedTimelines,
   sourceText,
   TIMELINE_OPTION,
   untilText,
@@ -42,17 +48,17 @@ import type { Group, Target } from '../dcs/snapshot.ts'
 import { CtlError, SetupError, UsageError } from '../errors.ts'
 import { setPause } from '../failover/pause.ts'
 import { statusOf } from '../follow.ts'
-import { callMember, isAnswer, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { callMember, hasStatus, QUICK_MS, reportFailure } from '../members/calls.ts'
 import { poll } from '../poll.ts'
 import {
+  applyStrictModeChoice,
   awaitRestoredCommits,
   SUSPEND_OPTION,
-  settleStrictMode,
   strictModeText,
   suspendStrictMode,
   warnWithoutStandby,
 } from '../recovery/ending.ts'
-import { setPasswords, withPrivatePlace } from '../recovery/passwords.ts'
+import { setPasswords, withPrivateServerSettings } from '../recovery/passwords.ts'
 import { awaitReplicas, copyOlderReplicas } from '../recovery/replicas.ts'
 import type { LocalMember, Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
@@ -91,7 +97,7 @@ export default defineCommand({
     const leader = localLeader(session, cluster, group)
     requireSecrets(session.config.partial?.unread, /^(postgresql|ctl|restapi)\.authentication\.(\w+\.)?password$/)
     if (!suspends) warnWithoutStandby(session, group)
-    const origin = await findOrigin(session, cluster, group, { ...given, tool: null, stanza: null })
+    const origin = await planRestore(session, cluster, group, { ...given, tool: null, stanza: null })
     await replaceData(session, cluster, leader, { origin, asked: targetOptions, force, suspends })
     await resumeAndAwaitReplicas(session, cluster, leader, { state: untilText(origin.until), suspends })
   },
@@ -103,7 +109,7 @@ interface Leader {
 }
 
 interface RestoreOrder {
-  readonly origin: Origin
+  readonly origin: RestorePlan
   /** The command-line options that choose the recovery target, as text. A repeated run compares them with those of the interrupted run. */
   readonly asked: string
   readonly force: boolean
@@ -127,11 +133,11 @@ async function continueInterrupted(
   targetOptions: string,
 ): Promise<Leader | null> {
   const { dataDir, name } = localMember
-  const note = await readNote(dataDir)
+  const note = await readRestoreMarker(dataDir)
   if (!note) return null
   if (isRunning(note))
     throw new CtlError(
-      `Another restore runs as process ${note.pid}. If that is no restore, delete ${noteFile(dataDir)}`,
+      `Another restore runs as process ${note.pid}. If that is no restore, delete ${restoreMarkerFile(dataDir)}`,
     )
   if (note.hasResumed && (await readGroup(session, cluster)).settings.paused)
     throw new CtlError('The cluster is paused, and not by the earlier restore: matriarchctl resume')
@@ -154,14 +160,14 @@ async function continueInterrupted(
     await awaitLock(session, cluster, target)
     if (isSwapped) {
       session.terminal.write(
-        `That run has restored the data, and commits since then stay. To restore again, let this run end, move ${replacedBy(dataDir)} away, and repeat the command\n`,
+        `That run has restored the data, and commits since then stay. To restore again, let this run end, move ${beforeRestoreDir(dataDir)} away, and repeat the command\n`,
       )
       return { own: localMember, target }
     }
     await resume(session, cluster)
   }
   await removeInterrupted(dataDir, session.clock, session.signal)
-  await removeNote(dataDir)
+  await removeRestoreMarker(dataDir)
   return null
 }
 
@@ -195,24 +201,24 @@ function replaceData(
 ): Promise<void> {
   const { terminal } = session
   const { dataDir } = own
-  return withPrivatePlace(restoredBeside(dataDir), origin.binDir, async (place) => {
+  return withPrivateServerSettings(restoreStagingDir(dataDir), origin.binDir, async (place) => {
     const obstacle = (await swapObstacle(dataDir)) ?? (await copyPlaceObstacle(place, origin.backup))
     if (obstacle !== null) throw new CtlError(obstacle)
-    await writeNote(dataDir, { target: asked, hasPaused: false })
+    await writeRestoreMarker(dataDir, { target: asked, hasPaused: false })
     try {
       await restoreBeside(session, own, place, origin)
       terminal.write(
-        `${shortfallText(origin)}From now on the cluster is ${untilText(origin.until)}. What was written later is left in ${replacedBy(dataDir)}, on this host.\n${strictModeText(target.group.settings, suspends)}`,
+        `${shortfallText(origin)}From now on the cluster is ${untilText(origin.until)}. What was written later is left in ${beforeRestoreDir(dataDir)}, on this host.\n${strictModeText(target.group.settings, suspends)}`,
       )
       if (!force) await confirmName(terminal, cluster)
       if ((await readGroup(session, cluster)).settings.paused)
         throw new CtlError('Nothing was changed: the cluster was paused meanwhile')
     } catch (error) {
       await removeUnfinished(place)
-      await removeNote(dataDir)
+      await removeRestoreMarker(dataDir)
       throw error
     }
-    await writeNote(dataDir, { target: asked, hasPaused: true })
+    await writeRestoreMarker(dataDir, { target: asked, hasPaused: true })
     await pauseIfStillLeader(session, cluster, target).catch(async (error: unknown) => {
       await removeCopy(place)
       throw error
@@ -224,15 +230,15 @@ function replaceData(
 async function restoreBeside(
   session: Session,
   localMember: LocalMember,
-  place: CopyPlace,
-  origin: Origin,
+  place: CopyServer,
+  origin: RestorePlan,
 ): Promise<void> {
   const { terminal, clock, signal } = session
   terminal.write(`Restoring beside ${localMember.dataDir}, ${sourceText(origin)}. Clients go on\n`)
   const display = new ProgressDisplay(session)
   const beforeStart = async (): Promise<void> => {
     if (origin.backup.timeline !== null) await carryHistory(origin.backup.timeline, localMember.dataDir, place.dataDir)
-    await passUsedTimelines(origin, place.dataDir)
+    await skipUsedTimelines(origin, place.dataDir)
   }
   const request = { ...origin, place, member: localMember, beforeStart, onProgress: display.report }
   const made = await display.during(() => makeCopy(request, clock, signal))
@@ -250,15 +256,15 @@ async function resumeAndAwaitReplicas(
   { own, target }: Leader,
   { state, suspends }: { readonly state: string; readonly suspends: boolean },
 ): Promise<void> {
-  await rm(`${restoredBeside(own.dataDir)}.log`, { force: true })
+  await rm(`${restoreStagingDir(own.dataDir)}.log`, { force: true })
   if (target.group.settings.backup) await backUp(session, target)
-  const note = await readNote(own.dataDir)
+  const note = await readRestoreMarker(own.dataDir)
   // Replicas that Patroni or an older agent runs could rewind wrongly after a PITR, so they get a new copy. This is done even if the cluster is not
   // paused: if the DBA has ended the pause of a failed run, such a replica may already have rewound.
   const copied = note?.hasResumed ? [] : await copyOlderReplicas(session, await readGroup(session, cluster))
   await resume(session, cluster)
-  if (note) await writeNote(own.dataDir, { ...note, hasResumed: true })
-  await settleStrictMode(session, cluster, { group: target.group.number, suspends })
+  if (note) await writeRestoreMarker(own.dataDir, { ...note, hasResumed: true })
+  await applyStrictModeChoice(session, cluster, { group: target.group.number, suspends })
   const began = session.clock.now()
   const areBack = await awaitReplicas(session, await readGroup(session, cluster), copied)
   const canCommit = await awaitRestoredCommits(
@@ -268,7 +274,7 @@ async function resumeAndAwaitReplicas(
     elapsedMs(began, session.clock.now()),
   )
   // While the note stays, a repeated command continues this restore instead of beginning another.
-  if (areBack && canCommit) await removeNote(own.dataDir)
+  if (areBack && canCommit) await removeRestoreMarker(own.dataDir)
   const rest = canCommit ? 'not every replica follows yet' : 'commits wait for a synchronous standby'
   const done = `${cluster} is ${state}`
   session.terminal.write(
@@ -333,7 +339,7 @@ async function restartOnRestoredData(
 async function start(session: Session, target: Target, purpose: RestartPurpose): Promise<void> {
   const request = { method: 'POST', endpoint: `restart?for=${purpose}`, body: {}, limitMs: START_LIMIT_MS } as const
   const answer = await callMember(session, target, request)
-  if (!isAnswer(answer, 200)) {
+  if (!hasStatus(answer, 200)) {
     reportFailure(session, `start of ${target.name}`, answer)
     throw new CtlError(`the server of ${target.name} did not start`)
   }

@@ -2,7 +2,7 @@ import { ROUTER_LOGIN } from '../../cluster/connections/router-login.ts'
 import { sessionOptions } from '../../cluster/connections/session-settings.ts'
 import { aborted, withBudget } from '../../ports/clock.ts'
 import { defineCommand } from '../cli/command.ts'
-import { hint, optional, text } from '../cli/options.ts'
+import { optional, optionLabel, text } from '../cli/options.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { Aborted, CtlError, messageOf, UsageError } from '../errors.ts'
 import { provideLogin } from '../router-login/provide.ts'
@@ -64,6 +64,6 @@ async function readPassword({ terminal, tools }: Session, path: string): Promise
     if (password.trim() === '') throw new Error('the password is empty')
     return password
   } catch (error) {
-    throw new UsageError(`Invalid value for ${hint(PASSWORD_FILE)}: ${messageOf(error)}`)
+    throw new UsageError(`Invalid value for ${optionLabel(PASSWORD_FILE)}: ${messageOf(error)}`)
   }
 }

@@ -1,9 +1,12 @@
 import { mergedEvents } from '../../diagnostics/incidents/events.ts'
-import { storyDocument } from '../../diagnostics/incidents/print.ts'
-import { findStories, isAboutStandingBack, lastThatMatters } from '../../diagnostics/incidents/stories.ts'
-import type { Story } from '../../diagnostics/incidents/story.ts'
+import { incidentDocument } from '../../diagnostics/incidents/print.ts'
+import { findIncidents, isRefusalToLead, lastMajorIncident } from '../../diagnostics/incidents/stories.ts'
+import type { Incident } from '../../diagnostics/incidents/story.ts'
 import { EXIT, exitCode } from '../../diagnostics/status/exit-code.ts'
-import { isAboutDivergedCommits, withUnacknowledged } from '../../diagnostics/status/problems/diverged-commits.ts'
+import {
+  isAboutDivergedCommits,
+  withHarmlessLossesAsNotes,
+} from '../../diagnostics/status/problems/diverged-commits.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
 import { isAsIntended } from '../../diagnostics/status/verdict-codes.ts'
 import { noDcsAccessField, noDcsAccessNotice } from '../application-host/unseen.ts'
@@ -38,7 +41,7 @@ export default defineCommand({
     // The status of a Citus coordinator also covers the worker groups, because the coordinator's clients need every worker.
     const coversWorkers = options.group === null && session.config.citus?.group === 0
     // The incidents (stories) that the journals show. `of` identifies the cluster state for which they were read.
-    let incidents: { readonly of: string; readonly stories: readonly Story[] } | null = null
+    let incidents: { readonly of: string; readonly stories: readonly Incident[] } | null = null
     const render = async (): Promise<string> => {
       const { state: reported, failed } = await askAgents(session, name, group)
       if (reported === null) {
@@ -50,17 +53,17 @@ export default defineCommand({
       const of = `${reported.verdict.code} ${reported.lockOwner} ${reported.problems.length}`
       if (incidents?.of !== of) incidents = { of, stories: await readIncidents(session, reported) }
       const ofWorkers = coversWorkers ? await workerProblems(session, name) : []
-      const state = { ...reported, problems: [...withUnacknowledged(reported, incidents.stories), ...ofWorkers] }
+      const state = { ...reported, problems: [...withHarmlessLossesAsNotes(reported, incidents.stories), ...ofWorkers] }
       const recent = incidents.stories.filter(({ until }) => until >= state.at - INCIDENT_WINDOW_MS)
       // While the cluster works as intended, incidents in which a member merely stayed out of an election are not shown.
-      const last = lastThatMatters(
-        isAsIntended(state.verdict) ? recent.filter((one) => !isAboutStandingBack(one)) : recent,
+      const last = lastMajorIncident(
+        isAsIntended(state.verdict) ? recent.filter((one) => !isRefusalToLead(one)) : recent,
       )
       session.exitWith(exitCode(state))
       const groupNotice = group === null ? '' : `This is Citus group ${group}; --group shows another.\n`
       if (!options.json)
         return statusScreen(state, last, session.terminal.width) + groupNotice + noDcsAccessNotice(session)
-      return `${JSON.stringify({ ...state, last: last && storyDocument(last), ...noDcsAccessField(session) }, null, 2)}\n`
+      return `${JSON.stringify({ ...state, last: last && incidentDocument(last), ...noDcsAccessField(session) }, null, 2)}\n`
     }
     await watched(session, options, render, { clears: true })
   },
@@ -90,11 +93,11 @@ To ask another member, run this on its host, or name its configuration file with
 ${noDcsAccessNotice(session)}`
 }
 
-async function readIncidents(session: Session, { members, problems, at }: ClusterState): Promise<readonly Story[]> {
+async function readIncidents(session: Session, { members, problems, at }: ClusterState): Promise<readonly Incident[]> {
   // If diverged commits are reported, the whole journal is read. It tells whether those commits waited for a standby, and that may have been
   // journalled long ago.
   const sinceMs = problems.some(isAboutDivergedCommits) ? null : at - INCIDENT_WINDOW_MS
   const answering = members.filter(({ answers }) => answers)
   const { journals } = await readJournals(session, answering, sinceMs, JOURNAL_LIMIT_MS)
-  return findStories(mergedEvents(journals))
+  return findIncidents(mergedEvents(journals))
 }

@@ -4,23 +4,23 @@
  */
 import { isAbsolute, resolve } from 'node:path'
 import { lockOwner } from '../../cluster/keys/view.ts'
-import { unsubscribed } from '../../upgrade/following/following.ts'
+import { databasesWithoutSubscription } from '../../upgrade/following/following.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, float, integer, optional, text, withDefault, word } from '../cli/options.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
-import { changeSides } from '../upgrade/change-sides.ts'
-import { checkText, checkUpgrade, standsInTheWay } from '../upgrade/check.ts'
+import { cutOver } from '../upgrade/change-sides.ts'
+import { checkText, checkUpgrade, hasBlockingFinding } from '../upgrade/check.ts'
 import { abort, finish } from '../upgrade/end.ts'
 import { refusalsInPlace, upgradeInPlace } from '../upgrade/in-place/begin.ts'
-import { abortInPlace, backInPlace, finishInPlace, latestInPlace } from '../upgrade/in-place/end.ts'
+import { abortInPlace, finishInPlace, latestInPlace, rollBackInPlace } from '../upgrade/in-place/end.ts'
 import { inPlaceText } from '../upgrade/in-place/progress.ts'
 import { leaderServer } from '../upgrade/leader-server.ts'
 import { copyCluster, writeMemberFile } from '../upgrade/new-member.ts'
 import { prepare } from '../upgrade/prepare.ts'
 import { rehearse } from '../upgrade/rehearse.ts'
-import { recordOf, withSides } from '../upgrade/sides.ts'
+import { readUpgradeRecordOf, withSides } from '../upgrade/sides.ts'
 import { agentRoles, oneSideText, statusText, upgradeStatus } from '../upgrade/status.ts'
 import { verify } from '../upgrade/verify.ts'
 import { warnOfSetup } from '../upgrade/warnings.ts'
@@ -116,8 +116,8 @@ export default defineCommand({
         return
       case 'switch':
       case 'back':
-        if (inPlace) return backInPlace(session, inPlace, options.force)
-        return changeSides(session, cluster, {
+        if (inPlace) return rollBackInPlace(session, inPlace, options.force)
+        return cutOver(session, cluster, {
           to: action === 'switch' ? 'new' : 'old',
           limitMs: limit * 1000,
           isAfterSwitchover: options.afterSwitchover,
@@ -168,7 +168,7 @@ async function check(session: Session, cluster: string, { isRehearsal, ...option
     const refusals = options.inPlace ? refusalsInPlace(session, group, options.keep) : []
     const checked = { ...found, findings: [...refusals, ...found.findings] }
     session.terminal.write(checkText(cluster, checked))
-    if (standsInTheWay(checked)) session.exitWith(REFUSED)
+    if (hasBlockingFinding(checked)) session.exitWith(REFUSED)
     if (into !== null) await rehearse(session, server, { ...options, group, checked, into })
   } finally {
     server.close()
@@ -176,13 +176,13 @@ async function check(session: Session, cluster: string, { isRehearsal, ...option
 }
 
 async function status(session: Session, cluster: string): Promise<void> {
-  const stored = await recordOf(session, cluster)
+  const stored = await readUpgradeRecordOf(session, cluster)
   if (!stored) throw new CtlError(`${cluster} is not being upgraded: matriarchctl upgrade check ${cluster} --to MAJOR`)
   const { record } = stored
   const { view } = (await readSnapshot(session, record.peer, null)).groups[0]
   if (record.isFinished || lockOwner(view) === null) return session.terminal.write(oneSideText(cluster, record, view))
   await withSides(session, cluster, record, async (sides) => {
-    if ((await unsubscribed(sides.new.server, record.slots)).length > 0)
+    if ((await databasesWithoutSubscription(sides.new.server, record.slots)).length > 0)
       return session.terminal.write(
         `Clients are on ${cluster}\n  ${record.peer} does not follow yet: run upgrade prepare again\n`,
       )

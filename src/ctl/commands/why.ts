@@ -2,20 +2,25 @@ import { lastLeaderOf } from '../../cluster/keys/last-leader.ts'
 import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import { printJson } from '../../cluster/text/json.ts'
 import { mergedEvents } from '../../diagnostics/incidents/events.ts'
-import { storyDocument, storyText, storyTitle } from '../../diagnostics/incidents/print.ts'
-import { findStories, isOvertaken, lastThatMatters, overtakenWords } from '../../diagnostics/incidents/stories.ts'
-import type { Story } from '../../diagnostics/incidents/story.ts'
+import { incidentDocument, incidentText, incidentTitle } from '../../diagnostics/incidents/print.ts'
+import {
+  findIncidents,
+  hasLeaderChangedSince,
+  lastMajorIncident,
+  leaderChangedText,
+} from '../../diagnostics/incidents/stories.ts'
+import type { Incident } from '../../diagnostics/incidents/story.ts'
 import { noDcsAccessField, noDcsAccessNotice } from '../application-host/unseen.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshotOrMembers } from '../dcs/reading.ts'
 import { allTargets, type Snapshot } from '../dcs/snapshot.ts'
-import { StoreAway } from '../dcs/without-store.ts'
+import { DcsUnreachableError } from '../dcs/without-store.ts'
 import { CtlError, SetupError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { askAgents } from '../status/ask.ts'
 import { type MemberAddress, type MissingJournal, readJournals } from '../why/journals.ts'
-import { presentTrouble } from '../why/present-trouble.ts'
+import { stalledMembersText } from '../why/present-trouble.ts'
 
 /** At most this many other incidents are listed below the one that is explained. */
 const OTHERS_MAX = 5
@@ -37,9 +42,9 @@ export default defineCommand({
     const present = await presentState(session, name, groupOrConfigured(session, group))
     const [{ journals, withoutJournal }, trouble] = await Promise.all([
       readJournals(session, present.members, sinceMs),
-      json ? '' : presentTrouble(session, present.members),
+      json ? '' : stalledMembersText(session, present.members),
     ])
-    const storiesOfListed = findStories(mergedEvents(journals))
+    const storiesOfListed = findIncidents(mergedEvents(journals))
     // A former leader's journal says why it stepped down, so that member is looked for even if it has no key in the DCS.
     const isFormerLeaderUnlisted = formerLeaders(storiesOfListed).some(
       (member) => !present.members.some((one) => one.name === member),
@@ -50,8 +55,8 @@ export default defineCommand({
     const unlistedJournals =
       unlistedMembers.length > 0 ? (await readJournals(session, unlistedMembers, sinceMs)).journals : []
     const found =
-      unlistedJournals.length > 0 ? findStories(mergedEvents([...journals, ...unlistedJournals])) : storiesOfListed
-    const main = lastThatMatters(found)
+      unlistedJournals.length > 0 ? findIncidents(mergedEvents([...journals, ...unlistedJournals])) : storiesOfListed
+    const main = lastMajorIncident(found)
     const stories = sinceMs === null ? (main ? [main] : []) : found.filter(({ until }) => until >= sinceMs)
     const gone = formerLeaders(stories)
       .filter(
@@ -66,7 +71,7 @@ export default defineCommand({
     if (json) {
       const document = {
         cluster: name,
-        stories: stories.map(storyDocument),
+        stories: stories.map(incidentDocument),
         unanswered: missingJournals.map((one) => ({ ...one })),
         ...noDcsAccessField(session),
       }
@@ -85,10 +90,10 @@ export default defineCommand({
         `${present.leader} is the leader, and its agent does not answer. If it is gone, another member takes over when its lease ends.\n`,
       )
     if (stories.length === 0) terminal.write(sinceMs === null ? NOTHING : `Nothing has happened since ${since}.\n`)
-    terminal.write(stories.map(storyText).join('\n'))
+    terminal.write(stories.map(incidentText).join('\n'))
     // The incident may have ended with another leader than the present one. It is then not the whole explanation.
-    if (main && stories.includes(main) && isOvertaken(main, present.leader))
-      terminal.write(`\n${overtakenWords(present.leader)}\n`)
+    if (main && stories.includes(main) && hasLeaderChangedSince(main, present.leader))
+      terminal.write(`\n${leaderChangedText(present.leader)}\n`)
     const rest = sinceMs === null ? found.filter((one) => one !== main) : []
     // If the list is too long, agent starts are left out. Each reboot causes one, and they must not push a failover out of the list.
     const others = (rest.length > OTHERS_MAX ? rest.filter(({ kind }) => kind !== 'start') : rest).slice(-OTHERS_MAX)
@@ -96,14 +101,14 @@ export default defineCommand({
       terminal.write(
         `\nAlso (--since shows more):\n${others
           .toReversed()
-          .map((one) => `  ${storyTitle(one)}\n`)
+          .map((one) => `  ${incidentTitle(one)}\n`)
           .join('')}`,
       )
     terminal.write(noDcsAccessNotice(session))
   },
 })
 
-function formerLeaders(stories: readonly Story[]): readonly string[] {
+function formerLeaders(stories: readonly Incident[]): readonly string[] {
   return [
     ...new Set(
       stories.flatMap(({ leaders, kind, subject }) => leaders?.before ?? (kind === 'leaderless' ? subject : [])),
@@ -152,8 +157,8 @@ async function presentState(session: Session, name: string, group: number | null
       members,
     }
   } catch (error) {
-    if (!(error instanceof StoreAway) || error.members.length === 0) throw error
-    session.noteFailure()
+    if (!(error instanceof DcsUnreachableError) || error.members.length === 0) throw error
+    session.recordFailure()
     return { words: () => `${error.message}\n`, namesUnreachableMembers: true, leader: null, members: error.members }
   }
 }

@@ -5,7 +5,7 @@ import { summaryOf, worstFirst } from '../../diagnostics/status/views/overview.t
 import type { LocalAnswer, LocalRequest } from '../../http/local-server.ts'
 import { answerText, callAt } from '../members/calls.ts'
 import type { MemberCall, Session } from '../session.ts'
-import { type Asked, askAgents } from '../status/ask.ts'
+import { type AgentReports, askAgents } from '../status/ask.ts'
 
 /** A cluster's state is cached for this long, so that several browser tabs cause only one request. */
 const SHARED_FOR_MS = 1_500
@@ -34,7 +34,7 @@ const FORWARDED_REQUESTS = new Set([
 export class Clusters {
   readonly #session: Session
   readonly #names: () => Promise<readonly string[]>
-  readonly #cachedAnswers = new Map<string, { readonly at: Instant; readonly answer: Promise<Asked> }>()
+  readonly #cachedAnswers = new Map<string, { readonly at: Instant; readonly answer: Promise<AgentReports> }>()
   /** The last state that each cluster reported. */
   readonly #states = new Map<string, ClusterState>()
 
@@ -79,7 +79,7 @@ export class Clusters {
     return worstFirst(summaries)
   }
 
-  #state(scope: string): Promise<Asked> {
+  #state(scope: string): Promise<AgentReports> {
     const now = this.#session.clock.now()
     const known = this.#cachedAnswers.get(scope)
     if (known && elapsedMs(known.at, now) < SHARED_FOR_MS) return known.answer
@@ -88,7 +88,7 @@ export class Clusters {
     return answer
   }
 
-  async #ask(scope: string): Promise<Asked> {
+  async #ask(scope: string): Promise<AgentReports> {
     const names = await this.#names()
     if (!names.includes(scope)) return { state: null, failed: ['there is no such cluster'] }
     const asked = await askAgents(this.#session, scope, null)

@@ -9,7 +9,7 @@ import { ownAgents } from '../members/own-agents.ts'
 import type { ClusterStore, Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
 import { type Group, groupOf, type Snapshot } from './snapshot.ts'
-import { askWithoutStore, StoreAway } from './without-store.ts'
+import { askWithoutStore, DcsUnreachableError } from './without-store.ts'
 
 /** The time limit for the DCS, including the attempts at all its addresses. It is the tool's `retry_timeout` (spec ctl.md 2.2). */
 export const STORE_LIMIT_MS = 10_000
@@ -39,7 +39,7 @@ export function groupOrConfigured(session: Session, given: number | null): numbe
 
 /**
  * Reads a cluster. With Citus and without a group, it reads all groups.
- * @throws {StoreAway} with the members' own reports if the DCS does not answer
+ * @throws {DcsUnreachableError} with the members' own reports if the DCS does not answer
  */
 export async function readSnapshot(
   session: Session,
@@ -50,7 +50,7 @@ export async function readSnapshot(
   try {
     return await snapshotOf(session, { cluster, group }, limitMs)
   } catch (error) {
-    throw error instanceof StoreAway ? await askWithoutStore(session, { cluster, group }, error) : error
+    throw error instanceof DcsUnreachableError ? await askWithoutStore(session, { cluster, group }, error) : error
   }
 }
 
@@ -63,7 +63,7 @@ export function readSnapshotOrMembers(session: Session, cluster: string, group: 
   return readSnapshot(session, cluster, group, canAskMembers ? SHORT_STORE_LIMIT_MS : STORE_LIMIT_MS)
 }
 
-async function snapshotOf(session: Session, { cluster, group }: Place, limitMs: number): Promise<Snapshot> {
+async function snapshotOf(session: Session, { cluster, group }: KeyTreeId, limitMs: number): Promise<Snapshot> {
   const named = (number: number | null, view: ClusterView): Group => ({ ...groupOf(number, view), cluster })
   if (group === null && session.config.citus !== null) {
     const found = await askStore(session, { cluster, group }, (store, budget) => store.loadGroups(budget), limitMs)
@@ -76,7 +76,7 @@ async function snapshotOf(session: Session, { cluster, group }: Place, limitMs: 
 }
 
 /** Identifies one key tree in the DCS. */
-export interface Place {
+export interface KeyTreeId {
   readonly cluster: string
   readonly group: number | null
 }
@@ -86,13 +86,13 @@ type Question<T> = (store: ClusterStore, budget: Budget) => Promise<StoreOutcome
 /** Runs one DCS operation, and throws unless it has succeeded. */
 export async function askStore<T>(
   session: Session,
-  place: Place,
+  place: KeyTreeId,
   ask: Question<T>,
   limitMs = STORE_LIMIT_MS,
 ): Promise<T> {
   const outcome = await tryStore(session, place, ask, limitMs)
   if (outcome.kind === 'done') return outcome.value
-  throw new StoreAway(
+  throw new DcsUnreachableError(
     `${session.stores.description} did not answer: ${withHint(outcome.reason, session.stores.section)}`,
   )
 }
@@ -100,7 +100,7 @@ export async function askStore<T>(
 /** Runs one DCS operation within its time limit, which includes connecting, and shows progress meanwhile. */
 export async function tryStore<T>(
   session: Session,
-  place: Place,
+  place: KeyTreeId,
   ask: Question<T>,
   limitMs = STORE_LIMIT_MS,
 ): Promise<StoreOutcome<T>> {

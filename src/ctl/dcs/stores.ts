@@ -10,7 +10,7 @@ import type { CtlConfiguration } from '../configuration/configuration.ts'
 import { SetupError } from '../errors.ts'
 import type { Stores } from '../session.ts'
 import { STORE_LIMIT_MS } from './reading.ts'
-import { StoreAway } from './without-store.ts'
+import { DcsUnreachableError } from './without-store.ts'
 
 interface StoresDeps {
   readonly clock: Clock
@@ -44,7 +44,7 @@ export function openStores(config: CtlConfiguration, log: Log, deps: StoresDeps)
     const section = config.store.kind ?? 'of the DCS'
     if (started.kind === 'fatal')
       throw new SetupError(`Can not use ${describeDcs(config.store)}: ${withHint(started.text, section)}`)
-    throw new StoreAway(`Can not use ${describeDcs(config.store)}: ${withHint(started.reason, section)}`)
+    throw new DcsUnreachableError(`Can not use ${describeDcs(config.store)}: ${withHint(started.reason, section)}`)
   }
   return {
     description: describeDcs(config.store),

@@ -15,7 +15,7 @@ import type { Session } from '../session.ts'
 const LIMIT_MS = 3000
 
 /** A member's own report while the DCS is down. */
-export interface LoneMember {
+export interface DirectMemberReport {
   readonly name: string
   readonly apiUrl: string
   /** A string is the reason why there is no answer. */
@@ -30,10 +30,10 @@ interface MemberStatus {
 }
 
 /** The DCS does not answer. The message includes the reports of the members that could be asked. */
-export class StoreAway extends SetupError {
-  readonly members: readonly LoneMember[]
+export class DcsUnreachableError extends SetupError {
+  readonly members: readonly DirectMemberReport[]
 
-  constructor(reason: string, members: readonly LoneMember[] = [], voters: string | null = null) {
+  constructor(reason: string, members: readonly DirectMemberReport[] = [], voters: string | null = null) {
     super(
       [reason, ...(members.length > 0 ? membersText(members) : []), ...(voters === null ? [] : [voters])].join('\n'),
     )
@@ -48,21 +48,21 @@ export class StoreAway extends SetupError {
 export async function askWithoutStore(
   session: Session,
   { cluster, group }: { readonly cluster: string; readonly group: number | null },
-  error: StoreAway,
-): Promise<StoreAway> {
+  error: DcsUnreachableError,
+): Promise<DcsUnreachableError> {
   if (session.config.scope !== cluster) return error
   const [members, voters] = await Promise.all([
     askMembers(session, cluster, ownAgents(session, cluster, group)),
     raftTrouble(session),
   ])
-  return new StoreAway(error.message, members, voters?.text ?? null)
+  return new DcsUnreachableError(error.message, members, voters?.text ?? null)
 }
 
 async function askMembers(
   session: Session,
   cluster: string,
   agentUrls: readonly string[],
-): Promise<readonly LoneMember[]> {
+): Promise<readonly DirectMemberReport[]> {
   // `GET /journal` also lists the members that the agent remembers. Asking for the records from now on keeps its answer small.
   const since = session.clock.wallMs()
   const namedUrls = await Promise.all(
@@ -79,7 +79,7 @@ async function askMembers(
   )
   const addresses = [...new Map(namedUrls.flat())].sort(([a], [b]) => (a < b ? -1 : 1))
   return Promise.all(
-    addresses.map(async ([name, apiUrl]): Promise<LoneMember> => {
+    addresses.map(async ([name, apiUrl]): Promise<DirectMemberReport> => {
       const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'patroni', limitMs: LIMIT_MS })
       const status = answer.kind === 'answered' ? parseStatus(answer.body) : answer.reason
       return { name, apiUrl, status }
@@ -105,13 +105,13 @@ function parseStatus(body: string): MemberStatus | string {
   }
 }
 
-function membersText(members: readonly LoneMember[]): string[] {
+function membersText(members: readonly DirectMemberReport[]): string[] {
   const width = Math.max(...members.map(({ name }) => name.length))
   const primaries = members.filter(isPrimary).map(({ name }) => name)
   const silent = members.filter(({ status }) => typeof status === 'string')
   return [
     "State reported by each member's REST API:",
-    ...members.map((member) => `  ${member.name.padEnd(width)}  ${wordsOf(member)}`),
+    ...members.map((member) => `  ${member.name.padEnd(width)}  ${memberReportText(member)}`),
     primaries.length > 0
       ? `${primaries.join(', ')} takes writes, as long as it may without the DCS.`
       : silent.length > 0
@@ -120,11 +120,11 @@ function membersText(members: readonly LoneMember[]): string[] {
   ]
 }
 
-function isPrimary({ status }: LoneMember): boolean {
+function isPrimary({ status }: DirectMemberReport): boolean {
   return typeof status !== 'string' && status.role === 'primary' && status.state === 'running'
 }
 
-export function wordsOf({ status }: LoneMember): string {
+export function memberReportText({ status }: DirectMemberReport): string {
   if (typeof status === 'string') return `does not answer: ${status}`
   const words = `${status.role}, ${status.state}${status.inFailsafeMode ? ', in failsafe mode' : ''}`
   return [words, ...status.problems.map(({ text }) => text)].join('; ')

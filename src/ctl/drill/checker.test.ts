@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { check } from './checker.ts'
+import { analyseRecording } from './checker.ts'
 import type { Attempt } from './record.ts'
 import { commitsOn, FAILOVER, follows, recorded, reported, silent, steadily } from './testing/recordings.ts'
 
@@ -8,7 +8,7 @@ const NO_LIMITS = { outageMs: null, lost: null, recoveryMs: null }
 const fromDb1 = { target: 'db1', sentAt: 2010, at: 2020 }
 
 test('a recorded failover is reported with one outage, no split-brain, and the times until one standby and until all members follow the new primary', () => {
-  const found = check(recorded(FAILOVER))
+  const found = analyseRecording(recorded(FAILOVER))
   assert.deepEqual(found.outages, [{ fromMs: 2000, toMs: 6000, ms: 4000, isOver: true }])
   assert.deepEqual([found.faultAtMs, found.lost, found.twoWriters, found.cutOff], [2000, 0, [], []])
   assert.deepEqual(found.primaries, ['db1', 'db2'])
@@ -22,7 +22,7 @@ test('a recorded failover is reported with one outage, no split-brain, and the t
 
 test('acknowledged rows that the final primary lacks are reported as lost, even if their acknowledgement came late', () => {
   const late: Attempt = { ...fromDb1, kind: 'acknowledged', seq: 1, server: '1/a', at: 4500, isLate: true }
-  const found = check(recorded([...FAILOVER, late], {}, [1900, 2000, 1]))
+  const found = analyseRecording(recorded([...FAILOVER, late], {}, [1900, 2000, 1]))
   assert.deepEqual(found.losses, [{ member: 'db1', rows: [1900, 2000, 1], fromMs: 1900, toMs: 4500 }])
   assert.deepEqual([found.lost, found.outage.ms], [3, 4000], 'the late answer ends no outage')
 })
@@ -33,7 +33,7 @@ test('a commit that got no answer, or that PostgreSQL answered with a warning, i
     { ...fromDb1, kind: 'unknown', seq: 2000, error: 'Connection terminated', isAnswer: false },
     { ...fromDb1, kind: 'warned', seq: 3, error: 'WARNING: canceling wait', at: 3500 },
   ]
-  const { lost, unknown, warned, outage } = check(recorded([...FAILOVER, ...doubtful]))
+  const { lost, unknown, warned, outage } = analyseRecording(recorded([...FAILOVER, ...doubtful]))
   assert.deepEqual([lost, unknown, warned, outage.ms], [0, { count: 2, present: 1 }, { count: 1, present: 0 }, 4000])
 })
 
@@ -57,7 +57,7 @@ test('a delayed acknowledgement, a switchover and back, and two addresses of one
   )
   const twice = [...FAILOVER, ...steadily(null, 150, 1950, commitsOn('1/a'))]
   for (const attempts of [[...FAILOVER, delayed], back, twice])
-    assert.deepEqual(check(recorded(attempts)).twoWriters, [])
+    assert.deepEqual(analyseRecording(recorded(attempts)).twoWriters, [])
 })
 
 test("the outage at the application's address is measured separately, and fails the drill if it exceeds the limit", () => {
@@ -68,7 +68,7 @@ test("the outage at the application's address is measured separately, and fails 
 
 test('an outage that lasts until the drill ends is reported as not over, and no time is given until all members follow', () => {
   const attempts = FAILOVER.filter(({ at }) => at < 5500)
-  const { outage, redundancy } = check(recorded(attempts, { endedAt: 5500 }))
+  const { outage, redundancy } = analyseRecording(recorded(attempts, { endedAt: 5500 }))
   assert.deepEqual(outage, { fromMs: 2000, toMs: 5500, ms: 3500, isOver: false })
   assert.equal(redundancy.allMembersMs, null)
 })
@@ -83,7 +83,7 @@ test('a drill that gets answers only from the member on its own host reports tha
 
 test('a drill on the surviving host of a two-member cluster does not report that it was cut off from the network', () => {
   const pair = FAILOVER.filter(({ target }) => target !== 'db3')
-  assert.deepEqual(check(recorded(pair, { local: 'db2', expected: ['db1', 'db2'] })).cutOff, [])
+  assert.deepEqual(analyseRecording(recorded(pair, { local: 'db2', expected: ['db1', 'db2'] })).cutOff, [])
 })
 
 test('the loss of a standby is reported as a fault without an outage', () => {
@@ -93,7 +93,7 @@ test('the loss of a standby is reported as a fault without an outage', () => {
     ...steadily('db3', 3001, 7901, silent),
     ...steadily('db3', 8000, 12_000, follows('1/a')),
   ]
-  const { faultAtMs, outages, redundancy } = check(recorded(attempts))
+  const { faultAtMs, outages, redundancy } = analyseRecording(recorded(attempts))
   assert.deepEqual([faultAtMs, outages, redundancy], [3000, [], { oneStandbyMs: 0, allMembersMs: 5000 }])
 })
 

@@ -70,13 +70,13 @@ export interface Lane {
   readonly spans: readonly (Span & { readonly state: LaneState })[]
 }
 
-export function check(recording: Recording): Findings {
+export function analyseRecording(recording: Recording): Findings {
   const { attempts, readyAt, causedAt, endedAt, final } = recording
   const commits = commitsOf(attempts)
   const afterReady = attempts.filter(({ at }) => at > readyAt)
   const gaps = gapsOf(commits, readyAt, endedAt)
   const outages = gaps.filter(({ ms }) => ms >= STALL_MS)
-  const faultSigns = [outages[0]?.fromMs, afterReady.find((one) => isTrouble(one, recording.expected))?.sentAt]
+  const faultSigns = [outages[0]?.fromMs, afterReady.find((one) => isFaultEvidence(one, recording.expected))?.sentAt]
   const terms = termsOf(commits)
   const firstSign = Math.min(...faultSigns.map((at) => at ?? Infinity), terms[1]?.firstAt ?? Infinity)
   const faultAt = causedAt ?? (firstSign === Infinity ? null : Math.max(readyAt, firstSign))
@@ -207,7 +207,7 @@ export function sourceOf(attempt: Attempt): string | null {
 }
 
 /** Whether an attempt shows a fault at the application's address, or at a member that worked when the drill began. */
-export function isTrouble(attempt: Attempt, expected: readonly string[]): boolean {
+export function isFaultEvidence(attempt: Attempt, expected: readonly string[]): boolean {
   return (attempt.target === null || expected.includes(attempt.target)) && sourceOf(attempt) === null
 }
 

@@ -3,20 +3,20 @@
  * healed. It then reads which rows the final primary has, and leaves the analysis to `checker.ts`.
  */
 
-import { pending } from '../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { isStatusUnknown } from '../../cluster/switchover-check.ts'
 import { commandLine } from '../../diagnostics/status/advice/command-line.ts'
 import { aborted, pollUntil, withBudget } from '../../ports/clock.ts'
-import type { Place } from '../dcs/reading.ts'
+import type { KeyTreeId } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { Aborted, CtlError } from '../errors.ts'
-import { answerText, callAt, isAnswer } from '../members/calls.ts'
+import { answerText, callAt, hasStatus } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
-import { isTrouble, sourceOf, stateOf } from './checker.ts'
-import { dropTable, ENDING_MS, type Ending, readFinalRows } from './ending.ts'
+import { isFaultEvidence, sourceOf, stateOf } from './checker.ts'
+import { type DrillEndParts, dropTable, ENDING_MS, readFinalRows } from './ending.ts'
 import { type DrillOptions, type Logins, serversOf } from './plan.ts'
 import type { Attempt, DrillEvent, Recording } from './record.ts'
 import { type Circumstances, seconds } from './report.ts'
@@ -40,7 +40,7 @@ const GRACE_MS = 5000
 const REPAIR_MS = 300_000
 
 export interface DrillPlan {
-  readonly place: Place
+  readonly place: KeyTreeId
   readonly group: Group
   readonly primary: string
   /**
@@ -100,7 +100,7 @@ export class Drill {
   /** @throws {CtlError} if the clients cannot begin */
   async run(): Promise<DrillResult> {
     const { table, logins, group, primary } = this.#plan
-    const ending: Ending = { clock: this.#session.clock, watch: this.#watch, table, login: logins.member }
+    const ending: DrillEndParts = { clock: this.#session.clock, watch: this.#watch, table, login: logins.member }
     const created = await table.create(
       serversOf(group, logins.member).get(primary) ?? {},
       logins.application?.role ?? null,
@@ -182,7 +182,7 @@ export class Drill {
       return [`${target ?? '--via'}: ${last && 'error' in last ? last.error : problem}.`]
     })
     if (reasons.length === 0 || options.allowUnhealthy) return reasons
-    if (reasons.length > 1 || !failing.includes(null)) throw refusalOf(reasons)
+    if (reasons.length > 1 || !failing.includes(null)) throw unhealthyClusterError(reasons)
     throw new CtlError(
       `The members work, but not ${reasons.join(' ')} If only the application's host can use that address, run the drill there, with the router's file`,
     )
@@ -211,7 +211,7 @@ export class Drill {
     let isSeen = false
     return () => {
       const showsFault = (one: Attempt): boolean =>
-        isTrouble(one, this.#expected) || (one.kind === 'acknowledged' && one.server !== source)
+        isFaultEvidence(one, this.#expected) || (one.kind === 'acknowledged' && one.server !== source)
       isSeen ||= attempts.slice(read).some(showsFault)
       read = attempts.length
       return isSeen
@@ -247,7 +247,7 @@ export class Drill {
     const words = answer.kind === 'answered' ? answerText(answer.body) : answer.reason
     // The answer says nothing about a switchover that outlasts the request, so the drill then goes by the leader lock.
     const isOutcomeUnknown = answer.kind !== 'answered' || isStatusUnknown(words)
-    if (isAnswer(answer, 200)) this.#recordEvent(`${primary} answers: ${words}`)
+    if (hasStatus(answer, 200)) this.#recordEvent(`${primary} answers: ${words}`)
     else if (isOutcomeUnknown && (await this.#seesSwitchover(signal)))
       this.#recordEvent('The switchover has ended after its request.')
     else this.#reportFailedStep(`The switchover was not confirmed: ${words}`)
@@ -256,7 +256,8 @@ export class Drill {
   async #seesSwitchover(signal: AbortSignal): Promise<boolean> {
     const { primary } = this.#plan
     const hasMoved = (): boolean => (lockOwner(this.#watch.view) ?? primary) !== primary
-    const isDropped = (): boolean => lockOwner(this.#watch.view) === primary && !pending(this.#watch.view.failover)
+    const isDropped = (): boolean =>
+      lockOwner(this.#watch.view) === primary && !pendingRequest(this.#watch.view.failover)
     await this.#waitUntil('Waiting for the switchover', signal, () => hasMoved() || isDropped())
     return hasMoved()
   }
@@ -386,7 +387,7 @@ export class Drill {
   }
 }
 
-export function refusalOf(reasons: readonly string[]): CtlError {
+export function unhealthyClusterError(reasons: readonly string[]): CtlError {
   return new CtlError(
     `The cluster is not healthy, and --allow-unhealthy would begin all the same: ${reasons.join(' ')}`,
   )

@@ -10,7 +10,7 @@ import type { StoreWatch } from './watch.ts'
 
 export const ENDING_MS = 15_000
 
-export interface Ending {
+export interface DrillEndParts {
   readonly clock: Pick<Clock, 'now' | 'sleep'>
   readonly watch: Pick<StoreWatch, 'read' | 'view' | 'failure'>
   readonly table: Pick<DrillTable, 'rows' | 'drop'>
@@ -23,7 +23,7 @@ const POLLING = { everyMs: 500, limitMs: ENDING_MS, signal: new AbortController(
  * Reads the drill's rows from the holder of the leader lock. A deposed primary may still have rows that the cluster has lost, so its answer must
  * not count.
  */
-export async function readFinalRows({ clock, watch, table, login }: Ending): Promise<FinalRows> {
+export async function readFinalRows({ clock, watch, table, login }: DrillEndParts): Promise<FinalRows> {
   let reason = ''
   const once = async (): Promise<FinalRows | string> => {
     const view = await watch.read(POLLING.signal)
@@ -48,7 +48,7 @@ export async function readFinalRows({ clock, watch, table, login }: Ending): Pro
 }
 
 /** @returns why the table is still there, or `null` if the leader has dropped it */
-export async function dropTable({ clock, watch, table, login }: Ending): Promise<string | null> {
+export async function dropTable({ clock, watch, table, login }: DrillEndParts): Promise<string | null> {
   let reason = 'the cluster has no leader'
   const isDropped = await pollUntil(clock, POLLING, async () => {
     // In failsafe mode the last known leader takes writes without the DCS.

@@ -1,8 +1,8 @@
 // Renders the report of a drill as one HTML page without scripts or other files. Every text goes through `escaped`.
-import { visible } from '../../terminal/visible.ts'
+import { withoutControlCharacters } from '../../terminal/visible.ts'
 import type { LaneState, Span } from './checker.ts'
 import { type Report, seconds } from './report.ts'
-import { during, figures, headline, nameOf, verdictSentence } from './text.ts'
+import { headline, nameOf, reportRows, spanPhrase, verdictSentence } from './text.ts'
 
 type Mark = LaneState | 'outage' | 'harm'
 
@@ -40,7 +40,7 @@ ${Object.entries(MARKS)
 export function reportPage(report: Report): string {
   const title = escaped(headline(report))
   const errors = report.errors.map((one) =>
-    row([nameOf(one.member), `${one.count === 1 ? 'once' : `${one.count} times`}, ${during(one)}`, one.text]),
+    row([nameOf(one.member), `${one.count === 1 ? 'once' : `${one.count} times`}, ${spanPhrase(one)}`, one.text]),
   )
   return `<!doctype html>
 <html lang="en">
@@ -52,7 +52,7 @@ export function reportPage(report: Report): string {
 <h1 class="${report.result === 'passed' && report.lost ? 'lossy' : report.result}">${escaped(verdictSentence(report))}</h1>
 <p class="quiet">${escaped(`Begun at ${report.startedAt} with matriarchctl ${report.version}. All times count from then.`)}</p>
 ${report.reasons.map((reason) => `<p>${escaped(reason)}</p>`).join('')}
-<table>${figures(report).map(row).join('\n')}</table>
+<table>${reportRows(report).map(row).join('\n')}</table>
 <h2>Time line</h2>
 ${timeLine(report)}
 <table>${report.events.map(({ atMs, text }, i) => row([`${i + 1}. at ${seconds(atMs)}`, text])).join('\n')}</table>
@@ -66,7 +66,7 @@ function timeLine(report: Report): string {
   const total = Math.max(1, report.durationMs)
   const share = (ms: number): string => `${((100 * ms) / total).toFixed(2)}%`
   const bar = (mark: Mark, span: Span): string =>
-    `<i class="${mark}" style="left:${share(span.fromMs)};width:${share(span.toMs - span.fromMs)}" title="${MARKS[mark].words}, ${during(span)}"></i>`
+    `<i class="${mark}" style="left:${share(span.fromMs)};width:${share(span.toMs - span.fromMs)}" title="${MARKS[mark].words}, ${spanPhrase(span)}"></i>`
   const tick = (ms: number, label: string): string => `<b style="left:${share(ms)}">${label}</b>`
   const lane = (name: string, kind: string, parts: readonly string[]): string =>
     `<div>${escaped(name)}</div><div class="lane ${kind}">${parts.join('')}</div>`
@@ -105,5 +105,5 @@ function row([head = '', ...cells]: readonly string[]): string {
 }
 
 function escaped(text: string): string {
-  return visible(text).replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`)
+  return withoutControlCharacters(text).replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`)
 }

@@ -137,7 +137,7 @@ export function serversOf({ view }: Pick<Group, 'view'>, login: Keywords): Reado
 }
 
 /** Returns why the cluster is not healthy enough for a drill. The DCS keys are checked too, because `state` is `null` if Patroni runs the members. */
-export function unhealthiness({ view, settings }: Group, state: ClusterState | null): readonly string[] {
+export function whyNotReadyForDrill({ view, settings }: Group, state: ClusterState | null): readonly string[] {
   const standbys = view.members.filter(({ name, data }) => name !== lockOwner(view) && !isNofailover(data.tags))
   const problems = (state?.problems ?? [])
     .filter(({ severity }) => severity !== 'note')

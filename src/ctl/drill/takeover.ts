@@ -1,6 +1,6 @@
 import { mergedEvents } from '../../diagnostics/incidents/events.ts'
 import { reasonWords, takeoverPhases } from '../../diagnostics/incidents/reasons.ts'
-import { findStories } from '../../diagnostics/incidents/stories.ts'
+import { findIncidents } from '../../diagnostics/incidents/stories.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
 import type { Session } from '../session.ts'
 import { readJournals } from '../why/journals.ts'
@@ -14,7 +14,7 @@ const JOURNAL_MS = 3000
  */
 export async function takeoverSince(session: Session, before: ClusterState): Promise<Takeover | null> {
   const { journals } = await readJournals(session, before.members, before.at, JOURNAL_MS)
-  const [story, second] = findStories(mergedEvents(journals)).filter(
+  const [story, second] = findIncidents(mergedEvents(journals)).filter(
     ({ leaders, anchor }) => leaders !== null && anchor.at >= before.at,
   )
   if (!story || second || story.leaders?.before !== before.lockOwner) return null

@@ -45,12 +45,12 @@ export function verdictSentence(report: Report): string {
   return `The drill of ${cluster} ${result === 'inconclusive' ? 'was ' : ''}${resultWord(report)}: ${change}${pause}, and ${loss}.`
 }
 
-export function during({ fromMs, toMs }: Span): string {
+export function spanPhrase({ fromMs, toMs }: Span): string {
   return fromMs === toMs ? `at ${seconds(fromMs)}` : `from ${seconds(fromMs)} to ${seconds(toMs)}`
 }
 
 /** The findings, each with its label. */
-export function figures(report: Report): readonly (readonly [string, string])[] {
+export function reportRows(report: Report): readonly (readonly [string, string])[] {
   const { applicationOutage, unknown, warned, twoWriters, forecast, outages } = report
   const uncertainCommits = ({ count, present }: Report['unknown'], what: string): string | false =>
     count > 0 &&
@@ -58,19 +58,19 @@ export function figures(report: Report): readonly (readonly [string, string])[] 
   const others = outages.filter(({ fromMs }) => fromMs !== report.outage.fromMs)
   const rows: readonly (readonly [string, string | false | null])[] = [
     ['Outage', outageWords(report.outage)],
-    ['Other outages', others.map((one) => `${seconds(one.ms)}, ${during(one)}`).join('; ')],
+    ['Other outages', others.map((one) => `${seconds(one.ms)}, ${spanPhrase(one)}`).join('; ')],
     ['Application', applicationOutage && `${outageWords(applicationOutage)}, through ${report.applicationAddress}`],
     [
       'Cut off',
       report.cutOff.length > 0 &&
-        `This host heard no other member ${report.cutOff.map(during).join(' and ')}. Other clients may have had a shorter outage, or a second writer.`,
+        `This host heard no other member ${report.cutOff.map(spanPhrase).join(' and ')}. Other clients may have had a shorter outage, or a second writer.`,
     ],
     ['Lost commits', lossWords(report)],
     ['Unknown outcome', uncertainCommits(unknown, 'got no answer')],
     ['With a warning', uncertainCommits(warned, 'got a warning, as after a cancelled wait for a standby')],
     [
       'Two writers',
-      twoWriters.map((one) => `YES: ${one.members.map(nameOf).join(' and ')}, ${during(one)}`).join('; ') ||
+      twoWriters.map((one) => `YES: ${one.members.map(nameOf).join(' and ')}, ${spanPhrase(one)}`).join('; ') ||
         'none seen',
     ],
     ['Primary', report.primaries.map(nameOf).join(', then ') || 'none took a commit'],
@@ -110,13 +110,15 @@ function takeoverWords({ takeover, forecast, primaries, outage, fault }: Report)
 
 function outageWords(outage: Outage): string {
   return outage.isOver
-    ? `${seconds(outage.ms)} without a commit, ${during(outage)}`
+    ? `${seconds(outage.ms)} without a commit, ${spanPhrase(outage)}`
     : `at least ${seconds(outage.ms)}: no commit succeeded from ${seconds(outage.fromMs)} to the end`
 }
 
 function lossWords({ lost, acknowledged, losses, finalRows }: Report): string {
   if (lost === null) return `unknown, of ${acknowledged} acknowledged: ${finalRows.unreadBecause}`
-  const where = losses.map((one) => `; ${nameOf(one.member)} acknowledged ${one.rows.length} of them ${during(one)}`)
+  const where = losses.map(
+    (one) => `; ${nameOf(one.member)} acknowledged ${one.rows.length} of them ${spanPhrase(one)}`,
+  )
   return `${lost} of ${acknowledged} acknowledged, counted on ${finalRows.member}${where.join('')}`
 }
 
@@ -143,7 +145,7 @@ export function reportText(report: Report, width: number): string {
     headline(report),
     ...report.reasons.flatMap((reason) => wrap(reason, width, '')),
     '',
-    ...figures(report).flatMap(([label, text]) => labelled(label, text)),
+    ...reportRows(report).flatMap(([label, text]) => labelled(label, text)),
     '',
     errors.length === 0 ? 'The clients saw no error.' : 'Errors that the clients saw:',
     ...errors

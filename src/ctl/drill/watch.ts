@@ -1,6 +1,6 @@
 import { type ClusterView, lockOwner } from '../../cluster/keys/view.ts'
 import { withBudget } from '../../ports/clock.ts'
-import type { Place } from '../dcs/reading.ts'
+import type { KeyTreeId } from '../dcs/reading.ts'
 import { messageOf } from '../errors.ts'
 import type { Session } from '../session.ts'
 
@@ -14,10 +14,10 @@ export class StoreWatch {
   /** Why the last read failed, or `null` if it succeeded. */
   failure: string | null = null
   readonly #session: Session
-  readonly #place: Place
+  readonly #place: KeyTreeId
   readonly #reportEvent: (event: string) => void
 
-  constructor(session: Session, place: Place, view: ClusterView, reportEvent: (event: string) => void) {
+  constructor(session: Session, place: KeyTreeId, view: ClusterView, reportEvent: (event: string) => void) {
     this.#session = session
     this.#place = place
     this.view = view

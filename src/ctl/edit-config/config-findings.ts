@@ -92,7 +92,7 @@ export function refuseUnusable(found: readonly Finding[]): void {
 }
 
 /** Logs each finding as a warning. Otherwise a misspelled key would have no effect, and the user would not know why. */
-export function tellFindings(log: Log, found: readonly Finding[]): void {
+export function logFindings(log: Log, found: readonly Finding[]): void {
   for (const one of found) log.warning(findingText(one))
 }
 
@@ -100,7 +100,7 @@ export function tellFindings(log: Log, found: readonly Finding[]): void {
  * Warns if members that Patroni runs would use higher timings than those configured. The lower values are safe only with a lease guard, which
  * Patroni lacks.
  */
-export function tellTimingOfPatroni(log: Log, members: readonly Member[], document: JsonObject): void {
+export function warnOfPatroniTiming(log: Log, members: readonly Member[], document: JsonObject): void {
   const names = members.filter(({ data }) => agentKind(data) === 'patroni').map(({ name }) => name)
   if (names.length === 0) return
   const ours = adjustedTiming(document, MINIMUM_GUARDED_TIMING).timing

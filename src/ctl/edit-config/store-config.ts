@@ -1,12 +1,12 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { type Place, tryStore } from '../dcs/reading.ts'
+import { type KeyTreeId, tryStore } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import type { ClusterStore, Session } from '../session.ts'
 
 /** Replaces the dynamic configuration that was read at `version`. @throws {CtlError} */
 export async function storeConfig(
   session: Session,
-  place: Place,
+  place: KeyTreeId,
   document: JsonObject,
   version: Parameters<ClusterStore['writeConfig']>[1],
 ): Promise<void> {

@@ -12,7 +12,7 @@ import type { Group, Snapshot } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { answerText, callMember, QUICK_MS } from '../members/calls.ts'
 import { restoreCommandKeys } from '../rejoin/plan.ts'
-import { ask } from '../rejoin/run.ts'
+import { askPartnerServer } from '../rejoin/run.ts'
 import type { Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
 import { confirm } from '../term/prompts.ts'
@@ -71,7 +71,7 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
 async function refuseForeignSource(session: Session, { view }: Group, change: RoleChange): Promise<void> {
   const source = parsePartnerSite(change.standbyCluster)
   if (!source || !isSystemIdentifier(view.initialize)) return
-  const answers = await Promise.all(serversOf(source).map((server) => ask(session, server)))
+  const answers = await Promise.all(serversOf(source).map((server) => askPartnerServer(session, server)))
   const other = answers.find(({ systemIdentifier }) => systemIdentifier)
   if (!other || answers.some(({ systemIdentifier }) => systemIdentifier === view.initialize)) return
   throw new CtlError(

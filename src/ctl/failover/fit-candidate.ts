@@ -7,7 +7,7 @@ import type { Member } from '../../cluster/keys/member.ts'
 import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { failoverPriority } from '../../cluster/keys/tags.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
-import { unfitness, unfitnessWords } from '../../cluster/reports/fitness.ts'
+import { defectsAsLeader, takeoverDefectsText } from '../../cluster/reports/fitness.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { parseJson } from '../../cluster/text/json.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
@@ -37,17 +37,19 @@ export async function fitCandidate(
     (!site || data.site === site) &&
     (syncMode(settings) === 'off' || view.sync.leader === null || isVoter(view.sync, name))
   const possible = view.members.filter((member) => (named ? member.name === named : isPossible(member)))
-  const reasons = possible.flatMap(({ name }) => unfitness(view, name).map(({ text }) => `${name} is unfit: ${text}`))
+  const reasons = possible.flatMap(({ name }) =>
+    defectsAsLeader(view, name).map(({ text }) => `${name} is unfit: ${text}`),
+  )
   if (reasons.length === 0) return named
   const isLocal = ({ data }: Member): number => Number(data.site === view.status.currentSite)
   const [best] = possible
-    .filter(({ name }) => unfitness(view, name).length === 0)
+    .filter(({ name }) => defectsAsLeader(view, name).length === 0)
     .sort((a, b) => isLocal(b) - isLocal(a) || failoverPriority(b.data.tags) - failoverPriority(a.data.tags))
   if (best) return best.name
   if (await isLeaderUnchecked(session, group)) {
     for (const { name } of possible)
       session.log.warning(
-        `${name} ${unfitnessWords(view, name)}, and the leader has not checked yet whether it does too`,
+        `${name} ${takeoverDefectsText(view, name)}, and the leader has not checked yet whether it does too`,
       )
     return named
   }

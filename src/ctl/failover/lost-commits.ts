@@ -41,7 +41,7 @@ export function removalLoss(view: ClusterView, address: string): string | null {
 }
 
 /** The warning for `matriarchctl remove`. Without its DCS keys, a cluster no longer waits for the member that has the newest commits. */
-export function forgettingLoss(view: ClusterView): string | null {
+export function clusterRemovalLoss(view: ClusterView): string | null {
   if (lockOwner(view) !== null || !isSystemIdentifier(view.initialize)) return null
   const last = lastLeaderOf(view)
   const withData = view.members.filter(hasData)

@@ -9,7 +9,7 @@ import { printNames } from '../../cluster/text/values.ts'
 import { readSnapshot, tryStore } from '../dcs/reading.ts'
 import { allTargets, type Group, loopWaitSeconds, promotionCandidates, type Snapshot } from '../dcs/snapshot.ts'
 import { CtlError, messageOf } from '../errors.ts'
-import { follow, isInService, isLeading } from '../follow.ts'
+import { isInService, isLeading, waitForMembers } from '../follow.ts'
 import { answerText, callMember } from '../members/calls.ts'
 import { requireKnownSite } from '../members/known-site.ts'
 import type { MemberAnswer, Session } from '../session.ts'
@@ -77,7 +77,7 @@ export async function manualFailover(session: Session, options: ManualOptions): 
   const details = answer.kind === 'answered' ? `${answer.status}, ${answerText(answer.body)}` : answer.reason
   const isUnknown = answer.kind === 'unknown' || isStatusUnknown(details)
   terminal.write(`${title(action)} ${isUnknown ? 'result unknown' : 'failed'}, details: ${details}\n`)
-  session.noteFailure()
+  session.recordFailure()
 }
 
 /** A Citus cluster (a formation) has a leader in each group, so one group must be chosen. */
@@ -228,7 +228,7 @@ async function showResult(session: Session, snapshot: Snapshot, text: string): P
 async function followNewLeader(session: Session, after: Snapshot): Promise<void> {
   const [group] = after.groups
   const leader = lockOwner(group.view)
-  await follow(session, allTargets(after), {
+  await waitForMembers(session, allTargets(after), {
     announcement: 'Waiting for members to be in service again: ',
     finished: (name) => `Member ${name} is ${name === leader ? 'leading' : 'following'}`,
     isDone: (name, status) => isInService(status) && isLeading(status) === (name === leader),
@@ -266,7 +266,7 @@ async function requestThroughDcs(
     store.writeFailover(request, view.failover?.version ?? null, budget),
   )
   if (written.kind !== 'done') log.error(`The request was not written to ${stores.description}: ${written.reason}`)
-  if (written.kind !== 'done') session.noteFailure()
+  if (written.kind !== 'done') session.recordFailure()
   terminal.write(await memberTable(snapshot))
 }
 

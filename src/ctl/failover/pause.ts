@@ -6,7 +6,7 @@ import { answerText, callMember, QUICK_MS } from '../members/calls.ts'
 import { leaderFirst } from '../members/roles.ts'
 import { poll } from '../poll.ts'
 import type { MemberAnswer, MemberCall, Session } from '../session.ts'
-import { makeSureOfPrimary } from './resume-check.ts'
+import { checkPrimaryBeforeResume } from './resume-check.ts'
 
 const POLL_MS = 1000
 
@@ -29,13 +29,13 @@ export async function setPause(
   const group = groupOrConfigured(session, given)
   const before = (await readSnapshot(session, cluster, group)).groups[0]
   if (before.settings.paused === paused) throw new CtlError(`Cluster is ${paused ? 'already paused' : 'not paused'}`)
-  if (!paused) await makeSureOfPrimary(session, before, force)
+  if (!paused) await checkPrimaryBeforeResume(session, before, force)
   const body = { pause: paused ? true : null }
   const answer = await firstAnswer(session, before, { method: 'PATCH', endpoint: 'config', body, limitMs: QUICK_MS })
   if (answer.status !== 200) {
     const details = `status code=${answer.status}, (${answerText(answer.body)})`
     terminal.write(`Failed: ${paused ? 'pause' : 'resume'} cluster management ${details}\n`)
-    session.noteFailure()
+    session.recordFailure()
     return
   }
   const isSuccess = !wait || (await waitForAll(session, before, paused, { cluster, group }))
@@ -81,7 +81,7 @@ async function waitForAll(
   }
   const names = activeButUnaware.map(({ name }) => name).join(', ')
   terminal.write(`${names} members didn't recognized pause state after ${seconds} seconds\n`)
-  session.noteFailure()
+  session.recordFailure()
   return false
 }
 

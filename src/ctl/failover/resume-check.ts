@@ -12,7 +12,7 @@ import { confirm } from '../term/prompts.ts'
  * second primary.
  * @throws {CtlError} if the user declines that risk
  */
-export async function makeSureOfPrimary(session: Session, group: Group, force: boolean): Promise<void> {
+export async function checkPrimaryBeforeResume(session: Session, group: Group, force: boolean): Promise<void> {
   const { log, terminal } = session
   for (const { name, data } of group.view.members) {
     const refusal = data.problems.find(({ code }) => code === 'cannot_log_in')

@@ -1,7 +1,7 @@
 import { type ClusterView, failsafeMembers, memberNamed } from '../../cluster/keys/view.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { namesText } from '../../cluster/text/quantities.ts'
-import { isLeftOut } from '../../ha/leadership/facts/failsafe-members.ts'
+import { isLeftOutOfFailsafe } from '../../ha/leadership/facts/failsafe-members.ts'
 
 /**
  * The warning before a manual failover to a member that the `failsafe` key leaves out. A primary without the DCS does not ask that member for its
@@ -11,7 +11,7 @@ export function secondPrimaryRisk(
   cluster: { readonly view: ClusterView; readonly settings: ClusterSettings },
   candidate: string,
 ): string | null {
-  if (!isLeftOut(cluster, candidate)) return null
+  if (!isLeftOutOfFailsafe(cluster, candidate)) return null
   const { view } = cluster
   const unsure = Object.keys(failsafeMembers(view) ?? {}).filter(
     (name) => memberNamed(view, name)?.data.role !== 'replica',

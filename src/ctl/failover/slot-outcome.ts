@@ -1,6 +1,6 @@
 /** After `edit-config` has added or changed a permanent logical slot, tells the user if the primary cannot create it. */
 
-import { ofSlot } from '../../cluster/keys/logical-slots.ts'
+import { entryForSlot } from '../../cluster/keys/logical-slots.ts'
 import { type ClusterView, leaderMember } from '../../cluster/keys/view.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
@@ -22,7 +22,7 @@ function slotProblem(view: ClusterView): string | null {
 /**
  * Waits for the primary's next cycle and reports a slot that it cannot create. Only the primary knows whether the database and the plugin exist.
  */
-export async function tellSlotOutcome(
+export async function warnIfSlotUnusable(
   session: Session,
   cluster: string,
   before: Group,
@@ -33,7 +33,7 @@ export async function tellSlotOutcome(
   const changed = Object.entries(clusterSettings(after, DEFAULT_TIMING).permanentSlots)
     .filter(
       ([name, slot]) =>
-        isObject(slot) && isTruthy(slot['plugin']) && !isSameValue(slot, ofSlot(configuredBefore, name) ?? null),
+        isObject(slot) && isTruthy(slot['plugin']) && !isSameValue(slot, entryForSlot(configuredBefore, name) ?? null),
     )
     .map(([name]) => name)
   const slotsBefore = leaderMember(before.view)?.data.logicalSlots
@@ -46,7 +46,7 @@ export async function tellSlotOutcome(
     const snapshot = await readSnapshot(session, cluster, before.number).catch(() => null)
     view = snapshot?.groups[0].view ?? view
     const slotsNow = leaderMember(view)?.data.logicalSlots
-    if (changed.every((name) => !ofSlot(slotsBefore, name) && ofSlot(slotsNow, name))) return
+    if (changed.every((name) => !entryForSlot(slotsBefore, name) && entryForSlot(slotsNow, name))) return
     if (slotProblem(view) !== null && slotProblem(view) !== slotProblem(before.view)) break
   }
   const problem = slotProblem(view)

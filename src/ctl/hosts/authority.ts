@@ -23,7 +23,7 @@ export interface Authority extends Signer {
 
 export const DAYS_OPTION = integer('--days', `The ${DAYS_HELP}`)
 
-export function daysOf(given: number | null): number {
+export function validityDays(given: number | null): number {
   if (given === null || isValidDays(given)) return given ?? VALID_DAYS
   throw new UsageError(`Invalid value for '--days': ${given} is not a number from 1 to ${VALID_DAYS}.`)
 }

@@ -13,8 +13,8 @@ import {
   changeHostCertificates,
   type HostTls,
   hostTls,
-  OTHER_LAYOUT,
   readHostCertificates,
+  UNSUPPORTED_TLS_LAYOUT,
 } from '../../config/tls/certificate-change.ts'
 import type { CertificateChange, HostCertificates } from '../../ports/certificates.ts'
 import { withBudget } from '../../ports/clock.ts'
@@ -28,17 +28,17 @@ import { answerText, callMember, QUICK_MS } from '../members/calls.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 
 /** A host with its certificates as they were when the command began. */
-export interface Holder extends Host, HostCertificates {
+export interface CertificateHost extends Host, HostCertificates {
   /** @throws {CtlError} */
   change(change: CertificateChange): Promise<void>
 }
 
-export interface LocalHolder extends Holder {
+export interface LocalCertificateHost extends CertificateHost {
   readonly files: HostTls
 }
 
-export interface Holders {
-  readonly present: readonly Holder[]
+export interface CertificateHosts {
+  readonly present: readonly CertificateHost[]
   /** The reason for each host that cannot take part. */
   readonly absent: readonly string[]
 }
@@ -48,13 +48,16 @@ const CHANGE_MS = 40_000
 const RETRY_ADVICE = 'The members still trust each other; run the same command again'
 
 /** Reads this host's certificates from its files, without an agent or a DCS. Throws a CtlError if that fails. */
-export async function localHolder({ config, clock }: Pick<Session, 'config' | 'clock'>): Promise<LocalHolder> {
+export async function localCertificates({
+  config,
+  clock,
+}: Pick<Session, 'config' | 'clock'>): Promise<LocalCertificateHost> {
   const { document, member } = config
   if (member === null && !isWitness(document))
     throw new SetupError("Run this command on a member's host, with its agent's configuration file")
   const name = textAt(document, ['name'])
   const files = hostTls(document)
-  if (!files) throw new SetupError(`${name}: ${OTHER_LAYOUT}`)
+  if (!files) throw new SetupError(`${name}: ${UNSUPPORTED_TLS_LAYOUT}`)
   const refuse = (error: unknown): never => {
     throw new CtlError(`${name}: ${errorText(error)}`)
   }
@@ -72,14 +75,14 @@ export async function localHolder({ config, clock }: Pick<Session, 'config' | 'c
 }
 
 /** Reads the certificates of all hosts through their agents. A host that is down is reported only with the built-in Raft, which still lists it. */
-export async function clusterHolders(session: Session): Promise<Holders> {
+export async function clusterCertificates(session: Session): Promise<CertificateHosts> {
   const listed = allTargets(await readSnapshot(session, clusterName(session, null), null))
   const group = session.stores.section === 'raft' ? (await raftStatus(session)).members : null
   const isAt = (target: Target, address: string): boolean =>
     raftAddressOf(target.member.data) === address || memberHost(target) === splitHostPort(address, null).host
   // Members outside the Raft group are left out, because the key of a removed host stays for `ttl`.
   const targets = listed.filter((target) => group?.some(({ address }) => isAt(target, address)) ?? true)
-  const found: (Holder | string)[] = []
+  const found: (CertificateHost | string)[] = []
   for (const target of targets) found.push(await memberCertificates(session, target))
   const unlisted = (group ?? []).filter(({ address }) => !targets.some((target) => isAt(target, address)))
   for (const { address } of unlisted) found.push(await witnessCertificates(session, address))
@@ -89,7 +92,7 @@ export async function clusterHolders(session: Session): Promise<Holders> {
   }
 }
 
-async function witnessCertificates({ raft, clock, signal }: Session, at: string): Promise<Holder | string> {
+async function witnessCertificates({ raft, clock, signal }: Session, at: string): Promise<CertificateHost | string> {
   const ask = (change?: CertificateChange): Promise<JsonObject | string> =>
     withBudget(clock, CHANGE_MS, signal, (budget) => raft.ask(at, { do: 'certificates', ...change }, budget))
   const answer = await ask()
@@ -115,7 +118,7 @@ export function memberHost({ member }: Pick<Target, 'member'>): string {
   return hostOf(member.data.apiUrl ?? '') ?? ''
 }
 
-async function memberCertificates(session: Session, target: Target): Promise<Holder | string> {
+async function memberCertificates(session: Session, target: Target): Promise<CertificateHost | string> {
   const { name } = target
   const endpoint = 'certificates'
   const answer = await callMember(session, target, {

@@ -11,7 +11,7 @@ import { parseInteger } from '../../cluster/text/values.ts'
 import { at, textAt } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
 import { singlePointsOfFailure } from '../../diagnostics/status/forecast/forecast.ts'
-import { previewAtBest, previewStandbys } from '../../ha/leadership/succession/preview.ts'
+import { previewHealthyCluster, previewStandbys } from '../../ha/leadership/succession/preview.ts'
 import { type Host, suitsStrictMode, synchronousCount, witnessFile } from '../../system/host-files.ts'
 import type { RaftMember } from '../session.ts'
 
@@ -154,7 +154,9 @@ function forecastNotes(
     leader,
     servers: planned.map(({ name }) => name),
     voters: { present: [...up, ...added.map(({ name }) => name)], total: staying.length + added.length },
-    successors: previewAtBest(cluster, leader).flatMap(({ member, verdict }) => (verdict === 'fit' ? [member] : [])),
+    successors: previewHealthyCluster(cluster, leader).flatMap(({ member, verdict }) =>
+      verdict === 'fit' ? [member] : [],
+    ),
     standbysOf: (primary, lost) => previewStandbys(cluster, primary, lost),
   }).map(({ text, todo }) => `Afterwards ${text}. ${todo}`)
 }

@@ -1,5 +1,5 @@
 import { withHint } from '../../cluster/connections/connection-hints.ts'
-import { wrongAnswerer } from '../../cluster/reports/answerer.ts'
+import { whyFromWrongMember } from '../../cluster/reports/answerer.ts'
 import { hostOf } from '../../cluster/text/host-port.ts'
 import { parseJson } from '../../cluster/text/json.ts'
 import type { Target } from '../dcs/snapshot.ts'
@@ -23,20 +23,20 @@ export async function callMember(session: Session, target: CallTarget, call: Mem
     session.members.call(apiUrl, suitsAnyMember ? call : { ...call, only: addressee(target) }),
   )
   if (answer.kind !== 'answered') return { ...answer, reason: withHint(answer.reason, 'ctl') }
-  const wrong = call.method === 'GET' ? wrongAnswerer(target.name, parseJson(answer.body)) : null
+  const wrong = call.method === 'GET' ? whyFromWrongMember(target.name, parseJson(answer.body)) : null
   return wrong === null ? answer : { kind: 'not sent', reason: wrong }
 }
 
 /**
- * Names the member for which a request is meant. Its REST address may lead to the wrong member (`isInDoubt`) if another member has the same
+ * Names the member for which a request is meant. Its REST address may lead to the wrong member (`mustConfirmName`) if another member has the same
  * address, or if it is a loopback address in a cluster of several hosts.
  */
 function addressee({ name, member, group }: CallTarget): Addressee {
   const isLoopback = (url: string | null): boolean => /^(127\.|localhost$|\[?::1\]?$)/.test(hostOf(url ?? '') ?? '')
   const own = member.data.apiUrl
   const others = group?.view.members.flatMap((one) => (one.name === name ? [] : (one.data.apiUrl ?? []))) ?? []
-  const isInDoubt = others.some((url) => url === own || (isLoopback(own) && !isLoopback(url)))
-  return { name, cluster: group?.cluster, isInDoubt }
+  const mustConfirmName = others.some((url) => url === own || (isLoopback(own) && !isLoopback(url)))
+  return { name, cluster: group?.cluster, mustConfirmName }
 }
 
 /** Like `callMember`, but for any address, and without a progress display. */
@@ -67,10 +67,10 @@ export function reportFailure(session: Session, what: string, answer: MemberAnsw
   session.terminal.write(`Failed: ${what}, ${details}\n`)
   const hint = answer.kind === 'answered' ? statusHint(answer.status) : null
   if (hint !== null) session.log.warning(hint)
-  session.noteFailure()
+  session.recordFailure()
 }
 
-export function isAnswer(answer: MemberAnswer, ...statuses: readonly number[]): boolean {
+export function hasStatus(answer: MemberAnswer, ...statuses: readonly number[]): boolean {
   return answer.kind === 'answered' && statuses.includes(answer.status)
 }
 

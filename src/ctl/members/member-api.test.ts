@@ -170,7 +170,7 @@ test('a request for one member is not sent if an agent of another name answers, 
 })
 
 test('a request is not sent to a member of the same name in another cluster, nor to an agent that reports no name at a REST address that may reach the wrong member, such as a shared one', async () => {
-  const outcome = async (patroni: object, more: { cluster?: string; isInDoubt?: boolean }): Promise<string> => {
+  const outcome = async (patroni: object, more: { cluster?: string; mustConfirmName?: boolean }): Promise<string> => {
     handle = (_, response) => response.end(JSON.stringify({ patroni }))
     const answer = await call(url, { ...POST, only: { name: 'n2', ...more } })
     assert.equal(requests.splice(0).includes('POST /restart'), answer.kind === 'answered')
@@ -178,6 +178,6 @@ test('a request is not sent to a member of the same name in another cluster, nor
   }
   assert.match(await outcome({ name: 'n2', scope: 'billing' }, { cluster: 'orders' }), /of the cluster billing\. Set/)
   for (const cluster of ['orders', 'service/orders', 'orders/0'])
-    assert.equal(await outcome({ name: 'n2', scope: 'orders' }, { cluster, isInDoubt: true }), 'sent')
-  assert.match(await outcome({}, { isInDoubt: true }), /does not tell its name/)
+    assert.equal(await outcome({ name: 'n2', scope: 'orders' }, { cluster, mustConfirmName: true }), 'sent')
+  assert.match(await outcome({}, { mustConfirmName: true }), /does not tell its name/)
 })

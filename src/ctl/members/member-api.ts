@@ -1,4 +1,4 @@
-import { addressRemedy, wrongAnswerer } from '../../cluster/reports/answerer.ts'
+import { addressRemedy, whyFromWrongMember } from '../../cluster/reports/answerer.ts'
 import { isObject, parseJson, printJson, sectionOf } from '../../cluster/text/json.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { later } from '../../cluster/time.ts'
@@ -67,17 +67,17 @@ export function httpMemberApi(access: RestAccess, clock: Clock, version: string,
 /**
  * Keeps a restart, reload or reinitialization from reaching the wrong member through a wrong REST address. Returns why the agent that sent `status`
  * may not be the intended one, or `null`. An agent that gave no status is accepted, because a member that hangs may need the very request that
- * follows. The exception is an address that is already suspected of leading to another member (`isInDoubt`).
+ * follows. The exception is an address that is already suspected of leading to another member (`mustConfirmName`).
  */
-function wrongAddressee({ name, cluster, isInDoubt }: Addressee, status: MemberAnswer): string | null {
+function wrongAddressee({ name, cluster, mustConfirmName }: Addressee, status: MemberAnswer): string | null {
   const document = status.kind === 'answered' ? parseJson(status.body) : undefined
   const { name: reportedName, scope } = isObject(document) ? sectionOf(document, 'patroni') : {}
   // The cluster name on the command line may include a part of the namespace, or a Citus group.
   if (cluster && typeof scope === 'string' && !scope.split('/').some((part) => cluster.split('/').includes(part)))
     return `the REST address of ${name} leads to a member of the cluster ${inOneLine(scope, 100)}`
-  if (isInDoubt && typeof reportedName !== 'string')
+  if (mustConfirmName && typeof reportedName !== 'string')
     return `the REST address of ${name} may lead to another member, and the agent there does not tell its name`
-  return wrongAnswerer(name, document)
+  return whyFromWrongMember(name, document)
 }
 
 /** Replaces the path of the member's address with the endpoint. */

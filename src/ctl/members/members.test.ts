@@ -451,7 +451,7 @@ test('demote-cluster names the logical slots that it would drop, before it asks 
 
 test("each changing request of reload, restart, reinit and flush carries the intended member's name and cluster, and is marked as possibly reaching the wrong agent if that member's REST address is a loopback address or is shared with another member", async () => {
   const scheduled = { scheduled_restart: { schedule: '2031-01-01T00:00:00+00:00' } }
-  for (const [host, isInDoubt] of [
+  for (const [host, mustConfirmName] of [
     ['10.20.0.12', false],
     ['10.20.0.11', true],
     ['127.0.0.1', true],
@@ -462,7 +462,7 @@ test("each changing request of reload, restart, reinit and flush carries the int
       await world.run(command, 'orders', 'db2', ...rest, '--force')
       const changing = world.addressees.filter((_, i) => world.sent[i]?.method !== 'GET')
       assert.ok(changing.length > 0, command)
-      for (const only of changing) assert.deepEqual(only, { name: 'db2', cluster: 'orders', isInDoubt }, command)
+      for (const only of changing) assert.deepEqual(only, { name: 'db2', cluster: 'orders', mustConfirmName }, command)
     }
 })
 

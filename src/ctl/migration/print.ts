@@ -7,12 +7,12 @@ import { parseBool } from '../../cluster/text/values.ts'
 import { memoryParameters } from '../../config/memory-parameters.ts'
 import { secretFilesOf } from '../../config/secret-files.ts'
 import {
+  AGENT_TITLES,
   type Destination,
   differences,
   type MigratingMember,
   type NextStep,
-  protection,
-  TITLES,
+  splitBrainProtectionText,
 } from '../../diagnostics/migration.ts'
 import { prettyTable } from '../../terminal/pretty.ts'
 import type { Session } from '../session.ts'
@@ -26,11 +26,11 @@ export function membersText(cluster: string, members: readonly MigratingMember[]
     name,
     isLeader ? 'Leader' : 'Replica',
     state,
-    kind === 'unknown' ? TITLES[kind] : `${TITLES[kind]} ${version}`,
+    kind === 'unknown' ? AGENT_TITLES[kind] : `${AGENT_TITLES[kind]} ${version}`,
     postgres ?? '',
   ])
   const differ = differences(members).map((line) => `They differ. ${line}\n`)
-  return `${prettyTable(columns, rows, ` Cluster: ${cluster} `)}${differ.join('')}${protection(members)}\n`
+  return `${prettyTable(columns, rows, ` Cluster: ${cluster} `)}${differ.join('')}${splitBrainProtectionText(members)}\n`
 }
 
 /** How to end one agent and start the other on the member's host. */
@@ -45,13 +45,13 @@ export function hostText({ name, host }: MigratingMember): string {
 }
 
 /** The cluster that migrates, or one group of a Citus formation. */
-export interface Place {
+export interface MigratingGroup {
   readonly cluster: string
   readonly group: number | null
 }
 
 /** Formats the cluster and its group as command-line arguments. Without `--group`, a command would act on the group of the configuration file. */
-export function placeText({ cluster, group }: Place): string {
+export function placeText({ cluster, group }: MigratingGroup): string {
   return group === null ? cluster : `${cluster} --group ${group}`
 }
 
@@ -59,7 +59,7 @@ export function placeText({ cluster, group }: Place): string {
  * Describes the next step. `mend`: faults must be repaired first. `exchange`: one member's agent is replaced. `all at once`: all agents must change
  * together.
  */
-export function stepText({ program }: Session, place: Place, step: NextStep, to: Destination): string {
+export function stepText({ program }: Session, place: MigratingGroup, step: NextStep, to: Destination): string {
   const cluster = placeText(place)
   const other = to === 'matriarch' ? 'patroni' : 'matriarch'
   const planBack = `${program} migrate --to ${other} ${cluster}`
@@ -75,14 +75,14 @@ export function stepText({ program }: Session, place: Place, step: NextStep, to:
     case 'resume':
       return `The cluster is paused, and every agent that the DCS knows answers. If none is missing above: ${program} resume --wait ${cluster}\n`
     case 'switchover':
-      return `Next: ${program} switchover ${cluster} --leader ${step.from} --candidate ${step.to}\nOn Kubernetes the lock belongs to one pod, and PostgreSQL ends with it: the primary moves to a member that ${TITLES[to]} runs already.\n`
+      return `Next: ${program} switchover ${cluster} --leader ${step.from} --candidate ${step.to}\nOn Kubernetes the lock belongs to one pod, and PostgreSQL ends with it: the primary moves to a member that ${AGENT_TITLES[to]} runs already.\n`
     case 'exchange':
       return `${[
-        `Next: ${TITLES[to]} for ${step.member.name} (${step.because}).`,
+        `Next: ${AGENT_TITLES[to]} for ${step.member.name} (${step.because}).`,
         `  1. ${program} pause --wait ${cluster}`,
         `  2. on ${hostText(step.member)}, with the same configuration file and as the same user:`,
         ...exchangeCommands(to).map((command) => `       ${command}`),
-        `  3. ${program} migrate ${cluster}: is it there, and run by ${TITLES[to]}? If not, start ${other} again.`,
+        `  3. ${program} migrate ${cluster}: is it there, and run by ${AGENT_TITLES[to]}? If not, start ${other} again.`,
         `  4. ${program} resume --wait ${cluster}`,
         `With --step this program does 1, 3 and 4, and waits while you do 2.`,
         `Back, at any time: ${planBack}`,

@@ -2,16 +2,16 @@
 // hand, and the pause keeps PostgreSQL running meanwhile.
 
 import { later } from '../../cluster/time.ts'
-import { type Destination, type MigratingMember, TITLES } from '../../diagnostics/migration.ts'
+import { AGENT_TITLES, type Destination, type MigratingMember } from '../../diagnostics/migration.ts'
 import { readSnapshot } from '../dcs/reading.ts'
-import { StoreAway } from '../dcs/without-store.ts'
+import { DcsUnreachableError } from '../dcs/without-store.ts'
 import { CtlError } from '../errors.ts'
 import { setPause } from '../failover/pause.ts'
 import type { Session } from '../session.ts'
 import { LiveLine } from '../term/progress.ts'
 import { confirm } from '../term/prompts.ts'
 import { readMigrationStates } from './members.ts'
-import { exchangeCommands, hostText, type Place, placeText } from './print.ts'
+import { exchangeCommands, hostText, type MigratingGroup, placeText } from './print.ts'
 
 const POLL_MS = 2000
 /** How long to wait for the user to replace the agent. It leaves time to log in to another host. */
@@ -21,14 +21,14 @@ const LIMIT_MS = 1_800_000
  * Pauses the cluster, waits until the user has replaced the agent of a member, checks whether PostgreSQL kept running, and resumes.
  * @throws {CtlError} if the agent was not replaced. The cluster then stays paused, because it may have a primary without an agent.
  */
-export async function takeStep(
+export async function migrateMember(
   session: Session,
-  place: Place,
+  place: MigratingGroup,
   member: MigratingMember,
   { to, force }: { readonly to: Destination; readonly force: boolean },
 ): Promise<void> {
   const { terminal, program } = session
-  const question = `Pause ${placeText(place)} until ${TITLES[to]} runs ${member.name}?`
+  const question = `Pause ${placeText(place)} until ${AGENT_TITLES[to]} runs ${member.name}?`
   if (!force && !(await confirm(terminal, question))) throw new CtlError('Nothing was changed')
   await setPause(session, true, { ...place, wait: false })
   await awaitPauseConfirmed(session, place)
@@ -40,11 +40,11 @@ export async function takeStep(
   if (after === null) {
     const back = to === 'matriarch' ? 'patroni' : 'matriarch'
     throw new CtlError(
-      `${member.name} is not run by ${TITLES[to]} after ${LIMIT_MS / 60_000} minutes. The cluster stays paused. To go back: start ${back} on ${hostText(member)} again, then: ${program} resume --wait ${placeText(place)}`,
+      `${member.name} is not run by ${AGENT_TITLES[to]} after ${LIMIT_MS / 60_000} minutes. The cluster stays paused. To go back: start ${back} on ${hostText(member)} again, then: ${program} resume --wait ${placeText(place)}`,
     )
   }
   const isSame = member.startedAt !== null && member.startedAt === after.startedAt
-  terminal.write(`${member.name} is run by ${TITLES[to]}; PostgreSQL ${isSame ? 'went on' : 'was restarted'}\n`)
+  terminal.write(`${member.name} is run by ${AGENT_TITLES[to]}; PostgreSQL ${isSame ? 'went on' : 'was restarted'}\n`)
   await setPause(session, false, { ...place, wait: true })
 }
 
@@ -53,7 +53,7 @@ export async function takeStep(
  * agent is being replaced.
  * @throws {CtlError} unless every member confirms the pause within `ttl`
  */
-async function awaitPauseConfirmed(session: Session, place: Place): Promise<void> {
+async function awaitPauseConfirmed(session: Session, place: MigratingGroup): Promise<void> {
   const { clock, signal, program } = session
   const since = clock.now()
   for (;;) {
@@ -74,7 +74,7 @@ async function awaitPauseConfirmed(session: Session, place: Place): Promise<void
 /** Waits until the user has replaced the member's agent. Returns the member as its new agent reports it, or `null` after `LIMIT_MS`. */
 async function awaitAgentExchange(
   session: Session,
-  { cluster, group }: Place,
+  { cluster, group }: MigratingGroup,
   before: MigratingMember,
   to: Destination,
 ): Promise<MigratingMember | null> {
@@ -86,7 +86,7 @@ async function awaitAgentExchange(
     signal.throwIfAborted()
     // A DCS outage is waited out, because an exit here would leave the cluster paused while the user is busy on another host.
     const snapshot = await readSnapshot(session, cluster, group).catch((error: unknown) => {
-      if (!(error instanceof StoreAway)) throw error
+      if (!(error instanceof DcsUnreachableError)) throw error
       line.show('the DCS does not answer')
       return null
     })
@@ -98,7 +98,7 @@ async function awaitAgentExchange(
       line.clear()
       return member
     }
-    line.show(`${before.name}: ${member?.silence ?? (member ? `run by ${TITLES[member.kind]}` : 'no agent')}`)
+    line.show(`${before.name}: ${member?.silence ?? (member ? `run by ${AGENT_TITLES[member.kind]}` : 'no agent')}`)
   }
   line.clear()
   return null

@@ -11,7 +11,7 @@ import { flag } from '../cli/options.ts'
 import { askStore, readSnapshot } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { callMember, isAnswer, QUICK_MS } from '../members/calls.ts'
+import { callMember, hasStatus, QUICK_MS } from '../members/calls.ts'
 import { poll } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
@@ -78,7 +78,7 @@ export async function suspendStrictMode(session: Session, cluster: string, group
  * Tells the user what strict mode does to commits from now on. If `suspends` is set and commits are waiting for a standby, it also suspends strict
  * mode. Commits may be waiting because of an earlier run of the command.
  */
-export async function settleStrictMode(
+export async function applyStrictModeChoice(
   session: Session,
   cluster: string,
   { group: number, suspends }: { readonly group: number | null; readonly suspends: boolean },
@@ -141,7 +141,7 @@ export async function awaitRestoredCommits(
   session.log.warning(
     `${cluster} takes no commits: ${NO_STANDBY}. Start a replica, or repeat this command with ${SUSPEND_FLAG}`,
   )
-  session.noteFailure()
+  session.recordFailure()
   return false
 }
 
@@ -179,6 +179,6 @@ async function commitObstacle(session: Session, group: Group): Promise<string | 
   const endpoint = hasNoStandby ? 'primary' : 'primary?writable=true'
   const call = { method: 'GET', endpoint, body: null, limitMs: QUICK_MS } as const
   const answer = await callMember(session, { name: member.name, member }, call)
-  if (isAnswer(answer, 200)) return hasNoStandby ? NO_STANDBY : null
+  if (hasStatus(answer, 200)) return hasNoStandby ? NO_STANDBY : null
   return answer.kind === 'answered' ? `${member.name} is not writable` : answer.reason
 }

@@ -11,10 +11,10 @@ import { managedFile, type Storage } from '../../backup/core/storage.ts'
 import { QUIET_MS } from '../../backup/core/writers.ts'
 import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
 import {
-  emptyPlaceObstacle,
-  keepClusterSettings,
-  recoveredBeside,
+  recoveryStagingDir,
   removeUnfinished,
+  restoreTargetObstacle,
+  saveClusterSettings,
 } from '../../backup/rebuild-member.ts'
 import { fileObstacle, installedStorage, storageId, writeStorage } from '../../backup/storage/file.ts'
 import { version } from '../../cluster/keys/stored.ts'
@@ -27,15 +27,15 @@ import { loadCache, saveCache } from '../../config/cache.ts'
 import { at } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
 import { hostTls } from '../../config/tls/certificate-change.ts'
-import { type CopyPlace, makeFolder, stopCopy } from '../../pg-tools/copy.ts'
+import { type CopyServer, makeFolder, stopCopy } from '../../pg-tools/copy.ts'
 import { syncDirectory } from '../../postgres/files.ts'
-import { foundOffline } from '../../raft/node/offline.ts'
+import { createGroupOffline } from '../../raft/node/offline.ts'
 import {
-  findOrigin,
-  type Given,
-  type Origin,
-  passUsedTimelines,
+  planRestore,
+  type RestoreOptions,
+  type RestorePlan,
   shortfallText,
+  skipUsedTimelines,
   sourceText,
   untilText,
 } from '../backups/restoring.ts'
@@ -47,9 +47,9 @@ import type { LocalMember, Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
 import { confirmName } from '../term/prompts.ts'
 import { strictModeText } from './ending.ts'
-import { clusterPrefix, lookForLife, ownRaft } from './look.ts'
-import { leadingKeys, recoveredConfig, withPrefix } from './new-group.ts'
-import { setPasswords, withPrivatePlace } from './passwords.ts'
+import { clusterPrefix, ownRaftOptions, whatStillRuns } from './look.ts'
+import { keysForSolePrimary, recoveredConfig, withPrefix } from './new-group.ts'
+import { setPasswords, withPrivateServerSettings } from './passwords.ts'
 import { refuseBesidePartner } from './promoted-partner.ts'
 
 interface Request {
@@ -58,7 +58,7 @@ interface Request {
   readonly force: boolean
   /** The repository settings with which the backup tool runs, or `null` if it uses its own configuration. */
   readonly storage: Storage | null
-  readonly origin: Omit<Given, 'binDir'>
+  readonly origin: Omit<RestoreOptions, 'binDir'>
 }
 
 const NO_SETTINGS =
@@ -73,10 +73,10 @@ export async function recoverFromBackup(
   { cluster, member, force, storage, origin: given }: Request,
 ): Promise<void> {
   const { terminal, clock } = session
-  const obstacle = await emptyPlaceObstacle(member.dataDir)
+  const obstacle = await restoreTargetObstacle(member.dataDir)
   if (obstacle !== null) throw new CtlError(`Nothing was changed: ${obstacle}`)
   const view = await requireDeadCluster(session, cluster)
-  const origin = await findOrigin(session, cluster, groupOf(null, withBootstrapFallback(session, view)), {
+  const origin = await planRestore(session, cluster, groupOf(null, withBootstrapFallback(session, view)), {
     ...given,
     ...(storage === null ? { repositoryHint: NO_SETTINGS } : {}),
     binDir: null,
@@ -85,7 +85,7 @@ export async function recoverFromBackup(
   // known only after hours of restoring.
   await refuseBesidePartner(session, view.config?.document ?? {}, origin.repository.database?.systemIdentifier)
   const lastWriteMs = await lastArchivedMs(session, origin)
-  const copyDir = recoveredBeside(member.dataDir)
+  const copyDir = recoveryStagingDir(member.dataDir)
   const { systemIdentifier, place } = await restore(session, member, origin, copyDir)
   const found = await dynamicConfig(session, view, copyDir)
   terminal.write(`${shortfallText(origin)}The dynamic configuration is that of ${found.source}.
@@ -118,7 +118,7 @@ Start the other hosts only when matriarchctl list shows ${member.name} as the le
 }
 
 /** @returns when the repository last got WAL, or `null` if that is unknown, which must not hold up a disaster recovery */
-async function lastArchivedMs({ signal }: Session, { tool, repository }: Origin): Promise<number | null> {
+async function lastArchivedMs({ signal }: Session, { tool, repository }: RestorePlan): Promise<number | null> {
   const use = await archiveUse(tool, repository, signal)
   return typeof use === 'string' ? null : (use?.lastWriteMs ?? null)
 }
@@ -127,7 +127,7 @@ async function lastArchivedMs({ signal }: Session, { tool, repository }: Origin)
  * The recovered cluster will archive into this repository, so the old cluster must have stopped doing so.
  * @throws {CtlError} if the repository has got WAL since the command began
  */
-async function requireQuietArchive(session: Session, origin: Origin, beforeMs: number | null): Promise<void> {
+async function requireQuietArchive(session: Session, origin: RestorePlan, beforeMs: number | null): Promise<void> {
   const afterMs = beforeMs === null ? null : await lastArchivedMs(session, origin)
   if (beforeMs === null || afterMs === null || afterMs <= beforeMs) return
   throw new CtlError(
@@ -140,7 +140,7 @@ const isRaft = ({ stores }: Session): boolean => stores.section === 'raft'
 /** @returns what the DCS still knows @throws {CtlError} if any member may be alive */
 async function requireDeadCluster(session: Session, cluster: string): Promise<ClusterView> {
   if (isRaft(session)) {
-    const signOfLife = await lookForLife(session)
+    const signOfLife = await whatStillRuns(session)
     if (signOfLife !== null) throw new CtlError(`Nothing was changed: ${signOfLife}`)
     return EMPTY_VIEW
   }
@@ -201,7 +201,7 @@ async function withStorageOfHost(
 /** Makes the `pg_hba` rules admit this host and its Raft partners, which may have other addresses than the lost hosts. */
 function withOwnHosts(session: Session, document: JsonObject): JsonObject {
   if (!isRaft(session) || hostTls(session.config.document) === null) return document
-  const { selfAddress, partners } = ownRaft(session)
+  const { selfAddress, partners } = ownRaftOptions(session)
   return withHosts(
     document,
     [selfAddress, ...partners].map((address) => splitHostPort(address, null).host),
@@ -212,22 +212,22 @@ function withOwnHosts(session: Session, document: JsonObject): JsonObject {
 function restore(
   session: Session,
   member: LocalMember,
-  origin: Origin,
+  origin: RestorePlan,
   dataDir: string,
-): Promise<{ readonly systemIdentifier: string; readonly place: CopyPlace }> {
+): Promise<{ readonly systemIdentifier: string; readonly place: CopyServer }> {
   const { terminal, clock, signal } = session
   const { binDir, backup, until } = origin
-  return withPrivatePlace(dataDir, binDir, async (place) => {
+  return withPrivateServerSettings(dataDir, binDir, async (place) => {
     if (process.geteuid?.() !== 0) await removeUnfinished(place)
     const obstacle = await copyPlaceObstacle(place, backup)
     if (obstacle !== null) throw new CtlError(`Nothing was changed: ${obstacle}`)
-    if (isRaft(session)) await makeRaftDirectory(ownRaft(session).dataDir)
+    if (isRaft(session)) await makeRaftDirectory(ownRaftOptions(session).dataDir)
     terminal.write(`Restoring ${untilText(until)}, ${sourceText(origin)}\n`)
     let putSettingsBack = async (_nowMs: number): Promise<void> => {}
     const beforeStart = async (): Promise<void> => {
-      putSettingsBack = await keepClusterSettings(dataDir)
+      putSettingsBack = await saveClusterSettings(dataDir)
       // The recovered cluster must not begin a timeline whose number the archive already has.
-      await passUsedTimelines(origin, dataDir)
+      await skipUsedTimelines(origin, dataDir)
     }
     const display = new ProgressDisplay(session)
     const made = await display.during(() =>
@@ -270,8 +270,8 @@ async function prepareDcs(
   config: JsonObject,
 ): Promise<string | null> {
   if (isRaft(session)) {
-    const keys = leadingKeys(member.name, systemIdentifier, config)
-    return foundOffline(ownRaft(session), withPrefix(clusterPrefix(session, cluster), keys))
+    const keys = keysForSolePrimary(member.name, systemIdentifier, config)
+    return createGroupOffline(ownRaftOptions(session), withPrefix(clusterPrefix(session, cluster), keys))
   }
   // The old keys describe WAL and standbys that no longer exist.
   const place = { cluster, group: null }

@@ -28,9 +28,9 @@ const ASK_MS = 5000
 const MEASURE_MS = 150_000
 const UNREACHABLE = /ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|timeout expired/
 
-export type OwnRaft = RaftOptions & { readonly selfAddress: string }
+export type OwnRaftOptions = RaftOptions & { readonly selfAddress: string }
 
-export function ownRaft({ config }: Pick<Session, 'config'>): OwnRaft {
+export function ownRaftOptions({ config }: Pick<Session, 'config'>): OwnRaftOptions {
   const parsed = parseRaftOptions(storeConfig(config.document).section)
   if (parsed.kind === 'problems') throw new CtlError(parsed.problems[0]?.message ?? 'raft')
   const { selfAddress } = parsed.options
@@ -43,11 +43,11 @@ export function clusterPrefix({ config }: Session, cluster: string): string {
 }
 
 /** Asks every host that this one has heard of, at its Raft port and at its PostgreSQL. Changes nothing. */
-export async function lookAround(
+export async function surveyHosts(
   session: Session,
   cluster: string,
 ): Promise<RecoveryFacts & { readonly tookMs: number }> {
-  const { selfAddress, partners } = ownRaft(session)
+  const { selfAddress, partners } = ownRaftOptions(session)
   const own = await askPeer(session, selfAddress)
   if (typeof own === 'string')
     throw new CtlError(
@@ -135,7 +135,7 @@ function postgresEndpoints(
   self: string,
 ): readonly PostgresEndpoint[] {
   const own = splitHostPort(textAt(config.document, ['postgresql', 'connect_address']), 5432)
-  const ownRaftHost = splitHostPort(ownRaft({ config }).selfAddress, null).host
+  const ownRaftHost = splitHostPort(ownRaftOptions({ config }).selfAddress, null).host
   const published = (member: Member): readonly PostgresEndpoint[] => {
     const { host, port } = memberAddress(member)
     const place = { name: member.name, raftAddress: raftAddressOf(member.data) }
@@ -182,8 +182,8 @@ async function serverRoleAt(
  * Checks before `recover --from-backup` whether the old cluster is alive.
  * @returns what still runs on this host or on a Raft partner, or `null` if nothing answers
  */
-export async function lookForLife(session: Session): Promise<string | null> {
-  const { selfAddress, partners } = ownRaft(session)
+export async function whatStillRuns(session: Session): Promise<string | null> {
+  const { selfAddress, partners } = ownRaftOptions(session)
   const endpoints = postgresEndpoints(session, EMPTY_VIEW, partners, '')
   const [answers, roles] = await Promise.all([
     Promise.all([selfAddress, ...partners].map((address) => askPeer(session, address))),

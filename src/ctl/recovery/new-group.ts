@@ -12,7 +12,7 @@ import { type Lsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { mergePatch } from '../../config/merge.ts'
 import type { Refounding } from '../../raft/replica/refounding.ts'
 import { settingsOf } from '../dcs/snapshot.ts'
-import { followers, isStrict, type RecoveryFacts } from './verdict.ts'
+import { isStrict, peersJoiningNewGroup, type RecoveryFacts } from './verdict.ts'
 
 /**
  * Returns the dynamic configuration after `matriarchctl recover`. The pause is ended, because a paused agent would not start PostgreSQL. Strict
@@ -30,7 +30,7 @@ export function recoveredConfig(document: JsonObject, wallMs: number, timeline: 
 }
 
 /** The keys, relative to the cluster's prefix, with which only `name` can become the primary. */
-export function leadingKeys(name: string, systemIdentifier: string, config: JsonObject): Record<string, string> {
+export function keysForSolePrimary(name: string, systemIdentifier: string, config: JsonObject): Record<string, string> {
   const isSynchronous = syncMode(settingsOf(config)) !== 'off'
   return {
     [KEYS.initialize]: systemIdentifier,
@@ -68,12 +68,12 @@ export function newGroup(
     group,
     replaces: [...new Set(groups.filter((one) => typeof one === 'string'))],
     // A member without a Raft log is not listed as a learner, because it joins the new group by itself.
-    learners: followers({ own, peers }).flatMap(({ survey }) => (survey.group === null ? [] : [survey.id])),
+    learners: peersJoiningNewGroup({ own, peers }).flatMap(({ survey }) => (survey.group === null ? [] : [survey.id])),
     lastIndex: Math.max(...surveys.flatMap(({ lastIndex, successor }) => [lastIndex, successor?.lastIndex ?? 0])),
     keys: {
       ...Object.fromEntries(kept.map(({ key, value }) => [key, value])),
       ...withPrefix(prefix, {
-        ...leadingKeys(name, systemIdentifier ?? '', config),
+        ...keysForSolePrimary(name, systemIdentifier ?? '', config),
         [KEYS.status]: printJson(printStatus({ ...status, lastLsn })),
       }),
     },

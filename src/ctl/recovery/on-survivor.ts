@@ -8,11 +8,11 @@ import { spanText } from '../../cluster/text/quantities.ts'
 import { later } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { CtlError } from '../errors.ts'
-import { callAt, isAnswer, QUICK_MS } from '../members/calls.ts'
+import { callAt, hasStatus, QUICK_MS } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
 import { confirmName } from '../term/prompts.ts'
-import { clusterPrefix, lookAround, ownRaft } from './look.ts'
+import { clusterPrefix, ownRaftOptions, surveyHosts } from './look.ts'
 import { newGroup } from './new-group.ts'
 import { consequences, judgeRecovery, type RecoveryFacts } from './verdict.ts'
 
@@ -50,7 +50,7 @@ A lost host that returns stays out once it reaches this one. docs/disaster-recov
 async function awaitVerdict(session: Session, cluster: string): Promise<{ facts: RecoveryFacts; isFounded: boolean }> {
   const { terminal, clock, signal } = session
   for (let waits = 0; waits <= WAITS_MAX; waits += 1) {
-    const facts = await withProgress(session, 'Asking the other hosts', QUICK_MS, () => lookAround(session, cluster))
+    const facts = await withProgress(session, 'Asking the other hosts', QUICK_MS, () => surveyHosts(session, cluster))
     const verdict = judgeRecovery(facts)
     if (verdict.kind === 'refuse') throw new CtlError(`Nothing was changed: ${verdict.because}`)
     if (verdict.kind !== 'wait') return { facts, isFounded: verdict.kind === 'founded' }
@@ -64,7 +64,7 @@ async function awaitVerdict(session: Session, cluster: string): Promise<{ facts:
 
 async function foundRaftGroup(session: Session, cluster: string, facts: RecoveryFacts): Promise<void> {
   const { raft, clock, signal, terminal } = session
-  const { selfAddress, dataDir } = ownRaft(session)
+  const { selfAddress, dataDir } = ownRaftOptions(session)
   const group = randomBytes(8).toString('hex')
   const refounding = newGroup(facts, { group, prefix: clusterPrefix(session, cluster), wallMs: clock.wallMs() })
   // `instead` names the group to be replaced. The member refuses if it no longer belongs to that group.
@@ -85,7 +85,7 @@ async function awaitLeader(session: Session, { own, settings }: RecoveryFacts): 
   const leads = await withProgress(session, `Waiting for ${own.host.name} to lead`, PROMOTION_MS, async () => {
     while (clock.now() < end && !signal.aborted) {
       const answer = await callAt(session, config.agentUrls[0] ?? '', { method: 'GET', endpoint, limitMs: QUICK_MS })
-      if (isAnswer(answer, 200)) return true
+      if (hasStatus(answer, 200)) return true
       reason = answer.kind === 'answered' ? '' : ` (${answer.reason})`
       await clock.sleep(POLL_MS, signal)
     }

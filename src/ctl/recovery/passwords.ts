@@ -7,7 +7,7 @@ import { sessionOptions } from '../../cluster/connections/session-settings.ts'
 import { quoteIdentifier, quoteLiteral } from '../../cluster/text/sql.ts'
 import { textAt } from '../../config/document-path.ts'
 import { writeFile } from '../../files/write.ts'
-import { type CopyPlace, withSocketFolder } from '../../pg-tools/copy.ts'
+import { type CopyServer, withSocketFolder } from '../../pg-tools/copy.ts'
 import { isSecretOf, scramSecret } from '../../postgres/bootstrap/scram.ts'
 import { CtlError } from '../errors.ts'
 import type { LocalMember, Session } from '../session.ts'
@@ -16,10 +16,10 @@ import type { LocalMember, Session } from '../session.ts'
  * Gives `work` the settings for running a restored copy in private. Nobody may know the passwords in the backup any more, so the copy trusts every
  * login, on a socket that only this user can reach.
  */
-export function withPrivatePlace<T>(
+export function withPrivateServerSettings<T>(
   dataDir: string,
   binDir: string,
-  work: (place: CopyPlace) => Promise<T>,
+  work: (place: CopyServer) => Promise<T>,
 ): Promise<T> {
   return withSocketFolder(async (socketDir) => {
     const accessFile = join(socketDir, 'pg_hba.conf')
@@ -36,7 +36,7 @@ export function withPrivatePlace<T>(
 export async function setPasswords(
   { sql, config, log }: Session,
   member: LocalMember,
-  place: CopyPlace,
+  place: CopyServer,
 ): Promise<string> {
   const keywords = {
     host: place.socketDir,

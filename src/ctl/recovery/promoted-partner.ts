@@ -1,7 +1,7 @@
 import { parsePartnerSite, serversOf } from '../../cluster/partner-site.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { CtlError } from '../errors.ts'
-import { ask } from '../rejoin/run.ts'
+import { askPartnerServer } from '../rejoin/run.ts'
 import type { Session } from '../session.ts'
 
 /**
@@ -17,7 +17,9 @@ export async function refuseBesidePartner(
   systemIdentifier: string | undefined,
 ): Promise<void> {
   const partner = document['standby_cluster'] ? null : parsePartnerSite(document['partner_site'])
-  const answers = await Promise.all((partner ? serversOf(partner) : []).map((server) => ask(session, server)))
+  const answers = await Promise.all(
+    (partner ? serversOf(partner) : []).map((server) => askPartnerServer(session, server)),
+  )
   const primary = answers.find((one) => one.kind === 'primary' && one.systemIdentifier === systemIdentifier)
   if (!primary) return
   throw new CtlError(

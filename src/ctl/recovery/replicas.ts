@@ -10,8 +10,8 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { follow, isInService, statusOf } from '../follow.ts'
-import { answerText, callMember, isAnswer, QUICK_MS } from '../members/calls.ts'
+import { isInService, statusOf, waitForMembers } from '../follow.ts'
+import { answerText, callMember, hasStatus, QUICK_MS } from '../members/calls.ts'
 import { poll } from '../poll.ts'
 import type { Session } from '../session.ts'
 
@@ -42,7 +42,7 @@ async function requestReinit(session: Session, target: Target, force: boolean): 
     body,
     limitMs: QUICK_MS,
   })
-  if (isAnswer(answer, 200)) return null
+  if (hasStatus(answer, 200)) return null
   return `${target.name}: ${answer.kind === 'answered' ? answerText(answer.body) : answer.reason}`
 }
 
@@ -132,7 +132,7 @@ export async function awaitReplicas(
     if (!refusals.has(refusal) && !refusal.includes('already in progress')) log.warning(refusal)
     refusals.add(refusal)
   }
-  return follow(session, replicasOf(group), {
+  return waitForMembers(session, replicasOf(group), {
     announcement: 'Waiting for the replicas: ',
     finished: (name) => `${name} follows the restored data`,
     // The timeline is compared too, because a replica that is stuck on the abandoned timeline is in archive recovery, and so seems to be in

@@ -3,8 +3,8 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { noteFile } from '../../backup/restore-note.ts'
-import { replacedBy } from '../../backup/swap.ts'
+import { restoreMarkerFile } from '../../backup/restore-note.ts'
+import { beforeRestoreDir } from '../../backup/swap.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { answered, type Keys, memberKey, ORDERS, type TestWorld, testWorld } from '../testing/world.ts'
 
@@ -32,9 +32,9 @@ function onLeader(t: TestContext, changes: Keys): { readonly world: TestWorld; r
 /** Sets up the state that `restore` leaves if it is interrupted after it has put the restored data in place of the leader's. */
 function afterSwap(t: TestContext, changes: Keys): ReturnType<typeof onLeader> {
   const host = onLeader(t, changes)
-  mkdirSync(replacedBy(host.dataDir))
+  mkdirSync(beforeRestoreDir(host.dataDir))
   const target = JSON.stringify([AT, null, null, null, null])
-  writeFileSync(noteFile(host.dataDir), JSON.stringify({ pid: 2 ** 30, target, hasPaused: true }))
+  writeFileSync(restoreMarkerFile(host.dataDir), JSON.stringify({ pid: 2 ** 30, target, hasPaused: true }))
   return host
 }
 
@@ -78,7 +78,7 @@ test('if restore cannot end the pause, it fails, reinitializes no replica, and k
   const { answer } = world
   world.answer = (sent) => (sent.method === 'PATCH' ? answered(503, 'the DCS does not answer') : answer(sent))
   const { code, err } = await world.run(...RESTORE)
-  assert.deepEqual([code, reinitialized(world), existsSync(noteFile(dataDir))], [1, [], true])
+  assert.deepEqual([code, reinitialized(world), existsSync(restoreMarkerFile(dataDir))], [1, [], true])
   assert.match(err, /still paused.*Run this command again/)
 })
 
@@ -191,7 +191,7 @@ test('restore reinitializes a delayed replica at once, instead of waiting for it
 test("if an interrupted restore had already replaced the leader's data, a rerun finishes it, says that the commits made since then are kept, and says how to restore again", async (t) => {
   const { world, dataDir } = afterSwap(t, {})
   const { code, out } = await world.run(...RESTORE)
-  assert.deepEqual([code, existsSync(noteFile(dataDir))], [0, false])
+  assert.deepEqual([code, existsSync(restoreMarkerFile(dataDir))], [0, false])
   assert.match(out, /commits since then stay. To restore again, .*data\.before-restore/)
 })
 
@@ -199,7 +199,7 @@ test('a rerun of a failed restore does not end a pause that began after the firs
   const { world, dataDir } = afterSwap(t, {})
   const { answer } = world
   world.answer = (sent) => (sent.url.includes('writable') ? answered(503, '') : answer(sent))
-  assert.deepEqual([(await world.run(...RESTORE)).code, existsSync(noteFile(dataDir))], [1, true])
+  assert.deepEqual([(await world.run(...RESTORE)).code, existsSync(restoreMarkerFile(dataDir))], [1, true])
   world.clusters.set('orders', { ...ORDERS, config: { pause: true } })
   const { code, err } = await world.run(...RESTORE)
   assert.deepEqual([code, world.sent.filter(({ method }) => method === 'PATCH')], [1, []])
@@ -249,7 +249,7 @@ test('in strict mode restore waits for a standby that takes long to stream, and 
 test('without a replica restore ends with a warning in strict mode, or with 3 under --strict, and a repeated run suspends strict mode only with --suspend-strict-mode', async (t) => {
   const { world, dataDir } = withoutReplicas(t, ALONE)
   const { code, out, err } = await world.run(...RESTORE)
-  assert.deepEqual([code, world.written, existsSync(noteFile(dataDir))], [0, [], true])
+  assert.deepEqual([code, world.written, existsSync(restoreMarkerFile(dataDir))], [0, [], true])
   assert.match(out, /waits only 120 s.*, but commits wait for a synchronous standby/s)
   assert.doesNotMatch(out, /Success/)
   assert.match(err, /takes no commits: no synchronous standby streams.*--suspend-strict-mode/)

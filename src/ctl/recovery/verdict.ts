@@ -8,7 +8,7 @@
  */
 
 import { type ClusterView, isSystemIdentifier, lockOwner } from '../../cluster/keys/view.ts'
-import type { HostReport, WalPlace } from '../../cluster/reports/host-report.ts'
+import type { HostReport, TimelinePosition } from '../../cluster/reports/host-report.ts'
 import { type ClusterSettings, syncMode } from '../../cluster/settings/settings.ts'
 import { bytesText, namesText, spanText } from '../../cluster/text/quantities.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
@@ -123,7 +123,7 @@ function hasReplacedGroup({ successor }: Survey, group: string | null): boolean 
  * The peers that join the new Raft group. A peer that an earlier `matriarchctl recover` left out does not join. It may have timelines of its own, so
  * it can come back only through `raft add`, which checks for them.
  */
-export function followers({ own, peers }: Pick<RecoveryFacts, 'own' | 'peers'>): readonly Peer[] {
+export function peersJoiningNewGroup({ own, peers }: Pick<RecoveryFacts, 'own' | 'peers'>): readonly Peer[] {
   const { group, successor } = own.survey
   return peers.filter(
     ({ survey }) =>
@@ -159,7 +159,7 @@ function whyServerRunsElsewhere({ peers, strays }: RecoveryFacts): string | null
  */
 function whyPeerMayHaveMoreWal(facts: RecoveryFacts): string | null {
   const own = facts.own.host
-  const copies = followers(facts)
+  const copies = peersJoiningNewGroup(facts)
     .filter(hasData)
     .map(({ host }) => host)
   const foreign = copies.find(({ systemIdentifier }) => systemIdentifier !== own.systemIdentifier)
@@ -182,18 +182,18 @@ function whyPeerMayHaveMoreWal(facts: RecoveryFacts): string | null {
 }
 
 /** Orders WAL positions by timeline first. A later timeline has the commits of a later primary, however far the earlier timeline went on. */
-function compare(one: WalPlace, other: WalPlace): number {
+function compare(one: TimelinePosition, other: TimelinePosition): number {
   return one.timeline - other.timeline || one.lsn - other.lsn
 }
 
-function placeText({ lsn, timeline }: WalPlace): string {
+function placeText({ lsn, timeline }: TimelinePosition): string {
   return `${printLsn(lsn)} on timeline ${timeline}`
 }
 
 /** Returns the consequences of `matriarchctl recover`, which the user has to confirm. */
 export function consequences(facts: RecoveryFacts): readonly string[] {
   const { own, silent, settings } = facts
-  const peers = followers(facts)
+  const peers = peersJoiningNewGroup(facts)
   const { name, walEnd, lastCommitAt } = own.host
   const end = walEnd ? `ends at ${placeText(walEnd)}` : 'cannot be measured'
   const lost = silent.length > 0 ? namesText(silent) : null

@@ -90,7 +90,7 @@ export function ownBlockers({ view, settings }: Group, file: JsonObject): readon
  * Refuses `--force` without `--host`, unless this site is closed. Each site's `partner_site` names the other, so the command would also succeed in
  * the site that is to be kept. No timeline history shows which site is the live one, because a trial promotion and a real one look the same.
  */
-export function unnamedSiteBlockers({ members }: ClusterView, { host }: PartnerSite): readonly string[] {
+export function forceWithoutHostBlockers({ members }: ClusterView, { host }: PartnerSite): readonly string[] {
   if (members.some(({ data }) => data.problems.some(({ code }) => code === 'site_replaced'))) return []
   return [
     `this site is not closed, so it may be the living one. Check which site you are in, then name the hosts of the site to keep with --host, or leave out --force. The partner of this site is ${host}`,

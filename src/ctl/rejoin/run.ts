@@ -15,7 +15,7 @@ import {
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { needsNoStream } from '../../cluster/reports/stream-need.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
-import { generationInForce, type InPlaceRecord, isOver } from '../../upgrade/core/in-place/record.ts'
+import { generationInForce, type InPlaceRecord, isInPlaceUpgradeOver } from '../../upgrade/core/in-place/record.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import { allTargets, type Group } from '../dcs/snapshot.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
@@ -29,18 +29,18 @@ import { printSeconds } from '../term/time-text.ts'
 import {
   archiveKeys,
   changedSourceBlockers,
+  forceWithoutHostBlockers,
   ownBlockers,
   type PartnerAnswer,
   type PartnerPrimary,
   partnerBlockers,
   pendingSteps,
   rejoiningDocument,
-  unnamedSiteBlockers,
   upgradedDocument,
   withGuardedSite,
 } from './plan.ts'
 import { firstRow } from './question.ts'
-import { hostBlockers, provenCopies, proveUpgrade } from './upgraded.ts'
+import { hostBlockers, membersWithoutOwnCommits, proveUpgrade } from './upgraded.ts'
 
 export interface RejoinRequest {
   readonly cluster: string
@@ -123,7 +123,7 @@ interface Sites {
 async function askSites(session: Session, group: Group, partner: PartnerSite): Promise<Sites> {
   const [leader, ...answers] = await Promise.all([
     askLeader(session, group),
-    ...serversOf(partner).map((server) => ask(session, server)),
+    ...serversOf(partner).map((server) => askPartnerServer(session, server)),
   ])
   const other = answers
     .filter((answer) => answer.kind === 'primary')
@@ -141,9 +141,10 @@ async function checkAndStore(session: Session, group: Group, request: RejoinRequ
   refuseIfAny(cluster, partnerBlockers(view, partner, answers, leader, proof))
   const record = typeof proof === 'string' ? null : proof
   if (other && record) refuseIfAny(cluster, await hostBlockers(session, view.members, other, record))
-  if (force && !('host' in given) && !settings.standbyCluster) refuseIfAny(cluster, unnamedSiteBlockers(view, partner))
+  if (force && !('host' in given) && !settings.standbyCluster)
+    refuseIfAny(cluster, forceWithoutHostBlockers(view, partner))
   // These members have no commit that the partner lacks, so their old data may be deleted.
-  const replaceable = record ? await provenCopies(session, group, record) : []
+  const replaceable = record ? await membersWithoutOwnCommits(session, group, record) : []
   const document = record
     ? upgradedDocument(group, partner, record, replaceable)
     : rejoiningDocument(view.config?.document ?? {}, partner)
@@ -165,7 +166,7 @@ function upgradeAnnouncement(
   const change = record.phase === 'returned' ? 'rolled back' : 'upgraded'
   const head = `The partner at ${host} was ${change} to PostgreSQL ${generationInForce(record).major}.\n`
   if (!settings.standbyCluster) return head
-  const final = isOver(record) ? '' : ', and the partner has run upgrade finish'
+  const final = isInPlaceUpgradeOver(record) ? '' : ', and the partner has run upgrade finish'
   const others = view.members.map(({ name }) => name).filter((name) => !replaceable.includes(name))
   const replaced = `Each of these keeps its old data in DATA_DIR.replaced-TIME, and deletes them once its copy streams${final}: ${replaceable.join(', ')}.\n`
   const kept = `Each of these keeps its old data in DATA_DIR.kept-TIME until you delete them, because nothing shows that the partner has all their commits: ${others.join(', ')}.\n`
@@ -191,11 +192,11 @@ function lostSiteAnnouncement({ view }: Group, cluster: string, { host }: Partne
 async function askLeader(session: Session, { view }: Group): Promise<PartnerAnswer | null> {
   const leader = leaderMember(view)
   const address = leader && memberAddress(leader)
-  return address?.host ? ask(session, { host: address.host, port: String(address.port) }) : null
+  return address?.host ? askPartnerServer(session, { host: address.host, port: String(address.port) }) : null
 }
 
 /** Asks a server whether it is a primary, and for its system identifier and physical slots. A standby or a silent server is `unfit` as a source. */
-export async function ask(session: Session, server: ServerAddress): Promise<PartnerAnswer> {
+export async function askPartnerServer(session: Session, server: ServerAddress): Promise<PartnerAnswer> {
   const unfit = (reason: string): PartnerAnswer => ({ ...server, kind: 'unfit', reason })
   const row = await firstRow(session, server, SERVER_STATE_SQL)
   if (typeof row === 'string') return unfit(row)

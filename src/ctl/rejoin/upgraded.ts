@@ -9,7 +9,12 @@ import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { textItems } from '../../cluster/text/values.ts'
 import { parseLsn } from '../../cluster/wal/lsn.ts'
-import { checkpointMark, descent, SAVED_CONFIGURATION, savedRecord } from '../../upgrade/core/in-place/descent.ts'
+import {
+  checkpointMark,
+  recordIfUpgradedFromOwn,
+  SAVED_CONFIGURATION,
+  savedUpgradeRecord,
+} from '../../upgrade/core/in-place/descent.ts'
 import { generationInForce, type InPlaceRecord, inPlaceRecordOf } from '../../upgrade/core/in-place/record.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { answerText, callMember } from '../members/calls.ts'
@@ -37,9 +42,9 @@ export async function proveUpgrade(
 ): Promise<InPlaceRecord | string> {
   const saved = await firstRow(session, primary, SAVED_CONFIGURATION)
   if (typeof saved === 'string') return `its record of upgrades cannot be read: ${saved}`
-  return descent(
+  return recordIfUpgradedFromOwn(
     { system: expectedSystem(view), record: inPlaceRecordOf(view.config?.document) },
-    { system: primary.systemIdentifier, record: savedRecord(saved[0] ?? '') },
+    { system: primary.systemIdentifier, record: savedUpgradeRecord(saved[0] ?? '') },
   )
 }
 
@@ -49,7 +54,7 @@ export async function proveUpgrade(
  * `--rejoin`, or WAL that ends with the checkpoint at which the old primary stopped. A member that lagged or cannot be asked lacks the latter, and
  * keeps its data.
  */
-export async function provenCopies(
+export async function membersWithoutOwnCommits(
   session: Session,
   { view, settings }: Group,
   { lastCheckpoint }: InPlaceRecord,

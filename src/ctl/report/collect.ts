@@ -4,7 +4,7 @@
  */
 
 import type { ClusterView } from '../../cluster/keys/view.ts'
-import { wrongAnswerer } from '../../cluster/reports/answerer.ts'
+import { whyFromWrongMember } from '../../cluster/reports/answerer.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
@@ -17,7 +17,7 @@ import doctor from '../commands/doctor.ts'
 import history from '../commands/history.ts'
 import status from '../commands/status.ts'
 import why from '../commands/why.ts'
-import { askStore, type Place } from '../dcs/reading.ts'
+import { askStore, type KeyTreeId } from '../dcs/reading.ts'
 import { answerText, callAt, QUICK_MS } from '../members/calls.ts'
 import type { MemberApi, Session } from '../session.ts'
 import { askAgents } from '../status/ask.ts'
@@ -53,7 +53,7 @@ export interface Collected {
 }
 
 /** Reads all that can be read about one cluster. No part is required, because a report is needed most when little works. */
-export async function collect(given: Session, place: Place): Promise<Collected> {
+export async function collect(given: Session, place: KeyTreeId): Promise<Collected> {
   const session = withDeadline(given, given.clock.now())
   const gaps: string[] = []
   // The DCS is read first, because this read opens the connection that all later reads share. The `status` command would allow less time for
@@ -68,7 +68,7 @@ export async function collect(given: Session, place: Place): Promise<Collected> 
 
 async function readFacts(
   session: Session,
-  place: Place,
+  place: KeyTreeId,
   view: ClusterView | null,
   gaps: string[],
 ): Promise<Omit<Collected, 'diagnoses' | 'gaps'>> {
@@ -102,7 +102,7 @@ async function readFacts(
 
 async function configurationWithoutDcs(
   session: Session,
-  { cluster }: Place,
+  { cluster }: KeyTreeId,
   members: readonly MemberAddress[],
 ): Promise<JsonObject | null> {
   const answers = await Promise.all(members.map((member) => documentOf(session, member, 'config')))
@@ -125,20 +125,20 @@ async function documentOf(
   const document = parseJson(answer.body)
   // An agent that waits for its DCS sends its status with 503.
   const isUsable = isObject(document) && (endpoint === 'patroni' ? 'state' in document : answer.status === 200)
-  if (isUsable) return wrongAnswerer(name, document) ?? document
+  if (isUsable) return whyFromWrongMember(name, document) ?? document
   return `its agent answers ${answer.status}, ${inOneLine(answerText(answer.body), 200)}`
 }
 
 async function diagnose(
   session: Session,
-  { cluster, group }: Place,
+  { cluster, group }: KeyTreeId,
   gaps: string[],
 ): Promise<ReadonlyMap<string, string>> {
   const outputs = DIAGNOSES.map(async ([file, command, ...flags]) => {
     let output = ''
     const terminal = { ...session.terminal, width: UNLIMITED_WIDTH, write: (text: string) => void (output += text) }
     // The exit code of a command such as `status` or `doctor` reports the cluster's health, and must not become that of `report`.
-    const quiet = withOverrides(session, { terminal, exitWith: () => {}, noteFailure: () => {} })
+    const quiet = withOverrides(session, { terminal, exitWith: () => {}, recordFailure: () => {} })
     const { options } = parseOptions(
       command.options,
       [...flags, ...(group === null ? [] : [`--group=${group}`])],

@@ -27,7 +27,7 @@ export function redactedFiles(
     sectionOf(one, 'tags'),
   )
   for (const document of [config.partial?.readable ?? config.document, dynamic ?? {}, ...tags])
-    redaction.learn(document)
+    redaction.collectSecrets(document)
   const isLocalCluster = config.scope === cluster
   // Without the dynamic configuration its secrets are unknown and cannot be redacted, so the agents' texts, which may quote them, are left out.
   const mayQuoteAgents = dynamic !== null || (!collected.hasHeardAgent && view === null)

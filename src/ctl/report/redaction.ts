@@ -21,12 +21,12 @@ export class HostRedaction extends Redaction {
 
   /** Exempts these names from redaction, even if they also occur in a command that is hidden as a secret. The report shows them elsewhere anyway. */
   keepReadable(names: readonly string[]): void {
-    for (const name of names) this.known.addOpen(name)
+    for (const name of names) this.known.addPublicName(name)
   }
 
-  override learn(configuration: JsonObject): void {
+  override collectSecrets(configuration: JsonObject): void {
     this.#isConfiguration = true
-    super.learn(configuration)
+    super.collectSecrets(configuration)
     this.#isConfiguration = false
   }
 

@@ -22,7 +22,7 @@ export interface LiveMember extends Target {
 }
 
 /** Which members the user wants restarted. */
-export interface RollingOrder {
+export interface RollingRequest {
   /** An empty list means all members. */
   readonly names: readonly string[]
   readonly onlyPending: boolean
@@ -37,12 +37,12 @@ export type RollingStep =
   | { readonly kind: 'switchover'; readonly member: LiveMember; readonly candidate: string | null }
 
 /** Whether the member has settings, or a new minor version, that wait for a restart. */
-export function isPending({ status }: LiveMember): boolean {
+export function hasPendingRestart({ status }: LiveMember): boolean {
   return status?.['pending_restart'] === true
 }
 
-export function isOrdered(member: LiveMember, { names, onlyPending }: RollingOrder): boolean {
-  return (names.length === 0 || names.includes(member.name)) && (!onlyPending || isPending(member))
+export function isSelectedForRestart(member: LiveMember, { names, onlyPending }: RollingRequest): boolean {
+  return (names.length === 0 || names.includes(member.name)) && (!onlyPending || hasPendingRestart(member))
 }
 
 /** `due` has those of `members` that are still to be restarted. */

@@ -6,22 +6,22 @@ import { parseProblems } from '../../cluster/reports/member-problem.ts'
 import { needsNoStream } from '../../cluster/reports/stream-need.ts'
 import type { Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { follow, isInService, isLeading, statusOf, type Work } from '../follow.ts'
-import { answerText, isAnswer } from '../members/calls.ts'
+import { isInService, isLeading, type MemberWait, statusOf, waitForMembers } from '../follow.ts'
+import { answerText, hasStatus } from '../members/calls.ts'
 import { nameList } from '../members/selection.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 
-export const COME_BACK_MS = 600_000
+export const BACK_IN_SERVICE_MS = 600_000
 
-const BACK_IN_SERVICE: Work = {
+const BACK_IN_SERVICE: MemberWait = {
   announcement: 'Waiting for members to be in service again: ',
   finished: (name) => `Member ${name} is in service again`,
   isDone: (_name, status) => isInService(status),
-  limitMs: COME_BACK_MS,
+  limitMs: BACK_IN_SERVICE_MS,
 }
 
 /** The answer of a member that `--pending` or `--pg-version` does not apply to. */
-export const NOT_MEANT = 'restart conditions are not satisfied'
+export const RESTART_CONDITIONS_UNMET = 'restart conditions are not satisfied'
 const RESTART_FAILED = 'restart failed'
 
 export type Restart = (target: Target) => Promise<MemberAnswer>
@@ -43,17 +43,19 @@ export async function restartInTurn(
     if (remaining.length > 0) {
       const failure = await awaitReturn(session, target, answer)
       if (failure) throw new CtlError(`Stopped because ${failure}. Not restarted: ${nameList(remaining)}`)
-    } else if (textOf(answer) === RESTART_FAILED) await tellReason(session, target)
-    else if (wait && isAnswer(answer, 200)) await follow(session, [target], BACK_IN_SERVICE)
+    } else if (textOf(answer) === RESTART_FAILED) await logRestartFailure(session, target)
+    else if (wait && hasStatus(answer, 200)) await waitForMembers(session, [target], BACK_IN_SERVICE)
   }
 }
 
 /** Waits for a member to return after its restart. Returns why no other member may be stopped now, or `null`. */
 export async function awaitReturn(session: Session, target: Target, answer: MemberAnswer): Promise<string | null> {
-  if (textOf(answer) === NOT_MEANT) return null
-  if (textOf(answer) === RESTART_FAILED) await tellReason(session, target)
-  if (!isAnswer(answer, 200)) return `${target.name} failed to restart`
-  return (await follow(session, [target], backAsBefore(target))) ? null : `${target.name} is not back in service`
+  if (textOf(answer) === RESTART_CONDITIONS_UNMET) return null
+  if (textOf(answer) === RESTART_FAILED) await logRestartFailure(session, target)
+  if (!hasStatus(answer, 200)) return `${target.name} failed to restart`
+  return (await waitForMembers(session, [target], backAsBefore(target)))
+    ? null
+    : `${target.name} is not back in service`
 }
 
 export function textOf(answer: MemberAnswer): string | null {
@@ -64,7 +66,7 @@ export function textOf(answer: MemberAnswer): string | null {
  * Defines when a restarted member counts as back. A replica that streamed before has to stream again, because replay from the archive confirms no
  * commit. Any other member, and one that is not going to stream, only has to run.
  */
-function backAsBefore({ name, member, group }: Target): Work {
+function backAsBefore({ name, member, group }: Target): MemberWait {
   const streamed = member.data.replicationState === 'streaming' && lockOwner(group.view) !== name
   return {
     ...BACK_IN_SERVICE,
@@ -75,7 +77,7 @@ function backAsBefore({ name, member, group }: Target): Work {
 }
 
 /** Logs why a restart failed, from the problems that the member reports. */
-export async function tellReason(session: Session, target: Target): Promise<void> {
+export async function logRestartFailure(session: Session, target: Target): Promise<void> {
   const problems = parseProblems((await statusOf(session, target))?.['problems'])
   for (const { code, text } of problems)
     if (code === 'parameters_reverted' || code === 'cannot_start') session.log.warning(`${target.name}: ${text}`)

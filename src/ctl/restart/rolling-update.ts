@@ -5,21 +5,28 @@ import { readSnapshot } from '../dcs/reading.ts'
 import { allTargets, type Group, loopWaitSeconds, type Snapshot } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { statusOf } from '../follow.ts'
-import { answerText, callMember, isAnswer, reportFailure } from '../members/calls.ts'
+import { answerText, callMember, hasStatus, reportFailure } from '../members/calls.ts'
 import { nameList } from '../members/selection.ts'
 import type { Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
 import { confirm } from '../term/prompts.ts'
 import {
-  isOrdered,
-  isPending,
+  hasPendingRestart,
+  isSelectedForRestart,
   type LiveMember,
   nextRollingStep,
-  type RollingOrder,
+  type RollingRequest,
   type RollingStep,
 } from './rolling-plan.ts'
-import { awaitReturn, COME_BACK_MS, NOT_MEANT, type Restart, tellReason, textOf } from './rolling-restart.ts'
+import {
+  awaitReturn,
+  BACK_IN_SERVICE_MS,
+  logRestartFailure,
+  RESTART_CONDITIONS_UNMET,
+  type Restart,
+  textOf,
+} from './rolling-restart.ts'
 
 const POLL_MS = 2000
 /**
@@ -36,7 +43,7 @@ type Outcome =
   | { readonly kind: 'failed'; readonly name: string; readonly reason: string }
   | { readonly kind: 'delayed'; readonly reason: string; readonly limitMs: number }
 
-const delayed = (reason: string, limitMs = COME_BACK_MS): Outcome => ({ kind: 'delayed', reason, limitMs })
+const delayed = (reason: string, limitMs = BACK_IN_SERVICE_MS): Outcome => ({ kind: 'delayed', reason, limitMs })
 
 /**
  * Runs `restart --rolling`, one Citus group after the other. It restarts the replicas and then switches over, which restarts the old leader.
@@ -45,7 +52,7 @@ const delayed = (reason: string, limitMs = COME_BACK_MS): Outcome => ({ kind: 'd
 export async function rollingUpdate(
   session: Session,
   snapshot: Snapshot,
-  order: RollingOrder & { readonly force: boolean },
+  order: RollingRequest & { readonly force: boolean },
   restart: Restart,
 ): Promise<void> {
   const { terminal, log } = session
@@ -69,7 +76,7 @@ async function updateGroup(
   session: Session,
   cluster: string,
   groupNumber: number | null,
-  order: RollingOrder,
+  order: RollingRequest,
   restart: Restart,
 ): Promise<number> {
   const { terminal, clock, signal } = session
@@ -89,13 +96,13 @@ async function updateGroup(
   }
   for (;;) {
     const { group, members } = await readLiveMembers(session, cluster, groupNumber)
-    const due = members.filter((one) => !done.has(one.name) && isOrdered(one, order))
+    const due = members.filter((one) => !done.has(one.name) && isSelectedForRestart(one, order))
     const step = nextRollingStep(group, members, due)
     if (step.kind !== 'wait') display.clear()
     if (step.kind === 'finished') {
       await requireApplied(
         session,
-        members.filter((one) => done.has(one.name) && isPending(one)),
+        members.filter((one) => done.has(one.name) && hasPendingRestart(one)),
       )
       return done.size
     }
@@ -143,7 +150,7 @@ async function readLiveMembers(
 function headingOf({ kind, member }: Action): string {
   const what =
     kind === 'restart' ? `Restarting ${member.name}` : `Switching over from ${member.name}, which restarts it`
-  return isPending(member) ? `${what} (${pendingText(member)})` : what
+  return hasPendingRestart(member) ? `${what} (${pendingText(member)})` : what
 }
 
 function pendingText({ status }: LiveMember): string {
@@ -160,8 +167,9 @@ async function restartReplica(session: Session, { member }: Action, restart: Res
   const answer = await restart(member)
   const text = textOf(answer) ?? ''
   // The member has become the leader, or is busy with a restart that an interrupted command has requested.
-  if (text === NOT_MEANT || text.endsWith('already in progress')) return delayed(`${name} answers: ${text}`)
-  if (!isAnswer(answer, 200)) reportFailure(session, `restart for member ${name}`, answer)
+  if (text === RESTART_CONDITIONS_UNMET || text.endsWith('already in progress'))
+    return delayed(`${name} answers: ${text}`)
+  if (!hasStatus(answer, 200)) reportFailure(session, `restart for member ${name}`, answer)
   const reason = await awaitReturn(session, member, answer)
   return reason === null ? { kind: 'done', name } : { kind: 'failed', name, reason }
 }
@@ -170,11 +178,11 @@ async function restartReplica(session: Session, { member }: Action, restart: Res
 async function switchOver(session: Session, { member, candidate }: Action & { kind: 'switchover' }): Promise<Outcome> {
   const { name } = member
   const body = { leader: name, ...(candidate === null ? {} : { candidate }) }
-  const call = { method: 'POST', endpoint: 'switchover', body, limitMs: COME_BACK_MS } as const
+  const call = { method: 'POST', endpoint: 'switchover', body, limitMs: BACK_IN_SERVICE_MS } as const
   const answer = await callMember(session, member, call)
   const text = answer.kind === 'answered' ? answerText(answer.body) : answer.reason
-  if (isAnswer(answer, 412)) return delayed(`the switchover is refused: ${text}`, SWITCHOVER_RETRY_MS)
-  if (!isAnswer(answer, 200)) return { kind: 'failed', name, reason: `the switchover has not succeeded: ${text}` }
+  if (hasStatus(answer, 412)) return delayed(`the switchover is refused: ${text}`, SWITCHOVER_RETRY_MS)
+  if (!hasStatus(answer, 200)) return { kind: 'failed', name, reason: `the switchover has not succeeded: ${text}` }
   session.terminal.write(`${text}\n`)
   return { kind: 'done', name }
 }
@@ -184,7 +192,7 @@ async function switchOver(session: Session, { member, candidate }: Action & { ki
  * restarted by the switchover, not by a restart request, so no answer could have reported that fallback.
  */
 async function requireApplied(session: Session, stillPending: readonly LiveMember[]): Promise<void> {
-  for (const member of stillPending) await tellReason(session, member)
+  for (const member of stillPending) await logRestartFailure(session, member)
   const texts = stillPending.map((member) => `${member.name} (${pendingText(member)})`)
   if (texts.length > 0) throw new CtlError(`Restarted, but still pending: ${texts.join('; ')}`)
 }

@@ -8,7 +8,7 @@ import type { Rows } from '../sql/ask.ts'
 import type { SqlSession } from '../sql/client.ts'
 import { FACTS, loginStatements, parseFacts, STATE, whyRefused } from './plan.ts'
 
-export interface Provided {
+export interface LoginSetupResult {
   readonly isChanged: boolean
   /** The password that this run has made up, if it has. */
   readonly generated: string | null
@@ -19,7 +19,7 @@ export interface Provided {
  * @param sql a superuser's session in the database of the lookup. The caller closes it, which rolls back a run that has failed
  * @param given the password to set; `null` keeps the present one, or makes one up
  */
-export async function provideLogin(sql: SqlSession, given: string | null): Promise<Provided> {
+export async function provideLogin(sql: SqlSession, given: string | null): Promise<LoginSetupResult> {
   const rows = async (text: string): Promise<Rows> => {
     const answer = await sql.run(text)
     if (answer.kind === 'failed') throw new CtlError(`The lookup could not be set up: ${answer.message}`)

@@ -18,7 +18,7 @@ const ASK_MS = 5_000
  */
 export const STORE_MS = 3_000
 
-export interface Asked {
+export interface AgentReports {
   /** The report of the agent that reaches the most members, or `null` if no agent gave one. */
   readonly state: ClusterState | null
   /** Why the DCS or an agent gave no answer, one line for each. */
@@ -30,7 +30,7 @@ export interface Asked {
  * off. So the agent of the configuration file is asked at once, and the others as soon as the DCS or a report gives their addresses. The report of
  * the agent that reaches the most members wins.
  */
-export async function askAgents(session: Session, cluster: string, group: number | null): Promise<Asked> {
+export async function askAgents(session: Session, cluster: string, group: number | null): Promise<AgentReports> {
   const reports: ClusterState[] = []
   const failed: string[] = []
   const asked = new Set<string>()

@@ -5,7 +5,7 @@ import { viewFromKeys } from '../../cluster/keys/view.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import type { SeenMember } from '../../diagnostics/status/facts.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
-import { stateOf } from '../../diagnostics/status/state.ts'
+import { clusterStateOf } from '../../diagnostics/status/state.ts'
 import { SITE_FAULTS } from '../../ports/other-site.ts'
 import { statusScreen } from './screen.ts'
 
@@ -34,7 +34,7 @@ test('for each kind of problem with the partner site, the status screen fits 24 
       })
       return { name, apiUrl: null, report, silentBecause: null, silentForMs: null }
     })
-    const state = stateOf({
+    const state = clusterStateOf({
       at: 0,
       teller: 'west1',
       scope: 'orders-west',

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { rootCauses } from '../../cluster/reports/problem.ts'
 import { mergedEvents } from '../../diagnostics/incidents/events.ts'
-import { findStories } from '../../diagnostics/incidents/stories.ts'
+import { findIncidents } from '../../diagnostics/incidents/stories.ts'
 import { byUrgency } from '../../diagnostics/status/problems/items.ts'
-import { stateOf } from '../../diagnostics/status/state.ts'
+import { clusterStateOf } from '../../diagnostics/status/state.ts'
 import { INCIDENTS } from '../../diagnostics/status/testing/incidents.ts'
 import { factsOf, leader, NOW, replica } from '../../diagnostics/status/testing/scenes.ts'
 import { statusScreen } from './screen.ts'
@@ -15,14 +15,15 @@ const entries = [
   { at, kind: 'asked', what: 'acquire lock', detail: { answer: 'done' } },
 ] as const
 const records = [{ number: 1, at, until: at, times: 1, rule: 'promote-by-acquiring', text: 'x', tookMs: 1, entries }]
-const [FAILOVER = assert.fail()] = findStories(mergedEvents([{ member: 'n1', records }]))
+const [FAILOVER = assert.fail()] = findIncidents(mergedEvents([{ member: 'n1', records }]))
 
-const screenOf = (incident: keyof typeof INCIDENTS): string => statusScreen(stateOf(INCIDENTS[incident]), FAILOVER, 100)
+const screenOf = (incident: keyof typeof INCIDENTS): string =>
+  statusScreen(clusterStateOf(INCIDENTS[incident]), FAILOVER, 100)
 const inOneLine = (text: string): string => text.replaceAll(/\s+/g, ' ')
 
 for (const [incident, facts] of Object.entries(INCIDENTS))
   test(`the status screen fits 24 lines of 100 columns, and shows every root cause and the remedies of the first one, when ${incident}`, () => {
-    const state = stateOf(facts)
+    const state = clusterStateOf(facts)
     const screen = statusScreen(state, FAILOVER, 100)
     const lines = screen.trimEnd().split('\n')
     assert.ok(lines.length <= 24 && lines.every((line) => line.length <= 100), `${lines.length} lines:\n${screen}`)
@@ -39,7 +40,7 @@ for (const [incident, facts] of Object.entries(INCIDENTS))
 
 test('without a primary, the screen gives the remedy that loses no commits first, and then the failover with its loss', () => {
   assert.equal(
-    statusScreen(stateOf(INCIDENTS['the last leader is lost, and its standbys are too far behind']), null, 100),
+    statusScreen(clusterStateOf(INCIDENTS['the last leader is lost, and its standbys are too far behind']), null, 100),
     `orders: NO PRIMARY. No member has the lock, and no member may take over: see why below.
 
 TO DO
@@ -79,14 +80,18 @@ test('in an outage the step that brings commits back comes first, no consequence
 
 test('a healthy screen has the version, the size, the last backup and the archive, and none of the mechanisms', () => {
   const own = { size_bytes: 1.2e9, archive: 'working', backups: { age_seconds: 3 * 3600 } }
-  const screen = statusScreen(stateOf(factsOf({ members: { n1: leader({ server_version: 170002 }, own) } })), null, 100)
+  const screen = statusScreen(
+    clusterStateOf(factsOf({ members: { n1: leader({ server_version: 170002 }, own) } })),
+    null,
+    100,
+  )
   assert.equal(screen.split('\n')[1], 'PostgreSQL 17.2, 1.2 GB. Last backup: 3 h ago. WAL archiving: works.')
   assert.doesNotMatch(screen, /DCS|logins/)
 })
 
 test('the cache of a standby is mentioned only while it is cold', () => {
   const screenWith = (ratio: number): string =>
-    statusScreen(stateOf(factsOf({ members: { n2: replica({}, { warmth: { ratio } }) } })), null, 100)
+    statusScreen(clusterStateOf(factsOf({ members: { n2: replica({}, { warmth: { ratio } }) } })), null, 100)
   assert.match(screenWith(0.4), /yes \(cache only 40 % loaded\)/)
   assert.doesNotMatch(screenWith(1), /%/)
 })
@@ -96,6 +101,6 @@ test('the lag columns of a diverged member show the word diverged', () => {
 })
 
 test('a stall that the first line of the screen reports is not repeated further down', () => {
-  const state = stateOf(factsOf({ members: { n1: leader({}, { stuck_ms: 8_000, stuck_on: 'disk' }) } }))
+  const state = clusterStateOf(factsOf({ members: { n1: leader({}, { stuck_ms: 8_000, stuck_on: 'disk' }) } }))
   assert.equal(statusScreen(state, null, 100).match(/nothing has reached its disk/g)?.length, 1)
 })

@@ -1,10 +1,10 @@
 /* Lays out the text of `matriarchctl status`. It must fit one terminal screen, so optional parts are left out one by one until it does. */
 import { progressText } from '../../cluster/reports/work-progress.ts'
 import { bytesText, spanText } from '../../cluster/text/quantities.ts'
-import { storyTitle } from '../../diagnostics/incidents/print.ts'
+import { incidentTitle } from '../../diagnostics/incidents/print.ts'
 import { reasonWords } from '../../diagnostics/incidents/reasons.ts'
-import { isOvertaken, overtakenWords } from '../../diagnostics/incidents/stories.ts'
-import type { Story } from '../../diagnostics/incidents/story.ts'
+import { hasLeaderChangedSince, leaderChangedText } from '../../diagnostics/incidents/stories.ts'
+import type { Incident } from '../../diagnostics/incidents/story.ts'
 import { otherLosses, roleCell, takeoverCell, witnessWords } from '../../diagnostics/status/forecast/takeover-cell.ts'
 import { byUrgency, isOutage } from '../../diagnostics/status/problems/items.ts'
 import { withVerdict } from '../../diagnostics/status/problems/problems.ts'
@@ -12,7 +12,7 @@ import { databaseLine } from '../../diagnostics/status/reading/database.ts'
 import type { ClusterState, MemberState } from '../../diagnostics/status/state.ts'
 import { VERDICTS } from '../../diagnostics/status/verdict-codes.ts'
 import { displayWidth } from '../../terminal/width.ts'
-import { type Cuts, laterLines, todoLines } from './todo.ts'
+import { canWaitLines, type TodoOmissions, todoLines } from './todo.ts'
 import { wrap } from './wrap.ts'
 
 const WIDTH = 80
@@ -23,7 +23,7 @@ const SCREEN = { lines: 24, columns: 100 }
  * Each field is true if that part of the screen is left out. `last` is the last incident, `cause` its reason, and `otherLosses` the forecasts for the
  * loss of hosts other than the leader's.
  */
-interface Omissions extends Cuts {
+interface Omissions extends TodoOmissions {
   readonly database: boolean
   readonly cause: boolean
   readonly otherLosses: boolean
@@ -58,7 +58,7 @@ function omitFirst(count: number): Omissions {
 }
 
 /** The first screen for a DBA who was paged: whether clients can write, what to do, which members are left, and what happened. */
-export function statusScreen(state: ClusterState, last: Story | null, width = WIDTH): string {
+export function statusScreen(state: ClusterState, last: Incident | null, width = WIDTH): string {
   const columns = Math.max(width, SCREEN.columns)
   const fitting = OMISSION_ORDER.findIndex(
     (_, count) => screenLines(state, last, columns, omitFirst(count)).length <= SCREEN.lines,
@@ -66,7 +66,7 @@ export function statusScreen(state: ClusterState, last: Story | null, width = WI
   return `${screenLines(state, last, Math.max(40, width), omitFirst(fitting < 0 ? OMISSION_ORDER.length : fitting)).join('\n')}\n`
 }
 
-function screenLines(state: ClusterState, last: Story | null, width: number, omitted: Omissions): readonly string[] {
+function screenLines(state: ClusterState, last: Incident | null, width: number, omitted: Omissions): readonly string[] {
   const { scope, verdict, members, ifLeaderIsLost, rehearsal, planned, lockOwner } = state
   // An older agent may say that clients cannot write and yet list no problem, so the verdict is added as one.
   const { urgent, later } = byUrgency({ verdict, problems: withVerdict(state.problems, verdict) })
@@ -83,7 +83,7 @@ function screenLines(state: ClusterState, last: Story | null, width: number, omi
     ...(database === null || isOutage(state) ? [] : wrapped(database)),
     ...(urgent.length + later.length === 0 ? ['Nothing to do.'] : ['', 'TO DO']),
     ...todoLines(urgent, width, omitted),
-    ...laterLines(later, width),
+    ...canWaitLines(later, width),
     '',
     ...memberLines(state, Math.max(width, SCREEN.columns)),
     ...members.flatMap(({ name, work }) =>
@@ -109,14 +109,14 @@ function dcsAgeText({ storeHeardMsAgo, settings }: ClusterState): string {
 }
 
 function lastIncidentLines(
-  last: Story,
+  last: Incident,
   lockOwner: string | null,
   width: number,
   omitted: Omissions,
 ): readonly string[] {
-  const texts = isOvertaken(last, lockOwner)
-    ? [`${overtakenWords(lockOwner)} Before it: ${storyTitle(last)}`]
-    : [storyTitle(last), ...(omitted.cause ? [] : [reasonWords(last)])]
+  const texts = hasLeaderChangedSince(last, lockOwner)
+    ? [`${leaderChangedText(lockOwner)} Before it: ${incidentTitle(last)}`]
+    : [incidentTitle(last), ...(omitted.cause ? [] : [reasonWords(last)])]
   const [first = '', ...rest] = texts.flatMap((text) => wrap(text, width - 6, '      '))
   return [`LAST  ${first.trimStart()}`, ...rest]
 }

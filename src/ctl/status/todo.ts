@@ -3,14 +3,14 @@
  * that it causes. Repeated advice is shortened, so that the list fits one screen.
  */
 
-import { type Problem, shownWays, type Way } from '../../cluster/reports/problem.ts'
-import { itemsOf, placeOf } from '../../diagnostics/status/problems/items.ts'
+import { type Problem, type Remedy, shownRemedies } from '../../cluster/reports/problem.ts'
+import { itemsOf, whereToRun } from '../../diagnostics/status/problems/items.ts'
 import { wrap } from './wrap.ts'
 
 const BULLETS = { error: ' ! ', warning: ' ! ', note: ' - ' } as const
 
 /** What is left out of the items under TO DO when the output of `status` would not fit the screen. */
-export interface Cuts {
+export interface TodoOmissions {
   /** Leaves out the advice of notes, and advice that repeats that of the item above. */
   readonly lesserAdvice: boolean
   /** Shows only the headline of a problem that follows from another one and has no remedy of its own. */
@@ -20,11 +20,11 @@ export interface Cuts {
 }
 
 /** The items under TO DO. */
-export function todoLines(problems: readonly Problem[], width: number, cuts: Cuts): readonly string[] {
+export function todoLines(problems: readonly Problem[], width: number, cuts: TodoOmissions): readonly string[] {
   const listed = withNotesMerged(problems).map((one, at) => (cuts.newHosts && at > 0 ? withoutNewHosts(one) : one))
   return listed.flatMap((problem, at) => {
     const { severity, text, consequences = [] } = problem
-    const isRepeated = at > 0 && shownWays(problem).length > 0 && adviceOf(problem) === adviceOf(listed[at - 1])
+    const isRepeated = at > 0 && shownRemedies(problem).length > 0 && adviceOf(problem) === adviceOf(listed[at - 1])
     const shortened = !cuts.lesserAdvice
       ? problem
       : severity === 'note'
@@ -40,7 +40,7 @@ export function todoLines(problems: readonly Problem[], width: number, cuts: Cut
 }
 
 /** The notes that can wait, as one item. */
-export function laterLines(notes: readonly Problem[], width: number): readonly string[] {
+export function canWaitLines(notes: readonly Problem[], width: number): readonly string[] {
   if (notes.length === 0) return []
   const [first = '', ...rest] = wrap(`Can wait: ${headlinesOf(notes)}`, width - 3, '   ')
   return [BULLETS.note + first.trimStart(), ...rest]
@@ -56,10 +56,10 @@ function headlinesOf(problems: readonly Problem[]): string {
 }
 
 function adviceOf(problem: Problem | undefined): string {
-  return JSON.stringify(problem && shownWays(problem))
+  return JSON.stringify(problem && shownRemedies(problem))
 }
 
-function withWays(problem: Problem, ways: readonly Way[]): Problem {
+function withWays(problem: Problem, ways: readonly Remedy[]): Problem {
   return { ...problem, ways, todo: '', command: null }
 }
 
@@ -71,7 +71,7 @@ function withoutNewHosts(problem: Problem): Problem {
 /** Removes the advice to start a host if an earlier item already gives it for the same host. */
 function withoutRepeatedStartHost(problem: Problem, earlier: readonly Problem[]): Problem {
   const started = earlier.flatMap(({ ways }) => ways.filter(({ action }) => action === 'start_host'))
-  const isKnown = ({ action, member }: Way): boolean =>
+  const isKnown = ({ action, member }: Remedy): boolean =>
     action === 'start_host' && member !== null && started.some((one) => one.member === member)
   if (!problem.ways.some(isKnown)) return problem
   return withWays(
@@ -100,16 +100,18 @@ function itemLines(sign: string, problem: Problem, width: number): readonly stri
   return [
     sign + first.slice(sign.length),
     ...rest,
-    ...shownWays(problem).flatMap(({ text: advice, command }) => [
+    ...shownRemedies(problem).flatMap(({ text: advice, command }) => [
       ...(advice === '' ? [] : wrap(advice, width - deeper.length, deeper)),
-      ...(command === null ? [] : [`${deeper}${[placeOf(problem, command), '$', command].filter(Boolean).join(' ')}`]),
+      ...(command === null
+        ? []
+        : [`${deeper}${[whereToRun(problem, command), '$', command].filter(Boolean).join(' ')}`]),
     ]),
   ]
 }
 
-function consequenceLines(consequences: readonly Problem[], width: number, cuts: Cuts): readonly string[] {
+function consequenceLines(consequences: readonly Problem[], width: number, cuts: TodoOmissions): readonly string[] {
   if (consequences.length === 0) return []
-  const isCut = (one: Problem): boolean => cuts.consequences && shownWays(one).length === 0
+  const isCut = (one: Problem): boolean => cuts.consequences && shownRemedies(one).length === 0
   return [
     ...wrap(`Consequences: ${headlinesOf(consequences.filter(isCut))}`.trimEnd(), width - 5, '     '),
     ...consequences.filter((one) => !isCut(one)).flatMap((one) => itemLines('     > ', one, width)),

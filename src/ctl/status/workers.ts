@@ -2,7 +2,7 @@ import { agentKind } from '../../cluster/agent-kind.ts'
 import { type ClusterView, leaderMember } from '../../cluster/keys/view.ts'
 import type { Problem } from '../../cluster/reports/problem.ts'
 import { commandLine } from '../../diagnostics/status/advice/command-line.ts'
-import { problemOf, way } from '../../diagnostics/status/advice/ways.ts'
+import { problemOf, proposeRemedy } from '../../diagnostics/status/advice/ways.ts'
 import { VERDICTS } from '../../diagnostics/status/verdict-codes.ts'
 import { tryStore } from '../dcs/reading.ts'
 import type { Session } from '../session.ts'
@@ -14,7 +14,7 @@ export async function workerProblems(session: Session, cluster: string): Promise
   const read = await tryStore(session, place, (store, budget) => store.loadGroups(budget), STORE_MS).catch(() => null)
   if (read?.kind !== 'done') {
     const text = 'the worker groups are unknown, because the DCS does not answer'
-    const ways = [way('inspect', 'Run this on a host of each group.')]
+    const ways = [proposeRemedy('inspect', 'Run this on a host of each group.')]
     return [problemOf(null, { reason: 'worker_group', severity: 'warning', text, ways })]
   }
   const workers = [...read.value].filter(([group]) => group !== 0).sort(([a], [b]) => a - b)
@@ -22,7 +22,7 @@ export async function workerProblems(session: Session, cluster: string): Promise
     const trouble = await troubleOf(session, cluster, group, view)
     if (trouble === null) return []
     const command = commandLine`matriarchctl status ${cluster} --group ${String(group)}`
-    const ways = [way('inspect', 'Ask that group.', { command })]
+    const ways = [proposeRemedy('inspect', 'Ask that group.', { command })]
     return [
       problemOf(null, { reason: 'worker_group', severity: 'error', text: `worker group ${group}: ${trouble}`, ways }),
     ]

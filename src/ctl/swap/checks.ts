@@ -5,30 +5,31 @@
 
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import type { ClusterSwap } from '../../cluster/keys/cluster-swap.ts'
-import { pending } from '../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import { requiredSlots } from '../../cluster/keys/logical-slots.ts'
 import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import { rejoinedMembers } from '../../cluster/partner-site.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
-import { inPlaceRecordOf, isOver } from '../../upgrade/core/in-place/record.ts'
+import { inPlaceRecordOf, isInPlaceUpgradeOver } from '../../upgrade/core/in-place/record.ts'
 import { isSameValue } from '../edit-config/config-edit.ts'
 import type { Server, Side } from './facts.ts'
 
 /** Everything that rules a swap out, apart from replication lag. */
-export function blockers(source: Side, target: Side): readonly string[] {
+export function swapBlockers(source: Side, target: Side): readonly string[] {
   const { standbyCluster } = target.settings
   const { leader } = target
   const rejoined = rejoinedMembers(target.document)
   const found: readonly (string | false)[] = [
     ...[source, target].flatMap(({ name, settings, view }) => [
       settings.paused && `${name} is paused; resume it`,
-      pending(view.failover) !== null && `${name} has a pending switchover or failover; wait for it, or flush it`,
+      pendingRequest(view.failover) !== null &&
+        `${name} has a pending switchover or failover; wait for it, or flush it`,
     ]),
     source.view.initialize !== target.view.initialize &&
       `${target.name} is no copy of ${source.name}: their system identifiers are ${target.view.initialize} and ${source.view.initialize}`,
-    source.leader.kind !== 'primary' && `${source.name} has no running primary: ${describe(source.leader)}`,
-    leader.kind !== 'standby' && `${target.name} has no running standby leader: ${describe(leader)}`,
+    source.leader.kind !== 'primary' && `${source.name} has no running primary: ${describeSwapServer(source.leader)}`,
+    leader.kind !== 'standby' && `${target.name} has no running standby leader: ${describeSwapServer(leader)}`,
     leader.kind === 'standby' &&
       !leader.isStreaming &&
       `the leader of ${target.name} does not stream; it is at ${printLsn(leader.lsn)}`,
@@ -47,7 +48,7 @@ export function blockers(source: Side, target: Side): readonly string[] {
 }
 
 /** Lists what the current primary cluster (`source`) has and the new one (`target`) will lack after the swap. */
-export function cautions(source: Side, target: Side): readonly string[] {
+export function swapWarnings(source: Side, target: Side): readonly string[] {
   const { permanentSlots, synchronousMode } = source.settings
   const permanent = Object.keys(permanentSlots).filter((slot) => isLogical(permanentSlots[slot]))
   const logical = [...new Set([...permanent, ...requiredSlots(source.view.status.logicalSlots)])]
@@ -104,7 +105,7 @@ function isLogical(slot: Json | undefined): boolean {
  */
 function upgradeBlocker(source: Side, target: Side): string | false {
   const record = inPlaceRecordOf(target.document)
-  if (!record?.adopted || isOver(record)) return false
+  if (!record?.adopted || isInPlaceUpgradeOver(record)) return false
   return `${source.name} has an unfinished in-place upgrade, or ${target.name} has not seen its end yet; see matriarchctl upgrade status`
 }
 
@@ -125,7 +126,7 @@ function slotBlocker({ name, settings, view }: Side): string | false {
  * Describes the lag of the target, or returns `null` if it has replayed `mark`.
  * @param mark the WAL position of the source's primary when the check began
  */
-export function lag(target: Side, mark: Lsn | null): string | null {
+export function whyTargetLags(target: Side, mark: Lsn | null): string | null {
   const { leader, name } = target
   if (leader.kind !== 'standby' || mark === null) return `the replication lag of ${name} is unknown`
   if (leader.replayedLsn >= mark) return null
@@ -133,7 +134,7 @@ export function lag(target: Side, mark: Lsn | null): string | null {
 }
 
 /** Returns `null` if both leaders have acknowledged this swap and are on the same timeline, and otherwise the reason. */
-export function unreadiness(source: Side, target: Side, id: string): string | null {
+export function whySwapIsNotReady(source: Side, target: Side, id: string): string | null {
   const unaware = [source, target].find(({ view }) => leaderMember(view)?.data.raw['cluster_swap'] !== id)
   if (unaware) return `the leader of ${unaware.name} has not acknowledged the swap; Patroni and older agents cannot`
   const [from, to] = [source, target].map(({ leader }) => ('timeline' in leader ? leader.timeline : null))
@@ -146,7 +147,7 @@ export function missingCheckpoint(
   { lsn, timeline }: NonNullable<ClusterSwap['shutdown']>,
 ): string | null {
   if (leader.kind === 'standby' && leader.lsn > lsn && leader.timeline === timeline) return null
-  return `${name} lacks the shutdown checkpoint at ${printLsn(lsn)} on timeline ${timeline}: ${describe(leader)}`
+  return `${name} lacks the shutdown checkpoint at ${printLsn(lsn)} on timeline ${timeline}: ${describeSwapServer(leader)}`
 }
 
 /** Returns `null` if the member that a rollback would promote has all WAL of the demoted source's last primary. */
@@ -159,7 +160,7 @@ export function rollbackLoss({ name, view, leader, formerLeader }: Side, swap: C
   return `the leader of ${name} may lack commits of its last primary ${swap.leader}; start that member and switch over to it, or accept the loss with promote-cluster`
 }
 
-export function describe(server: Server): string {
+export function describeSwapServer(server: Server): string {
   return 'reason' in server
     ? server.reason
     : `its leader is a ${server.kind} at ${printLsn(server.lsn)} on timeline ${server.timeline}`

@@ -27,7 +27,7 @@ const READS_MAX = 10
  * configurations were in force when the second was read.
  * @throws {CtlError} when a DCS does not answer, or does not have the cluster
  */
-export async function look({ wanted, other }: Sites): Promise<Sides> {
+export async function readBothClusters({ wanted, other }: Sites): Promise<Sides> {
   const label = ({ scope, session }: Site): string =>
     wanted.scope === other.scope ? `${scope} (${session.stores.description})` : scope
   let before = await read(wanted, label(wanted))

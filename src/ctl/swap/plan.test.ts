@@ -8,7 +8,7 @@ import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import { groupOf } from '../dcs/snapshot.ts'
 import type { Server, Side, Sides } from './facts.ts'
-import { afterLook, newRun, nextStep, type Run, type Step } from './plan.ts'
+import { newRun, nextStep, type Run, runAfterRead, type Step } from './plan.ts'
 
 /** A model of a cluster. Its agent acts on the configuration only when the test calls `cycle`. */
 class Model {
@@ -92,7 +92,7 @@ class Command {
 
   look(change: (sides: Sides) => Sides = (sides) => sides): Step {
     const sides = change({ wanted: this.wanted.side(), other: this.other.side() })
-    this.run = afterLook(this.run, sides)
+    this.run = runAfterRead(this.run, sides)
     this.step = nextStep(sides, this.run)
     return this.step
   }

@@ -13,7 +13,14 @@
 import { type ClusterSwap, withClusterSwap } from '../../cluster/keys/cluster-swap.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
-import { blockers, describe, lag, missingCheckpoint, rollbackLoss, unreadiness } from './checks.ts'
+import {
+  describeSwapServer,
+  missingCheckpoint,
+  rollbackLoss,
+  swapBlockers,
+  whySwapIsNotReady,
+  whyTargetLags,
+} from './checks.ts'
 import {
   type Address,
   addressOfMembers,
@@ -54,7 +61,7 @@ export function newRun(newId: string, address: Address | null): Run {
 }
 
 /** Updates the run's state after each read of both clusters. `wanted` is the cluster that the user wants as the primary. */
-export function afterLook(run: Run, { wanted, other }: Sides): Run {
+export function runAfterRead(run: Run, { wanted, other }: Sides): Run {
   const versions = `${wanted.view.config?.version} ${other.view.config?.version}`
   const [position = null] = [wanted, other].flatMap(({ leader }) => (leader.kind === 'primary' ? [leader.lsn] : []))
   const forward = wanted.settings.clusterSwap
@@ -156,9 +163,9 @@ function beginOrEnd({ wanted, other }: Sides, run: Run): Step {
       ? (awaitPrimary(wanted) ?? { kind: 'done' })
       : refuse(`${other.name} is no copy of ${wanted.name}`)
   if (!run.mayBegin) return { kind: 'rolled back' }
-  const reasons = blockers(other, wanted)
+  const reasons = swapBlockers(other, wanted)
   if (reasons.length > 0) return { kind: 'refuse', reasons }
-  const behind = lag(wanted, run.mark)
+  const behind = whyTargetLags(wanted, run.mark)
   return behind
     ? wait(behind, 'lag')
     : write(wanted, preparedTarget(wanted, other, run.newId), `Prepare ${wanted.name}`)
@@ -170,17 +177,17 @@ function advance({ source, target, swap, own }: Pair, run: Run): Step {
   if (!own) return write(source, preparedSource(source, target, id), `Prepare ${source.name}`)
   if (own.phase !== 'demoted') {
     const address = run.address ?? addressOfMembers(target)
-    const obstacle = blockers(source, target)[0] ?? unreadiness(source, target, id)
+    const obstacle = swapBlockers(source, target)[0] ?? whySwapIsNotReady(source, target, id)
     if (obstacle !== null || !address)
       return wait(obstacle ?? `no member of ${target.name} has an address`, 'answer', id)
-    const behind = lag(target, run.mark)
+    const behind = whyTargetLags(target, run.mark)
     return behind
       ? wait(behind, 'lag', id)
       : write(source, demotedSource(source, own, address), `Demote ${source.name}`)
   }
   if (!own.shutdown) {
     const { kind } = source.leader
-    const reason = `${source.name} has not published its shutdown checkpoint: ${describe(source.leader)}`
+    const reason = `${source.name} has not published its shutdown checkpoint: ${describeSwapServer(source.leader)}`
     return wait(reason, kind === 'primary' || kind === 'down' ? 'step' : 'answer', id)
   }
   const missing = missingCheckpoint(target, own.shutdown)
@@ -199,7 +206,7 @@ function finish({ source, target, swap, own }: Pair, { mark }: Run): Step {
   const { leader } = source
   if (leader.kind !== 'standby' || !leader.isStreaming || leader.lsn < (mark ?? swap.shutdown?.lsn ?? 0))
     return wait(
-      `${target.name} takes writes, but ${source.name} does not stream from it yet: ${describe(leader)}`,
+      `${target.name} takes writes, but ${source.name} does not stream from it yet: ${describeSwapServer(leader)}`,
       'step',
     )
   return write(source, finishedSource(source, own), `Finish in ${source.name}, which streams from ${target.name}`)
@@ -218,7 +225,7 @@ function rollBack({ source, target, swap, own }: Pair): Step {
 }
 
 function awaitPrimary({ name, leader }: Side): Wait | null {
-  return leader.kind === 'primary' ? null : wait(`${name} takes no writes yet: ${describe(leader)}`, 'step')
+  return leader.kind === 'primary' ? null : wait(`${name} takes no writes yet: ${describeSwapServer(leader)}`, 'step')
 }
 
 function isStandby({ settings }: Side): boolean {

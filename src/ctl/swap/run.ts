@@ -12,11 +12,11 @@ import { CtlError, messageOf } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { confirm } from '../term/prompts.ts'
 import { printMoment } from '../term/time-text.ts'
-import { cautions } from './checks.ts'
+import { swapWarnings } from './checks.ts'
 import type { Address } from './documents.ts'
 import type { Sides } from './facts.ts'
-import { look, type Sites } from './look.ts'
-import { afterLook, newRun, nextStep, type Run, type Step, type Wait } from './plan.ts'
+import { readBothClusters, type Sites } from './look.ts'
+import { newRun, nextStep, type Run, runAfterRead, type Step, type Wait } from './plan.ts'
 
 export interface SwapOptions {
   readonly address: Address | null
@@ -65,8 +65,8 @@ class Swapper {
       if (!sides) continue
       const { versions } = this.#runState
       if (versions === null && sides.wanted.settings.standbyCluster && !this.#isUnderWay)
-        for (const text of cautions(sides.other, sides.wanted)) this.#session.log.warning(text)
-      this.#runState = afterLook(this.#runState, sides)
+        for (const text of swapWarnings(sides.other, sides.wanted)) this.#session.log.warning(text)
+      this.#runState = runAfterRead(this.#runState, sides)
       if (this.#runState.versions !== versions) this.#waits.clear()
       if (await this.#runStep(nextStep(sides, this.#runState), sides)) return
     }
@@ -75,7 +75,7 @@ class Swapper {
   /** Reads both clusters. During a swap, a failed read waits for the DCS to come back and returns `null` for another try. */
   async #readClusters(): Promise<Sides | null> {
     try {
-      const sides = await look(this.#sites)
+      const sides = await readBothClusters(this.#sites)
       this.#isUnderWay = [sides.wanted, sides.other].some(({ settings }) => settings.clusterSwap)
       return sides
     } catch (error) {

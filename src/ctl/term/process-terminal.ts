@@ -1,7 +1,7 @@
 import { openSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { ReadStream } from 'node:tty'
-import { CLEAR, visible } from '../../terminal/visible.ts'
+import { CLEAR, withoutControlCharacters } from '../../terminal/visible.ts'
 import type { Terminal } from './terminal.ts'
 
 export interface Streams {
@@ -26,8 +26,8 @@ export function processTerminal(streams: Streams, onInterrupt: () => void): Term
       return output.isTTY ? output.columns : undefined
     },
     // Control characters are escaped only for a terminal. A pipe or a file gets the text unchanged.
-    write: (text) => void output.write(output.isTTY ? visible(text) : text),
-    writeError: (text) => void error.write(error.isTTY ? visible(text) : text),
+    write: (text) => void output.write(output.isTTY ? withoutControlCharacters(text) : text),
+    writeError: (text) => void error.write(error.isTTY ? withoutControlCharacters(text) : text),
     clear: (what) => void (what === 'screen' ? output : error).write(CLEAR[what]),
     readLine: (question) => {
       if (isTerminal) return askTerminal(streams, question, onInterrupt)
@@ -90,7 +90,7 @@ function askTerminal(streams: Streams, question: string, onInterrupt: () => void
     let answer: string | null = null
     reader.on('SIGINT', onInterrupt)
     reader.on('close', () => resolve(answer))
-    reader.question(visible(question), (line) => {
+    reader.question(withoutControlCharacters(question), (line) => {
       answer = line
       reader.close()
     })

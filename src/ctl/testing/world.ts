@@ -8,7 +8,7 @@ import type { Clock } from '../../ports/clock.ts'
 import { DONE, type StoreOutcome } from '../../ports/dcs.ts'
 import { CLEAR } from '../../terminal/visible.ts'
 import { CtlError } from '../errors.ts'
-import { runProgram, type World } from '../program.ts'
+import { type CtlEnvironment, runProgram } from '../program.ts'
 import type { MemberAnswer, MemberCall, RaftGroup } from '../session.ts'
 import type { Keywords, SqlClient } from '../sql/client.ts'
 import type { TemporaryFile } from '../term/tools.ts'
@@ -120,7 +120,7 @@ export function testWorld(clusters: Readonly<Record<string, Keys>>): TestWorld {
     test.written.push({ cluster, key, value })
     return test.storeAnswers === 'done' ? DONE : { kind: test.storeAnswers, reason: 'the test says so' }
   }
-  const world = (): World => ({
+  const world = (): CtlEnvironment => ({
     program: 'patronictl',
     version: '4.1.4',
     env: test.env,

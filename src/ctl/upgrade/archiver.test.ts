@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { archiverIn, ofArchiver } from './archiver.ts'
+import { archiverFindings, archiverIn } from './archiver.ts'
 
 test('pgBackRest or WAL-G is recognised in an archive_command only if the command runs that tool to push WAL', () => {
   const program = (command: string): string | undefined => archiverIn(command)?.program
@@ -11,7 +11,7 @@ test('pgBackRest or WAL-G is recognised in an archive_command only if the comman
 
 test('a backup tool that is too old for the new PostgreSQL version blocks the upgrade, and one whose support is unknown gives a warning', () => {
   const verdict = (tool: 'pgbackrest' | 'wal-g', version: string | null, major: number): string =>
-    ofArchiver({ tool, program: tool }, version, major)
+    archiverFindings({ tool, program: tool }, version, major)
       .map(({ severity, text, todo }) => `${severity} ${text} ${todo[0]}`)
       .join()
   assert.match(verdict('pgbackrest', '2.45', 18), /^error pgBackRest 2.45 .* at least 2.55,/)

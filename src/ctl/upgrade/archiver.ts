@@ -2,7 +2,7 @@ import { supportOf } from '../../backup/core/tool-versions.ts'
 import type { BackupToolName } from '../../cluster/settings/backup-plan.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import { MAINTENANCE_DATABASE } from '../../upgrade/check/inspect.ts'
-import { differs, type Finding, stops } from '../../upgrade/core/finding.ts'
+import { blocker, caveat, type Finding } from '../../upgrade/core/finding.ts'
 import type { Server } from '../../upgrade/server.ts'
 
 /** The backup tool that the primary's `archive_command` runs. */
@@ -23,7 +23,7 @@ const ARCHIVE_COMMAND = `SELECT pg_catalog.current_setting('archive_command') WH
 export async function checkArchiver(server: Server, major: number, signal: AbortSignal): Promise<readonly Finding[]> {
   const [row] = await server.rows(MAINTENANCE_DATABASE, ARCHIVE_COMMAND)
   const archiver = archiverIn(row?.[0] ?? '')
-  return archiver ? ofArchiver(archiver, await versionOf(archiver, signal), major) : []
+  return archiver ? archiverFindings(archiver, await versionOf(archiver, signal), major) : []
 }
 
 async function versionOf({ tool, program }: Archiver, signal: AbortSignal): Promise<string | null> {
@@ -47,16 +47,20 @@ export function archiverIn(command: string): Archiver | null {
 }
 
 /**
- * Returns an error (`stops`) if the tool is too old for the new major version, and a warning (`differs`) if that is unknown.
+ * Returns an error (`blocker`) if the tool is too old for the new major version, and a warning (`caveat`) if that is unknown.
  * @param version the version of the tool on this host, or `null` if it is unknown
  */
-export function ofArchiver({ tool, program }: Archiver, version: string | null, major: number): readonly Finding[] {
+export function archiverFindings(
+  { tool, program }: Archiver,
+  version: string | null,
+  major: number,
+): readonly Finding[] {
   const title = TITLES[tool]
   const support = version === null ? null : supportOf(tool, version, major)
   if (support?.kind === 'supported') return []
   if (support?.kind === 'too old')
     return [
-      stops(
+      blocker(
         null,
         `${title} ${version} on this host is too old for PostgreSQL ${major}: WAL archiving and backups would end`,
         [`Install a ${title} that supports PostgreSQL ${major}, at least ${support.needed}, on every host`],
@@ -64,7 +68,7 @@ export function ofArchiver({ tool, program }: Archiver, version: string | null, 
     ]
   const which = version === null ? `${title} (${program} tells no version on this host)` : `${title} ${version}`
   return [
-    differs(null, `It is unknown whether ${which} supports PostgreSQL ${major}`, [
+    caveat(null, `It is unknown whether ${which} supports PostgreSQL ${major}`, [
       'Look it up in its release notes: without that support, WAL archiving or backups end',
     ]),
   ]

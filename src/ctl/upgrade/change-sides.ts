@@ -5,16 +5,16 @@
 
 import { otherSide, type Side } from '../../upgrade/core/record.ts'
 import { lastVerificationText } from '../../upgrade/core/verification.ts'
-import { unfollowedTables } from '../../upgrade/following/compare.ts'
+import { unreplicatedTables } from '../../upgrade/following/compare.ts'
 import { resubscribe } from '../../upgrade/following/following.ts'
-import { acceptLeader, carryRights } from '../../upgrade/following/side.ts'
+import { copyDatabasePrivileges, recordPrimaryIsComplete } from '../../upgrade/following/side.ts'
 import { moveClients } from '../../upgrade/moving/move.ts'
 import { lastVerification } from '../../upgrade/verify/result.ts'
 import { CtlError } from '../errors.ts'
 import { poll } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
-import { openTree, recordOf, withSides } from './sides.ts'
+import { openTree, readUpgradeRecordOf, withSides } from './sides.ts'
 import { agentRoles, obstaclesOf, upgradeStatus, type Waivers } from './status.ts'
 import { warnOfContents, warnOfJobs, warnOfSetup } from './warnings.ts'
 
@@ -35,13 +35,13 @@ export interface ChangeOptions extends Waivers {
  * the last result of `upgrade verify`, and the relations that are not replicated. The printed waiting time ends when the target opens. The command
  * then waits until each router has redirected its PgBouncer and reaches the target, and names one that does not.
  */
-export async function changeSides(
+export async function cutOver(
   session: Session,
   scope: string,
   { to, limitMs, endsTransactions, ...waivers }: ChangeOptions,
 ): Promise<void> {
   const { terminal, clock, signal } = session
-  const found = await recordOf(session, scope)
+  const found = await readUpgradeRecordOf(session, scope)
   if (!found) throw new CtlError(`${scope} is not prepared: matriarchctl upgrade prepare ${scope} --to MAJOR`)
   const { record } = found
   const name = to === 'old' ? scope : record.peer
@@ -65,18 +65,19 @@ export async function changeSides(
         `Clients stay where they are. ${obstacles.map(({ text }) => text).join('; ')}. See matriarchctl upgrade status ${scope}`,
       )
     // The user vouches that no change of leader has lost rows, so each cluster records its present primary as complete.
-    if (waivers.isAfterSwitchover) for (const { server } of [sides.old, sides.new]) await acceptLeader(server)
+    if (waivers.isAfterSwitchover)
+      for (const { server } of [sides.old, sides.new]) await recordPrimaryIsComplete(server)
     // The cluster that clients leave becomes the subscriber. Its subscription is created again if it lacks tables, such as recently created ones.
     const { server: source } = sides[record.clients]
     for (const database of Object.keys(record.slots))
-      if ((await unfollowedTables(source, database)).length > 0) await resubscribe(source, database)
+      if ((await unreplicatedTables(source, database)).length > 0) await resubscribe(source, database)
     if (to === 'new') await warnOfSetup(session, scope, record)
     await warnOfContents(session, source, record)
     await warnOfJobs(session, source, sides[to].server)
     // Database privileges are not replicated. The target saves them now, and applies them when it opens.
-    await carryRights(source, sides[to].server)
+    await copyDatabasePrivileges(source, sides[to].server)
     const routers = await sides[record.clients].routers()
-    const stored = await recordOf(session, scope)
+    const stored = await readUpgradeRecordOf(session, scope)
     if (stored?.record.step !== record.step)
       throw new CtlError('Another client has changed the upgrade meanwhile: try again')
     const tree = await openTree(session, scope)

@@ -12,7 +12,7 @@ import { carriedSlots } from '../../upgrade/check/slots.ts'
 import { findInstallation } from '../../upgrade/check/target.ts'
 import { targetFacts } from '../../upgrade/check/target-facts.ts'
 import type { SourceFacts, TargetFacts } from '../../upgrade/core/facts.ts'
-import { differs, type Finding } from '../../upgrade/core/finding.ts'
+import { caveat, type Finding } from '../../upgrade/core/finding.ts'
 import { findingsInPlace, findingsOf } from '../../upgrade/core/findings.ts'
 import { ServerRefused } from '../../upgrade/server.ts'
 import type { Group } from '../dcs/snapshot.ts'
@@ -24,7 +24,7 @@ import type { LeaderServer } from './leader-server.ts'
 
 const LIMIT_MS = 1_800_000
 
-export interface Checked {
+export interface UpgradeCheckResult {
   readonly source: SourceFacts
   readonly target: TargetFacts
   readonly findings: readonly Finding[]
@@ -39,7 +39,7 @@ export async function checkUpgrade(
   server: LeaderServer,
   { view }: Group,
   { to, binDir, inPlace }: { readonly to: number; readonly binDir: string | null; readonly inPlace?: boolean },
-): Promise<Checked> {
+): Promise<UpgradeCheckResult> {
   const { signal } = session
   try {
     const source = await inspectSource(server)
@@ -73,7 +73,7 @@ function partnerSiteWarnings(dynamic: JsonObject): readonly Finding[] {
   if (!partner) return []
   const text = `The standby cluster at ${partner.host} cannot follow the upgraded data by itself, so it lacks all later writes until it has a new copy`
   return [
-    differs(null, text, [
+    caveat(null, text, [
       'Install the new version there too. After the upgrade, run on one of its hosts: matriarchctl demote-cluster --rejoin',
     ]),
   ]
@@ -83,12 +83,12 @@ function parametersOf(document: JsonObject): JsonObject {
   return sectionOf(sectionOf(document, 'postgresql'), 'parameters')
 }
 
-export function standsInTheWay({ findings }: Checked): boolean {
+export function hasBlockingFinding({ findings }: UpgradeCheckResult): boolean {
   return findings.some(({ severity }) => severity === 'error')
 }
 
 /** Formats the result of the check for the user. */
-export function checkText(cluster: string, { source, target, findings }: Checked): string {
+export function checkText(cluster: string, { source, target, findings }: UpgradeCheckResult): string {
   const bytes = source.databases.reduce((sum, database) => sum + database.bytes, 0)
   const names = source.databases.map(({ name }) => name).join(', ')
   const release = target.kind === 'installed' ? target.release : String(target.major)

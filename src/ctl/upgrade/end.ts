@@ -10,13 +10,13 @@ import { withBudget } from '../../ports/clock.ts'
 import { printUpgradeRecord, type Side, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import { withoutUpgradeSettings } from '../../upgrade/core/settings.ts'
 import { hasDifference, lastVerificationText } from '../../upgrade/core/verification.ts'
-import { removeTraces, unsubscribe } from '../../upgrade/following/following.ts'
+import { removeUpgradeObjects, unsubscribe } from '../../upgrade/following/following.ts'
 import { setSide, sideState } from '../../upgrade/following/side.ts'
 import { lastVerification } from '../../upgrade/verify/result.ts'
 import { readSnapshot, STORE_LIMIT_MS } from '../dcs/reading.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import type { Session } from '../session.ts'
-import { type ClusterSide, openSide, openTree, recordOf } from './sides.ts'
+import { type ClusterSide, openSide, openTree, readUpgradeRecordOf } from './sides.ts'
 import { KNOWN_DIFFERENCE, localWriteTexts } from './status.ts'
 import { warnOfSetup } from './warnings.ts'
 
@@ -82,7 +82,7 @@ async function markFinished(
   side: Side,
   review: (record: UpgradeRecord) => Promise<void>,
 ): Promise<UpgradeRecord> {
-  const stored = await recordOf(session, scope)
+  const stored = await readUpgradeRecordOf(session, scope)
   if (!stored) throw new CtlError(`${scope} is not being upgraded`)
   const { record, config } = stored
   if (record.isMoving) throw new CtlError('Clients are being moved: try again in a moment')
@@ -104,11 +104,11 @@ async function markFinished(
  * number of the upgrade, which routers remember.
  */
 function makeOrdinaryCluster(session: Session, scope: string, record: UpgradeRecord, routedAs: string): Promise<void> {
-  return withSide(session, scope, async ({ server, follow }) => {
+  return withSide(session, scope, async ({ server, applyRecord: follow }) => {
     // `follow` has the agent open the cluster to the clients that still wait. In case the agent is down, this command then opens the cluster itself.
     await follow()
     if (await sideState(server)) await setSide(server, { step: record.step, isOpen: true })
-    await removeTraces(server)
+    await removeUpgradeObjects(server)
     const { config } = (await readSnapshot(session, scope, null)).groups[0].view
     if (!config) throw new CtlError(`${scope} has no dynamic configuration`)
     await writeUpgradeSection(session, scope, config, record, { of: routedAs, finished: record.step })

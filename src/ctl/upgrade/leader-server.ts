@@ -27,7 +27,7 @@ export class LeaderServer implements Server {
     return answer
   }
 
-  rowsApart(database: string, sql: string): Promise<Rows> {
+  rowsInOwnSession(database: string, sql: string): Promise<Rows> {
     const own = new LeaderServer(this.#session, this.login)
     return own.rows(database, sql).finally(() => own.close())
   }

@@ -17,8 +17,8 @@ import type { SourceFacts } from '../../upgrade/core/facts.ts'
 import { newMemberDocument } from '../../upgrade/core/member-file.ts'
 import { parseUpgradePointer } from '../../upgrade/core/record.ts'
 import { sharedParameters } from '../../upgrade/following/compare.ts'
-import { alignSlots, unsubscribed } from '../../upgrade/following/following.ts'
-import { notePosition, setSide } from '../../upgrade/following/side.ts'
+import { alignSlots, databasesWithoutSubscription } from '../../upgrade/following/following.ts'
+import { recordCopyPosition, setSide } from '../../upgrade/following/side.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
@@ -26,7 +26,7 @@ import { ProgressDisplay } from '../term/progress-display.ts'
 import { takeCopyFolder } from './copy-folder.ts'
 import { LeaderServer, leaderServer } from './leader-server.ts'
 import { bothInstallations, copySource, replicationUser } from './rehearse.ts'
-import { recordOf } from './sides.ts'
+import { readUpgradeRecordOf } from './sides.ts'
 
 export interface NewMemberOptions {
   readonly to: number
@@ -45,7 +45,7 @@ export async function writeMemberFile(session: Session, scope: string, options: 
     throw new CtlError(
       `Name the configuration of a member of ${scope} on this host: ${session.program} -c FILE upgrade member ...`,
     )
-  const stored = await recordOf(session, scope)
+  const stored = await readUpgradeRecordOf(session, scope)
   if (!stored) throw new CtlError(`${scope} is not prepared: matriarchctl upgrade prepare ${scope} --to ${to}`)
   const target = await findInstallation(to, options.binDir, signal)
   if (!('binDir' in target)) throw new CtlError(`PostgreSQL ${to} is not installed on this host: ${target.join(', ')}`)
@@ -93,7 +93,7 @@ export async function copyCluster(
   const pointer = parseUpgradePointer(dcs['upgrade'])
   if (!member || !pointer) throw new CtlError('copy is for agents of a new cluster: see matriarchctl upgrade member')
   // `pointer.of` is the scope of the old cluster, which has the upgrade record.
-  const stored = await recordOf(session, pointer.of)
+  const stored = await readUpgradeRecordOf(session, pointer.of)
   if (!stored) throw new CtlError(`${pointer.of} is not prepared any more`)
   const { record } = stored
   const group = (await readSnapshot(session, pointer.of, null)).groups[0]
@@ -101,7 +101,10 @@ export async function copyCluster(
   try {
     // A second copy is refused once the new cluster subscribes. Copying advances the old cluster's logical slots, so the subscriber would miss the
     // changes that they skip.
-    if (record.isFinished || (await unsubscribed(server, record.slots)).length < Object.keys(record.slots).length)
+    if (
+      record.isFinished ||
+      (await databasesWithoutSubscription(server, record.slots)).length < Object.keys(record.slots).length
+    )
       throw new CtlError(`${record.peer} was copied already. To start over: matriarchctl upgrade abort ${pointer.of}`)
     const source = await inspectSource(server)
     const { old, target } = await bothInstallations(session, source.version, { to, binDir: member.binDir }, oldBinDir)
@@ -139,7 +142,7 @@ export async function copyCluster(
           try {
             // The new cluster begins closed to clients, and records that LSN for `upgrade prepare`.
             await setSide(own, { step: record.step, isOpen: false })
-            await notePosition(own, position)
+            await recordCopyPosition(own, position)
             return null
           } finally {
             own.close()

@@ -8,12 +8,13 @@ import { agentKind } from '../../cluster/agent-kind.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { capacityOf } from '../../upgrade/check/inspect.ts'
-import { ofFollower } from '../../upgrade/core/capacity.ts'
-import { inPlaceRecordOf, isOver } from '../../upgrade/core/in-place/record.ts'
+import { subscriberLimitFindings } from '../../upgrade/core/capacity.ts'
+import { inPlaceRecordOf, isInPlaceUpgradeOver } from '../../upgrade/core/in-place/record.ts'
 import { newScope } from '../../upgrade/core/member-file.ts'
 import { parseUpgradePointer, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import { withUpgrade } from '../../upgrade/core/settings.ts'
 import {
+  databasesWithoutSubscription,
   exemptFromTimeout,
   missingSlots,
   movedSlots,
@@ -21,18 +22,17 @@ import {
   serversOf,
   setPassword,
   subscribe,
-  unsubscribed,
 } from '../../upgrade/following/following.ts'
-import { acceptLeader, attemptOf, notedPosition } from '../../upgrade/following/side.ts'
+import { readCopyPosition, recordPrimaryIsComplete, upgradeAttemptId } from '../../upgrade/following/side.ts'
 import { readSnapshot, STORE_LIMIT_MS } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { poll } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
-import { type Checked, checkText, checkUpgrade, standsInTheWay } from './check.ts'
+import { checkText, checkUpgrade, hasBlockingFinding, type UpgradeCheckResult } from './check.ts'
 import { leaderServer } from './leader-server.ts'
-import { type ClusterSide, openTree, recordOf, withSides } from './sides.ts'
+import { type ClusterSide, openTree, readUpgradeRecordOf, withSides } from './sides.ts'
 
 const SLOTS_LIMIT_MS = 120_000
 const POLL_MS = 500
@@ -50,7 +50,7 @@ export async function prepare(session: Session, scope: string, options: PrepareO
   const { terminal } = session
   const group = (await readSnapshot(session, scope, null)).groups[0]
   const record =
-    (await recordOf(session, scope))?.record ?? (await checkAndRecordUpgrade(session, scope, group, options))
+    (await readUpgradeRecordOf(session, scope))?.record ?? (await checkAndRecordUpgrade(session, scope, group, options))
   if (record.isFinished)
     throw new CtlError(
       `This upgrade has ended: matriarchctl upgrade ${record.clients === 'old' ? 'abort' : 'finish'} ${scope} does the rest`,
@@ -78,22 +78,23 @@ export async function prepare(session: Session, scope: string, options: PrepareO
     return false
   }
   await withSides(session, scope, record, async ({ old, new: next }) => {
-    // `attemptOf` is the OID of the role that each upgrade creates anew. A copy that was made for this upgrade has the same one.
-    if ((await attemptOf(next.server)) !== (await attemptOf(old.server)))
+    // `upgradeAttemptId` is the OID of the role that each upgrade creates anew. A copy that was made for this upgrade has the same one.
+    if ((await upgradeAttemptId(next.server)) !== (await upgradeAttemptId(old.server)))
       throw new CtlError(
         `${next.scope} was not copied for this upgrade, and would lack rows. If it is left from one that was aborted: stop its agents, delete their data, and run matriarchctl remove ${next.scope}`,
       )
-    const limits = ofFollower(await capacityOf(next.server), Object.keys(record.slots).length)
+    const limits = subscriberLimitFindings(await capacityOf(next.server), Object.keys(record.slots).length)
     if (limits.length > 0)
       throw new CtlError(
         `${next.scope} cannot follow all databases. ${limits.flatMap(({ text, todo }) => [text, ...todo]).join('. ')}`,
       )
-    if ((await unsubscribed(next.server, record.slots)).length > 0) await subscribeBothWays(session, record, old, next)
-    else if ((await unsubscribed(old.server, record.slots)).length > 0)
+    if ((await databasesWithoutSubscription(next.server, record.slots)).length > 0)
+      await subscribeBothWays(session, record, old, next)
+    else if ((await databasesWithoutSubscription(old.server, record.slots)).length > 0)
       await subscribeBothWays(session, record, old, next)
     for (const side of [old, next]) {
       await exemptFromTimeout(side.server)
-      const problem = await side.follow()
+      const problem = await side.applyRecord()
       if (problem !== null) throw new CtlError(`${side.scope} does not do what the DCS says: ${problem}`)
     }
   })
@@ -117,12 +118,12 @@ async function checkAndRecordUpgrade(
   if (earlier?.finishedAt === null)
     throw new CtlError(`${scope} is the target of another upgrade: matriarchctl upgrade status ${earlier.of}`)
   const inPlace = inPlaceRecordOf(view.config.document)
-  if (inPlace && !isOver(inPlace))
+  if (inPlace && !isInPlaceUpgradeOver(inPlace))
     throw new CtlError(`An in-place upgrade is not finished: matriarchctl upgrade status ${scope}`)
   const server = leaderServer(session, scope, group)
-  const checked: Checked = await checkUpgrade(session, server, group, options).finally(() => server.close())
+  const checked: UpgradeCheckResult = await checkUpgrade(session, server, group, options).finally(() => server.close())
   session.terminal.write(checkText(scope, checked))
-  if (standsInTheWay(checked)) throw new CtlError('Nothing was changed')
+  if (hasBlockingFinding(checked)) throw new CtlError('Nothing was changed')
   const databases = checked.source.databases.map(({ name }) => name)
   const slots = Object.fromEntries(databases.map((name, i) => [name, `matriarch_upgrade_${i + 1}`]))
   const record: UpgradeRecord = {
@@ -153,10 +154,10 @@ async function subscribeBothWays(
   old: ClusterSide,
   next: ClusterSide,
 ): Promise<void> {
-  const copiedLsn = await notedPosition(next.server)
+  const copiedLsn = await readCopyPosition(next.server)
   if (copiedLsn === null) throw new CtlError(`${next.scope} was not made by matriarchctl upgrade copy`)
   const moved = await movedSlots(old.server, record.slots, copiedLsn)
-  const isFresh = (await unsubscribed(next.server, record.slots)).length > 0
+  const isFresh = (await databasesWithoutSubscription(next.server, record.slots)).length > 0
   if (isFresh && moved.length > 0)
     throw new CtlError(
       `The copy is too old for the slots of ${moved.join(', ')}: recreate the first member of ${next.scope}`,
@@ -166,7 +167,7 @@ async function subscribeBothWays(
     throw new CtlError(`${next.scope} has no slots for ${missing.join(', ')} yet: try again in a moment`)
   // Each cluster records its primary's timeline, and a change of that timeline is taken for a failover that may have lost rows. As a copy, the new
   // cluster has inherited the old cluster's record, so its own timeline is recorded now.
-  if (isFresh) await acceptLeader(next.server)
+  if (isFresh) await recordPrimaryIsComplete(next.server)
   const password = randomBytes(24).toString('hex')
   for (const { server } of [old, next]) await setPassword(server, password)
   const security = session.config.member?.replication?.security ?? {}

@@ -8,19 +8,19 @@ import { join } from 'node:path'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { bytesText } from '../../cluster/text/quantities.ts'
-import { makeFolder, roomObstacle } from '../../pg-tools/copy.ts'
+import { makeFolder, whyNotEnoughSpace } from '../../pg-tools/copy.ts'
 import { sessionEnvironment } from '../../pg-tools/session-environment.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import type { Login } from '../../upgrade/check/schema-trial.ts'
 import { findInstallation, type Installation } from '../../upgrade/check/target.ts'
-import { isFree } from '../../upgrade/copy/base-copy.ts'
+import { isEmptyOrMissing } from '../../upgrade/copy/base-copy.ts'
 import { logFolderOf } from '../../upgrade/copy/logs.ts'
 import { makeNewData } from '../../upgrade/copy/new-data.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import type { LocalMember, Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
-import type { Checked } from './check.ts'
+import type { UpgradeCheckResult } from './check.ts'
 import type { LeaderServer } from './leader-server.ts'
 
 const DAY_MS = 86_400_000
@@ -76,7 +76,7 @@ export async function rehearse(
     binDir,
   }: {
     readonly group: Group
-    readonly checked: Checked
+    readonly checked: UpgradeCheckResult
     readonly into: string
     readonly to: number
     readonly binDir: string | null
@@ -84,10 +84,10 @@ export async function rehearse(
 ): Promise<void> {
   const { terminal, clock, signal } = session
   if (process.geteuid?.() === 0) throw new CtlError('Run this as the user of the server (sudo -u postgres ...)')
-  if (!(await isFree(into)))
+  if (!(await isEmptyOrMissing(into)))
     throw new CtlError(`${into} is not empty: name a directory that is empty or does not exist`)
   const bytes = checked.source.databases.reduce((sum, database) => sum + database.bytes, 0)
-  const obstacle = await roomObstacle({ bytes }, into)
+  const obstacle = await whyNotEnoughSpace({ bytes }, into)
   if (obstacle !== null) throw new CtlError(obstacle)
   const { old, target } = await bothInstallations(
     session,

@@ -37,7 +37,7 @@ export async function openTree({ stores, clock, signal }: Session, scope: string
 }
 
 /** @throws {CtlError} when the DCS does not answer, or `scope` is the new cluster of an upgrade that is under way */
-export async function recordOf(session: Session, scope: string): Promise<StoredRecord | null> {
+export async function readUpgradeRecordOf(session: Session, scope: string): Promise<StoredRecord | null> {
   const tree = await openTree(session, scope)
   const found = await withBudget(session.clock, STORE_LIMIT_MS, session.signal, (budget) => readRecord(tree, budget))
   if (found.kind !== 'done') throw new CtlError(`${session.stores.description} did not answer: ${found.reason}`)
@@ -70,7 +70,7 @@ export async function openSide(session: Session, scope: string): Promise<Cluster
     group,
     server,
     primary: sideServer(server),
-    follow: () => post('upgrade'),
+    applyRecord: () => post('upgrade'),
     routers: async () => leaderMember((await readSnapshot(session, scope, null)).groups[0].view)?.data.routers ?? [],
     awaitRouters: (routers) => post(`upgrade?routers=${encodeURIComponent(routers.join(','))}`),
   }

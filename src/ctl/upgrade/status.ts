@@ -6,14 +6,14 @@
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { bytesText } from '../../cluster/text/quantities.ts'
-import { pathFunctions } from '../../upgrade/check/stored-expressions.ts'
+import { searchPathFunctions } from '../../upgrade/check/stored-expressions.ts'
 import type { Differences } from '../../upgrade/core/differences.ts'
 import type { PathFunction } from '../../upgrade/core/facts.ts'
 import { otherSide, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import { hasDifference, lastVerificationText, type Verification } from '../../upgrade/core/verification.ts'
 import { compareSides } from '../../upgrade/following/compare.ts'
-import { type Follower, followers } from '../../upgrade/following/following.ts'
-import { DDL_SETTING } from '../../upgrade/following/guard.ts'
+import { type SubscriptionState, subscriptionStates } from '../../upgrade/following/following.ts'
+import { ALLOW_DDL_SETTING } from '../../upgrade/following/guard.ts'
 import { localWrites } from '../../upgrade/following/local-writes.ts'
 import { hasNewLeader } from '../../upgrade/following/side.ts'
 import { lastVerification } from '../../upgrade/verify/result.ts'
@@ -29,11 +29,11 @@ const LAG_MAX_BYTES = 4_000_000
 export interface UpgradeStatus {
   readonly record: UpgradeRecord
   /** The subscriptions of the cluster that has no clients. */
-  readonly followers: readonly Follower[]
+  readonly followers: readonly SubscriptionState[]
   readonly differences: readonly Differences[]
   readonly verification: Verification | null
   /** Further reasons to believe that the rows of the two clusters differ, such as writes that were not replicated. */
-  readonly doubts: readonly string[]
+  readonly mismatchRisks: readonly string[]
   /** The clusters in which another member was promoted since clients last moved. They may lack rows. */
   readonly newLeaders: readonly string[]
   /** Routers that serve clients now, and are not connected to the leader of the cluster that the clients would move to. */
@@ -68,16 +68,17 @@ export async function upgradeStatus(
     await sides[record.clients].routers(),
     await sides[otherSide(record.clients)].routers(),
   ]
-  const doubts = [...(await localWriteTexts(sides.old, record)), ...(await localWriteTexts(sides.new, record))]
+  const mismatchRisks = [...(await localWriteTexts(sides.old, record)), ...(await localWriteTexts(sides.new, record))]
   for (const database of Object.keys(record.slots))
-    for (const one of await pathFunctions(publisher, database)) doubts.push(pathFunctionText(database, one))
+    for (const one of await searchPathFunctions(publisher, database))
+      mismatchRisks.push(pathFunctionText(database, one))
   return {
-    doubts,
+    mismatchRisks,
     verification: await lastVerification([publisher, subscriber]),
     strandedRouters: activeRouters.filter((router) => !standbyRouters.includes(router)),
     newLeaders: promoted.flat(),
     record,
-    followers: await followers(publisher, record.slots),
+    followers: await subscriptionStates(publisher, record.slots),
     differences: await compareSides(publisher, subscriber, { databases: Object.keys(record.slots), agents }),
   }
 }
@@ -98,7 +99,7 @@ export async function localWriteTexts(
 
 /** The finding for a function that depends on `search_path`. The apply worker of logical replication runs with an empty one. */
 export function pathFunctionText(database: string, { name, schemas }: PathFunction): string {
-  return `${database}: ${name} needs search_path, and replication runs without it. On both clusters: BEGIN READ WRITE; SET LOCAL ${DDL_SETTING} = on; ALTER FUNCTION ${name} SET search_path = ${schemas}; COMMIT. Then run upgrade verify`
+  return `${database}: ${name} needs search_path, and replication runs without it. On both clusters: BEGIN READ WRITE; SET LOCAL ${ALLOW_DDL_SETTING} = on; ALTER FUNCTION ${name} SET search_path = ${schemas}; COMMIT. Then run upgrade verify`
 }
 
 export const KNOWN_DIFFERENCE =
@@ -106,13 +107,13 @@ export const KNOWN_DIFFERENCE =
 
 /** Returns the reasons why clients cannot move now. The list is empty if they can. */
 export function obstaclesOf(
-  { record, followers: known, differences, newLeaders, strandedRouters, verification, doubts }: UpgradeStatus,
+  { record, followers: known, differences, newLeaders, strandedRouters, verification, mismatchRisks }: UpgradeStatus,
   { isAfterSwitchover, acceptsDifferences }: Waivers = {},
 ): readonly Obstacle[] {
   const idle = known.filter(({ isActive }) => !isActive).map(({ database }) => database)
   const unequal = [
     ...differences.map(({ database }) => `${database ?? 'roles'}: the schemas of the two clusters differ`),
-    ...doubts,
+    ...mismatchRisks,
     ...(hasDifference(verification) ? [KNOWN_DIFFERENCE] : []),
   ]
   return [
@@ -132,7 +133,7 @@ export function obstaclesOf(
   ]
 }
 
-function hasLostSlot(known: readonly Follower[]): boolean {
+function hasLostSlot(known: readonly SubscriptionState[]): boolean {
   return known.some(({ lagBytes }) => lagBytes === null)
 }
 
@@ -150,7 +151,7 @@ export function statusText(scope: string, status: UpgradeStatus): string {
     lines.push(
       `  ${database}: ${other} ${isActive ? `follows, ${bytesText(lagBytes ?? 0)} behind` : 'does not follow'}`,
     )
-  lines.push(...differenceLines(differences, activeCluster, other), ...status.doubts.map((text) => `  ${text}`))
+  lines.push(...differenceLines(differences, activeCluster, other), ...status.mismatchRisks.map((text) => `  ${text}`))
   const obstacles = obstaclesOf(status)
   for (const name of status.newLeaders)
     lines.push(

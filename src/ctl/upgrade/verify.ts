@@ -4,26 +4,26 @@
  * it.
  */
 
-import { pathFunctions } from '../../upgrade/check/stored-expressions.ts'
+import { searchPathFunctions } from '../../upgrade/check/stored-expressions.ts'
 import { otherSide, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import {
   hasPassed,
   newVerification,
-  replaces,
-  type Verdict,
+  type RelationVerdict,
+  supersedesVerification,
   type Verification,
   verificationText,
   withVerdict,
 } from '../../upgrade/core/verification.ts'
 import { compareSides, sharedTemplates } from '../../upgrade/following/compare.ts'
-import { unsubscribed } from '../../upgrade/following/following.ts'
+import { databasesWithoutSubscription } from '../../upgrade/following/following.ts'
 import { checkIndex, type Index, indexesOf, loadAmcheck } from '../../upgrade/verify/indexes.ts'
 import {
-  clearDoubts,
   isFollowerAhead,
   lastVerification,
+  markVerifiedUpTo,
+  positionBeforeVerify,
   saveVerification,
-  startOf,
 } from '../../upgrade/verify/result.ts'
 import { compareRows, type Table, tablesOf } from '../../upgrade/verify/rows.ts'
 import { awaitFollower, CATCH_UP_MS, type DatabasePair } from '../../upgrade/verify/snapshots.ts'
@@ -32,7 +32,7 @@ import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
 import { LeaderServer } from './leader-server.ts'
 import { ProgressBar } from './progress-bar.ts'
-import { type ClusterSide, recordOf, withSides } from './sides.ts'
+import { type ClusterSide, readUpgradeRecordOf, withSides } from './sides.ts'
 import { agentRoles, differenceLines, pathFunctionText } from './status.ts'
 
 /**
@@ -55,12 +55,12 @@ interface DatabaseChecks {
  * @returns whether everything was checked and is in order
  */
 export async function verify(session: Session, scope: string, limitMs: number): Promise<boolean> {
-  const record = (await recordOf(session, scope))?.record
+  const record = (await readUpgradeRecordOf(session, scope))?.record
   if (!record || record.isFinished)
     throw new CtlError(`verify compares the two clusters of an upgrade, and ${scope} has no second cluster now`)
   if (record.isMoving) throw new CtlError('Clients are being moved: try again in a moment')
   return withSides(session, scope, record, async (both) => {
-    if ((await unsubscribed(both.new.server, record.slots)).length > 0)
+    if ((await databasesWithoutSubscription(both.new.server, record.slots)).length > 0)
       throw new CtlError(`${record.peer} does not follow yet: run upgrade prepare again`)
     const sides: Sides = [both[record.clients], both[otherSide(record.clients)]]
     const areAlike = await verifyDefinitions(session, record, sides)
@@ -81,7 +81,8 @@ async function verifyDefinitions(session: Session, record: UpgradeRecord, [sourc
   const lines = [...differenceLines(differences, source.scope, follower.scope)]
   // These functions depend on `search_path`, which the apply worker of logical replication does not have.
   for (const database of databases)
-    for (const one of await pathFunctions(source.server, database)) lines.push(`  ${pathFunctionText(database, one)}`)
+    for (const one of await searchPathFunctions(source.server, database))
+      lines.push(`  ${pathFunctionText(database, one)}`)
   for (const line of lines) session.terminal.write(`${line}\n`)
   return lines.length === 0
 }
@@ -97,7 +98,7 @@ async function verifyData(
   const servers = [source.server, follower.server]
   // Each primary's WAL position and timeline before the comparison. Equal rows prove nothing about later writes or
   // failovers.
-  const starts = await Promise.all(servers.map(startOf))
+  const starts = await Promise.all(servers.map(positionBeforeVerify))
   if (await isFollowerAhead(source.server, follower.server))
     throw new CtlError(
       `${follower.scope} has received WAL that ${source.scope} lost in a failover, and skips new commits. End the upgrade where the clients are`,
@@ -124,9 +125,9 @@ async function verifyData(
     }
   }
   // A run that could not check everything does not replace a saved result that has a difference.
-  if (replaces(result, await lastVerification(servers))) await saveVerification(servers, result)
+  if (supersedesVerification(result, await lastVerification(servers))) await saveVerification(servers, result)
   // All tables are equal, so earlier failovers and writes to the subscriber have done no harm, and no longer block a cutover.
-  if (result.tables === plan.flatMap(({ tables }) => tables).length) await Promise.all(starts.map(clearDoubts))
+  if (result.tables === plan.flatMap(({ tables }) => tables).length) await Promise.all(starts.map(markVerifiedUpTo))
   return result
 }
 
@@ -152,7 +153,7 @@ async function* checkDatabase(
   [source, follower]: Sides,
   { database, slot, tables, indexes }: DatabaseChecks,
   { limitMs, bar }: { readonly limitMs: number; readonly bar: ProgressBar },
-): AsyncGenerator<readonly [string, Verdict]> {
+): AsyncGenerator<readonly [string, RelationVerdict]> {
   const { clock, signal } = session
   // This second session can hold off a table's writers while both clusters take a snapshot of it.
   const locker = new LeaderServer(session, source.server.login)

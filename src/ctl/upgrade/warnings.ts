@@ -1,7 +1,7 @@
 /** Warns of what a major upgrade by logical replication does not carry to the other cluster, so that the user can set it up there. */
 
 import { MAINTENANCE_DATABASE } from '../../upgrade/check/inspect.ts'
-import { leftBehind, type Setup } from '../../upgrade/core/left-behind.ts'
+import { notCarriedOver, type Setup } from '../../upgrade/core/left-behind.ts'
 import type { UpgradeRecord } from '../../upgrade/core/record.ts'
 import { USER_SCHEMA } from '../../upgrade/following/definitions.ts'
 import { type Server, ServerRefused } from '../../upgrade/server.ts'
@@ -17,7 +17,7 @@ const NAMES_MAX = 10
 export async function warnOfSetup(session: Session, scope: string, { peer }: UpgradeRecord): Promise<void> {
   const { config, log } = session
   const [old, next] = [await setupOf(session, scope), await setupOf(session, peer)]
-  for (const warning of leftBehind(old, next, config.scope === scope ? config.document : {})) log.warning(warning)
+  for (const warning of notCarriedOver(old, next, config.scope === scope ? config.document : {})) log.warning(warning)
 }
 
 async function setupOf(session: Session, scope: string): Promise<Setup> {

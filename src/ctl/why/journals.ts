@@ -1,4 +1,4 @@
-import { wrongAnswerer } from '../../cluster/reports/answerer.ts'
+import { whyFromWrongMember } from '../../cluster/reports/answerer.ts'
 import { isObject, type Json, parseJson } from '../../cluster/text/json.ts'
 import type { MemberJournal } from '../../diagnostics/incidents/events.ts'
 import type { CycleRecord } from '../../ports/journal.ts'
@@ -63,7 +63,7 @@ async function journalOf(
     if (!isObject(document) || !Array.isArray(document['records']))
       return { member, reason: 'it keeps no journal (another agent?)', answers: true }
     // A journal has the member's name at its top level, where a status has it under `patroni`. So the journal is wrapped for this check.
-    const wrong = wrongAnswerer(member, { patroni: document })
+    const wrong = whyFromWrongMember(member, { patroni: document })
     if (wrong !== null) return { member, reason: wrong }
     const earlier = (document['records'] as readonly Json[]).map(parseRecord).filter((record) => record !== null)
     records.unshift(...earlier)

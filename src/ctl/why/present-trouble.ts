@@ -6,7 +6,7 @@ import type { Session } from '../session.ts'
 import type { MemberAddress } from './journals.ts'
 
 /** A line for each member that is stalled now. The DCS cannot tell: such a member still publishes `running`. */
-export async function presentTrouble(session: Session, members: readonly MemberAddress[]): Promise<string> {
+export async function stalledMembersText(session: Session, members: readonly MemberAddress[]): Promise<string> {
   const lines = members.map(async ({ name, apiUrl }): Promise<string> => {
     if (apiUrl === null) return ''
     const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'patroni', limitMs: QUICK_MS })

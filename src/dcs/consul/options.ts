@@ -49,7 +49,7 @@ export function parseConsulOptions(
   const fallback = given?.hosts('address', address?.startsWith('https:') ? 'https' : scheme, DEFAULT_PORT) ?? []
   const endpoints = [url ? [url.endpoint] : [], hosts, fallback].find((list) => list.length > 0)
   const consistency = CONSISTENCIES.find((one) => one === (reader.text('consistency') ?? 'default'))
-  if (!consistency) reader.complain('consistency', `must be one of ${CONSISTENCIES.join(', ')}`)
+  if (!consistency) reader.addProblem('consistency', `must be one of ${CONSISTENCIES.join(', ')}`)
   const problems = [...reader.problems, ...(given?.problems ?? [])]
   if (problems.length > 0 || !consistency) return { kind: 'problems', problems }
   const tls = reader.tls()

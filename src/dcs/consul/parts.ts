@@ -9,7 +9,7 @@ import { Mirror } from '../tree/mirror.ts'
 import type { StoreDeps, StoreIdentity } from '../tree/store.ts'
 import { meaningOf } from './errors.ts'
 import { type ConsulOptions, type ConsulOptionsOutcome } from './options.ts'
-import { Service } from './service.ts'
+import { ConsulService } from './service.ts'
 import { OwnSession } from './session.ts'
 import { PrefixSource } from './source.ts'
 
@@ -23,7 +23,7 @@ export interface Parts {
   readonly gateway: Gateway
   /** The components that only a member has; `null` for a client such as `matriarchctl`. */
   readonly member: { readonly session: OwnSession; readonly mirror: Mirror; readonly source: PrefixSource } | null
-  readonly service: Service | null
+  readonly service: ConsulService | null
   readonly notify: { listener: (event: StoreEvent) => void }
   readonly closing: AbortController
   /** Applies the reloaded `consul` section of the configuration, and reads the certificates from their files again. */
@@ -49,7 +49,7 @@ export function assemble(
     ...common,
     random,
     meaning: meaningOf,
-    failedHard: () => mirror?.drop('the DCS does not answer'),
+    onAllEndpointsFailed: () => mirror?.drop('the DCS does not answer'),
   })
   const notify: Parts['notify'] = { listener: () => {} }
   const closing = new AbortController()
@@ -77,7 +77,7 @@ export function assemble(
     node: `${scope}-sessions`,
     checks: options.checks,
   })
-  const service = new Service({
+  const service = new ConsulService({
     ...common,
     gateway,
     scope,

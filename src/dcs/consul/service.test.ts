@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { systemClock as clock, LogBook } from '../../../test/support/real.ts'
-import { type Answer, Gateway, NOWHERE, type Request } from '../../http/gateway.ts'
-import { Service } from './service.ts'
+import { type Answer, Gateway, NO_ACCESS, type Request } from '../../http/gateway.ts'
+import { ConsulService } from './service.ts'
 
 const URLS = { conn_url: 'postgres://127.0.0.1:5433/postgres', api_url: 'http://127.0.0.1:8008/patroni' }
 
@@ -11,7 +11,7 @@ const URLS = { conn_url: 'postgres://127.0.0.1:5433/postgres', api_url: 'http://
 function setUp(t: TestContext) {
   const log = new LogBook()
   const parts = { clock, log, timing: () => ({ ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }) }
-  const gateway = new Gateway(NOWHERE, { ...parts, random: { next: () => 0 } })
+  const gateway = new Gateway(NO_ACCESS, { ...parts, random: { next: () => 0 } })
   const asked: string[] = []
   const open: ((answer: Answer) => void)[] = []
   t.mock.method(gateway, 'call', ({ body }: Request) => {
@@ -20,8 +20,8 @@ function setUp(t: TestContext) {
   })
   const options = () => ({ register: true, tags: [], checkInterval: '5s', checkServerName: null })
   const closing = new AbortController().signal
-  const service = new Service({ ...parts, gateway, scope: 'orders', name: 'a', options, closing })
-  const tell = (state: string, role: string): void => service.tell(JSON.stringify({ ...URLS, state, role }))
+  const service = new ConsulService({ ...parts, gateway, scope: 'orders', name: 'a', options, closing })
+  const tell = (state: string, role: string): void => service.update(JSON.stringify({ ...URLS, state, role }))
   const answer = async (status: number): Promise<void> => {
     const resolve = open.shift() ?? assert.fail('no request is open')
     resolve({ kind: 'answer', status, headers: {}, body: '', sentAt: clock.now(), doubtful: false })

@@ -29,7 +29,7 @@ const CHECK_EVERY_LOOPS = 6
 const ROLES = ['primary', 'replica', 'standby_leader']
 
 /** Registers this member as an instance of its cluster's service in Consul, with a health check, so that clients find it by DNS. */
-export class Service {
+export class ConsulService {
   readonly #deps: Deps
   readonly #serviceName: string
   /** The last request that the Consul agent took, or `IN_DOUBT`; `null`: none was sent yet. */
@@ -53,7 +53,7 @@ export class Service {
    * Updates the registration beside the cycle. The next cycle repeats a request that has failed.
    * @param text the value of this member's key
    */
-  tell(text: string): void {
+  update(text: string): void {
     const request = this.#requestFor(parseJson(text))
     if (!request) {
       // Nothing is sent while the member is between roles or states, such as `starting`. Its health check fails meanwhile, so Consul may remove the

@@ -28,7 +28,7 @@ function restartedConsul(consistency: 'default' | 'stale') {
     }
   }
   const source = new PrefixSource({
-    gateway: { call: answer, wait: answer } as unknown as Gateway,
+    gateway: { call: answer, longPoll: answer } as unknown as Gateway,
     prefix: '/service/b/',
     clock: systemClock,
     timing: () => ({ ttlMs: 300_000, loopWaitMs: 100_000, retryTimeoutMs: 30_000 }),

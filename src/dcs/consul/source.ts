@@ -9,7 +9,7 @@ import type { Budget, Clock } from '../../ports/clock.ts'
 import { aborted, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Listing } from '../tree/cache.ts'
-import { DROPPED, type RoundEnd, type Sink, type Source, trouble } from '../tree/mirror.ts'
+import { type Sink, type Source, WATCH_DROPPED, type WatchEnd, watchFailure } from '../tree/mirror.ts'
 import { isNewer } from '../tree/revision.ts'
 import { pathOf, readListing } from './keys.ts'
 import type { ConsulOptions } from './options.ts'
@@ -72,7 +72,7 @@ export class PrefixSource implements Source {
     return index !== undefined && this.#last !== null && isNewer(this.#last.revision, index)
   }
 
-  async follow(revision: string, sink: Sink, signal: AbortSignal): Promise<RoundEnd> {
+  async follow(revision: string, sink: Sink, signal: AbortSignal): Promise<WatchEnd> {
     const { clock, timing } = this.#deps
     // The first blocking query returns any change from now on, so none is missed.
     sink.began()
@@ -82,19 +82,19 @@ export class PrefixSource implements Source {
       if (this.#last && elapsedMs(this.#significantChangeAt, clock.now()) > 2 * loopWaitMs) {
         const failure = await this.#watchUrgentKeys(this.#last, signal)
         if (signal.aborted) break
-        if (failure !== null) return trouble(failure)
+        if (failure !== null) return watchFailure(failure)
       }
       const answer = await this.#blockingQuery('', index, loopWaitMs, signal)
       const listing = this.#hasIndexGoneBack(answer)
         ? await withBudget(clock, timing().retryTimeoutMs, signal, (budget) => this.#listConsistently(budget))
         : this.#acceptListing(answer)
       if (signal.aborted) break
-      if (typeof listing === 'string') return trouble(listing)
+      if (typeof listing === 'string') return watchFailure(listing)
       if (listing.revision !== index) sink.listed(listing)
       // If Consul's index has gone back, a query with the old index would block until Consul has reached that index again.
       index = isNewer(index, listing.revision) ? '0' : listing.revision
     }
-    return DROPPED
+    return WATCH_DROPPED
   }
 
   /** Watches only the urgent keys, until one of them changes or a listing shows something new. @returns the reason if a query has failed */
@@ -140,7 +140,7 @@ export class PrefixSource implements Source {
     const deadline = later(clock.now(), (waitMs * 17) / 16 + timing().retryTimeoutMs)
     const time = clock.deadline(deadline, signal)
     const request = this.#request(name, { index, wait: `${waitMs}ms` })
-    return gateway.wait(request, { deadline, signal: time.signal }).finally(time.done)
+    return gateway.longPoll(request, { deadline, signal: time.signal }).finally(time.done)
   }
 
   #acceptListing(answer: Answer): Listing | string {

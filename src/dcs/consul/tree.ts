@@ -7,9 +7,9 @@ import type { Budget } from '../../ports/clock.ts'
 import type { DcsTiming, Lease, StoreEvent, StoreOutcome } from '../../ports/dcs.ts'
 import type { Listing } from '../tree/cache.ts'
 import { isKnownKey } from '../tree/known-keys.ts'
-import { holds } from '../tree/one-step.ts'
+import { conditionHolds } from '../tree/one-step.ts'
 import type { StartOutcome } from '../tree/store.ts'
-import type { Condition, Held, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
+import type { Condition, HeldKey, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
 import { waitForStore } from '../tree/waiting.ts'
 import { isInvalidSession } from './errors.ts'
 import { pathOf, readListing, readVerdict, transaction } from './keys.ts'
@@ -100,7 +100,7 @@ export class ConsulTree implements Tree {
   /**
    * Keeps a key of this member alive through its session, and checks that the key still has this text and that session.
    */
-  async keep(held: Held, budget: Budget): Promise<KeepOutcome> {
+  async prolong(held: HeldKey, budget: Budget): Promise<KeepOutcome> {
     const { member } = this.#parts
     if (!member) return { kind: 'not-held' }
     this.#updateService(held.key, held.text)
@@ -169,12 +169,12 @@ export class ConsulTree implements Tree {
       if (session && session.kind !== 'held') return session
       const [id, lease] = session ? [session.id, session.lease] : [null, null]
       const texts = conditions.filter((condition) => condition.kind === 'text')
-      if (texts.length > 0 && !texts.every((condition) => knownKeys && holds(condition, knownKeys))) {
+      if (texts.length > 0 && !texts.every((condition) => knownKeys && conditionHolds(condition, knownKeys))) {
         // Consul cannot compare values. So the value is read and compared here, and the write is conditional on the version that was read.
         const read = await this.readAll(budget)
         if (read.kind !== 'done') return { kind: 'unknown', reason: read.reason }
         knownKeys = read.value
-        if (!texts.every((condition) => holds(condition, read.value))) {
+        if (!texts.every((condition) => conditionHolds(condition, read.value))) {
           return { kind: 'not-applied', present: read.value.get(key) ?? null, lease }
         }
       }
@@ -260,7 +260,7 @@ export class ConsulTree implements Tree {
     if (to === null) return { kind: 'applied', version: null, lease }
     if (revision === null) return { kind: 'unknown', reason: 'the answer to a transaction has no version in it' }
     const stored: StoredValue = { text: to.text, version: version(revision), session }
-    this.#parts.member?.mirror.written({ key, revision, to: stored })
+    this.#parts.member?.mirror.applyOwnWrite({ key, revision, to: stored })
     return { kind: 'applied', version: stored.version, lease }
   }
 
@@ -276,7 +276,7 @@ export class ConsulTree implements Tree {
   /** Keeps this member's entry in Consul's service catalog in line with its member key. */
   #updateService(key: string, text: string | null): void {
     const { service, name } = this.#parts
-    if (text !== null && key === `${KEYS.members}${name}`) service?.tell(text)
+    if (text !== null && key === `${KEYS.members}${name}`) service?.update(text)
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { hostOf } from '../../cluster/text/host-port.ts'
 import { isObject, type Json } from '../../cluster/text/json.ts'
-import { atMost, timeLeftMs } from '../../http/budget.ts'
+import { shortenBudget, timeLeftMs } from '../../http/budget.ts'
 import type { HttpClient } from '../../http/client.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { Voter, Voters } from '../tree/store.ts'
@@ -69,7 +69,7 @@ export function etcdVoters({ http, clock, endpoints, list }: Deps): Voters {
   return {
     hosts: () => hostsIn(endpoints()),
     async ask(budget) {
-      const voters = await list(atMost(clock, budget, timeLeftMs(clock, budget) / 3))
+      const voters = await list(shortenBudget(clock, budget, timeLeftMs(clock, budget) / 3))
       return voters && Promise.all(voters.map((voter) => ask(voter, budget)))
     },
   }

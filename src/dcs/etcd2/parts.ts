@@ -51,7 +51,7 @@ export function assemble(
       ...common,
       random,
       movedOn: () => mirror?.drop('another server is in use'),
-      failedHard: () => {
+      onAllEndpointsFailed: () => {
         mirror?.drop('the DCS does not answer')
         servers.refresh(true)
       },

@@ -3,7 +3,7 @@ import type { Gateway } from '../../http/gateway.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Listing } from '../tree/cache.ts'
-import { DROPPED, type RoundEnd, type Sink, type Source, trouble } from '../tree/mirror.ts'
+import { type Sink, type Source, WATCH_DROPPED, type WatchEnd, watchFailure } from '../tree/mirror.ts'
 import { pathOf, readListing, readNode, readVerdict } from './keys.ts'
 
 interface Deps {
@@ -32,7 +32,7 @@ export class PrefixSource implements Source {
     return answer.kind === 'unreachable' ? answer.reason : readListing(prefix, answer)
   }
 
-  async follow(revision: string, sink: Sink, signal: AbortSignal): Promise<RoundEnd> {
+  async follow(revision: string, sink: Sink, signal: AbortSignal): Promise<WatchEnd> {
     const { prefix, clock, timing } = this.#deps
     // No change from now on is missed: either the first wait for an event returns it, or the next listing shows it.
     sink.began()
@@ -40,7 +40,7 @@ export class PrefixSource implements Source {
     while (!signal.aborted) {
       const event = await this.#nextEvent(lastRevision, signal)
       if (signal.aborted) break
-      if (event.kind === 'trouble') return trouble(event.reason)
+      if (event.kind === 'trouble') return watchFailure(event.reason)
       const change = event.kind === 'event' ? readNode(prefix, event.node) : null
       if (change) {
         sink.changed([change])
@@ -48,11 +48,11 @@ export class PrefixSource implements Source {
         continue
       }
       const listing = await withBudget(clock, timing().retryTimeoutMs, signal, (budget) => this.list(budget))
-      if (typeof listing === 'string') return trouble(listing)
+      if (typeof listing === 'string') return watchFailure(listing)
       sink.listed(listing)
       lastRevision = listing.revision
     }
-    return DROPPED
+    return WATCH_DROPPED
   }
 
   #nextEvent(lastRevision: string, signal: AbortSignal): Promise<WaitResult> {
@@ -60,7 +60,7 @@ export class PrefixSource implements Source {
     // The leader renews its key in each cycle, so in a healthy cluster an event arrives within this time.
     return withBudget(clock, timing().loopWaitMs * 1.5, signal, async (budget) => {
       const query = { wait: 'true', recursive: 'true', waitIndex: String(BigInt(lastRevision) + 1n) }
-      const answer = await gateway.wait({ method: 'GET', path: pathOf(prefix), query }, budget)
+      const answer = await gateway.longPoll({ method: 'GET', path: pathOf(prefix), query }, budget)
       if (budget.signal.aborted) return { kind: 'list' }
       if (answer.kind === 'unreachable') return { kind: 'trouble', reason: answer.reason }
       const verdict = readVerdict(answer)

@@ -6,7 +6,7 @@ import type { DcsTiming, Lease, StoreEvent, StoreOutcome } from '../../ports/dcs
 import { parseEtcdOptions } from '../etcd/options.ts'
 import { isKnownKey } from '../tree/known-keys.ts'
 import type { StartOutcome } from '../tree/store.ts'
-import type { Condition, Held, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
+import type { Condition, HeldKey, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
 import { waitForStore } from '../tree/waiting.ts'
 import { type Lifetime, pathOf, readNode, readVerdict, writeRequest } from './keys.ts'
 import { headersFor, type Parts } from './parts.ts'
@@ -28,7 +28,7 @@ type Attempt =
 
 /**
  * The DCS adapter for version 2 of etcd's API (spec dcs.md 3.3). That API has neither transactions nor sessions. So a key that should end with its
- * agent (`onSession`) gets a TTL of its own, which `keep` prolongs, and the alternative conditions of a write are tried one request after another. An
+ * agent (`onSession`) gets a TTL of its own, which `prolong` prolongs, and the alternative conditions of a write are tried one request after another. An
  * agent reads from `mirror`, a cache that a watch keeps current. A client such as `matriarchctl` has none, and writes no TTL.
  */
 export class Etcd2Tree implements Tree {
@@ -131,7 +131,7 @@ export class Etcd2Tree implements Tree {
    * Prolongs the TTL of a key. The leader key is written again with the same value, which notifies watchers, because Patroni members run their
    * cycles in step with its renewals. The other keys are only refreshed, which notifies no watcher.
    */
-  async keep({ key, text }: Held, budget: Budget): Promise<KeepOutcome> {
+  async prolong({ key, text }: HeldKey, budget: Budget): Promise<KeepOutcome> {
     const write: Write = { key, to: { text, onSession: true }, when: [], effort: 'persist' }
     const attempt = await this.#attempt(
       write,
@@ -249,7 +249,7 @@ export class Etcd2Tree implements Tree {
       case 'node': {
         const change = readNode(prefix, verdict.node)
         if (!change) return { kind: 'unknown', reason: 'etcd answered with another key than it was asked for' }
-        mirror?.written(change)
+        mirror?.applyOwnWrite(change)
         const lease: Lease | null = lifetime ? { sentAt, lastsMs } : null
         return { kind: 'applied', version: change.to?.version ?? null, lease }
       }
@@ -284,7 +284,7 @@ export class Etcd2Tree implements Tree {
     const isAsWanted = present?.text === to?.text
     if (isAsWanted && to && lives) {
       // The key's remaining TTL is unknown, so it has to be renewed before the caller counts on it.
-      const kept = await this.keep({ key, text: to.text, session: null, always: true }, budget)
+      const kept = await this.prolong({ key, text: to.text, session: null, always: true }, budget)
       if (kept.kind !== 'kept') return { kind: 'unknown', reason: 'the key is ours, but could not be prolonged' }
       return { kind: 'not-applied', present, lease: kept.lease }
     }

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
+  classifyEtcdError,
+  type EtcdErrorClass,
   errorFrom,
   isLeaseNotFound,
-  type Meaning,
-  meaning,
   needsToken,
   readServerError,
   serverError,
 } from './errors.ts'
 
 test('3.2 an error answer is classified by its text first, and then by its code', () => {
-  const table: readonly [status: number, body: string, expected: Meaning][] = [
+  const table: readonly [status: number, body: string, expected: EtcdErrorClass][] = [
     [
       404,
       '{"error":"etcdserver: requested lease not found","message":"etcdserver: requested lease not found","code":5}',
@@ -46,7 +46,7 @@ test('3.2 an error answer is classified by its text first, and then by its code'
     [404, '404 page not found', 'unclear'],
   ]
   for (const [status, body, expected] of table) {
-    assert.equal(meaning(readServerError(status, body)), expected, `${status} ${body}`)
+    assert.equal(classifyEtcdError(readServerError(status, body)), expected, `${status} ${body}`)
   }
 })
 

@@ -24,7 +24,7 @@ export interface ServerError {
   readonly message: string
 }
 
-export const TEXT = {
+export const ETCD_MESSAGES = {
   leaseNotFound: 'etcdserver: requested lease not found',
   authenticationFailed: 'etcdserver: authentication failed, invalid user ID or password',
   authenticationOff: 'etcdserver: authentication is not enabled',
@@ -41,20 +41,20 @@ const NO_GATEWAY = "etcd3 needs the JSON gateway: set enable-grpc-gateway: true 
 /** For these error texts the code is taken from this table, because etcd's releases and its gateway give them different codes. */
 const CODE_OF_TEXT: Readonly<Record<string, number>> = {
   'context deadline exceeded': CODE.deadlineExceeded,
-  [TEXT.leaseNotFound]: CODE.notFound,
-  [TEXT.authenticationFailed]: CODE.invalidArgument,
-  [TEXT.authenticationOff]: CODE.failedPrecondition,
-  [TEXT.userNameEmpty]: CODE.invalidArgument,
-  [TEXT.permissionDenied]: CODE.permissionDenied,
-  [TEXT.invalidToken]: CODE.unauthenticated,
-  [TEXT.authRevisionOld]: CODE.invalidArgument,
+  [ETCD_MESSAGES.leaseNotFound]: CODE.notFound,
+  [ETCD_MESSAGES.authenticationFailed]: CODE.invalidArgument,
+  [ETCD_MESSAGES.authenticationOff]: CODE.failedPrecondition,
+  [ETCD_MESSAGES.userNameEmpty]: CODE.invalidArgument,
+  [ETCD_MESSAGES.permissionDenied]: CODE.permissionDenied,
+  [ETCD_MESSAGES.invalidToken]: CODE.unauthenticated,
+  [ETCD_MESSAGES.authRevisionOld]: CODE.invalidArgument,
 }
 
 const REAUTHENTICATE: readonly string[] = [
-  TEXT.userNameEmpty,
-  TEXT.permissionDenied,
-  TEXT.invalidToken,
-  TEXT.authRevisionOld,
+  ETCD_MESSAGES.userNameEmpty,
+  ETCD_MESSAGES.permissionDenied,
+  ETCD_MESSAGES.invalidToken,
+  ETCD_MESSAGES.authRevisionOld,
 ]
 
 /**
@@ -65,12 +65,12 @@ const REAUTHENTICATE: readonly string[] = [
  * `no`: the server has refused, and nothing was done.
  * `unclear`: the error is unknown, so the request may or may not have been carried out.
  */
-export type Meaning = 'elsewhere' | 'later' | 'token' | 'no' | 'unclear'
+export type EtcdErrorClass = 'elsewhere' | 'later' | 'token' | 'no' | 'unclear'
 
-export function meaning(error: ServerError): Meaning {
+export function classifyEtcdError(error: ServerError): EtcdErrorClass {
   if (needsToken(error)) return 'token'
   // A full database has the code of "too many requests", but the error lasts until an operator disarms etcd's alarm.
-  if (error.message.includes(TEXT.noSpace)) return 'no'
+  if (error.message.includes(ETCD_MESSAGES.noSpace)) return 'no'
   switch (error.code) {
     case CODE.unavailable:
       return 'elsewhere'
@@ -78,7 +78,7 @@ export function meaning(error: ServerError): Meaning {
     case CODE.resourceExhausted:
       return 'later'
     case CODE.failedPrecondition:
-      return error.message === TEXT.authenticationOff ? 'no' : 'later'
+      return error.message === ETCD_MESSAGES.authenticationOff ? 'no' : 'later'
     case CODE.invalidArgument:
     case CODE.notFound:
     case CODE.permissionDenied:
@@ -95,7 +95,7 @@ export function needsToken(error: ServerError): boolean {
 }
 
 export function isLeaseNotFound(error: ServerError): boolean {
-  return error.message.includes(TEXT.leaseNotFound)
+  return error.message.includes(ETCD_MESSAGES.leaseNotFound)
 }
 
 /** Reads the body of an answer whose status is 400 or more. A body that cannot be read is `Unknown`. */

@@ -1,13 +1,21 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import { atMost, type Division, divide, isCancelled, leastTryMs, Pauses, timeLeftMs } from '../../http/budget.ts'
+import {
+  type AttemptPlan,
+  isCancelled,
+  leastTryMs,
+  RetryBackoff,
+  shortenBudget,
+  splitTimeIntoAttempts,
+  timeLeftMs,
+} from '../../http/budget.ts'
 import type { Budget, Clock, Random } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Attempt, Connection } from './connection.ts'
-import { isLeaseNotFound, meaning, needsToken, type ServerError } from './errors.ts'
+import { classifyEtcdError, isLeaseNotFound, needsToken, type ServerError } from './errors.ts'
 import type { Session } from './session.ts'
-import { isDue, type Topology } from './topology.ts'
+import { isRefreshDue, type Topology } from './topology.ts'
 import type { Header } from './wire.ts'
 
 /**
@@ -41,7 +49,7 @@ interface Deps {
   /** Aborts when the adapter closes, which ends the work that runs in the background. */
   readonly closing: AbortSignal
   /** This is called when a call has failed on every endpoint, which means that the cached keys may be outdated. */
-  readonly failedHard: () => void
+  readonly onAllEndpointsFailed: () => void
 }
 
 const REPEAT_WARNING_MS = 10_000
@@ -62,7 +70,7 @@ export class Gateway {
     this.#refreshWhenDue()
     const { clock, random } = this.#deps
     const call: CallState = { doubtful: false, wasSilent: false, reason: null, loginsTried: new Set() }
-    const pauses = new Pauses(random)
+    const pauses = new RetryBackoff(random)
     for (;;) {
       const outcome = await this.#tryEachEndpoint(path, body, budget, call)
       if (outcome) return outcome
@@ -72,7 +80,7 @@ export class Gateway {
       this.#rediscover(budget)
       await clock.sleep(pauseMs, budget.signal)
     }
-    if (!isCancelled(clock, budget)) this.#deps.failedHard()
+    if (!isCancelled(clock, budget)) this.#deps.onAllEndpointsFailed()
     return { kind: 'unreachable', reason: call.reason ?? 'no time left', doubtful: call.doubtful }
   }
 
@@ -115,7 +123,7 @@ export class Gateway {
       }
       call.reason = `${endpoint}: ${attempt.error.message}`
       if (!isLeaseNotFound(attempt.error)) this.#logFailure(endpoint, attempt.error.message)
-      switch (meaning(attempt.error)) {
+      switch (classifyEtcdError(attempt.error)) {
         case 'no':
         case 'token':
           return { kind: 'error', error: attempt.error, doubtful }
@@ -160,11 +168,11 @@ export class Gateway {
     path: string,
     body: JsonObject,
     budget: Budget,
-    timeShares: Division,
+    timeShares: AttemptPlan,
     call: CallState,
   ): Promise<Attempt> {
     const { connection, clock, session, log } = this.#deps
-    const limits = { ...atMost(clock, budget, timeShares.perTryMs), connectMs: timeShares.connectMs }
+    const limits = { ...shortenBudget(clock, budget, timeShares.perTryMs), connectMs: timeShares.connectMs }
     let attempt = await connection.call(endpoint, path, body, limits)
     // `stale`: the server had already closed this kept-alive connection.
     while (attempt.kind === 'lost' && attempt.stale) {
@@ -184,9 +192,11 @@ export class Gateway {
   }
 
   /** Splits the remaining time among the endpoints, so that a silent one cannot use it all. `null`: there is no endpoint, or no time. */
-  #divideTime(budget: Budget, endpoints: number): Division | null {
+  #divideTime(budget: Budget, endpoints: number): AttemptPlan | null {
     const { clock, timing } = this.#deps
-    return endpoints === 0 ? null : divide(timeLeftMs(clock, budget), endpoints, leastTryMs(timing().retryTimeoutMs))
+    return endpoints === 0
+      ? null
+      : splitTimeIntoAttempts(timeLeftMs(clock, budget), endpoints, leastTryMs(timing().retryTimeoutMs))
   }
 
   #moveTo(endpoint: string): void {
@@ -196,7 +206,7 @@ export class Gateway {
 
   #refreshWhenDue(): void {
     const { topology, clock, timing } = this.#deps
-    if (isDue(topology, clock.now(), timing().ttlMs)) this.#discoverInBackground(timing().retryTimeoutMs, false)
+    if (isRefreshDue(topology, clock.now(), timing().ttlMs)) this.#discoverInBackground(timing().retryTimeoutMs, false)
   }
 
   /** Starts a new discovery of the servers in the background. It may hang as well, so the retries of the call never wait for it. */

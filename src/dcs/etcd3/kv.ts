@@ -49,11 +49,11 @@ export function transaction(prefix: string, write: Write, lease: string | null):
 }
 
 /** How a transaction ended on the server. `present` is the key as it was found where the conditions did not hold. */
-export type Verdict =
+export type TransactionResult =
   | { readonly kind: 'applied'; readonly revision: string }
   | { readonly kind: 'not-applied'; readonly present: KeyValue | null; readonly revision: string }
 
-export function readVerdict(outcome: Extract<CallOutcome, { readonly kind: 'answer' }>): Verdict {
+export function readTransactionResult(outcome: Extract<CallOutcome, { readonly kind: 'answer' }>): TransactionResult {
   const { revision } = outcome.header
   if (outcome.answer['succeeded'] === true) return { kind: 'applied', revision }
   const [response] = responses(outcome.answer)

@@ -25,7 +25,7 @@ export type LeaseOutcome =
  * answering after it was replaced. So a keep-alive counts only if a later request that needs the majority is answered in the same Raft term. That
  * proves that any new etcd leader is elected after the keep-alive, and a new etcd leader restarts the TTL of every lease.
  */
-export function isBackedBy({ raftTerm }: HeldLease, majority: Header): boolean {
+export function isKeepAliveConfirmed({ raftTerm }: HeldLease, majority: Header): boolean {
   return raftTerm === null || majority.raftTerm === null || raftTerm >= majority.raftTerm
 }
 
@@ -104,7 +104,8 @@ export class OwnLease {
       if (held.kind !== 'held') return held
       const read = await this.#gateway.call('/kv/range', { key: encode(key) }, budget, 'persist')
       if (read.kind !== 'answer') return read
-      if (isBackedBy(held, read.header)) return { ...held, present: readKeyValues(read.answer['kvs'])[0] ?? null }
+      if (isKeepAliveConfirmed(held, read.header))
+        return { ...held, present: readKeyValues(read.answer['kvs'])[0] ?? null }
     }
   }
 

@@ -59,8 +59,8 @@ export function assemble(
     clock,
   )
   const connection = new Connection(http, clock, log, {
-    heard: (header) => mirror?.heard(header.revision),
-    replaced: () => mirror?.forget(),
+    heard: (header) => mirror?.recordDcsRevision(header.revision),
+    replaced: () => mirror?.forgetRevisions(),
   })
   const topology = new Topology(options, connection, {
     ...bootstrap,
@@ -84,7 +84,7 @@ export function assemble(
     log,
     timing: () => timing.now,
     closing: closing.signal,
-    failedHard: () => mirror?.drop('the DCS does not answer'),
+    onAllEndpointsFailed: () => mirror?.drop('the DCS does not answer'),
   })
   const notify: Parts['notify'] = { listener: () => {} }
   const { prefix } = identity

@@ -1,9 +1,9 @@
 import type { Credentials } from '../../config/types.ts'
-import { atMost, divide, leastTryMs, timeLeftMs } from '../../http/budget.ts'
+import { leastTryMs, shortenBudget, splitTimeIntoAttempts, timeLeftMs } from '../../http/budget.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { type Connection, LOGIN_PATH } from './connection.ts'
-import { meaning, TEXT } from './errors.ts'
+import { classifyEtcdError, ETCD_MESSAGES } from './errors.ts'
 import type { Topology } from './topology.ts'
 
 export type LoginOutcome =
@@ -70,9 +70,12 @@ export class Session {
     const body = { name: this.#credentials.username, password: this.#credentials.password }
     let reason = 'no time left'
     let behind = false
-    const division = divide(timeLeftMs(this.#clock, budget), candidates.length, this.#leastMs())
+    const division = splitTimeIntoAttempts(timeLeftMs(this.#clock, budget), candidates.length, this.#leastMs())
     for (const endpoint of division ? candidates.slice(0, division.endpoints) : []) {
-      const limits = { ...atMost(this.#clock, budget, division?.perTryMs ?? 0), connectMs: division?.connectMs ?? 0 }
+      const limits = {
+        ...shortenBudget(this.#clock, budget, division?.perTryMs ?? 0),
+        connectMs: division?.connectMs ?? 0,
+      }
       const attempt = await this.#connection.call(endpoint, LOGIN_PATH, body, limits)
       if (attempt.kind === 'answer') {
         const token = attempt.answer['token']
@@ -80,8 +83,8 @@ export class Session {
         return { kind: 'ready' }
       }
       if (attempt.kind === 'error') {
-        if (attempt.error.message === TEXT.authenticationOff) return { kind: 'ready' }
-        const errorClass = meaning(attempt.error)
+        if (attempt.error.message === ETCD_MESSAGES.authenticationOff) return { kind: 'ready' }
+        const errorClass = classifyEtcdError(attempt.error)
         // etcd has refused the request or its credentials, so another endpoint would do the same.
         if (errorClass === 'no' || errorClass === 'token') {
           return { kind: 'wrong', text: `Etcd3 authentication failed: ${attempt.error.message}` }

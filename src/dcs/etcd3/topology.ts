@@ -6,7 +6,7 @@ import { type BootstrapDeps, bootstrapEndpoints, clientUrls, namesIn, withoutDow
 import type { EtcdOptions } from '../etcd/options.ts'
 import { type ListedVoter, readVoters } from '../etcd/voters.ts'
 import type { Attempt, Connection } from './connection.ts'
-import { needsToken, type ServerError, TEXT } from './errors.ts'
+import { ETCD_MESSAGES, needsToken, type ServerError } from './errors.ts'
 import { type Dialect, readVersion } from './version.ts'
 
 /** The result of a search for etcd's servers. `unsupported`: the etcd version is not supported. `nothing`: no server gave a usable answer. */
@@ -148,7 +148,7 @@ export class Topology {
       case 'lost':
         return { kind: 'nothing', reason: `${endpoint}: ${attempt.reason}` }
       case 'error':
-        if (attempt.error.message.includes(TEXT.permissionDenied) && this.#connection.token !== null)
+        if (attempt.error.message.includes(ETCD_MESSAGES.permissionDenied) && this.#connection.token !== null)
           return this.#withoutList(version.dialect, attempt.error)
         if (needsToken(attempt.error)) return { kind: 'token-wanted', error: attempt.error }
         return { kind: 'nothing', reason: `${endpoint}: ${attempt.error.message}` }
@@ -253,6 +253,6 @@ function shuffled(urls: string[], random: Random): string[] {
 }
 
 /** Whether the list of servers is due for a refresh although nothing has failed, which it is after ten times `ttl` (spec dcs.md 3.1). */
-export function isDue(topology: Topology, now: Instant, ttlMs: number): boolean {
+export function isRefreshDue(topology: Topology, now: Instant, ttlMs: number): boolean {
   return topology.current !== null && now >= later(topology.refreshedAt, ttlMs * 10)
 }

@@ -4,7 +4,7 @@ import type { Budget } from '../../ports/clock.ts'
 import type { DcsTiming, StoreEvent, StoreOutcome } from '../../ports/dcs.ts'
 import type { OptionsOutcome } from '../etcd/options.ts'
 import type { StartOutcome } from '../tree/store.ts'
-import type { Held, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
+import type { HeldKey, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
 import { waitForStore } from '../tree/waiting.ts'
 import type { Parts } from './parts.ts'
 import { readEverything, readKeys, readNames } from './reading.ts'
@@ -102,7 +102,7 @@ export class Etcd3Tree implements Tree {
    * One keep-alive prolongs all keys of the lease. The cached keys show whether this key is bound to the lease, but the leader key is checked
    * with a linearizable read.
    */
-  async keep(held: Held, budget: Budget): Promise<KeepOutcome> {
+  async prolong(held: HeldKey, budget: Budget): Promise<KeepOutcome> {
     const { member, prefix } = this.#parts
     if (!member) return { kind: 'not-held' }
     // With `always` the keep-alive is really sent, and the key is read back. Otherwise a recent keep-alive is enough.

@@ -3,7 +3,7 @@ import { type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Change } from '../tree/cache.ts'
-import { DROPPED, type RoundEnd, type Sink, trouble } from '../tree/mirror.ts'
+import { type Sink, WATCH_DROPPED, type WatchEnd, watchFailure } from '../tree/mirror.ts'
 import type { Connection } from './connection.ts'
 import { needsToken, readServerError, type ServerError } from './errors.ts'
 import { asChange } from './reading.ts'
@@ -23,8 +23,8 @@ export interface WatchDeps {
 const LONGEST_ERROR = 10_000
 
 /**
- * Runs one etcd watch on the server in use, and passes its changes to `sink`, the cache of the keys. The result says why the watch ended: `DROPPED`
- * means on purpose, and `trouble` by a failure. If the server is at fault, requests move on to the next one.
+ * Runs one etcd watch on the server in use, and passes its changes to `sink`, the cache of the keys. The result says why the watch ended: `WATCH_DROPPED`
+ * means on purpose, and `watchFailure` by a failure. If the server is at fault, requests move on to the next one.
  */
 export class WatchRound {
   readonly #deps: WatchDeps
@@ -35,17 +35,17 @@ export class WatchRound {
     this.#signal = signal
   }
 
-  async run(prefix: string, afterRevision: string, sink: Sink): Promise<RoundEnd> {
+  async run(prefix: string, afterRevision: string, sink: Sink): Promise<WatchEnd> {
     const { clock, timing, topology, connection } = this.#deps
     const endpoint = topology.current
-    if (endpoint === null) return trouble('no endpoint is known')
+    if (endpoint === null) return watchFailure('no endpoint is known')
     const limitMs = timing().retryTimeoutMs
     const deadline = later(clock.now(), limitMs)
     const opening = clock.deadline(deadline, this.#signal)
     try {
       const limits = { deadline, connectMs: limitMs, signal: this.#signal }
       const stream = await connection.openWatch(endpoint, watchRequest(prefix, afterRevision), limits)
-      if (this.#signal.aborted) return DROPPED
+      if (this.#signal.aborted) return WATCH_DROPPED
       if (stream.kind === 'failed') return this.#failed(endpoint, stream.reason)
       // The headers have arrived. The message "created" has to arrive by the same deadline.
       opening.signal.addEventListener('abort', () => stream.close(), { once: true })
@@ -56,27 +56,27 @@ export class WatchRound {
         if (message.kind === 'ended') return await this.#ended(endpoint, message.error)
         if (!connection.accept(message.header)) return this.#failed(endpoint, 'the server lags behind')
         // If requests have moved to another server meanwhile, the watch must follow, because no request would notice if its server hangs.
-        if (message.kind === 'created' && topology.current !== endpoint) return DROPPED
+        if (message.kind === 'created' && topology.current !== endpoint) return WATCH_DROPPED
         if (message.kind === 'created') sink.began()
         else if (message.kind === 'changes') sink.changed(message.changes.map((event) => changeOf(prefix, event)))
       }
-      return this.#signal.aborted ? DROPPED : this.#failed(endpoint, 'the watch stream ended')
+      return this.#signal.aborted ? WATCH_DROPPED : this.#failed(endpoint, 'the watch stream ended')
     } finally {
       opening.done()
     }
   }
 
-  async #ended(endpoint: string, error: ServerError): Promise<RoundEnd> {
+  async #ended(endpoint: string, error: ServerError): Promise<WatchEnd> {
     const { session, log, clock, timing } = this.#deps
     log.info(`etcd ended the watch: ${error.message}`)
     if (!needsToken(error) || !session.hasCredentials) return this.#failed(endpoint, error.message)
     await withBudget(clock, timing().retryTimeoutMs, this.#signal, (budget) => session.login(budget))
-    return trouble(error.message)
+    return watchFailure(error.message)
   }
 
-  #failed(endpoint: string, reason: string): RoundEnd {
+  #failed(endpoint: string, reason: string): WatchEnd {
     this.#deps.topology.advance(endpoint)
-    return trouble(`${endpoint}: ${reason}`)
+    return watchFailure(`${endpoint}: ${reason}`)
   }
 }
 

@@ -6,11 +6,11 @@ import { errorFrom, type ServerError, serverError } from './errors.ts'
 import { rangeOfPrefix } from './kv.ts'
 import {
   decode,
-  following,
   type Header,
   int64,
   JsonDocuments,
   type KeyValue,
+  nextRevision,
   readHeader,
   readKeyValue,
 } from './wire.ts'
@@ -30,7 +30,7 @@ export type WatchMessage =
   | { readonly kind: 'ended'; readonly error: ServerError; readonly compacted: boolean }
 
 export function watchRequest(prefix: string, afterRevision: string): JsonObject {
-  return { create_request: { ...rangeOfPrefix(prefix), start_revision: following(afterRevision) } }
+  return { create_request: { ...rangeOfPrefix(prefix), start_revision: nextRevision(afterRevision) } }
 }
 
 /** A document longer than this is no watch message: etcd itself refuses values above 1.5 MB by default. */
@@ -45,7 +45,7 @@ export async function* readWatch(stream: HttpStream): AsyncGenerator<WatchMessag
       yield message
       if (message.kind === 'ended') return
     }
-    if (documents.waiting > LONGEST_DOCUMENT) {
+    if (documents.pendingLength > LONGEST_DOCUMENT) {
       yield ended('a message without an end')
       return
     }

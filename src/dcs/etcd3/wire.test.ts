@@ -7,9 +7,9 @@ import {
   decode,
   encode,
   firstDocument,
-  following,
   int64,
   JsonDocuments,
+  nextRevision,
   prefixEnd,
   readHeader,
   readKeyValue,
@@ -27,7 +27,7 @@ test('3.2 64-bit numbers keep every digit', () => {
   assert.equal(int64('9041998779156735493'), '9041998779156735493')
   assert.equal(int64(5), '5')
   for (const odd of [undefined, null, '', 'x', '1.5', 2 ** 63, {}]) assert.equal(int64(odd as Json), '0')
-  assert.equal(following('9223372036854775806'), '9223372036854775807')
+  assert.equal(nextRevision('9223372036854775806'), '9223372036854775807')
   assert.ok(isNewer('10', '9') && isNewer('2', '1') && !isNewer('9', '10') && !isNewer('7', '7'))
 })
 

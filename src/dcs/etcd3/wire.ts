@@ -45,7 +45,7 @@ export function int64(value: Json | undefined): string {
   return typeof value === 'number' && Number.isSafeInteger(value) ? String(value) : '0'
 }
 
-export function following(revision: string): string {
+export function nextRevision(revision: string): string {
   return (BigInt(revision) + 1n).toString()
 }
 
@@ -95,7 +95,7 @@ export class JsonDocuments {
   #escaped = false
 
   /** The length of the document that has not ended yet. The reader of a stream has to limit it. */
-  get waiting(): number {
+  get pendingLength(): number {
     return this.#text.length
   }
 

@@ -6,8 +6,8 @@ import type { Mirror } from '../tree/mirror.ts'
 import type { Write, WriteOutcome } from '../tree/tree.ts'
 import { isLeaseNotFound } from './errors.ts'
 import type { CallOutcome, Gateway } from './gateway.ts'
-import { put, rangeOfPrefix, readVerdict, transaction } from './kv.ts'
-import { type HeldLease, isBackedBy, type OwnLease } from './lease.ts'
+import { put, rangeOfPrefix, readTransactionResult, transaction } from './kv.ts'
+import { type HeldLease, isKeepAliveConfirmed, type OwnLease } from './lease.ts'
 import { asChange } from './reading.ts'
 import { encode, type Header } from './wire.ts'
 
@@ -59,7 +59,7 @@ export class Writes {
       const outcome = await this.#gateway.call('/kv/deleterange', rangeOfPrefix(this.#prefix), budget, 'persist')
       if (outcome.kind !== 'answer') return toWriteOutcome(failed(outcome))
       const { revision } = outcome.header
-      for (const key of keys) mirror?.written({ key, revision, to: null })
+      for (const key of keys) mirror?.applyOwnWrite({ key, revision, to: null })
       return { kind: 'applied', version: null, lease: null }
     } finally {
       for (const end of ends) end?.()
@@ -92,7 +92,7 @@ export class Writes {
       const outcome = await this.#gateway.call('/kv/txn', transaction(this.#prefix, write, id), budget, effort)
       if (outcome.kind !== 'answer') return failed(outcome)
       const lease = await this.#leaseAfter(write, held, outcome.header, budget)
-      const verdict = readVerdict(outcome)
+      const verdict = readTransactionResult(outcome)
       if (verdict.kind === 'applied') return this.#applied(write, id, lease, verdict.revision)
       const { present } = verdict
       if (outcome.doubtful && (to ? present?.value === to.text && present.lease === id : present === null)) {
@@ -110,14 +110,15 @@ export class Writes {
    */
   async #leaseAfter({ key }: Write, held: HeldLease | null, written: Header, budget: Budget): Promise<Lease | null> {
     if (!held) return null
-    if (key !== KEYS.leader || isBackedBy(held, written)) return { sentAt: held.sentAt, lastsMs: held.lastsMs }
+    if (key !== KEYS.leader || isKeepAliveConfirmed(held, written))
+      return { sentAt: held.sentAt, lastsMs: held.lastsMs }
     const again = await this.#member?.lease.refreshWithMajority(this.#prefix + key, budget)
     return again?.kind === 'held' && again.id === held.id ? { sentAt: again.sentAt, lastsMs: again.lastsMs } : null
   }
 
   #applied({ key, to }: Write, session: string | null, lease: Lease | null, revision: string): WriteOutcome {
     const stored = to && { text: to.text, version: version(revision), session }
-    this.#member?.mirror.written({ key, revision, to: stored })
+    this.#member?.mirror.applyOwnWrite({ key, revision, to: stored })
     return { kind: 'applied', version: stored?.version ?? null, lease }
   }
 }

@@ -58,7 +58,7 @@ export class KnownObjects {
    * Notes an object from a watch or from the answer to a write, unless a newer version of it is known.
    * @param object `null`: it was deleted at that version
    */
-  heard(part: Part, object: KubeObject | null, resourceVersion: string): void {
+  recordIfNewer(part: Part, object: KubeObject | null, resourceVersion: string): void {
     const known = this.#objects.get(part)
     if (!known || isNewer(resourceVersion, known.resourceVersion)) this.#set(part, object, resourceVersion)
   }
@@ -67,14 +67,14 @@ export class KnownObjects {
    * Notes the answer to a read that was sent at `askedAt`. The answer replaces the known object even if it has a lower version, because a restored
    * API server starts with lower versions. The known object stays only if it is newer and this agent has learned of it after `askedAt`.
    */
-  read(part: Part, object: KubeObject | null, askedAt: Instant): void {
+  recordRead(part: Part, object: KubeObject | null, askedAt: Instant): void {
     const known = this.#objects.get(part)
     const resourceVersion = object?.resourceVersion ?? known?.resourceVersion ?? '0'
     if (known && known.at > askedAt && isNewer(known.resourceVersion, resourceVersion)) return
     this.#set(part, object, resourceVersion)
   }
 
-  heardOfPod(pod: KubeObject): void {
+  recordPod(pod: KubeObject): void {
     this.#pods.set(pod.name, pod)
   }
 
@@ -87,7 +87,7 @@ export class KnownObjects {
     return this.#lockUntil
   }
 
-  get isLockOver(): boolean {
+  get isLockExpired(): boolean {
     return this.#lockUntil !== null && this.#lockUntil <= this.#deps.clock.now()
   }
 
@@ -110,7 +110,7 @@ export class KnownObjects {
 
   /** Hides a lock that has expired, and the members whose pods are terminating and that do not lead. */
   visible(keys: Keys): Keys {
-    const leader = this.isLockOver ? undefined : keys.get(KEYS.leader)?.text
+    const leader = this.isLockExpired ? undefined : keys.get(KEYS.leader)?.text
     const own = this.#deps.holder()?.name
     const hidden = [...keys.keys()].filter((key) => {
       if (key === KEYS.leader) return leader === undefined

@@ -6,18 +6,18 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Answer, messageOf, type Request } from '../../kubernetes/gateway.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Lease } from '../../ports/dcs.ts'
-import { holds } from '../tree/one-step.ts'
-import type { Beside, Condition, Write, WriteOutcome } from '../tree/tree.ts'
+import { conditionHolds } from '../tree/one-step.ts'
+import type { Condition, ExtraWrite, Write, WriteOutcome } from '../tree/tree.ts'
 import { isOnlyRenewedSince, lockChanges, REWRITTEN_AFTER } from './lock.ts'
 import {
   type AnnotationChanges,
   annotationsFor,
-  changed,
   isChanged,
   type KubeObject,
   keysOf,
   type Part,
   readObject,
+  withAnnotationChanges,
 } from './objects.ts'
 import type { Parts } from './parts.ts'
 import { labelledAsLeader, removeLeaderLabel } from './stale-labels.ts'
@@ -48,7 +48,7 @@ export class ObjectWriter {
   }
 
   /** @param beside another key on the same object, written in the same step */
-  async write(part: Part, write: Write, budget: Budget, beside?: Beside): Promise<WriteOutcome> {
+  async write(part: Part, write: Write, budget: Budget, beside?: ExtraWrite): Promise<WriteOutcome> {
     const { known, places, clock } = this.#parts
     const { key, to } = write
     let isFresh = false
@@ -67,7 +67,7 @@ export class ObjectWriter {
       const keys = known.keys(part)
       const present = keys.get(key) ?? null
       const isMet = (condition: Condition): boolean =>
-        holds(condition, keys) || isOnlyRenewalSince(write, condition, object)
+        conditionHolds(condition, keys) || isOnlyRenewalSince(write, condition, object)
       if (!write.when.some((conditions) => conditions.every(isMet))) {
         if (isFresh) return { kind: 'not-applied', present, lease: null }
         // The known object may be outdated, so it is read again before the write is refused.
@@ -129,7 +129,7 @@ export class ObjectWriter {
     if (!object && answer.status !== 404) {
       return `${places.nameOf(part)} cannot be read: ${answer.status} ${messageOf(answer.document)}`
     }
-    known.read(part, object, askedAt)
+    known.recordRead(part, object, askedAt)
     return object
   }
 
@@ -141,7 +141,7 @@ export class ObjectWriter {
     budget: Budget,
   ): Promise<Answer> {
     const { gateway, places, known, member } = this.#parts
-    const after = changed(object?.annotations ?? {}, changes)
+    const after = withAnnotationChanges(object?.annotations ?? {}, changes)
     const preview = { name: '', uid: '', resourceVersion: '0', labels: {}, isTerminating: false, annotations: after }
     const keys = known.keysOf(part, preview)
     // The write is announced to the mirror (the agent's watched copy of the keys), so that its own watch event does not wake the HA loop.
@@ -185,10 +185,10 @@ export class ObjectWriter {
   #applied(part: Part, { key, to }: Write, object: KubeObject, lease: Lease | null): WriteOutcome {
     const { known, member } = this.#parts
     if (key === KEYS.leader && to) this.#hasWrittenLock = true
-    known.heard(part, object, object.resourceVersion)
+    known.recordIfNewer(part, object, object.resourceVersion)
     const keys = known.keysOf(part, object)
     for (const one of keysOf(part)) {
-      member?.mirror.written({ key: one, revision: object.resourceVersion, to: keys.get(one) ?? null })
+      member?.mirror.applyOwnWrite({ key: one, revision: object.resourceVersion, to: keys.get(one) ?? null })
     }
     return { kind: 'applied', version: to === null ? null : (keys.get(key)?.version ?? null), lease }
   }

@@ -2,7 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KEYS } from '../../cluster/keys/view.ts'
 import { isHeldBy, lockChanges, lockRecord } from './lock.ts'
-import { type Annotations, annotationsFor, changed, type KubeObject, keysIn, type Part } from './objects.ts'
+import {
+  type Annotations,
+  annotationsFor,
+  type KubeObject,
+  keysIn,
+  type Part,
+  withAnnotationChanges,
+} from './objects.ts'
 import { podLabels } from './pod-labels.ts'
 
 const object = (annotations: Annotations): KubeObject => ({
@@ -41,7 +48,7 @@ test('3.7 a key that is written as annotations is read back with the same conten
     ['config', KEYS.history, '[[1,25165984,"no recovery target specified"]]'],
   ]
   for (const [part, key, text] of table) {
-    const annotations = changed({ other: 'stays' }, annotationsFor(key, text))
+    const annotations = withAnnotationChanges({ other: 'stays' }, annotationsFor(key, text))
     assert.equal(keysIn(part, object(annotations)).get(key)?.text, text)
     assert.equal(annotations['other'], 'stays')
   }
@@ -49,7 +56,7 @@ test('3.7 a key that is written as annotations is read back with the same conten
 
 test("7.2 a lock in a member's name belongs to that member only if the pod with the same UID acquired it", () => {
   const old = { name: 'demo-0', uid: 'old' }
-  const taken = changed({}, lockChanges({}, old, 30_000, 0))
+  const taken = withAnnotationChanges({}, lockChanges({}, old, 30_000, 0))
   assert.deepEqual(taken, {
     leader: 'demo-0',
     ttl: '30',
@@ -60,11 +67,11 @@ test("7.2 a lock in a member's name belongs to that member only if the pod with 
   })
   assert.ok(isHeldBy({ annotations: taken }, old))
   assert.ok(!isHeldBy({ annotations: taken }, { name: 'demo-0', uid: 'new' }))
-  const renewed = changed(taken, lockChanges(taken, old, 30_000, 10_000))
+  const renewed = withAnnotationChanges(taken, lockChanges(taken, old, 30_000, 10_000))
   assert.equal(renewed['acquireTime'], taken['acquireTime'])
   assert.equal(renewed['transitions'], '0')
   assert.notEqual(lockRecord(renewed), lockRecord(taken), 'a sign of life')
-  const next = changed(renewed, lockChanges(renewed, { name: 'demo-1', uid: 'x' }, 30_000, 20_000))
+  const next = withAnnotationChanges(renewed, lockChanges(renewed, { name: 'demo-1', uid: 'x' }, 30_000, 20_000))
   assert.equal(next['transitions'], '1')
   // Another program has taken the lock in this member's name, and left Matriarch's `holder` annotation as it was.
   assert.ok(!isHeldBy({ annotations: { ...taken, acquireTime: '2026' } }, old))
@@ -95,12 +102,12 @@ test("3.7 the labels of a pod depend on its member's state and role, and on whet
 
 test('the timeline that a standby leader has followed is kept on the leader object', () => {
   const status = '{"optime":5,"followed_timeline":3}'
-  const annotations = changed({}, annotationsFor(KEYS.status, status))
+  const annotations = withAnnotationChanges({}, annotationsFor(KEYS.status, status))
   assert.equal(keysIn('leader', object(annotations)).get(KEYS.status)?.text, status)
 })
 
 test('the address of the last leader stays on the leader object when the lock is gone', () => {
   const status = '{"optime":5,"last_leader":{"name":"demo-0","conn_url":"postgres://demo-0/"}}'
-  const annotations = changed({}, annotationsFor(KEYS.status, status))
+  const annotations = withAnnotationChanges({}, annotationsFor(KEYS.status, status))
   assert.equal(keysIn('leader', object(annotations)).get(KEYS.status)?.text, status)
 })

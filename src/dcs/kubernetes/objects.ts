@@ -35,7 +35,7 @@ const KEYS_OF: Readonly<Record<Part, readonly string[]>> = {
   sync: [KEYS.sync],
 }
 /** The groups of keys that one write can check atomically. */
-export const TOGETHER: readonly (readonly string[])[] = Object.values(KEYS_OF)
+export const ATOMIC_KEY_GROUPS: readonly (readonly string[])[] = Object.values(KEYS_OF)
 
 /** @returns `null` for a member's key, which lies on its pod, and for one that Kubernetes has no place for */
 export function partOf(key: string): Part | null {
@@ -133,7 +133,7 @@ export function annotationsFor(key: string, text: string | null): AnnotationChan
   }
 }
 
-export function changed(annotations: Annotations, changes: AnnotationChanges): Annotations {
+export function withAnnotationChanges(annotations: Annotations, changes: AnnotationChanges): Annotations {
   return Object.fromEntries(
     Object.entries({ ...annotations, ...changes }).flatMap(([key, text]) =>
       text === null ? [] : [[key, text] as const],

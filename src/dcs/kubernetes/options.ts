@@ -52,7 +52,7 @@ export function parseKubernetesOptions(section: JsonObject): KubernetesOptionsOu
   const reader = new SectionReader(section, 'kubernetes', POSTGRES_PORT)
   const labels = readLabels(reader, 'labels', section['labels'])
   if (Object.keys(labels).length === 0 && reader.problems.length === 0) {
-    reader.complain(
+    reader.addProblem(
       'labels',
       'is missing: a map of labels that all pods of the cluster have, such as {application: patroni}',
     )
@@ -83,18 +83,18 @@ export function parseKubernetesOptions(section: JsonObject): KubernetesOptionsOu
 function readLabels(reader: SectionReader, key: string, value: Json | undefined): Labels {
   if (!isTruthy(value)) return {}
   if (isObject(value)) return Object.fromEntries(Object.entries(value).map(([name, text]) => [name, textForm(text)]))
-  reader.complain(key, `${textForm(value)} is not a map of labels`)
+  reader.addProblem(key, `${textForm(value)} is not a map of labels`)
   return {}
 }
 
 function readPorts(reader: SectionReader, value: Json | undefined): readonly EndpointPort[] {
   const list: readonly Json[] = Array.isArray(value) ? (value as readonly Json[]) : []
-  if (isTruthy(value) && !Array.isArray(value)) reader.complain('ports', 'is not a list of {name, port}')
+  if (isTruthy(value) && !Array.isArray(value)) reader.addProblem('ports', 'is not a list of {name, port}')
   const ports = list.flatMap((item) => {
     const entry = isObject(item) ? item : {}
     const port = entry['port'] === undefined ? POSTGRES_PORT : parseInteger(entry['port'])
     if (!isObject(item) || port === undefined || port < 1 || port > 65_535) {
-      reader.complain('ports', `${textForm(item)} is not of the form {name: postgresql, port: 5432}`)
+      reader.addProblem('ports', `${textForm(item)} is not of the form {name: postgresql, port: 5432}`)
       return []
     }
     const optional = (key: 'name' | 'protocol') => (isTruthy(entry[key]) ? { [key]: textForm(entry[key]) } : {})
@@ -109,7 +109,7 @@ function readCodes(reader: SectionReader, value: Json | undefined): readonly num
   return items.flatMap((item) => {
     const code = parseInteger(item.trim())
     if (code !== undefined && code >= 400 && code <= 599) return [code]
-    reader.complain('retriable_http_codes', `'${item}' is not a status between 400 and 599`)
+    reader.addProblem('retriable_http_codes', `'${item}' is not a status between 400 and 599`)
     return []
   })
 }

@@ -5,11 +5,11 @@ import type { Log } from '../../ports/log.ts'
 import type { Holder } from './lock.ts'
 import { type KubeObject, readObject } from './objects.ts'
 import type { KubernetesOptions } from './options.ts'
-import type { Places } from './places.ts'
+import type { ClusterObjectNames } from './places.ts'
 
 interface Deps {
   readonly gateway: Gateway
-  readonly places: Places
+  readonly places: ClusterObjectNames
   readonly log: Log
   readonly clock: Pick<Clock, 'wallMs'>
   readonly name: string

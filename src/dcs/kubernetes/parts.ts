@@ -1,9 +1,9 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import { Gateway as HttpGateway, NOWHERE } from '../../http/gateway.ts'
+import { Gateway as HttpGateway, NO_ACCESS } from '../../http/gateway.ts'
 import { Connection } from '../../kubernetes/connection.ts'
 import { type Environment, readApiServer } from '../../kubernetes/credentials.ts'
-import { Gateway, meaningOf } from '../../kubernetes/gateway.ts'
+import { classifyKubernetesAnswer, Gateway } from '../../kubernetes/gateway.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { DcsTiming, StoreEvent } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
@@ -12,7 +12,7 @@ import type { StoreDeps, StoreIdentity } from '../tree/store.ts'
 import { KnownObjects } from './known-objects.ts'
 import { type KubernetesOptions, parseKubernetesOptions } from './options.ts'
 import { OwnPod } from './own-pod.ts'
-import { Places } from './places.ts'
+import { ClusterObjectNames } from './places.ts'
 import { ObjectSource } from './source.ts'
 
 /** The components of the Kubernetes adapter. */
@@ -24,7 +24,7 @@ export interface Parts {
   readonly options: KubernetesOptions
   readonly gateway: Gateway
   readonly connection: Connection
-  readonly places: Places
+  readonly places: ClusterObjectNames
   readonly known: KnownObjects
   readonly source: ObjectSource
   /** The components that only a member has; `null` for a client such as `matriarchctl`. */
@@ -62,13 +62,13 @@ export function assemble(
     bypass: options.bypassService && mode === 'member',
     closing: closing.signal,
   })
-  const http = new HttpGateway(NOWHERE, {
+  const http = new HttpGateway(NO_ACCESS, {
     ...common,
     random,
     meaning: (answer) => {
       // The token may have been replaced, so the next request reads the credentials again.
-      if (answer.status === 401) connection.doubt()
-      return meaningOf(answer, reloadable.retriable)
+      if (answer.status === 401) connection.invalidateCredentials()
+      return classifyKubernetesAnswer(answer, reloadable.retriable)
     },
     refresh: async (budget) => {
       const access = await connection.access(budget)
@@ -76,10 +76,10 @@ export function assemble(
       http.access = access
       return null
     },
-    failedHard: () => mirror?.drop('the DCS does not answer'),
+    onAllEndpointsFailed: () => mirror?.drop('the DCS does not answer'),
   })
   const gateway = new Gateway(http)
-  const places = new Places(options, scope, group)
+  const places = new ClusterObjectNames(options, scope, group)
   const pod = mode === 'member' ? new OwnPod({ gateway, places, log, clock, name, options }) : null
   const lockEnd = new LockExpiryTimer(clock, closing.signal, () => notify.listener('leader'))
   const known = new KnownObjects({
@@ -95,7 +95,7 @@ export function assemble(
     const made = groups.get(number)
     if (made) return made
     const others = new KnownObjects({ ...common, holder: () => null, lockSeen: () => {} })
-    const at = new Places(options, scope, number)
+    const at = new ClusterObjectNames(options, scope, number)
     const group = { known: others, source: new ObjectSource({ ...common, gateway, places: at, known: others }) }
     groups.set(number, group)
     return group
@@ -103,7 +103,7 @@ export function assemble(
   const reload = (section: JsonObject): void => {
     const parsed = parseKubernetesOptions(section)
     if (parsed.kind === 'options') reloadable.retriable = parsed.options.retriable
-    connection.doubt()
+    connection.invalidateCredentials()
   }
   const rest = {
     name,

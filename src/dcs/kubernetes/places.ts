@@ -5,7 +5,7 @@ import type { KubernetesOptions, Labels } from './options.ts'
  * With Kubernetes as the DCS, a cluster's keys are annotations of a few ConfigMaps or Endpoints, called parts. This class gives the names, API paths
  * and labels of those objects (spec dcs.md 3.7). It is pure.
  */
-export class Places {
+export class ClusterObjectNames {
   readonly parts = PARTS
   /** The labels of every object that the agent writes. */
   readonly labels: Labels

@@ -6,15 +6,15 @@ import { type Gateway, messageOf, type Request } from '../../kubernetes/gateway.
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Change, Listing } from '../tree/cache.ts'
-import { DROPPED, type RoundEnd, type Sink, type Source, trouble } from '../tree/mirror.ts'
+import { type Sink, type Source, WATCH_DROPPED, type WatchEnd, watchFailure } from '../tree/mirror.ts'
 import { isNewer } from '../tree/revision.ts'
 import type { KnownObjects } from './known-objects.ts'
 import { type KubeObject, keysOf, type Part, readObject } from './objects.ts'
-import { groupOf, type Places } from './places.ts'
+import { type ClusterObjectNames, groupOf } from './places.ts'
 
 interface Deps {
   readonly gateway: Gateway
-  readonly places: Places
+  readonly places: ClusterObjectNames
   readonly known: KnownObjects
   readonly clock: Clock
   readonly timing: () => DcsTiming
@@ -50,11 +50,11 @@ export class ObjectSource implements Source {
     const changes: Change[] = []
     for (const part of places.parts) {
       const object = objects.items.find(({ name }) => name === places.nameOf(part)) ?? null
-      known.read(part, object, askedAt)
+      known.recordRead(part, object, askedAt)
       if (object) changes.push(...this.#changesOf(part, object).filter(({ to }) => to !== null))
     }
     for (const pod of pods.items) {
-      known.heardOfPod(pod)
+      known.recordPod(pod)
       changes.push(...podChange(pod).filter(({ to }) => to !== null))
     }
     // The objects and the pods were listed at two revisions, and only up to the older one is everything known. The watch starts there, and reports
@@ -64,7 +64,7 @@ export class ObjectSource implements Source {
   }
 
   /** Watches both collections from `revision` on, and passes the changes to `sink`. Returns the reason once either watch has ended. */
-  async follow(revision: string, sink: Sink, signal: AbortSignal): Promise<RoundEnd> {
+  async follow(revision: string, sink: Sink, signal: AbortSignal): Promise<WatchEnd> {
     const watches = new AbortController()
     const end = (): void => watches.abort()
     signal.addEventListener('abort', end, { once: true })
@@ -73,13 +73,13 @@ export class ObjectSource implements Source {
         (['objects', 'pods'] as const).map((collection) => this.#open(collection, revision, watches.signal)),
       )
       const [objects, pods] = streams
-      if (signal.aborted || objects === undefined || pods === undefined) return DROPPED
-      if (typeof objects === 'string') return trouble(objects)
-      if (typeof pods === 'string') return trouble(pods)
+      if (signal.aborted || objects === undefined || pods === undefined) return WATCH_DROPPED
+      if (typeof objects === 'string') return watchFailure(objects)
+      if (typeof pods === 'string') return watchFailure(pods)
       sink.began()
       const onEvent = (collection: Collection) => (event: Json) => this.#passOnEvent(collection, event, revision, sink)
       const ended = await Promise.race([readLines(objects, onEvent('objects')), readLines(pods, onEvent('pods'))])
-      return signal.aborted ? DROPPED : ended
+      return signal.aborted ? WATCH_DROPPED : ended
     } finally {
       signal.removeEventListener('abort', end)
       watches.abort()
@@ -125,22 +125,22 @@ export class ObjectSource implements Source {
   }
 
   /** Passes one watch event on to `sink`. @returns why the watch is over, if it is */
-  #passOnEvent(collection: Collection, event: Json, revision: string, sink: Sink): RoundEnd | null {
+  #passOnEvent(collection: Collection, event: Json, revision: string, sink: Sink): WatchEnd | null {
     const { known, places } = this.#deps
     const { type, object: given } = isObject(event) ? event : {}
     if (type === 'BOOKMARK') return null
     const object = type === 'ERROR' ? null : readObject(given)
-    if (!object) return trouble(`the watch of ${collection} ended: ${messageOf(given) || 'an event that is none'}`)
+    if (!object) return watchFailure(`the watch of ${collection} ended: ${messageOf(given) || 'an event that is none'}`)
     const isGone = type === 'DELETED'
     if (collection === 'pods') {
       if (isGone) known.forgetPod(object.name)
-      else known.heardOfPod(object)
+      else known.recordPod(object)
       sink.changed(podChange(isGone ? { ...object, annotations: {} } : object), revision)
       return null
     }
     const part = places.partNamed(object.name)
     if (part === null) return null
-    known.heard(part, isGone ? null : object, object.resourceVersion)
+    known.recordIfNewer(part, isGone ? null : object, object.resourceVersion)
     sink.changed(this.#changesOf(part, isGone ? { ...object, annotations: {} } : object, isGone), revision)
     return null
   }
@@ -162,7 +162,7 @@ export function podChange({ name, annotations, resourceVersion }: KubeObject): r
   return [{ key: `${KEYS.members}${name}`, revision: resourceVersion, to }]
 }
 
-async function readLines(stream: HttpStream, onEvent: (event: Json) => RoundEnd | null): Promise<RoundEnd> {
+async function readLines(stream: HttpStream, onEvent: (event: Json) => WatchEnd | null): Promise<WatchEnd> {
   let rest = ''
   for await (const chunk of stream.chunks) {
     const lines = `${rest}${chunk}`.split('\n')
@@ -171,7 +171,7 @@ async function readLines(stream: HttpStream, onEvent: (event: Json) => RoundEnd 
       const end = line.trim() === '' ? null : onEvent(parseJson(line) ?? null)
       if (end) return end
     }
-    if (rest.length > LONGEST_EVENT) return trouble('an event of the watch is too long')
+    if (rest.length > LONGEST_EVENT) return watchFailure('an event of the watch is too long')
   }
   return { reason: 'the server ended the watch', expected: true }
 }

@@ -7,24 +7,24 @@ import type { Budget } from '../../ports/clock.ts'
 import type { DcsTiming, StoreEvent, StoreOutcome } from '../../ports/dcs.ts'
 import type { Listing } from '../tree/cache.ts'
 import type { StartOutcome } from '../tree/store.ts'
-import type { Beside, Held, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
+import type { ExtraWrite, HeldKey, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
 import { waitForStore } from '../tree/waiting.ts'
 import { ObjectWriter } from './object-writer.ts'
-import { isChanged, type Part, partOf, readObject, TOGETHER } from './objects.ts'
+import { ATOMIC_KEY_GROUPS, isChanged, type Part, partOf, readObject } from './objects.ts'
 import type { Parts } from './parts.ts'
 import { podLabels } from './pod-labels.ts'
 import { podChange } from './source.ts'
 
 /**
  * The DCS adapter for Kubernetes (spec dcs.md 3.7). A member key is an annotation of its pod. The other keys are annotations of four Endpoints or
- * ConfigMaps, each called a `Part`. Kubernetes expires nothing, so a lock that was not renewed in time (`known.isLockOver`) is only hidden from the
+ * ConfigMaps, each called a `Part`. Kubernetes expires nothing, so a lock that was not renewed in time (`known.isLockExpired`) is only hidden from the
  * keys that this class returns.
  *
  * `#parts` has the adapter's components. `known` is the last seen state of each object. `member` is `null` for a client such as `matriarchctl`. For
  * an agent it has its pod, and the `mirror`, a cache of the keys that a watch keeps current.
  */
 export class KubernetesTree implements Tree {
-  readonly atomic = TOGETHER
+  readonly atomic = ATOMIC_KEY_GROUPS
   readonly separatesNamesakes = true
   readonly #parts: Parts
   readonly #writer: ObjectWriter
@@ -42,7 +42,7 @@ export class KubernetesTree implements Tree {
     const { member, known } = this.#parts
     if (!member?.mirror.ready) return null
     const { keys } = member.mirror.cache
-    const isOver = known.isLockOver
+    const isOver = known.isLockExpired
     if (this.#lastCopy?.keys !== keys || this.#lastCopy.isOver !== isOver) {
       this.#lastCopy = { keys, isOver, visible: known.visible(keys) }
     }
@@ -80,11 +80,11 @@ export class KubernetesTree implements Tree {
     const { mirror } = member
     const isCurrent = () => mirror.whenCurrent(budget, timing.now.ttlMs)
     if (!(await isCurrent())) return { kind: 'unknown', reason: mirror.trouble }
-    if (known.isLockOver && known.get('leader')) {
+    if (known.isLockExpired && known.get('leader')) {
       // A silent watch looks like a leader that has stopped renewing. Only a read from the API server tells them apart.
       const object = await this.#writer.readAgain('leader', budget)
       if (typeof object === 'string') return { kind: 'unknown', reason: object }
-      if (!known.isLockOver) {
+      if (!known.isLockExpired) {
         mirror.drop('it has missed a renewal')
         if (!(await isCurrent())) return { kind: 'unknown', reason: mirror.trouble }
       }
@@ -129,7 +129,7 @@ export class KubernetesTree implements Tree {
   }
 
   /** Renews a key that this member holds. `beside` is a second key to write in the same request. `not-held` makes the caller write the key anew. */
-  async keep({ key, text }: Held, budget: Budget, beside?: Beside): Promise<KeepOutcome> {
+  async prolong({ key, text }: HeldKey, budget: Budget, beside?: ExtraWrite): Promise<KeepOutcome> {
     const { clock, timing, known, name, options } = this.#parts
     if (key !== KEYS.leader) {
       // A member key does not expire. But the pod must be written if its labels are wrong, because someone changed them or the lock has moved.
@@ -147,7 +147,7 @@ export class KubernetesTree implements Tree {
     )
     if (outcome.kind === 'forbidden' && beside) {
       // The key `beside` may be too large. The renewal matters more, so it is repeated without that key.
-      const kept = await this.keep({ key, text, session: null, always: true }, budget)
+      const kept = await this.prolong({ key, text, session: null, always: true }, budget)
       const trouble = `The lock is renewed without the key ${beside.key}: ${outcome.reason}`
       if (kept.kind === 'kept' && trouble !== this.#lastRefusalLogged) this.#parts.log.warning(trouble)
       this.#lastRefusalLogged = trouble
@@ -184,7 +184,7 @@ export class KubernetesTree implements Tree {
         }
       }
       const askedAt = this.#parts.clock.now()
-      for (const part of places.parts) known.read(part, null, askedAt)
+      for (const part of places.parts) known.recordRead(part, null, askedAt)
       await mirror?.refresh(budget)
       return { kind: 'applied', version: null, lease: null }
     } finally {
@@ -238,8 +238,8 @@ export class KubernetesTree implements Tree {
       const reason = `the pod cannot be written: ${answer.status} ${messageOf(answer.document)}`
       return { kind: answer.status === 200 || answer.doubtful ? 'unknown' : 'forbidden', reason }
     }
-    known.heardOfPod(pod)
-    for (const change of podChange(pod)) member?.mirror.written(change)
+    known.recordPod(pod)
+    for (const change of podChange(pod)) member?.mirror.applyOwnWrite(change)
     return {
       kind: 'applied',
       version: text === null ? null : version(pod.resourceVersion),

@@ -16,7 +16,7 @@ import { START_PAUSE_MS, type StartOutcome, type StoreDeps } from '../tree/store
 import type { RaftOptions } from './options.ts'
 
 /** The copy of the keys that a member has. */
-export interface LocalKeys extends Pick<RaftNode, 'isLogLate' | 'readDespiteLog'> {
+export interface LocalKeys extends Pick<RaftNode, 'isLogWriteSlow' | 'readDespiteSlowDisk'> {
   /** The index of the last log entry in the copy. */
   readonly index: number
   get(key: string): KeyValue | null
@@ -25,7 +25,7 @@ export interface LocalKeys extends Pick<RaftNode, 'isLogLate' | 'readDespiteLog'
   whenCurrent(budget: Budget): Promise<string | null>
   onChange(listener: ChangeListener): () => void
   /** Calls back when there is a Raft leader after there was none. */
-  onReturn(listener: () => void): () => void
+  onLeaderRegained(listener: () => void): () => void
 }
 
 /** What the Raft adapter runs on: a member of the group, or a client of it. */
@@ -63,7 +63,7 @@ export class MemberBackend implements Backend {
   get group(): RaftGroup | null {
     if (!this.#node) return null
     // `arrival` says whether this member has joined the group, or else why it still waits.
-    const { membership, arrival } = this.#node
+    const { membership, joinProgress: arrival } = this.#node
     const configured = [...new Set([membership.self, ...this.#options.partners])]
     return { ...membership, configured, ...(arrival.kind === 'arrived' ? {} : { waiting: arrival.reason }) }
   }
@@ -82,7 +82,7 @@ export class MemberBackend implements Backend {
         ...this.#deps,
         onOutsiders: (addresses) => this.#reportOutsiders(addresses),
         onStorage: (problem) => {
-          const effect = `it can neither vote nor ${this.#node?.isLogLate ? 'take' : 'hold'} the lock`
+          const effect = `it can neither vote nor ${this.#node?.isLogWriteSlow ? 'take' : 'hold'} the lock`
           this.#deps.problems?.report('raft_storage', problem && `${effect}, its Raft log fails: ${problem}`)
         },
       },
@@ -91,7 +91,7 @@ export class MemberBackend implements Backend {
     const { node } = started
     this.#node = node
     for (let waitedMs = 0; ; waitedMs += PAUSE_MS) {
-      const { arrival, failure } = node
+      const { joinProgress: arrival, failure } = node
       if (failure !== null) return { kind: 'fatal', text: failure }
       if (arrival.kind === 'arrived') return { kind: 'ready', undo: () => this.#leaveAfterRefusedStart(node) }
       if (waitedMs === START_PAUSE_MS || (waitedMs > 0 && waitedMs % LOG_AGAIN_MS === 0))
@@ -147,15 +147,15 @@ export function localKeys(node: RaftNode): LocalKeys {
     get index() {
       return node.replica.kvs.index
     },
-    get isLogLate() {
-      return node.isLogLate
+    get isLogWriteSlow() {
+      return node.isLogWriteSlow
     },
-    readDespiteLog: (prefix, budget) => node.readDespiteLog(prefix, budget),
+    readDespiteSlowDisk: (prefix, budget) => node.readDespiteSlowDisk(prefix, budget),
     get: (key) => node.replica.kvs.get(key),
     withPrefix: (prefix) => node.replica.kvs.withPrefix(prefix),
     whenCurrent: (budget) => node.whenCurrent(budget),
     onChange: (listener) => node.onChange(listener),
-    onReturn: (listener) =>
+    onLeaderRegained: (listener) =>
       node.onLeader((leader) => {
         if (leader !== null) listener()
       }),

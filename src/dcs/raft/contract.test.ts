@@ -41,11 +41,11 @@ describe('raft', () => {
       assert.equal(started.kind, 'started', JSON.stringify(started))
       if (started.kind === 'started') nodes.push(started.node)
     }
-    for (let i = 0; i < 200 && !nodes.every(({ arrival }) => arrival.kind === 'arrived'); i += 1) {
+    for (let i = 0; i < 200 && !nodes.every(({ joinProgress: arrival }) => arrival.kind === 'arrived'); i += 1) {
       await systemClock.sleep(50, budget(1000).signal)
     }
     assert.deepEqual(
-      nodes.map(({ arrival }) => arrival.kind),
+      nodes.map(({ joinProgress: arrival }) => arrival.kind),
       ['arrived', 'arrived', 'arrived'],
       deps.log.lines.join('\n'),
     )

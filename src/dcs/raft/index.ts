@@ -14,7 +14,7 @@ export function createRaft(options: RaftOptions, identity: StoreIdentity, deps: 
     raftGroup: () => backend.group ?? null,
     ...(backend instanceof MemberBackend && {
       sendToWitness: witnessSender(backend),
-      handOnRaft: () => backend.node.handOn(),
+      transferRaftLeadership: () => backend.node.transferLeadership(),
     }),
   })
 }

@@ -29,7 +29,7 @@ async function member() {
     withPrefix: () => [{ key: '/c/leader', value: 'n2', version: group.applied, lease: null }],
     get: () => null,
     onChange: () => () => {},
-    onReturn: () => () => {},
+    onLeaderRegained: () => () => {},
   }
   const backend = { start: async () => ({ kind: 'ready' }), access: { submit }, local } as unknown as Backend
   const identity = { name: 'n1', prefix: '/c/', mode: 'member', timing: { ttlMs: 30_000, loopWaitMs: 10_000 } }
@@ -40,7 +40,7 @@ async function member() {
   await tree.start(budget.signal)
   return {
     group,
-    renew: () => tree.keep({ key: 'leader', text: 'n1', session: tree.session, always: true }, budget),
+    renew: () => tree.prolong({ key: 'leader', text: 'n1', session: tree.session, always: true }, budget),
     publish: () =>
       tree.write({ key: 'members/n1', to: { text: '{}', onSession: true }, when: [[]], effort: 'once' }, budget),
     release: () => tree.write({ key: 'leader', to: null, when: [[]], effort: 'once' }, budget),

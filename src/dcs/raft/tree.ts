@@ -8,7 +8,7 @@ import type { Branch, Change, Condition as LogCondition } from '../../raft/kv/co
 import type { KeyChange, KeyValue } from '../../raft/kv/history.ts'
 import { eventOf } from '../tree/events.ts'
 import type { StartOutcome, StoreDeps, StoreIdentity } from '../tree/store.ts'
-import type { Condition, Held, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
+import type { Condition, HeldKey, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
 import type { Backend, LocalKeys } from './backend.ts'
 
 const ALL_EVENTS: readonly StoreEvent[] = ['leader', 'config', 'failover', 'status', 'sync', 'members', 'initialize']
@@ -48,7 +48,7 @@ export class RaftTree implements Tree {
 
   get copy(): Keys | null {
     const { local } = this.#backend
-    return !local || local.isLogLate || local.index < this.#lastWriteIndex ? null : this.#keysIn(local)
+    return !local || local.isLogWriteSlow || local.index < this.#lastWriteIndex ? null : this.#keysIn(local)
   }
 
   #keysIn(local: LocalKeys): Keys {
@@ -71,7 +71,7 @@ export class RaftTree implements Tree {
     this.#lease = `${name}/${Math.floor(this.#deps.random.next() * 2 ** 48).toString(16)}`
     this.#unsubscribe = [
       local.onChange((changes) => this.#onChange(changes)),
-      local.onReturn(() => this.#listener('connection')),
+      local.onLeaderRegained(() => this.#listener('connection')),
     ]
     return started
   }
@@ -81,7 +81,7 @@ export class RaftTree implements Tree {
     if (!local) return this.readAll(budget)
     const written = this.#lastWriteIndex
     if (this.#hasLockIn(local)) {
-      const read = await local.readDespiteLog(this.#identity.prefix, budget)
+      const read = await local.readDespiteSlowDisk(this.#identity.prefix, budget)
       if (read.kind !== 'current') return read.kind === 'keys' ? { kind: 'done', value: this.#asKeys(read.keys) } : read
     } else {
       const trouble = await local.whenCurrent(budget)
@@ -124,7 +124,7 @@ export class RaftTree implements Tree {
    * Renews this member's lease for the leader key or the member key, if the key still has this text. Unless `always` is set, a recent renewal is
    * reused.
    */
-  async keep({ key, text, session, always }: Held, budget: Budget): Promise<KeepOutcome> {
+  async prolong({ key, text, session, always }: HeldKey, budget: Budget): Promise<KeepOutcome> {
     const lease = this.#lease
     if (lease === null) return { kind: 'not-held' }
     // The leader key of an earlier agent is written anew instead of being bound to this lease. Binding would keep its version, and in fast

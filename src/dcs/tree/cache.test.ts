@@ -13,9 +13,9 @@ const put = (key: string, text: string, revision: number, session: string | null
 const gone = (key: string, revision: number): Change => ({ key, revision: String(revision), to: null })
 
 function list(cache: Cache, keys: readonly Change[], revision: number): Change[] {
-  const news = cache.newsIn({ revision: String(revision), keys })
-  for (const change of news) cache.correct(change)
-  cache.reached(String(revision))
+  const news = cache.changesIn({ revision: String(revision), keys })
+  for (const change of news) cache.applyUnchecked(change)
+  cache.advanceTo(String(revision))
   return news
 }
 
@@ -36,7 +36,7 @@ test('a late answer to a write does not bring a deleted key back', () => {
   cache.apply(put('sync', 'x', 6))
   cache.apply(gone('sync', 7))
   assert.equal(cache.apply(put('sync', 'x', 6)), undefined)
-  cache.reached('7')
+  cache.advanceTo('7')
   assert.equal(cache.get('sync'), null)
 })
 
@@ -93,7 +93,7 @@ test('property: however watch events and answers to writes are interleaved, each
           if (early && echo % 2 === 0) cache.apply(early)
         }
         cache.apply(change)
-        cache.reached(String(i + 1))
+        cache.advanceTo(String(i + 1))
         const late = log[i - ((echoes[i] ?? 0) % (i + 1))]
         if (late) cache.apply(late)
       }

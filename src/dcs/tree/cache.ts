@@ -44,7 +44,7 @@ export class Cache {
    * Returns the changes that a complete listing shows and the cache lacks. The listing overrules everything except this agent's own later writes. A
    * listing with an older revision than the cache's means that the DCS was restored from a backup, and the cached revisions are then forgotten.
    */
-  newsIn({ revision, keys }: Listing): Change[] {
+  changesIn({ revision, keys }: Listing): Change[] {
     if (isNewer(this.revision, revision)) this.forgetRevisions()
     const listed = new Set(keys.map(({ key }) => key))
     const gone = [...this.#keys.keys()].filter((key) => !listed.has(key))
@@ -54,15 +54,15 @@ export class Cache {
     })
   }
 
-  /** Applies a change that `newsIn` has returned, without checking its revision. @returns the key as it was before */
-  correct(change: Change): StoredValue | null {
+  /** Applies a change that `changesIn` has returned, without checking its revision. @returns the key as it was before */
+  applyUnchecked(change: Change): StoredValue | null {
     const before = this.get(change.key)
     this.#apply(change)
     return before
   }
 
   /** Notes that all changes up to `revision` have been applied. */
-  reached(revision: string): void {
+  advanceTo(revision: string): void {
     this.revision = newest(this.revision, revision)
   }
 
@@ -70,7 +70,7 @@ export class Cache {
   apply(change: Change): StoredValue | null | undefined {
     if (!isNewer(change.revision, this.#knownRevision(change.key))) return undefined
     if (change.to === null && !this.#keys.has(change.key)) return undefined
-    return this.correct(change)
+    return this.applyUnchecked(change)
   }
 
   /** The DCS was replaced, so no known version can be compared with one of the new DCS. */

@@ -4,7 +4,7 @@ import { budget, LogBook } from '../../../test/support/real.ts'
 import { type StoredValue, type Version, version } from '../../cluster/keys/stored.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Lease } from '../../ports/dcs.ts'
-import { holds } from './one-step.ts'
+import { conditionHolds } from './one-step.ts'
 import type { KeepOutcome, Keys, Tree, Write, WriteOutcome } from './tree.ts'
 import { TreeDcs } from './tree-dcs.ts'
 
@@ -34,7 +34,7 @@ class OneKeyTree implements Tree {
       when.flat().every((condition) => condition.key === key),
       'one key at a time',
     )
-    if (!when.some((conditions) => conditions.every((condition) => holds(condition, this.keys)))) {
+    if (!when.some((conditions) => conditions.every((condition) => conditionHolds(condition, this.keys)))) {
       return { kind: 'not-applied', present: this.keys.get(key) ?? null, lease: LEASE }
     }
     const made = to ? this.put(key, to.text, to.onSession ? this.session : null) : null
@@ -51,7 +51,7 @@ class OneKeyTree implements Tree {
     return this.faults.shift() === 'silent' ? { kind: 'unknown', reason: 'no answer' } : this.read()
   }
 
-  async keep(): Promise<KeepOutcome> {
+  async prolong(): Promise<KeepOutcome> {
     return { kind: 'kept', lease: LEASE }
   }
 

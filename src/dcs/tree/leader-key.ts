@@ -1,11 +1,11 @@
 import type { Version } from '../../cluster/keys/stored.ts'
 import { type ClusterView, KEYS } from '../../cluster/keys/view.ts'
 import type { Budget } from '../../ports/clock.ts'
-import { DONE, type ElectionBasis, keysAsRead, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
+import { DONE, type ElectionBasis, expectedKeyVersions, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
-import { asRead, holds, split } from './one-step.ts'
+import { conditionHolds, splitConditions, unchangedSince } from './one-step.ts'
 import { checkedWrite } from './refusal.ts'
-import type { Beside, Condition, Tree, Write, WriteOutcome } from './tree.ts'
+import type { Condition, ExtraWrite, Tree, Write, WriteOutcome } from './tree.ts'
 
 const LEADER = KEYS.leader
 const ABSENT: Condition = { kind: 'absent', key: LEADER }
@@ -42,9 +42,9 @@ export class LeaderKey {
 
   /** Creates the leader key if it is absent, and if the keys on which the election was decided (`basis`) have not changed since. */
   async acquire(budget: Budget, basis: ElectionBasis = {}): Promise<StoreOutcome<Lease>> {
-    const unchanged = keysAsRead(basis).map(([key, seen]) => asRead(key, seen))
-    // The DCS can check the conditions `within` atomically with the write. `prove` checks those `beyond` afterwards.
-    const { within, beyond } = split(this.#tree.atomic, LEADER, unchanged)
+    const unchanged = expectedKeyVersions(basis).map(([key, seen]) => unchangedSince(key, seen))
+    // The DCS can check the conditions `within` atomically with the write. `verifyElectionBasis` checks those `beyond` afterwards.
+    const { within, beyond } = splitConditions(this.#tree.atomic, LEADER, unchanged)
     this.#uncheckedConditions = beyond.length > 0 ? beyond : null
     const outcome = await this.#write([[ABSENT, ...within]], budget)
     // The key is this member's even if an attempt whose answer was lost has created it, in this operation or an earlier one.
@@ -68,10 +68,10 @@ export class LeaderKey {
    * @param mayCreate whether a leader key that has expired may be created again
    * @param beside another write that the DCS may carry out together with the renewal
    */
-  async renew(view: ClusterView, budget: Budget, mayCreate = true, beside?: Beside): Promise<StoreOutcome<Lease>> {
+  async renew(view: ClusterView, budget: Budget, mayCreate = true, beside?: ExtraWrite): Promise<StoreOutcome<Lease>> {
     const text = this.#name
     const session = view.leader?.name === text ? view.leader.session : null
-    const kept = await this.#tree.keep({ key: LEADER, text, session, always: true }, budget, beside)
+    const kept = await this.#tree.prolong({ key: LEADER, text, session, always: true }, budget, beside)
     // A denied permission or an error of the DCS does not say which member has the lock.
     if (kept.kind === 'forbidden' || kept.kind === 'unknown') return { kind: 'unknown', reason: kept.reason }
     if (kept.kind === 'kept') return { kind: 'done', value: kept.lease }
@@ -91,7 +91,7 @@ export class LeaderKey {
     this.#uncheckedConditions = null
     let seen: Version | null = this.#tree.copy?.get(LEADER)?.version ?? null
     for (let round = 1; ; round += 1) {
-      const outcome = await this.#write([[asRead(LEADER, seen)]], budget)
+      const outcome = await this.#write([[unchangedSince(LEADER, seen)]], budget)
       if (outcome.kind !== 'not-applied') return asLease(outcome, 'refused')
       const lease = this.#leaseOfOwn(outcome)
       if (lease) return { kind: 'done', value: lease }
@@ -124,7 +124,7 @@ export class LeaderKey {
 
   /** Deletes another member's leader key in fast failover, unless that member has rewritten it since it announced `version`. */
   async revoke(leader: string, version: Version, budget: Budget): Promise<StoreOutcome> {
-    const when: Write['when'] = [[{ kind: 'text', key: LEADER, text: leader }, asRead(LEADER, version)]]
+    const when: Write['when'] = [[{ kind: 'text', key: LEADER, text: leader }, unchangedSince(LEADER, version)]]
     const outcome = await checkedWrite(
       this.#tree,
       { key: LEADER, to: null, when, effort: 'once', strictVersion: true },
@@ -173,7 +173,7 @@ export class LeaderKey {
    * Checks the conditions of the election after the lock was taken, for a DCS that cannot do both in one step. No other member can become
    * the leader now. If a condition no longer holds, the lock is released before it was used.
    */
-  async prove(budget: Budget): Promise<StoreOutcome> {
+  async verifyElectionBasis(budget: Budget): Promise<StoreOutcome> {
     const conditions = this.#uncheckedConditions
     if (conditions === null) return DONE
     const read = await this.#tree.readAll(
@@ -181,7 +181,7 @@ export class LeaderKey {
       conditions.map(({ key }) => key),
     )
     if (read.kind !== 'done') return read
-    if (conditions.every((condition) => holds(condition, read.value))) {
+    if (conditions.every((condition) => conditionHolds(condition, read.value))) {
       this.#uncheckedConditions = null
       return DONE
     }
@@ -195,7 +195,7 @@ export class LeaderKey {
   }
 
   async #leaseIfVerified(lease: Lease, budget: Budget): Promise<StoreOutcome<Lease>> {
-    const proof = await this.prove(budget)
+    const proof = await this.verifyElectionBasis(budget)
     return proof.kind === 'done' ? { kind: 'done', value: lease } : proof
   }
 

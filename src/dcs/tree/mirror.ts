@@ -15,7 +15,7 @@ export interface Source {
   /** Lists all keys of the cluster, at least as new as this call. A string says why that has failed. */
   list(budget: Budget): Promise<Listing | string>
   /** Reports the changes after `revision`, until the signal or an error ends it. */
-  follow(revision: string, sink: Sink, signal: AbortSignal): Promise<RoundEnd>
+  follow(revision: string, sink: Sink, signal: AbortSignal): Promise<WatchEnd>
 }
 
 /** Receives what a `Source` sees in one watch. */
@@ -33,15 +33,15 @@ export interface Sink {
 }
 
 /** Why a watch has ended. `expected`: nothing is wrong with the server, so the next watch begins at once. */
-export interface RoundEnd {
+export interface WatchEnd {
   readonly reason: string
   readonly expected: boolean
 }
 
 /** The agent itself has ended the watch. */
-export const DROPPED: RoundEnd = { reason: 'dropped', expected: true }
+export const WATCH_DROPPED: WatchEnd = { reason: 'dropped', expected: true }
 
-export function trouble(reason: string): RoundEnd {
+export function watchFailure(reason: string): WatchEnd {
   return { reason, expected: false }
 }
 
@@ -120,18 +120,18 @@ export class Mirror {
   }
 
   /** Forgets the known revisions, because the DCS was replaced. */
-  forget(): void {
+  forgetRevisions(): void {
     this.cache.forgetRevisions()
     this.drop('the DCS is a different one')
   }
 
   /** Notes the current revision of the DCS from any answer, which shows whether the watch is lagging. */
-  heard(revision: string): void {
+  recordDcsRevision(revision: string): void {
     if (isNewer(revision, this.cache.revision)) this.#behindSince ??= this.#deps.clock.now()
   }
 
   /** Applies a change that this agent's own write has made, as its answer shows it. */
-  written(change: Change): void {
+  applyOwnWrite(change: Change): void {
     this.cache.apply(change)
   }
 
@@ -183,7 +183,7 @@ export class Mirror {
       const end = await this.#follow(this.#watch.signal).catch((error: unknown) => {
         // A bug here or in a listener must not end the watch for ever.
         log.error(`Unexpected exception while following ${store}`, error)
-        return trouble('unexpected exception')
+        return watchFailure('unexpected exception')
       })
       const wasReady = this.#ready
       this.#ready = false
@@ -198,12 +198,12 @@ export class Mirror {
   }
 
   /** Lists, then watches until something ends it. */
-  async #follow(signal: AbortSignal): Promise<RoundEnd> {
+  async #follow(signal: AbortSignal): Promise<WatchEnd> {
     const { clock, timing } = this.#deps
     this.#contradicted = false
     const listed = await withBudget(clock, timing().retryTimeoutMs, signal, (budget) => this.#list(budget))
-    if (signal.aborted) return DROPPED
-    if (typeof listed === 'string') return trouble(listed)
+    if (signal.aborted) return WATCH_DROPPED
+    if (typeof listed === 'string') return watchFailure(listed)
     const sink: Sink = {
       began: () => (this.#contradicted ? this.#watch.abort() : this.#becomeReady()),
       changed: (changes, complete) => this.#applyChanges(changes, complete),
@@ -220,9 +220,9 @@ export class Mirror {
 
   #applyListing(listing: Listing): number {
     const { revision, keys } = listing
-    const missed = this.cache.newsIn({ revision, keys: keys.filter(({ key }) => isKnownKey(key)) })
-    const applied = missed.map((change) => ({ change, before: this.cache.correct(change) }))
-    this.cache.reached(revision)
+    const missed = this.cache.changesIn({ revision, keys: keys.filter(({ key }) => isKnownKey(key)) })
+    const applied = missed.map((change) => ({ change, before: this.cache.applyUnchecked(change) }))
+    this.cache.advanceTo(revision)
     this.#notify(applied)
     return missed.length
   }
@@ -233,14 +233,14 @@ export class Mirror {
       const before = this.cache.apply(change)
       if (before !== undefined) applied.push({ change, before })
     }
-    if (complete !== undefined) this.cache.reached(complete)
+    if (complete !== undefined) this.cache.advanceTo(complete)
     this.#behindSince = null
     this.#notify(applied)
   }
 
   /** Notifies the listeners once for each kind of event, and only after all changes are in the copy. */
   #notify(applied: readonly Applied[]): void {
-    if (applied.length > 0) this.#size.look(this.cache.keys)
+    if (applied.length > 0) this.#size.check(this.cache.keys)
     const events = new Set<StoreEvent>()
     for (const { change, before } of applied) {
       if (this.ownWrites.explains(change)) continue

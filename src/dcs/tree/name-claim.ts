@@ -17,7 +17,7 @@
 import type { Member } from '../../cluster/keys/member.ts'
 import type { Version } from '../../cluster/keys/stored.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
-import { type Addresses, authority, isElsewhere } from '../../cluster/namesake.ts'
+import { type Addresses, hostPortOfUrl, isOnAnotherHost } from '../../cluster/namesake.ts'
 import { isNewer } from './revision.ts'
 
 export class NameClaim {
@@ -48,7 +48,7 @@ export class NameClaim {
   /** @returns the view to decide on. For a displaced agent it names a leader that is no member, so that the agent neither leads nor replicates. */
   judge(view: ClusterView): ClusterView {
     const key = memberNamed(view, this.#name)
-    if (key) this.notice(key)
+    if (key) this.checkMemberKey(key)
     // The rival's member key is gone. This agent stays displaced while the leader key has this member's name, because the rival's lease may still
     // run.
     else if (lockOwner(view) !== this.#name) this.#objection = null
@@ -58,10 +58,10 @@ export class NameClaim {
   }
 
   /** Checks whether another agent of the same name has written this member's key. */
-  notice(key: Member): void {
+  checkMemberKey(key: Member): void {
     this.#ownSessions.add(this.#session())
     if (this.#objection !== null || !this.#isRival(key)) return
-    const at = authority(key.data.apiUrl) ?? 'an unknown address'
+    const at = hostPortOfUrl(key.data.apiUrl) ?? 'an unknown address'
     this.#objection = `another agent named '${this.#name}' runs at ${at}: stop one of the two, or give it another name`
   }
 
@@ -70,7 +70,7 @@ export class NameClaim {
    * @param before the key that it replaces
    * @param written `null`: the attempt has failed
    */
-  published(
+  recordMemberWrite(
     { connUrl, apiUrl }: Addresses,
     before: Member | null,
     written: Pick<Member, 'version' | 'session'> | null,
@@ -84,14 +84,14 @@ export class NameClaim {
     this.#wasDcsUnreachable = false
   }
 
-  missedDcs(): void {
+  recordFailedRead(): void {
     this.#wasDcsUnreachable = true
   }
 
   #isRival({ data, version: found, session }: Member): boolean {
     if (this.#written === null || isNewer(this.#written, found)) return false
     if (session !== null && this.#ownSessions.has(session)) return false
-    if ([...this.#ownAddresses.values()].every((own) => isElsewhere(data, own))) return true
+    if ([...this.#ownAddresses.values()].every((own) => isOnAnotherHost(data, own))) return true
     return session !== null && (this.#wasDcsUnreachable || this.#overwritten.has(session))
   }
 }

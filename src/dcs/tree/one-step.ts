@@ -11,7 +11,7 @@ function isTogether(atomic: Atomic, key: string, other: string): boolean {
 }
 
 /** Splits the conditions for a write of `key`: the DCS can check `within` atomically with the write, and `beyond` only in a separate step. */
-export function split(
+export function splitConditions(
   atomic: Atomic,
   key: string,
   conditions: readonly Condition[],
@@ -20,7 +20,7 @@ export function split(
   return { within, beyond: conditions.filter((condition) => !within.includes(condition)) }
 }
 
-export function holds(condition: Condition, keys: Keys): boolean {
+export function conditionHolds(condition: Condition, keys: Keys): boolean {
   const present = keys.get(condition.key)
   switch (condition.kind) {
     case 'absent':
@@ -33,6 +33,6 @@ export function holds(condition: Condition, keys: Keys): boolean {
 }
 
 /** The condition that a key is still as it was read. */
-export function asRead(key: string, seen: StoredValue['version'] | null): Condition {
+export function unchangedSince(key: string, seen: StoredValue['version'] | null): Condition {
   return seen === null ? { kind: 'absent', key } : { kind: 'version', key, version: seen }
 }

@@ -1,6 +1,6 @@
 import type { StoredValue } from '../../cluster/keys/stored.ts'
 import type { Budget } from '../../ports/clock.ts'
-import { holds } from './one-step.ts'
+import { conditionHolds } from './one-step.ts'
 import type { Keys, Tree, Write, WriteOutcome } from './tree.ts'
 
 /**
@@ -21,5 +21,5 @@ export async function checkedWrite(tree: Tree, write: Write, budget: Budget): Pr
  */
 function explainsRefusal(copy: Keys | null, { key, when }: Write, present: StoredValue | null): boolean {
   if (copy === null || copy.get(key)?.version !== present?.version) return false
-  return !when.some((conditions) => conditions.every((condition) => holds(condition, copy)))
+  return !when.some((conditions) => conditions.every((condition) => conditionHolds(condition, copy)))
 }

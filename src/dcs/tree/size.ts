@@ -16,7 +16,7 @@ export class SizeWatch {
     this.#log = log
   }
 
-  look(keys: Keys): void {
+  check(keys: Keys): void {
     let sum = 0
     let largest = { key: '', size: 0 }
     for (const [key, { text }] of keys) {

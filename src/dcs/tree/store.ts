@@ -37,7 +37,7 @@ export interface Store extends Dcs, RevocableLock {
   /** Sends one message of fast failover to the witness at a Raft address. Only a member of the built-in Raft has this. */
   readonly sendToWitness?: SendPeerLease
   /** If this member leads Raft, it passes that role to another voter. A transfer that fails changes nothing. */
-  handOnRaft?(): Promise<void>
+  transferRaftLeadership?(): Promise<void>
   /** Only an external DCS that lists its servers has this. */
   readonly voters?: Voters
 }
@@ -84,4 +84,4 @@ export interface StoreDeps {
 /** The pause between attempts to reach the DCS at the start. It is short, so that hosts which boot together do not wait long for each other. */
 export const START_PAUSE_MS = 1000
 /** How often the start logs that it is still waiting for the DCS (spec dcs.md 3.1). */
-export const TELL_WAITING_MS = 5000
+export const LOG_WAITING_EVERY_MS = 5000

@@ -15,7 +15,7 @@ import { type ClusterView, KEYS, ViewReader, viewFromKeys } from '../../cluster/
 import { type Json, type JsonObject, parseJson, printJson } from '../../cluster/text/json.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Budget } from '../../ports/clock.ts'
-import type { Effort } from '../../ports/dcs.ts'
+import type { RetryPolicy } from '../../ports/dcs.ts'
 import {
   type ConfigOutcome,
   type DcsTiming,
@@ -29,7 +29,7 @@ import {
 import type { Log } from '../../ports/log.ts'
 import { LeaderKey } from './leader-key.ts'
 import { NameClaim } from './name-claim.ts'
-import { asRead, split } from './one-step.ts'
+import { splitConditions, unchangedSince } from './one-step.ts'
 import { checkedWrite } from './refusal.ts'
 import { sameContent } from './same-content.ts'
 import type { StartOutcome, Store, StoreIdentity } from './store.ts'
@@ -68,7 +68,7 @@ export class TreeDcs implements Store {
   async load(budget: Budget): Promise<StoreOutcome<ClusterView>> {
     const read = await this.#tree.read(budget)
     if (read.kind !== 'done') {
-      this.#nameClaim?.missedDcs()
+      this.#nameClaim?.recordFailedRead()
       return read
     }
     const stored = this.#viewOf(read.value)
@@ -76,8 +76,8 @@ export class TreeDcs implements Store {
     if (!this.#lock || view.leader?.name !== this.#name) return { kind: 'done', value: view }
     // The leader key names this member, but the conditions of its election have not been verified since the write.
     if (this.#lock.isUnproven) {
-      const proof = await this.#lock.prove(budget)
-      // A condition of the election no longer held, so `prove` has just released the lock, which the view still shows.
+      const proof = await this.#lock.verifyElectionBasis(budget)
+      // A condition of the election no longer held, so `verifyElectionBasis` has just released the lock, which the view still shows.
       if (proof.kind === 'refused') return { kind: 'done', value: { ...view, leader: null } }
       if (proof.kind === 'unknown') return proof
     }
@@ -162,14 +162,14 @@ export class TreeDcs implements Store {
   async touchMember(data: JsonObject, budget: Budget): Promise<StoreOutcome> {
     if (!this.#lock) return { kind: 'refused', reason: 'a client of the DCS is no member' }
     const before = this.#ownMemberKey()
-    if (before) this.#nameClaim?.notice(before)
+    if (before) this.#nameClaim?.checkMemberKey(before)
     const refusal = this.#refusalIfDisplaced()
     if (refusal) return refusal
     const outcome = await this.#writeMember(data, budget)
     const version = outcome.kind === 'done' ? outcome.value : null
     const after = this.#ownMemberKey()
     const session = after?.version === version ? after.session : null
-    this.#nameClaim?.published(memberDataFrom(data), before, version === null ? null : { version, session })
+    this.#nameClaim?.recordMemberWrite(memberDataFrom(data), before, version === null ? null : { version, session })
     return outcome.kind === 'done' ? DONE : outcome
   }
 
@@ -189,7 +189,7 @@ export class TreeDcs implements Store {
     const known = this.#storedIfSame(key, data)
     if (known) {
       const { text, session } = known
-      const kept = await this.#tree.keep({ key, text, session, always: false }, budget)
+      const kept = await this.#tree.prolong({ key, text, session, always: false }, budget)
       if (kept.kind === 'kept') return { kind: 'done', value: known.version }
       if (kept.kind === 'forbidden') return { kind: 'refused', reason: kept.reason }
       if (kept.kind === 'unknown') return kept
@@ -232,7 +232,7 @@ export class TreeDcs implements Store {
   async writeSync(state: SyncWrite, seen: Version | null, budget: Budget): Promise<StoreOutcome<Version | null>> {
     const document = printSyncState(state.leader, state.voters, state.quorum)
     // If `seen` is `null`, the caller saw no `sync` key, and the write fails if another member has created one since.
-    return asVersion(await this.#put(KEYS.sync, document, [[asRead(KEYS.sync, seen)]], 'persist', budget))
+    return asVersion(await this.#put(KEYS.sync, document, [[unchangedSince(KEYS.sync, seen)]], 'persist', budget))
   }
 
   async deleteSync(seen: Version | null, budget: Budget): Promise<StoreOutcome> {
@@ -254,7 +254,7 @@ export class TreeDcs implements Store {
       if (read.kind !== 'done') return read
       const present = read.value.get(KEYS.initialize)
       if (present?.text !== options.replaces) return { kind: 'refused', reason: 'the key initialize has changed' }
-      when = [[asRead(KEYS.initialize, present.version)]]
+      when = [[unchangedSince(KEYS.initialize, present.version)]]
     }
     return asDone(await checkedWrite(this.#tree, { key: KEYS.initialize, to, when, effort: 'persist' }, budget))
   }
@@ -297,7 +297,7 @@ export class TreeDcs implements Store {
     return known && sameContent(parseJson(known.text), document) ? known : null
   }
 
-  #put(key: string, document: Json, when: Write['when'], effort: Effort, budget: Budget): Promise<WriteOutcome> {
+  #put(key: string, document: Json, when: Write['when'], effort: RetryPolicy, budget: Budget): Promise<WriteOutcome> {
     return checkedWrite(this.#tree, { key, to: { text: printJson(document), onSession: false }, when, effort }, budget)
   }
 
@@ -309,12 +309,12 @@ export class TreeDcs implements Store {
     if (this.#storedIfSame(key, document)) return DONE
     const notOurs: StoreOutcome = { kind: 'refused', reason: 'the leader key is not ours' }
     let condition: Condition = { kind: 'text', key: KEYS.leader, text: this.#name }
-    if (split(this.#tree.atomic, key, [condition]).beyond.length > 0) {
+    if (splitConditions(this.#tree.atomic, key, [condition]).beyond.length > 0) {
       const { copy } = this.#tree
       const read = copy ? ({ kind: 'done', value: copy } as const) : await this.#tree.readAll(budget)
       if (read.kind !== 'done') return read
       if (read.value.get(KEYS.leader)?.text !== this.#name) return notOurs
-      condition = asRead(key, read.value.get(key)?.version ?? null)
+      condition = unchangedSince(key, read.value.get(key)?.version ?? null)
     }
     const outcome = await this.#put(key, document, [[condition]], 'once', budget)
     return outcome.kind === 'not-applied' ? notOurs : asDone(outcome)
@@ -322,7 +322,7 @@ export class TreeDcs implements Store {
 }
 
 function unlessChanged(key: string, seen: Version | null): Write['when'] {
-  return seen === null ? ALWAYS : [[asRead(key, seen)]]
+  return seen === null ? ALWAYS : [[unchangedSince(key, seen)]]
 }
 
 function asDone(outcome: WriteOutcome): StoreOutcome {

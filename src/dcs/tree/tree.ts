@@ -1,7 +1,7 @@
 import type { StoredValue, Version } from '../../cluster/keys/stored.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Budget } from '../../ports/clock.ts'
-import type { DcsTiming, Effort, Lease, StoreEvent, StoreOutcome } from '../../ports/dcs.ts'
+import type { DcsTiming, Lease, RetryPolicy, StoreEvent, StoreOutcome } from '../../ports/dcs.ts'
 import type { StartOutcome } from './store.ts'
 
 /**
@@ -9,7 +9,7 @@ import type { StartOutcome } from './store.ts'
  * a cluster from it, in the same way for every DCS. docs/development/stores.md goes through it step by step.
  *
  * Every key here is relative to the cluster's prefix, as in `KEYS`. No method throws for anything that the DCS or the network can do, and
- * each one ends with its budget. Retries are left to the caller, except as `Effort` asks for them.
+ * each one ends with its budget. Retries are left to the caller, except as `RetryPolicy` asks for them.
  */
 export interface Tree {
   /** Which keys one write can check atomically. */
@@ -46,7 +46,7 @@ export interface Tree {
    * key. If the DCS can check in the same step that the key is unchanged, the adapter should do so.
    * @param beside another key of the same group of `atomic`, to be written in the same step
    */
-  keep(held: Held, budget: Budget, beside?: Beside): Promise<KeepOutcome>
+  prolong(held: HeldKey, budget: Budget, beside?: ExtraWrite): Promise<KeepOutcome>
   /** The DCS has shown that the copy is outdated: the next `read` must not use it. Only a tree whose `read` may lag needs this. */
   contradict?(why: string): void
   /** Deletes everything below the prefix. */
@@ -81,11 +81,11 @@ export interface Write {
   readonly to: NewValue | null
   /** All conditions of at least one of these alternatives must hold. `ALWAYS` writes unconditionally. */
   readonly when: readonly (readonly Condition[])[]
-  readonly effort: Effort
+  readonly effort: RetryPolicy
   /**
    * Makes the key's version reliable enough for fast failover, in which a replica deletes the leader key by its version. A write with this flag gives
    * the key a new version even if its text is the same. A deletion that is conditional on such a version never deletes the value of a later write,
-   * however late it arrives. On a DCS where `keep` changes the version, the deletion still succeeds if the process that wrote the value has only
+   * however late it arrives. On a DCS where `prolong` changes the version, the deletion still succeeds if the process that wrote the value has only
    * renewed it since.
    */
   readonly strictVersion?: true
@@ -112,8 +112,8 @@ export type WriteOutcome =
   /** After a timeout or any unclassified error, the write may have been applied, or may still be. */
   | { readonly kind: 'unknown'; readonly reason: string }
 
-/** A key of this agent that `keep` is to prolong, as it was last seen. */
-export interface Held {
+/** A key of this agent that `prolong` is to prolong, as it was last seen. */
+export interface HeldKey {
   readonly key: string
   readonly text: string
   /** The session that the key was last seen on. */
@@ -123,7 +123,7 @@ export interface Held {
 }
 
 /** A second key that is written in the same request as a renewal. */
-export interface Beside {
+export interface ExtraWrite {
   readonly key: string
   readonly text: string
 }

@@ -3,7 +3,7 @@ import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
-import { START_PAUSE_MS, type StartOutcome, TELL_WAITING_MS } from './store.ts'
+import { LOG_WAITING_EVERY_MS, START_PAUSE_MS, type StartOutcome } from './store.ts'
 
 /**
  * Connects again and again until it works, cannot work, or the signal ends it; logs `waiting on ...` every 5 s.
@@ -24,7 +24,7 @@ export async function waitForStore(
     // A cancelled attempt says nothing about the DCS.
     if (signal.aborted && last) return last
     last = outcome
-    if (elapsedMs(loggedAt, clock.now()) >= TELL_WAITING_MS) {
+    if (elapsedMs(loggedAt, clock.now()) >= LOG_WAITING_EVERY_MS) {
       log.warning(`${store} cannot be used yet: ${withHint(outcome.reason, 'of the DCS')}`)
       log.info(`waiting on ${store}`)
       loggedAt = clock.now()

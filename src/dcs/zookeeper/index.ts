@@ -7,7 +7,7 @@ import type { ZooKeeperOptions } from './options.ts'
 import { Session } from './session.ts'
 import { NodeSource } from './source.ts'
 import { type Parts, ZooKeeperTree } from './tree.ts'
-import { Writer } from './writer.ts'
+import { ZnodeWriter } from './writer.ts'
 
 /** Makes the adapter for ZooKeeper; `start` connects it. */
 export function createZooKeeper(options: ZooKeeperOptions, identity: StoreIdentity, deps: StoreDeps): Store {
@@ -30,10 +30,10 @@ export function createZooKeeper(options: ZooKeeperOptions, identity: StoreIdenti
     identity.mode === 'member'
       ? new Mirror(source, { ...common, store: 'zookeeper', notify: (event) => notify.listener(event) })
       : null
-  const writer = new Writer({ session, base, acl, mirror })
+  const writer = new ZnodeWriter({ session, base, acl, mirror })
   const follow = (): void => ensemble.follow(session.closing)
   return new TreeDcs(
-    new ZooKeeperTree({ clock, log, timing, session, writer, base, mirror, notify, follow }),
+    new ZooKeeperTree({ clock, log, timing, session, writer, base, mirror, notify, pollExhibitor: follow }),
     identity,
     log,
   )

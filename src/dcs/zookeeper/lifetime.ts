@@ -9,7 +9,7 @@ import type { Lease } from '../../ports/dcs.ts'
  * answer. The handshake that created the session or moved it to this server counts at once, because the ZooKeeper leader takes part in it.
  * While pings are answered promptly, the primary's lease is therefore about 1 to 3 s shorter than the granted timeout.
  */
-export class Lifetime {
+export class SessionLifetime {
   /** The timeout that the server has granted, which may be less than was requested. */
   readonly timeoutMs: number
   readonly #handshakeSentAt: Instant

@@ -4,9 +4,9 @@ import type { Budget } from '../../ports/clock.ts'
 import type { Listing } from '../tree/cache.ts'
 import { SINGLE_KEYS } from '../tree/known-keys.ts'
 import type { Keys } from '../tree/tree.ts'
-import type { Asked, Session } from './session.ts'
+import type { Session, ZooKeeperReply } from './session.ts'
 import type { Connection } from './wire/connection.ts'
-import { FAULT, faultText, pathAndWatch, pathOnly, REQUEST, readStat, type Stat } from './wire/protocol.ts'
+import { pathAndWatch, pathOnly, REQUEST, readStat, type Stat, ZK_ERROR, zkErrorText } from './wire/protocol.ts'
 
 /** A znode as ZooKeeper returns it. */
 export interface Node {
@@ -56,7 +56,7 @@ export function asListing({ zxid, found }: Nodes): Listing {
 }
 
 /** A read has failed. `code` is ZooKeeper's error, or `null` if the answer was lost. */
-export class Unread extends Error {
+export class ZnodeReadError extends Error {
   readonly code: number | null
 
   constructor(reason: string, code: number | null) {
@@ -149,7 +149,9 @@ export class NodeReader {
     return nullIfMissing(await this.#ask(REQUEST.getChildren, body, (reader) => reader.texts()))
   }
 
-  #ask<T>(...[type, body, read]: [number, Buffer, Parameters<typeof Session.prototype.ask<T>>[3]]): Promise<Asked<T>> {
+  #ask<T>(
+    ...[type, body, read]: [number, Buffer, Parameters<typeof Session.prototype.ask<T>>[3]]
+  ): Promise<ZooKeeperReply<T>> {
     return this.#session.ask(this.#connection, type, body, read, this.#budget)
   }
 }
@@ -158,11 +160,11 @@ export class NodeReader {
 const FOLDERS = [KEYS.members, KEYS.legacyOptime].map((key) => key.replace(/\/.*/, ''))
 
 /** @throws {Unread} for any failure other than a missing znode */
-function nullIfMissing<T>(asked: Asked<T>): { readonly zxid: bigint; readonly value: T | null } {
+function nullIfMissing<T>(asked: ZooKeeperReply<T>): { readonly zxid: bigint; readonly value: T | null } {
   if (asked.kind === 'answer') return asked
-  if (asked.kind === 'lost') throw new Unread(asked.reason, null)
-  if (asked.code === FAULT.noNode) return { zxid: asked.zxid, value: null }
-  throw new Unread(`ZooKeeper answered ${faultText(asked.code)}`, asked.code)
+  if (asked.kind === 'lost') throw new ZnodeReadError(asked.reason, null)
+  if (asked.code === ZK_ERROR.noNode) return { zxid: asked.zxid, value: null }
+  throw new ZnodeReadError(`ZooKeeper answered ${zkErrorText(asked.code)}`, asked.code)
 }
 
 function least(numbers: readonly bigint[]): bigint {

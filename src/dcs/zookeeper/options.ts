@@ -5,7 +5,7 @@ import { isTruthy, parseBool, parseInteger, textForm, textItems } from '../../cl
 import type { Problem } from '../../config/types.ts'
 import type { TlsClientFiles } from '../../http/tls.ts'
 import { SectionReader } from '../section-reader.ts'
-import type { Right } from './wire/protocol.ts'
+import type { AclEntry } from './wire/protocol.ts'
 
 export interface ServerAddress {
   /** A name or an address, without brackets. */
@@ -20,7 +20,7 @@ export interface ZooKeeperOptions {
   readonly chroot: string
   readonly tls: { readonly files: TlsClientFiles; readonly verify: boolean } | null
   /** The ACL of every znode that the agent creates. */
-  readonly acl: readonly Right[]
+  readonly acl: readonly AclEntry[]
   readonly credentials: readonly { readonly scheme: string; readonly credential: string }[]
 }
 
@@ -37,7 +37,7 @@ export type ZooKeeperOptionsOutcome =
 const DEFAULT_PORT = 2181
 const DEFAULT_POLL_S = 300
 const PERMISSIONS: Readonly<Record<string, number>> = { READ: 1, WRITE: 2, CREATE: 4, DELETE: 8, ADMIN: 16, ALL: 31 }
-const ANYBODY: Right = { permissions: 31, scheme: 'world', id: 'anyone' }
+const ANYBODY: AclEntry = { permissions: 31, scheme: 'world', id: 'anyone' }
 
 export function parseZooKeeperOptions(section: JsonObject, name: 'zookeeper' | 'exhibitor'): ZooKeeperOptionsOutcome {
   const reader = new SectionReader(section, name, DEFAULT_PORT)
@@ -61,10 +61,10 @@ function ensemble(
 ): { readonly servers: readonly ServerAddress[]; readonly chroot: string } {
   const items = reader.texts('hosts').map((item) => /^([^/]*)(.*)$/s.exec(item) ?? [])
   const folders = new Set(items.map(([, , path = '']) => path.replace(/\/+/g, '/').replace(/\/$/, '')).filter(Boolean))
-  if (folders.size > 1) reader.complain('hosts', `names several chroot paths: ${[...folders].join(', ')}`)
+  if (folders.size > 1) reader.addProblem('hosts', `names several chroot paths: ${[...folders].join(', ')}`)
   const servers = items.flatMap(([, address = '']) => server(address, reader))
   if (servers.length === 0 && reader.problems.length === 0) {
-    reader.complain('hosts', `${textForm(section['hosts'] ?? null)} names no server, such as db1:2181`)
+    reader.addProblem('hosts', `${textForm(section['hosts'] ?? null)} names no server, such as db1:2181`)
   }
   return { servers, chroot: [...folders][0] ?? '' }
 }
@@ -74,25 +74,25 @@ function server(text: string, reader: SectionReader): ServerAddress[] {
   const host = bracketed ?? name ?? (isIP(text) === 6 ? text : undefined)
   const number = port === undefined ? DEFAULT_PORT : Number(port)
   if (host !== undefined && /^[\w.:%-]+$/.test(host) && isPort(number)) return [{ host, port: number }]
-  reader.complain('hosts', `'${text}' is not of the form host[:port]`)
+  reader.addProblem('hosts', `'${text}' is not of the form host[:port]`)
   return []
 }
 
 function exhibitor(section: JsonObject, reader: SectionReader): ExhibitorOptions {
   const hosts = reader.texts('hosts')
-  if (hosts.length === 0) reader.complain('hosts', 'names no host that Exhibitor runs on')
+  if (hosts.length === 0) reader.addProblem('hosts', 'names no host that Exhibitor runs on')
   const port = parseInteger(section['port'] ?? null)
   const isGood = port !== undefined && isPort(port)
-  if (!isGood) reader.complain('port', `'${textForm(section['port'] ?? null)}' is not a port number`)
+  if (!isGood) reader.addProblem('port', `'${textForm(section['port'] ?? null)}' is not a port number`)
   const seconds = parseInteger(section['poll_interval'] ?? null) ?? DEFAULT_POLL_S
   return { hosts, port: isGood ? port : 0, pollMs: Math.max(1, seconds) * 1000 }
 }
 
 /** A principal without a scheme is the subject of a client certificate. */
-function rights(value: Json | undefined, reader: SectionReader): readonly Right[] {
+function rights(value: Json | undefined, reader: SectionReader): readonly AclEntry[] {
   if (!isTruthy(value)) return [ANYBODY]
   if (!isObject(value)) {
-    reader.complain('set_acls', `${textForm(value)} is not a mapping of principals to lists of permissions`)
+    reader.addProblem('set_acls', `${textForm(value)} is not a mapping of principals to lists of permissions`)
     return []
   }
   return Object.entries(value).map(([principal, names]) => {
@@ -100,7 +100,7 @@ function rights(value: Json | undefined, reader: SectionReader): readonly Right[
     const permissions = (Array.isArray(names) ? textItems(names) : [textForm(names)]).reduce((sum, name) => {
       const bits = PERMISSIONS[name.trim().toUpperCase()]
       if (bits === undefined) {
-        reader.complain('set_acls', `${principal}: '${name}' is none of ${Object.keys(PERMISSIONS).join(', ')}`)
+        reader.addProblem('set_acls', `${principal}: '${name}' is none of ${Object.keys(PERMISSIONS).join(', ')}`)
       }
       return sum | (bits ?? 0)
     }, 0)
@@ -113,6 +113,6 @@ function credentials(value: Json | undefined, reader: SectionReader): ZooKeeperO
   if (isObject(value)) {
     return Object.entries(value).map(([scheme, credential]) => ({ scheme, credential: textForm(credential) }))
   }
-  reader.complain('auth_data', 'is not a mapping of schemes to credentials')
+  reader.addProblem('auth_data', 'is not a mapping of schemes to credentials')
   return []
 }

@@ -2,13 +2,13 @@
 import { KEYS } from '../../cluster/keys/view.ts'
 import type { Condition, Write } from '../tree/tree.ts'
 import { BLANK, isBlankable, type Node } from './nodes.ts'
-import { ANY_VERSION, type Right, type Step } from './wire/protocol.ts'
+import { type AclEntry, ANY_VERSION, type Step } from './wire/protocol.ts'
 
 interface WriteContext {
   readonly path: (key: string) => string
   /** This agent's session, which owns the ephemeral znodes that it creates. */
   readonly session: bigint | null
-  readonly acl: readonly Right[]
+  readonly acl: readonly AclEntry[]
 }
 
 /**
@@ -19,7 +19,7 @@ interface WriteContext {
  * newly created znode does not have. It also raises the version of the znode named here, which never starts again. A deletion with `strictVersion`
  * checks the versions of both znodes.
  */
-export const WITNESS = KEYS.initialize
+export const REVOCATION_GUARD_KEY = KEYS.initialize
 
 /**
  * The steps of a write whose `conditions` hold for the znodes as they were `found`. ZooKeeper refuses all steps if one of these znodes has
@@ -33,9 +33,9 @@ export function stepsFor(
 ): readonly Step[] {
   const others = new Set(conditions.map((condition) => condition.key).filter((other) => other !== key))
   const checks = [...others].flatMap((other) => unchanged(path(other), found.get(other), acl))
-  const guardNode = strictVersion && found.get(WITNESS)
+  const guardNode = strictVersion && found.get(REVOCATION_GUARD_KEY)
   if (guardNode) {
-    const seen = { path: path(WITNESS), version: guardNode.stat.version }
+    const seen = { path: path(REVOCATION_GUARD_KEY), version: guardNode.stat.version }
     checks.push(to ? { kind: 'set', text: guardNode.text, ...seen } : { kind: 'check', ...seen })
   }
   const node = found.get(key)
@@ -65,7 +65,7 @@ export function stepsFor(
 }
 
 /** ZooKeeper cannot check that a znode is missing, but the znode can be created and deleted in the same step. */
-function unchanged(path: string, node: Node | undefined, acl: readonly Right[]): readonly Step[] {
+function unchanged(path: string, node: Node | undefined, acl: readonly AclEntry[]): readonly Step[] {
   if (node) return [{ kind: 'check', path, version: node.stat.version }]
   return [
     { kind: 'create', path, text: '', ephemeral: false, acl },

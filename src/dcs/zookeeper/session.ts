@@ -1,15 +1,15 @@
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
-import { Pauses } from '../../http/budget.ts'
+import { RetryBackoff } from '../../http/budget.ts'
 import type { TlsOutcome } from '../../http/tls.ts'
 import { aborted, type Budget, type Clock, type Random, withBudget } from '../../ports/clock.ts'
-import type { DcsTiming, Effort, Lease } from '../../ports/dcs.ts'
+import type { DcsTiming, Lease, RetryPolicy } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Ensemble } from './ensemble.ts'
-import { Lifetime } from './lifetime.ts'
+import { SessionLifetime } from './lifetime.ts'
 import type { ZooKeeperOptions } from './options.ts'
 import { Connection, type Opened, type Server } from './wire/connection.ts'
-import { type JuteReader, Malformed } from './wire/jute.ts'
-import { faultText, type Hello, NO_PASSWORD } from './wire/protocol.ts'
+import { type JuteReader, MalformedAnswerError } from './wire/jute.ts'
+import { type Hello, NO_PASSWORD, zkErrorText } from './wire/protocol.ts'
 
 export interface SessionDeps {
   readonly clock: Clock
@@ -26,7 +26,7 @@ export interface SessionDeps {
  * `fault`: the server has answered with an error code. `lost`: there is no usable answer, and `sent` says whether the
  * request may have arrived.
  */
-export type Asked<T> =
+export type ZooKeeperReply<T> =
   | { readonly kind: 'answer'; readonly value: T; readonly zxid: bigint; readonly sentAt: Instant }
   | { readonly kind: 'fault'; readonly code: number; readonly zxid: bigint }
   | { readonly kind: 'lost'; readonly reason: string; readonly sent: boolean }
@@ -36,12 +36,12 @@ interface SessionState {
   readonly password: Buffer
   /** The session timeout that was requested, which is the `ttl` of that time. The server may have granted less. */
   readonly askedMs: number
-  readonly lifetime: Lifetime
+  readonly lifetime: SessionLifetime
 }
 
 /**
  * The ZooKeeper session of this process. It is on one server at a time, and goes on with another server when a connection ends. Pings keep it alive
- * only for one `loop_wait` after the last call of `need`, so an agent that hangs loses its session and its keys.
+ * only for one `loop_wait` after the last call of `keepAlive`, so an agent that hangs loses its session and its keys.
  */
 export class Session {
   readonly #deps: SessionDeps
@@ -87,7 +87,7 @@ export class Session {
   }
 
   /** Records that the agent is still at work, so that pings keep its keys alive. */
-  need(): void {
+  keepAlive(): void {
     this.#neededAt = this.#deps.clock.now()
   }
 
@@ -96,8 +96,8 @@ export class Session {
    * @param effort `once`: one round through the servers
    * @returns why there is none within the budget
    */
-  async connected(budget: Budget, effort: Effort): Promise<Connection | string> {
-    const pauses = new Pauses(this.#deps.random)
+  async connected(budget: Budget, effort: RetryPolicy): Promise<Connection | string> {
+    const pauses = new RetryBackoff(this.#deps.random)
     let reason: string | null = null
     while (!budget.signal.aborted && !this.#closing.signal.aborted) {
       const current = this.#connection
@@ -122,7 +122,7 @@ export class Session {
     body: Buffer,
     read: (reader: JuteReader) => T,
     budget: Budget,
-  ): Promise<Asked<T>> {
+  ): Promise<ZooKeeperReply<T>> {
     const reply = await connection.call(type, body, budget)
     if (reply.kind === 'lost') return reply
     const { fault, zxid, sentAt } = reply
@@ -130,7 +130,7 @@ export class Session {
     try {
       return { kind: 'answer', value: read(reply.body), zxid, sentAt }
     } catch (error) {
-      if (!(error instanceof Malformed)) throw error
+      if (!(error instanceof MalformedAnswerError)) throw error
       const reason = `ZooKeeper ${connection.server} has sent ${error.message}`
       connection.close(reason)
       return { kind: 'lost', reason, sent: true }
@@ -198,7 +198,7 @@ export class Session {
     for (const { scheme, credential } of this.#deps.credentials) {
       const reply = await opened.connection.authenticate(scheme, credential, budget)
       if (reply.kind === 'reply' && reply.fault === 0) continue
-      const reason = reply.kind === 'lost' ? reply.reason : faultText(reply.fault)
+      const reason = reply.kind === 'lost' ? reply.reason : zkErrorText(reply.fault)
       opened.connection.close(reason)
       return { kind: 'failed', reason: `the credentials for ${scheme} were refused: ${reason}` }
     }
@@ -207,7 +207,7 @@ export class Session {
 
   #useConnection({ connection, welcome, sentAt }: Extract<Opened, { kind: 'open' }>, askedMs: number): Connection {
     const { clock, log } = this.#deps
-    const lifetime = new Lifetime(welcome.timeoutMs, sentAt)
+    const lifetime = new SessionLifetime(welcome.timeoutMs, sentAt)
     if (this.#session === null && welcome.timeoutMs < askedMs) {
       log.warning(
         `ZooKeeper keeps a session for ${welcome.timeoutMs / 1000} s, not for the ttl of ${askedMs / 1000} s: that is how long ` +
@@ -233,11 +233,11 @@ export class Session {
   /**
    * Pings as long as the session is needed, and gives up a server whose answer is overdue.
    *
-   * The lease of the lock counts from the last request that has been reported to the ZooKeeper leader (see `Lifetime`), so a recent ping makes it
+   * The lease of the lock counts from the last request that has been reported to the ZooKeeper leader (see `SessionLifetime`), so a recent ping makes it
    * longer. One ping is therefore sent at the last moment at which it is still reported before the next renewal of the lock. Another is sent about
    * halfway through the cycle.
    */
-  async #pingLoop(connection: Connection, lifetime: Lifetime): Promise<void> {
+  async #pingLoop(connection: Connection, lifetime: SessionLifetime): Promise<void> {
     const { clock, timing } = this.#deps
     const pauseMs = Math.min(1000, lifetime.timeoutMs / 10)
     let pingedAt = clock.now()
@@ -247,13 +247,13 @@ export class Session {
       const finalPingAt = later(this.#neededAt, finalPingMs)
       const leftMs = elapsedMs(clock.now(), finalPingAt)
       await clock.sleep(leftMs > 0 ? Math.min(pauseMs, leftMs) : pauseMs, connection.gone)
-      const { owesSince } = connection
+      const { unansweredSince } = connection
       const now = clock.now()
       const { loopWaitMs, retryTimeoutMs } = timing()
       const answerLimitMs = retryTimeoutMs / 3
       const pingIntervalMs = Math.min(loopWaitMs / 2, lifetime.timeoutMs / 4)
       const isDue = elapsedMs(pingedAt, now) >= pingIntervalMs || (pingedAt < finalPingAt && finalPingAt <= now)
-      if (owesSince !== null && elapsedMs(owesSince, now) > answerLimitMs) {
+      if (unansweredSince !== null && elapsedMs(unansweredSince, now) > answerLimitMs) {
         connection.close(`no answer for ${(answerLimitMs / 1000).toFixed(1)} s`)
       } else if (isDue && elapsedMs(this.#neededAt, now) < loopWaitMs + pauseMs) {
         connection.ping()

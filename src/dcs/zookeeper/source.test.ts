@@ -8,7 +8,7 @@ import { Session } from './session.ts'
 import { NodeSource } from './source.ts'
 import { Frames } from './wire/frames.ts'
 import { JuteReader, JuteWriter } from './wire/jute.ts'
-import { FAULT, REQUEST } from './wire/protocol.ts'
+import { REQUEST, ZK_ERROR } from './wire/protocol.ts'
 
 const TIMING = { ttlMs: 5000, loopWaitMs: 1000, retryTimeoutMs: 2000 }
 
@@ -62,7 +62,7 @@ class PretendedServer {
     this.asked.push(type)
     if (type === REQUEST.ping) return this.#answer(xid, 0)
     if (type === REQUEST.addWatch && !this.hasLastingWatch) {
-      this.#answer(xid, FAULT.unimplemented)
+      this.#answer(xid, ZK_ERROR.unimplemented)
       this.#socket?.end()
       return undefined
     }
@@ -72,12 +72,12 @@ class PretendedServer {
       const children = new Set(names.map((one) => one.slice(path.length + 1).replace(/\/.*/, '')))
       const body = new JuteWriter().int(children.size)
       for (const child of children) body.text(child)
-      return this.#answer(xid, children.size > 0 ? 0 : FAULT.noNode, body)
+      return this.#answer(xid, children.size > 0 ? 0 : ZK_ERROR.noNode, body)
     }
     if (type !== REQUEST.getData) return this.#answer(xid, 0, new JuteWriter().text(path))
     this.beforeRead(path)
     const node = this.nodes.get(path)
-    if (!node) return this.#answer(xid, FAULT.noNode)
+    if (!node) return this.#answer(xid, ZK_ERROR.noNode)
     const body = new JuteWriter().text(node.text).long(BigInt(node.at)).long(BigInt(node.at)).long(0n).long(0n)
     return this.#answer(xid, 0, body.int(0).int(0).int(0).long(0n).int(0).int(0).long(0n))
   }

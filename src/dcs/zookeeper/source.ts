@@ -2,11 +2,11 @@ import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { DcsTiming } from '../../ports/dcs.ts'
 import type { Change, Listing } from '../tree/cache.ts'
 import { isKnownKey } from '../tree/known-keys.ts'
-import { DROPPED, type RoundEnd, type Sink, type Source, trouble } from '../tree/mirror.ts'
-import { asListing, NodeReader, storedValue, Unread } from './nodes.ts'
+import { type Sink, type Source, WATCH_DROPPED, type WatchEnd, watchFailure } from '../tree/mirror.ts'
+import { asListing, NodeReader, storedValue, ZnodeReadError } from './nodes.ts'
 import type { Session } from './session.ts'
 import type { Connection } from './wire/connection.ts'
-import { FAULT, faultText, REQUEST, recursiveWatch } from './wire/protocol.ts'
+import { REQUEST, recursiveWatch, ZK_ERROR, zkErrorText } from './wire/protocol.ts'
 
 interface Deps {
   readonly session: Session
@@ -34,11 +34,11 @@ export class NodeSource implements Source {
     return typeof connection === 'string' ? connection : this.#list(connection, budget, false)
   }
 
-  async follow(_revision: string, sink: Sink, signal: AbortSignal): Promise<RoundEnd> {
+  async follow(_revision: string, sink: Sink, signal: AbortSignal): Promise<WatchEnd> {
     const { session } = this.#deps
     const connection = await this.#withRetryTimeout(signal, (budget) => session.connected(budget, 'persist'))
-    if (signal.aborted) return DROPPED
-    if (typeof connection === 'string') return trouble(connection)
+    if (signal.aborted) return WATCH_DROPPED
+    if (typeof connection === 'string') return watchFailure(connection)
     const pending = new PendingPaths(connection, signal)
     try {
       return await this.#follow(connection, pending, sink, signal)
@@ -47,27 +47,27 @@ export class NodeSource implements Source {
     }
   }
 
-  async #follow(connection: Connection, pending: PendingPaths, sink: Sink, signal: AbortSignal): Promise<RoundEnd> {
+  async #follow(connection: Connection, pending: PendingPaths, sink: Sink, signal: AbortSignal): Promise<WatchEnd> {
     const isPersistent = this.#hasPersistentWatch ? await this.#addPersistentWatch(connection, signal) : false
-    if (typeof isPersistent === 'string') return trouble(isPersistent)
+    if (typeof isPersistent === 'string') return watchFailure(isPersistent)
     // From here on each change is reported, by this listing or after it.
     let listing = await this.#withRetryTimeout(signal, (budget) => this.#list(connection, budget, !isPersistent))
-    if (typeof listing === 'string') return signal.aborted ? DROPPED : trouble(listing)
+    if (typeof listing === 'string') return signal.aborted ? WATCH_DROPPED : watchFailure(listing)
     sink.listed(listing)
     sink.began()
     for (;;) {
       const paths = await pending.next()
-      if (signal.aborted) return DROPPED
-      if (paths === null) return trouble(connection.ended ?? 'the connection has ended')
+      if (signal.aborted) return WATCH_DROPPED
+      if (paths === null) return watchFailure(connection.ended ?? 'the connection has ended')
       if (isPersistent) {
         const changes = await this.#withRetryTimeout(signal, (budget) =>
           this.#readChanges(connection, paths, pending, budget),
         )
-        if (typeof changes === 'string') return trouble(changes)
+        if (typeof changes === 'string') return watchFailure(changes)
         if (changes.length > 0) sink.changed(changes)
       } else {
         listing = await this.#withRetryTimeout(signal, (budget) => this.#list(connection, budget, true))
-        if (typeof listing === 'string') return trouble(listing)
+        if (typeof listing === 'string') return watchFailure(listing)
         sink.listed(listing)
       }
     }
@@ -85,8 +85,8 @@ export class NodeSource implements Source {
     )
     if (asked.kind === 'answer') return true
     if (asked.kind === 'lost') return asked.reason
-    if (asked.code === FAULT.unimplemented) this.#hasPersistentWatch = false
-    return `ZooKeeper answered ${faultText(asked.code)} to a watch`
+    if (asked.code === ZK_ERROR.unimplemented) this.#hasPersistentWatch = false
+    return `ZooKeeper answered ${zkErrorText(asked.code)} to a watch`
   }
 
   #list(connection: Connection, budget: Budget, watch: boolean): Promise<Listing | string> {
@@ -170,7 +170,7 @@ export async function orReason<T>(read: () => Promise<T>): Promise<T | string> {
   try {
     return await read()
   } catch (error) {
-    if (error instanceof Unread) return error.message
+    if (error instanceof ZnodeReadError) return error.message
     throw error
   }
 }

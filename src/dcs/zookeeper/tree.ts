@@ -7,12 +7,12 @@ import type { Log } from '../../ports/log.ts'
 import { isKnownKey } from '../tree/known-keys.ts'
 import type { Mirror } from '../tree/mirror.ts'
 import type { StartOutcome } from '../tree/store.ts'
-import type { Held, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
+import type { HeldKey, KeepOutcome, Keys, Tree, Write, WriteOutcome } from '../tree/tree.ts'
 import { waitForStore } from '../tree/waiting.ts'
 import { asKeys, NodeReader } from './nodes.ts'
 import type { Session } from './session.ts'
 import { orReason } from './source.ts'
-import type { Writer } from './writer.ts'
+import type { ZnodeWriter } from './writer.ts'
 
 /** The components of the ZooKeeper adapter. */
 export interface Parts {
@@ -20,19 +20,19 @@ export interface Parts {
   readonly log: Log
   readonly timing: { now: DcsTiming }
   readonly session: Session
-  readonly writer: Writer
+  readonly writer: ZnodeWriter
   /** The path of the cluster's node. */
   readonly base: string
   /** The cached keys, which a watch keeps current. It is `null` for a client such as `matriarchctl`. */
   readonly mirror: Mirror | null
   readonly notify: { listener: (event: StoreEvent) => void }
   /** Starts to poll Exhibitor for the list of servers, if Exhibitor is configured. */
-  readonly follow: () => void
+  readonly pollExhibitor: () => void
 }
 
 /**
  * The tree of keys on ZooKeeper. The leader key and the member key are ephemeral znodes of this agent's session. Pings keep that session alive only
- * while the agent goes on calling `session.need`, so an agent that hangs loses its keys.
+ * while the agent goes on calling `session.keepAlive`, so an agent that hangs loses its keys.
  */
 export class ZooKeeperTree implements Tree {
   readonly losesSessions = true
@@ -54,7 +54,7 @@ export class ZooKeeperTree implements Tree {
   }
 
   start(signal: AbortSignal): Promise<StartOutcome> {
-    const { clock, log, timing, session, mirror, follow } = this.#parts
+    const { clock, log, timing, session, mirror, pollExhibitor: follow } = this.#parts
     return waitForStore('zookeeper', { clock, log, timing: timing.now }, signal, async (budget) => {
       const connection = await session.connected(budget, 'persist')
       if (typeof connection === 'string') return { kind: 'stopped', reason: connection }
@@ -106,7 +106,7 @@ export class ZooKeeperTree implements Tree {
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
     const { mirror, writer, session } = this.#parts
     const done = mirror?.ownWrites.begin(write.key, write.to?.text ?? null)
-    if (write.to?.onSession) session.need()
+    if (write.to?.onSession) session.keepAlive()
     try {
       return await writer.write(write, budget)
     } finally {
@@ -118,16 +118,16 @@ export class ZooKeeperTree implements Tree {
    * Renews a key of this agent. For the member key, a live connection is enough to show that the session, and so the key, still exists. The leader
    * key (`held.always`) must be confirmed by a quorum.
    */
-  async keep(held: Held, budget: Budget): Promise<KeepOutcome> {
+  async prolong(held: HeldKey, budget: Budget): Promise<KeepOutcome> {
     const { session, writer, mirror, clock } = this.#parts
     if (!mirror) return { kind: 'not-held' }
-    session.need()
+    session.keepAlive()
     if (!held.always && mirror.ready) {
       const now = mirror.cache.get(held.key)
       if (now?.text !== held.text || now.session !== this.session) return { kind: 'not-held' }
       return { kind: 'kept', lease: session.lease(clock.now()) }
     }
-    const kept = await writer.prove(held, budget)
+    const kept = await writer.confirmOwnership(held, budget)
     if (kept.kind !== 'kept' || !held.always) return kept
     // After the agent has been frozen, the ZooKeeper leader knows of no recent request of this session, so the lease is short. A second attempt a
     // moment later gets a longer lease.
@@ -136,7 +136,7 @@ export class ZooKeeperTree implements Tree {
     if (lastsMs > session.timeoutMs / 2 || elapsedMs(sentAt, clock.now()) + waitMs * 2 > timeLeftMs(clock, budget))
       return kept
     await clock.sleep(waitMs, budget.signal)
-    const again = await writer.prove(held, budget)
+    const again = await writer.confirmOwnership(held, budget)
     return again.kind === 'unknown' ? kept : again
   }
 

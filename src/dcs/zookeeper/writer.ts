@@ -2,18 +2,27 @@ import { type Version, version } from '../../cluster/keys/stored.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Lease } from '../../ports/dcs.ts'
 import type { Mirror } from '../tree/mirror.ts'
-import { holds } from '../tree/one-step.ts'
-import type { Held, KeepOutcome, Write, WriteOutcome } from '../tree/tree.ts'
-import { asKeys, type Node, NodeReader, type Nodes, storedValue, Unread } from './nodes.ts'
-import { stepsFor, WITNESS } from './plan.ts'
+import { conditionHolds } from '../tree/one-step.ts'
+import type { HeldKey, KeepOutcome, Write, WriteOutcome } from '../tree/tree.ts'
+import { asKeys, type Node, NodeReader, type Nodes, storedValue, ZnodeReadError } from './nodes.ts'
+import { REVOCATION_GUARD_KEY, stepsFor } from './plan.ts'
 import type { Session } from './session.ts'
 import type { Connection } from './wire/connection.ts'
-import { ANY_VERSION, FAULT, faultText, multi, REQUEST, type Right, readMulti, type Step } from './wire/protocol.ts'
+import {
+  type AclEntry,
+  ANY_VERSION,
+  multi,
+  REQUEST,
+  readMulti,
+  type Step,
+  ZK_ERROR,
+  zkErrorText,
+} from './wire/protocol.ts'
 
 interface Deps {
   readonly session: Session
   readonly base: string
-  readonly acl: readonly Right[]
+  readonly acl: readonly AclEntry[]
   readonly mirror: Mirror | null
 }
 
@@ -22,8 +31,13 @@ const ATTEMPTS_MAX = 8
 /** The largest request in bytes. By default a server closes the connection on which a longer one arrives. */
 const REQUEST_MAX_BYTES = 1_048_000
 /** After these errors the next attempt may succeed, on a new connection if the server has closed the current one. */
-const SESSION_FAULTS: readonly number[] = [FAULT.sessionExpired, FAULT.sessionMoved]
-const FORBIDDEN: readonly number[] = [FAULT.noAuth, FAULT.invalidAcl, FAULT.authFailed, FAULT.noChildrenForEphemerals]
+const SESSION_FAULTS: readonly number[] = [ZK_ERROR.sessionExpired, ZK_ERROR.sessionMoved]
+const FORBIDDEN: readonly number[] = [
+  ZK_ERROR.noAuth,
+  ZK_ERROR.invalidAcl,
+  ZK_ERROR.authFailed,
+  ZK_ERROR.noChildrenForEphemerals,
+]
 
 /**
  * Makes conditional writes to ZooKeeper, whose transactions can check only the versions of znodes, not their content. So it reads the znodes of the
@@ -31,7 +45,7 @@ const FORBIDDEN: readonly number[] = [FAULT.noAuth, FAULT.invalidAcl, FAULT.auth
  * After an attempt without an answer the write is `doubtful`: it may have been applied. From then on it is reported as applied if the znode shows it,
  * and never as refused.
  */
-export class Writer {
+export class ZnodeWriter {
   readonly #deps: Deps
 
   constructor(deps: Deps) {
@@ -62,7 +76,7 @@ export class Writer {
    * Confirms that this session still holds the key, and returns its lease. A quorum confirms that the znode exists, and the owner is then read on the
    * same connection, so that the read is no older than the confirmation. The confirmation changes nothing, so it wakes no watcher.
    */
-  async prove({ key, text }: Pick<Held, 'key' | 'text'>, budget: Budget): Promise<KeepOutcome> {
+  async confirmOwnership({ key, text }: Pick<HeldKey, 'key' | 'text'>, budget: Budget): Promise<KeepOutcome> {
     const { session } = this.#deps
     for (;;) {
       const connection = await session.connected(budget, 'persist')
@@ -74,17 +88,17 @@ export class Writer {
       const confirmed = await confirming
       if (confirmed.kind === 'answer' && confirmed.value.kind === 'refused') {
         const { fault } = confirmed.value
-        if (fault === FAULT.noNode) return { kind: 'not-held' }
-        return { kind: FORBIDDEN.includes(fault) ? 'forbidden' : 'unknown', reason: faultText(fault) }
+        if (fault === ZK_ERROR.noNode) return { kind: 'not-held' }
+        return { kind: FORBIDDEN.includes(fault) ? 'forbidden' : 'unknown', reason: zkErrorText(fault) }
       }
-      if (confirmed.kind === 'answer' && !(read instanceof Unread)) {
+      if (confirmed.kind === 'answer' && !(read instanceof ZnodeReadError)) {
         const node = read.found.get(key)
         if (node?.text !== text || node.stat.owner !== session.id) return { kind: 'not-held' }
         return { kind: 'kept', lease: session.lease(confirmed.sentAt) }
       }
-      if (confirmed.kind === 'fault') connection.close(`ZooKeeper answered ${faultText(confirmed.code)}`)
+      if (confirmed.kind === 'fault') connection.close(`ZooKeeper answered ${zkErrorText(confirmed.code)}`)
       if (budget.signal.aborted || connection.ended === null) {
-        const reason = confirmed.kind === 'lost' ? confirmed.reason : read instanceof Unread ? read.message : ''
+        const reason = confirmed.kind === 'lost' ? confirmed.reason : read instanceof ZnodeReadError ? read.message : ''
         return { kind: 'unknown', reason }
       }
     }
@@ -104,10 +118,11 @@ export class Writer {
           const step: Step = { kind: 'delete', path, version: ANY_VERSION }
           const asked = await session.ask(connection, REQUEST.multi, multi([step]), readMulti, budget)
           const fault = asked.kind === 'answer' && asked.value.kind === 'refused' ? asked.value.fault : 0
-          if (FORBIDDEN.includes(fault)) return { kind: 'forbidden', reason: `ZooKeeper answered ${faultText(fault)}` }
+          if (FORBIDDEN.includes(fault))
+            return { kind: 'forbidden', reason: `ZooKeeper answered ${zkErrorText(fault)}` }
         }
       } catch (error) {
-        if (!(error instanceof Unread)) throw error
+        if (!(error instanceof ZnodeReadError)) throw error
         if (budget.signal.aborted || error.code !== null) return { kind: 'unknown', reason: error.message }
       }
     }
@@ -121,9 +136,13 @@ export class Writer {
   ): Promise<WriteOutcome | Retry> {
     const { session, acl } = this.#deps
     const { key, to, when } = write
-    const keys = [...(write.strictVersion ? [WITNESS] : []), key, ...when.flat().map((condition) => condition.key)]
+    const keys = [
+      ...(write.strictVersion ? [REVOCATION_GUARD_KEY] : []),
+      key,
+      ...when.flat().map((condition) => condition.key),
+    ]
     const nodes = await this.#read(connection, keys, budget)
-    if (nodes instanceof Unread) {
+    if (nodes instanceof ZnodeReadError) {
       if (nodes.code === null || SESSION_FAULTS.includes(nodes.code)) return again(nodes.message, false)
       return { kind: doubtful ? 'unknown' : 'forbidden', reason: nodes.message }
     }
@@ -135,16 +154,16 @@ export class Writer {
       return { kind: 'applied', version: present?.version ?? null, lease }
     }
     const known = asKeys(nodes)
-    const conditions = when.find((alternative) => alternative.every((condition) => holds(condition, known)))
+    const conditions = when.find((alternative) => alternative.every((condition) => conditionHolds(condition, known)))
     if (!conditions) {
       if (doubtful) return { kind: 'unknown', reason: 'an attempt without an answer may still be carried out' }
       const lease = isOurs && to.onSession ? await this.#leaseOf(key, to.text, budget) : null
       return { kind: 'not-applied', present, lease }
     }
     // `strictVersion` marks the writes of fast failover, in which a late deletion must never hit the next leader's znode. A new znode starts at
-    // version 0 again, so these writes also check the persistent znode `WITNESS` (see `plan.ts`).
-    if (write.strictVersion && !nodes.found.has(WITNESS))
-      return { kind: 'unknown', reason: `the key ${WITNESS} is missing` }
+    // version 0 again, so these writes also check the persistent znode `REVOCATION_GUARD_KEY` (see `plan.ts`).
+    if (write.strictVersion && !nodes.found.has(REVOCATION_GUARD_KEY))
+      return { kind: 'unknown', reason: `the key ${REVOCATION_GUARD_KEY} is missing` }
     if (write.strictVersion && to === null && node?.stat.version === 0)
       return { kind: 'unknown', reason: `${key} was recreated and cannot be distinguished from a later one` }
     const path = (name: string): string => this.#path(name)
@@ -197,13 +216,13 @@ export class Writer {
     doubtful: boolean,
     budget: Budget,
   ): Promise<WriteOutcome | Retry> {
-    const reason = `ZooKeeper answered ${faultText(fault)}`
+    const reason = `ZooKeeper answered ${zkErrorText(fault)}`
     if (SESSION_FAULTS.includes(fault)) {
       connection.close(reason)
       return again(reason, false)
     }
     if (FORBIDDEN.includes(fault)) return { kind: doubtful ? 'unknown' : 'forbidden', reason }
-    if (fault === FAULT.noNode && step?.kind === 'create') {
+    if (fault === ZK_ERROR.noNode && step?.kind === 'create') {
       const refusal = await this.#createWithParents(connection, step.path.replace(/\/[^/]*$/, ''), budget)
       if (refusal !== null) return { kind: doubtful ? 'unknown' : 'forbidden', reason: refusal }
     }
@@ -218,16 +237,16 @@ export class Writer {
     const asked = await session.ask(connection, REQUEST.multi, multi([step]), readMulti, budget)
     if (asked.kind !== 'answer' || asked.value.kind === 'applied') return null
     const { fault } = asked.value
-    if (FORBIDDEN.includes(fault)) return `ZooKeeper does not let us make ${path}: ${faultText(fault)}`
+    if (FORBIDDEN.includes(fault)) return `ZooKeeper does not let us make ${path}: ${zkErrorText(fault)}`
     const parent = path.replace(/\/[^/]*$/, '')
-    if (fault !== FAULT.noNode || parent === '') return null
+    if (fault !== ZK_ERROR.noNode || parent === '') return null
     return (
       (await this.#createWithParents(connection, parent, budget)) ?? this.#createWithParents(connection, path, budget)
     )
   }
 
   async #leaseOf(key: string, text: string, budget: Budget): Promise<Lease | null> {
-    const proven = await this.prove({ key, text }, budget)
+    const proven = await this.confirmOwnership({ key, text }, budget)
     return proven.kind === 'kept' ? proven.lease : null
   }
 
@@ -236,13 +255,13 @@ export class Writer {
     keys: readonly string[],
     budget: Budget,
     { catchUp = true } = {},
-  ): Promise<Nodes | Unread> {
+  ): Promise<Nodes | ZnodeReadError> {
     const reader = new NodeReader(this.#deps.session, connection, this.#deps.base, budget)
     if (catchUp) reader.catchUp()
     try {
       return await reader.some(keys)
     } catch (error) {
-      if (error instanceof Unread) return error
+      if (error instanceof ZnodeReadError) return error
       throw error
     }
   }
@@ -251,7 +270,11 @@ export class Writer {
     const { mirror, session } = this.#deps
     if (to === null && !node) return
     const owner = to?.onSession && session.id !== null ? String(session.id) : null
-    mirror?.written({ key, revision: written, to: to ? { text: to.text, version: written, session: owner } : null })
+    mirror?.applyOwnWrite({
+      key,
+      revision: written,
+      to: to ? { text: to.text, version: written, session: owner } : null,
+    })
   }
 
   #path(key: string): string {

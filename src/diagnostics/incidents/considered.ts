@@ -1,10 +1,10 @@
 import { isStep, textOf } from './events.ts'
-import { isTaking } from './leader-changes.ts'
-import { verdictWords } from './step-words.ts'
-import type { Story } from './story.ts'
+import { isLockTaking } from './leader-changes.ts'
+import { candidateVerdictText } from './step-words.ts'
+import type { Incident } from './story.ts'
 
 /*
- * Tells for `matriarchctl why` how the members judged each candidate in an election. A `Story` is one incident. In a change of leader, its `anchor`
+ * Tells for `matriarchctl why` how the members judged each candidate in an election. A `Incident` is one incident. In a change of leader, its `anchor`
  * is the event in which the lock was acquired, and `leaders` names the leaders before and after.
  */
 
@@ -19,9 +19,9 @@ export interface Considered {
 }
 
 /** Returns the last verdict on each candidate that was considered during an incident. */
-export function consideredIn({ events, leaders, anchor }: Story): readonly Considered[] {
+export function consideredIn({ events, leaders, anchor }: Incident): readonly Considered[] {
   const found = new Map<string, Considered>()
-  const decidedAt = leaders && isTaking(anchor) ? anchor.at : Number.POSITIVE_INFINITY
+  const decidedAt = leaders && isLockTaking(anchor) ? anchor.at : Number.POSITIVE_INFINITY
   // The former and the new leader made the choice, so only their verdicts are shown. If neither recorded one, all verdicts are shown.
   const judges = events.filter(({ kind }) => kind === 'considered').map(({ member }) => member)
   const judgingLeaders = [leaders?.before, leaders?.after].filter(
@@ -43,7 +43,12 @@ export function consideredIn({ events, leaders, anchor }: Story): readonly Consi
     }
     if (event.kind !== 'considered' || (leaders && (at > decidedAt || !deciders.includes(member)))) continue
     const verdict = textOf(event.detail.verdict) ?? ''
-    found.set(`${member} ${event.what}`, { by: member, member: event.what, verdict, words: verdictWords(event.detail) })
+    found.set(`${member} ${event.what}`, {
+      by: member,
+      member: event.what,
+      verdict,
+      words: candidateVerdictText(event.detail),
+    })
   }
   return [...found.values()]
 }

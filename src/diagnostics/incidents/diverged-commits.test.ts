@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CycleRecord, JournalEntry } from '../../ports/journal.ts'
 import { problemOf } from '../status/advice/ways.ts'
-import { divergedCommits, withUnacknowledged } from '../status/problems/diverged-commits.ts'
+import { divergedCommits, withHarmlessLossesAsNotes } from '../status/problems/diverged-commits.ts'
 import { readReport } from '../status/reading/report.ts'
 import { lostCommitLines } from './diverged-commits.ts'
 import { mergedEvents } from './events.ts'
-import { findStories } from './stories.ts'
+import { findIncidents } from './stories.ts'
 
 const HOUR = 3_600_000
 
@@ -48,7 +48,7 @@ test('lost commits are attributed to the failover that lost them, even if they a
     { member: 'n2', records: [takesOver(HOUR, 'n1')] },
     { member: 'n3', records: [takesOver(2 * HOUR, 'n2')] },
   ])
-  assert.deepEqual(findStories(events).map(lostCommitLines), [
+  assert.deepEqual(findIncidents(events).map(lostCommitLines), [
     [
       '  Lost on n1: at least 2 commits of timeline 1 are missing on the leader (pg_rewind), made from 1970-01-01 00:00:01 UTC to 1970-01-01 00:00:09 UTC, in shop.public.orders (2); the count is incomplete: damaged. The diverged WAL is not saved: ENOSPC.',
     ],
@@ -70,7 +70,7 @@ test('diverged commits are reported as never acknowledged only if commits then w
   const elected = takesOver(HOUR, 'n1', { asSynchronous: true })
   const said = (settings: readonly CycleRecord[], n2 = elected, n3: readonly CycleRecord[] = []): string => {
     const saved = cycle(3 * HOUR, { kind: 'did', what: 'save diverged WAL', detail })
-    const stories = findStories(
+    const stories = findIncidents(
       mergedEvents([
         { member: 'n1', records: [...settings, saved] },
         { member: 'n2', records: [n2] },
@@ -82,7 +82,7 @@ test('diverged commits are reported as never acknowledged only if commits then w
       { name: 'n1', apiUrl: null, report, silentBecause: null, silentForMs: null },
       { at: 3 * HOUR },
     )
-    const [problem] = withUnacknowledged({ problems: found.map((one) => problemOf('n1', one)), at: 0 }, stories)
+    const [problem] = withHarmlessLossesAsNotes({ problems: found.map((one) => problemOf('n1', one)), at: 0 }, stories)
     return `${stories.flatMap(lostCommitLines).join().split(':')[0]?.trim()}, ${problem?.severity}, repeat: ${problem?.todo.includes('repeat')}`
   }
   assert.equal(said([waits(10, false), waits(1000, true)]), 'Not acknowledged on n1, note, repeat: false')
@@ -108,7 +108,7 @@ test('commits that a restore has undone on purpose are reported as a note, not a
       { member: 'n1', records: [cycle(HOUR, request)] },
       { member: 'n2', records: [cycle(2 * HOUR, { kind: 'did', what: 'save diverged WAL', detail })] },
     ])
-    return withUnacknowledged({ problems: found, at }, findStories(events))[0]?.severity
+    return withHarmlessLossesAsNotes({ problems: found, at }, findIncidents(events))[0]?.severity
   }
   assert.deepEqual([after('restore'), after('failed-restore')], ['note', 'warning'])
   assert.deepEqual([after('restore', 3 * HOUR), after('failed-restore', 3 * HOUR)], [undefined, 'warning'])

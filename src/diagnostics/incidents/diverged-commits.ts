@@ -5,11 +5,11 @@ import {
   savedWalText,
 } from '../../cluster/wal/diverged-wal.ts'
 import { isStep, type JournalEvent } from './events.ts'
-import type { Story } from './story.ts'
+import type { Incident } from './story.ts'
 
 /*
  * A former primary may have commits that its successor lacks, and saves that diverged WAL before it is rewound. This file tells `matriarchctl
- * why` which incident (`Story`) lost them, and whether any client had seen them succeed.
+ * why` which incident (`Incident`) lost them, and whether any client had seen them succeed.
  */
 
 /** Different hosts timestamp the commits and the change of leader, and their clocks may differ by this much. */
@@ -20,7 +20,10 @@ function reportOf(event: JournalEvent): DivergedWal | null {
 }
 
 /** Attaches each report of diverged WAL to the failover that lost the commits. The old primary may write the report days later. */
-export function withDivergedCommits(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
+export function withDivergedCommits(
+  stories: readonly Incident[],
+  events: readonly JournalEvent[],
+): readonly Incident[] {
   const saves = events.flatMap((event) => {
     const report = reportOf(event)
     if (!report) return []
@@ -67,7 +70,7 @@ function didCommitsAwaitStandby(save: JournalEvent, report: DivergedWal, events:
  * Whether every later leader was elected as a synchronous standby. A manual failover or a restore can lose commits that a standby had
  * confirmed, and so can a change of leader whose cause no journal records.
  */
-function wereSuccessorsSynchronous(save: JournalEvent, report: DivergedWal, stories: readonly Story[]): boolean {
+function wereSuccessorsSynchronous(save: JournalEvent, report: DivergedWal, stories: readonly Incident[]): boolean {
   const changes = stories.filter(({ leaders, kind, from }) => (leaders || kind === 'restore') && from <= save.at)
   const own = changes.findLastIndex(
     ({ leaders, anchor }) => leaders?.after === save.member && anchor.at <= (report.first_commit_at ?? 0),
@@ -86,7 +89,7 @@ export const UNACKNOWLEDGED =
   'No client was told that they succeeded, unless its session turned synchronous_commit off or its wait was cancelled: they were still waiting for a synchronous standby.'
 
 /** Returns the reports of diverged WAL in an incident. If a member saved the same WAL several times, its last report counts. */
-export function divergedWalIn({ events, unacknowledged = [] }: Story): readonly ReportedWal[] {
+export function divergedWalIn({ events, unacknowledged = [] }: Incident): readonly ReportedWal[] {
   const reports = events.flatMap((event) => {
     const report = reportOf(event)
     return report ? [{ ...report, member: event.member, unacknowledged: unacknowledged.includes(event) }] : []
@@ -94,7 +97,7 @@ export function divergedWalIn({ events, unacknowledged = [] }: Story): readonly 
   return [...new Map(reports.map((one) => [`${one.member} ${one.directory}`, one])).values()]
 }
 
-export function lostCommitLines(story: Story): readonly string[] {
+export function lostCommitLines(story: Incident): readonly string[] {
   return divergedWalIn(story).map((one) =>
     one.unacknowledged
       ? `  Not acknowledged on ${one.member}: ${divergedCommitsText(one)}. ${UNACKNOWLEDGED} ${savedWalText(one)}`

@@ -14,13 +14,13 @@ export interface MemberJournal {
 
 type KeyOf<T> = T extends unknown ? keyof T : never
 /** The details of a step as read from a journal. Any release may have written them, so each field can be missing or have another type. */
-export type Told<T> = { readonly [K in KeyOf<NonNullable<T>>]?: Json }
+export type UntrustedDetail<T> = { readonly [K in KeyOf<NonNullable<T>>]?: Json }
 
 type Step<K extends keyof JournalSteps> = {
   readonly [W in keyof JournalSteps[K]]: {
     readonly kind: K
     readonly what: W
-    readonly detail: Told<JournalSteps[K][W]>
+    readonly detail: UntrustedDetail<JournalSteps[K][W]>
   }
 }[keyof JournalSteps[K]]
 
@@ -28,14 +28,14 @@ type Step<K extends keyof JournalSteps> = {
 interface Considered {
   readonly kind: 'considered'
   readonly what: string
-  readonly detail: Told<{ readonly verdict: Verdict } & Position>
+  readonly detail: UntrustedDetail<{ readonly verdict: Verdict } & Position>
 }
 
 /** The result of a cycle. `what` names the rule, and `text` is the log line. */
 interface Result {
   readonly kind: 'result'
   readonly what: string
-  readonly detail: Told<{ readonly text: string }>
+  readonly detail: UntrustedDetail<{ readonly text: string }>
 }
 
 /** One journal event of one member. A step that this release does not know is an event too. It matches no name, and is shown unchanged. */

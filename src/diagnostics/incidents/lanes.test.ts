@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CycleRecord, TimedEntry } from '../../ports/journal.ts'
 import { mergedEvents } from './events.ts'
-import { inferredLane, laneOf, laneUntil, type Stretch } from './lanes.ts'
+import { inferredLane, laneOf, laneUntil, type RolePeriod } from './lanes.ts'
 import { spanAround, ticksIn } from './time-axis.ts'
 
 function cycles(from: number, until: number, rule: string, ...steps: Omit<TimedEntry, 'at'>[]): CycleRecord {
@@ -10,7 +10,7 @@ function cycles(from: number, until: number, rule: string, ...steps: Omit<TimedE
   return { number: from, at: from * 1000, until: until * 1000, times: 1, rule, text: '', tookMs: 0, entries }
 }
 
-const text = (lane: readonly Stretch[]): string =>
+const text = (lane: readonly RolePeriod[]): string =>
   lane.map(({ part, from, until }) => `${part} ${Math.round(from / 1000)}-${Math.round(until / 1000)}`).join(', ')
 
 const SUCCESSOR = {

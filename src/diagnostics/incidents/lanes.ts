@@ -1,7 +1,7 @@
 import { REWRITE_MS } from '../../ports/journal-records.ts'
 import { isStep, type JournalEvent, type MemberJournal, textOf } from './events.ts'
-import { isTaking } from './leader-changes.ts'
-import { partOf } from './notable.ts'
+import { isLockTaking } from './leader-changes.ts'
+import { roleInCycle } from './notable.ts'
 
 /*
  * The dashboard's timeline has a lane for each member, which shows when it led, followed or was down. This file derives the lanes from the
@@ -9,7 +9,7 @@ import { partOf } from './notable.ts'
  */
 
 /** A member's role during a period. `busy` is neither leader nor healthy follower. `down` means that its agent ran no cycle or does not answer. */
-export interface Stretch extends Span {
+export interface RolePeriod extends Span {
   readonly part: 'leads' | 'follows' | 'busy' | 'down'
 }
 
@@ -26,12 +26,12 @@ const GAP_MS = 45_000
  * Returns a member's roles over time according to its own journal, oldest first.
  * @param events the events of all members
  */
-export function laneOf({ member, records }: MemberJournal, events: readonly JournalEvent[]): readonly Stretch[] {
-  const takeovers = events.filter((event) => isTaking(event) && event.member !== member)
-  const lane: Stretch[] = []
+export function laneOf({ member, records }: MemberJournal, events: readonly JournalEvent[]): readonly RolePeriod[] {
+  const takeovers = events.filter((event) => isLockTaking(event) && event.member !== member)
+  const lane: RolePeriod[] = []
   for (const record of records) {
     const last = lane.at(-1)
-    const part = partOf(record)
+    const part = roleInCycle(record)
     // A demotion ends the leadership long before its cycle ends, so any role but the leader's begins at the start of the cycle.
     const from = Math.max(last?.until ?? 0, part === 'leads' ? record.at : record.at - record.tookMs)
     if (last) {
@@ -53,14 +53,14 @@ export function laneOf({ member, records }: MemberJournal, events: readonly Jour
   return lane
 }
 
-function append(lane: Stretch[], next: Stretch): void {
+function append(lane: RolePeriod[], next: RolePeriod): void {
   const last = lane.at(-1)
   if (last?.part === next.part && next.from <= last.until) lane[lane.length - 1] = { ...last, until: next.until }
   else lane.push(next)
 }
 
 /** What the other members know about a member whose journal cannot be read. */
-export interface Hearsay {
+export interface IndirectEvidence {
   readonly events: readonly JournalEvent[]
   readonly lockOwner: string | null
   /** The period that their journals cover. */
@@ -70,20 +70,23 @@ export interface Hearsay {
 }
 
 /** Infers the lane (the roles over time) of a lost member from the journals of the others. The lane has a gap where they know nothing. */
-export function inferredLane(member: string, { events, lockOwner, known, replicated }: Hearsay): readonly Stretch[] {
+export function inferredLane(
+  member: string,
+  { events, lockOwner, known, replicated }: IndirectEvidence,
+): readonly RolePeriod[] {
   const changes = events.flatMap((event) => {
-    if (isTaking(event)) return [{ at: event.at, from: null, to: event.member }]
+    if (isLockTaking(event)) return [{ at: event.at, from: null, to: event.member }]
     if (!isStep(event, 'saw', 'leader')) return []
     return [{ at: event.at, from: textOf(event.detail.from), to: textOf(event.detail.to) }]
   })
-  const led: Stretch[] = []
+  const led: RolePeriod[] = []
   let since = (changes[0] ? changes[0].from : lockOwner) === member ? known.from : null
   for (const { at, to } of changes) {
     if (to !== member && since !== null) led.push({ from: since, until: at, part: 'leads' })
     since = to === member ? (since ?? at) : null
   }
   if (since !== null) led.push({ from: since, until: known.until, part: 'leads' })
-  const followed: Stretch[] = []
+  const followed: RolePeriod[] = []
   for (const { from, until } of replicated)
     if (!led.some((one) => one.from < until && from < one.until))
       // Each period begins 50 ms early, so that consecutive periods join although their times are rounded.
@@ -92,7 +95,7 @@ export function inferredLane(member: string, { events, lockOwner, known, replica
 }
 
 /** Extends a member's roles over time to the present. `downSince` is `null` if the member answers. */
-export function laneUntil(lane: readonly Stretch[], now: number, downSince: number | null): readonly Stretch[] {
+export function laneUntil(lane: readonly RolePeriod[], now: number, downSince: number | null): readonly RolePeriod[] {
   if (downSince === null) return lane.map((one, i) => (i === lane.length - 1 ? { ...one, until: now } : one))
   const before = lane.filter(({ from }) => from < downSince)
   const cut = before.map((one) => ({ ...one, until: Math.min(one.until, downSince) }))

@@ -1,11 +1,11 @@
 import { askerIn } from './asker.ts'
 import { isStep, type JournalEvent, textOf } from './events.ts'
-import { isNotable, isWell, partOf, wasFollowing } from './notable.ts'
-import type { Request, Story } from './story.ts'
+import { isHealthyCycleResult, isNotable, roleInCycle, wasFollowing } from './notable.ts'
+import type { Incident, Request } from './story.ts'
 
 /*
  * Finds the failovers and switchovers in the members' merged journals, for `matriarchctl why`. Each acquisition of the leader lock is the `anchor` of
- * one incident (a `Story`), which reaches back to its first cause and forward to its consequences. Any journal may be missing or may have lost its
+ * one incident (a `Incident`), which reaches back to its first cause and forward to its consequences. Any journal may be missing or may have lost its
  * end in a crash, so what the other members saw fills in.
  */
 
@@ -28,13 +28,13 @@ interface Acquisition {
   readonly event: JournalEvent
 }
 
-export function isTaking(event: JournalEvent): boolean {
+export function isLockTaking(event: JournalEvent): boolean {
   return (
     (isStep(event, 'asked', 'acquire lock') || isStep(event, 'asked', 'take lock')) && event.detail.answer === 'done'
   )
 }
 
-export function isLoss(event: JournalEvent): boolean {
+export function isLockLoss(event: JournalEvent): boolean {
   return isStep(event, 'saw', 'leader') && event.detail.to === null
 }
 
@@ -68,7 +68,7 @@ export function isRelease(event: JournalEvent): boolean {
  * Returns the events that can have caused an incident. After the successor took the lock, only the cycle in which the former leader
  * released it counts. What the former leader did when it came back is no cause.
  */
-export function causesOf({ events, leaders, anchor }: Story): readonly JournalEvent[] {
+export function causesOf({ events, leaders, anchor }: Incident): readonly JournalEvent[] {
   if (!leaders) return events
   const release = events.find(
     (one) => one.member === leaders.before && isRelease(one) && one.at <= anchor.at + RELEASE_MS,
@@ -80,7 +80,7 @@ export function causesOf({ events, leaders, anchor }: Story): readonly JournalEv
 
 /** Lists the acquisitions by time: those that members journalled themselves, and those that only other members saw. */
 function acquisitionsIn(events: readonly JournalEvent[]): readonly Acquisition[] {
-  const own = events.filter(isTaking).map((event) => ({ at: event.at, member: event.member, event }))
+  const own = events.filter(isLockTaking).map((event) => ({ at: event.at, member: event.member, event }))
   const seen = events.flatMap((event): Acquisition[] => {
     const member = isStep(event, 'saw', 'leader') ? textOf(event.detail.to) : null
     const isKnown = own.some((one) => one.member === member && Math.abs(one.at - event.at) < CONSEQUENCE_MS)
@@ -111,7 +111,7 @@ function isLeaderFoundAtStart(events: readonly JournalEvent[], look: JournalEven
     (event) =>
       event.member === look.member &&
       event.at < look.at &&
-      (isStep(event, 'did', 'start agent') || isStep(event, 'saw', 'leader') || isTaking(event)),
+      (isStep(event, 'did', 'start agent') || isStep(event, 'saw', 'leader') || isLockTaking(event)),
   )
   return before !== undefined && isStep(before, 'did', 'start agent')
 }
@@ -121,19 +121,19 @@ function isLeaderFoundAtStart(events: readonly JournalEvent[], look: JournalEven
  * else at the first fault since the former leader was last healthy. The second finds where it ends: after `CONSEQUENCE_MS`, or when another incident
  * begins.
  */
-export function leaderChanges(events: readonly JournalEvent[]): Story[] {
+export function leaderChanges(events: readonly JournalEvent[]): Incident[] {
   const acquisitions = acquisitionsIn(events)
   const starts = acquisitions.map((taking, i) => {
     const previous = acquisitions[i - 1] ?? null
     const before = events.filter(({ at }) => at > (previous?.at ?? -1) && at <= taking.at)
     const former = formerLeader(before, taking, previous)
     // A fault from which the former leader had recovered is no cause of this change.
-    const lastHealthy = before.findLast((event) => event.member === former && isWell(event))
+    const lastHealthy = before.findLast((event) => event.member === former && isHealthyCycleResult(event))
     const healthyAt = lastHealthy?.at ?? 0
     // If a crash has erased the end of the former leader's journal, the journal may show that member only as a replica. Its faults as a replica did
     // not cause this change of leader.
     const isSeenAsReplica =
-      lastHealthy !== undefined && previous?.member !== former && partOf({ rule: lastHealthy.what }) === 'follows'
+      lastHealthy !== undefined && previous?.member !== former && roleInCycle({ rule: lastHealthy.what }) === 'follows'
     const signs = isSeenAsReplica ? before.filter((event) => !isPossibleOnReplica(event)) : before
     // The new leader journals the switchover or failover request in the cycle in which it takes the lock, so the rest of that cycle is searched too.
     const { cycle, member } = taking.event
@@ -155,7 +155,7 @@ export function leaderChanges(events: readonly JournalEvent[]): Story[] {
       from,
     }
   })
-  return starts.map(({ taking, former, request, askedBy, from }, i): Story => {
+  return starts.map(({ taking, former, request, askedBy, from }, i): Incident => {
     const next = starts[i + 1]
     const limit = Math.min(taking.at + CONSEQUENCE_MS, next ? next.from - 1 : Number.POSITIVE_INFINITY)
     const untilNext = events.filter(({ at }) => at >= from && at <= limit)
@@ -213,7 +213,7 @@ function requestIn(
     const leader = textOf(event.detail.leader)
     const candidate = textOf(event.detail.member)
     if ((leader !== null && leader !== former) || (candidate !== null && candidate !== successor)) continue
-    const first = before.find((one) => isLoss(one) && one.at >= event.at - REQUEST_MS)
+    const first = before.find((one) => isLockLoss(one) && one.at >= event.at - REQUEST_MS)
     const askedBy = switchoverAsker(before, event.at)
     const action = leader === null ? 'failover' : 'switchover'
     const request = { at: event.at, action, candidate, isRecovery: isRecovery(event) } as const

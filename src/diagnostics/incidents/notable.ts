@@ -16,7 +16,7 @@ const HEALTHY_RULES = [
 const ROUTINE_RESULTS = [...HEALTHY_RULES, 'kept-lock-during-action', 'action-in-progress', 'unended', 'shutdown']
 
 /** Whether the event is the result of a cycle in which the member led or followed without a fault. */
-export function isWell({ kind, what }: JournalEvent): boolean {
+export function isHealthyCycleResult({ kind, what }: JournalEvent): boolean {
   return kind === 'result' && HEALTHY_RULES.includes(what)
 }
 
@@ -46,11 +46,11 @@ const LEADER_RULES = [
 const REPLICA_RULES = ['following-leader', 'following-standby-leader', 'no-action', 'old-standby-leader']
 
 /** Returns a member's role in a cycle that ended with this rule. `busy` is neither a leader nor a healthy replica. */
-export function partOf({ rule }: { readonly rule: string }): 'leads' | 'follows' | 'busy' {
+export function roleInCycle({ rule }: { readonly rule: string }): 'leads' | 'follows' | 'busy' {
   return LEADER_RULES.includes(rule) ? 'leads' : REPLICA_RULES.includes(rule) ? 'follows' : 'busy'
 }
 
 /** Whether the member was a healthy replica in the cycle before this event. */
 export function wasFollowing({ previous }: JournalEvent): boolean {
-  return previous !== undefined && partOf(previous) === 'follows'
+  return previous !== undefined && roleInCycle(previous) === 'follows'
 }

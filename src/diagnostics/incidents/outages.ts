@@ -1,17 +1,17 @@
 import { isStep, type JournalEvent, textOf } from './events.ts'
-import { isLoss, isStoreSilent, isTaking, loserOf } from './leader-changes.ts'
-import { isNotable, isWell, partOf } from './notable.ts'
+import { isLockLoss, isLockTaking, isStoreSilent, loserOf } from './leader-changes.ts'
+import { isHealthyCycleResult, isNotable, roleInCycle } from './notable.ts'
 import { isPromotion } from './reasons.ts'
-import type { Story, StoryKind } from './story.ts'
+import type { Incident, IncidentKind } from './story.ts'
 
 /**
  * When all hosts lose power, no journal records a cause: there is only a gap, followed by starts, crashes and an
- * election. This file merges those into one incident (`Story`) for `matriarchctl why`. An incident's `anchor` is the
+ * election. This file merges those into one incident (`Incident`) for `matriarchctl why`. An incident's `anchor` is the
  * event that defines it, and an event's `previous` is the cycle that its member had journalled before.
  */
 
 /** The kinds of incident that members produce while they come back one by one. */
-const RESTART_INCIDENT_KINDS: readonly StoryKind[] = ['start', 'crash', 'leaderless', 'refusal']
+const RESTART_INCIDENT_KINDS: readonly IncidentKind[] = ['start', 'crash', 'leaderless', 'refusal']
 /** A replica that starts within this time after the primary is back still belongs to the outage. */
 const LATE_REPLICA_MS = 30_000
 
@@ -37,14 +37,14 @@ function startsAfterSilence(events: readonly JournalEvent[], firstStart: Journal
     (one) =>
       one.member === leader.member &&
       one.at >= leader.at &&
-      (isStep(one, 'saw', 'PostgreSQL is not running') || isWell(one) || isTaking(one)),
+      (isStep(one, 'saw', 'PostgreSQL is not running') || isHealthyCycleResult(one) || isLockTaking(one)),
   )
   return firstObservation && isStep(firstObservation, 'saw', 'PostgreSQL is not running') ? starts : []
 }
 
 /** Returns the agent start of the member `name`, if that member was the leader in its last journalled cycle before the start. */
 function leaderAmong(starts: readonly JournalEvent[], name: string | null): JournalEvent | undefined {
-  return starts.find(({ member, previous }) => member === name && previous && partOf(previous) === 'leads')
+  return starts.find(({ member, previous }) => member === name && previous && roleInCycle(previous) === 'leads')
 }
 
 /**
@@ -56,13 +56,13 @@ function lastLeaderAfter(events: readonly JournalEvent[], start: JournalEvent): 
     if (isStep(event, 'saw', 'last leader')) return textOf(event.detail.member)
     // Agents up to release 5.3 do not journal the step `last leader`, so the last leader is inferred from other steps.
     if (isStep(event, 'saw', 'PostgreSQL is not running') && event.detail.holdsLock === true) return event.member
-    if (isLoss(event) || isTaking(event)) return loserOf(event)
+    if (isLockLoss(event) || isLockTaking(event)) return loserOf(event)
   }
   return null
 }
 
 /** Reports a power cut of all members as one incident, which includes the failover that may have ended it. */
-export function withOutages(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
+export function withOutages(stories: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
   let all = stories
   for (const firstStart of events.filter((event) => isStep(event, 'did', 'start agent'))) {
     const starts = startsAfterSilence(events, firstStart)
@@ -87,7 +87,7 @@ export function withOutages(stories: readonly Story[], events: readonly JournalE
       .filter(({ at }) => at >= firstStart.at)
       .sort((one, other) => one.at - other.at)
     const leader = leaderAmong(starts, lastLeaderAfter(events, firstStart)) ?? firstStart
-    const story: Story = {
+    const story: Incident = {
       kind: 'outage',
       subject: leader.member,
       leaders: null,

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { CycleRecord, TimedEntry } from '../../ports/journal.ts'
 import { type MemberJournal, mergedEvents } from './events.ts'
-import { storyText } from './print.ts'
-import { findStories, lastThatMatters } from './stories.ts'
-import type { Story } from './story.ts'
+import { incidentText } from './print.ts'
+import { findIncidents, lastMajorIncident } from './stories.ts'
+import type { Incident } from './story.ts'
 
 let number = 0
 const T0 = 1_800_000_000_000
@@ -18,7 +18,7 @@ function cycle(at: number, rule: string, text: string, ...entries: TimedEntry[])
   number += 1
   return { number, at: T0 + at, until: T0 + at, times: 1, rule, text, tookMs: 1, entries }
 }
-const told = (...journals: MemberJournal[]): readonly Story[] => findStories(mergedEvents(journals))
+const told = (...journals: MemberJournal[]): readonly Incident[] => findIncidents(mergedEvents(journals))
 
 const LOST = (owner: string) => ({ from: owner, to: null, ttlMs: 20_000 })
 const N2: MemberJournal = {
@@ -47,7 +47,7 @@ const N2: MemberJournal = {
 test('the report on a failover gives the likely cause, the rule that promoted the new leader, the state of the other members and the duration of each step', () => {
   const [story, ...more] = told(N2).filter(({ kind }) => kind !== 'start')
   assert.deepEqual([story?.kind, story?.leaders, more.length], ['failover', { before: 'n1', after: 'n2' }, 0])
-  const text = storyText(story as Story)
+  const text = incidentText(story as Incident)
   for (const line of [
     'Why: The leader key of n1 was gone. Its agent may have been stopped or killed, or its host or its connection to the DCS lost: its journal cannot be read now.',
     'Up to 20.0 s: before that, waiting for the lease of n1 to end',
@@ -111,7 +111,7 @@ test('a switchover and a later failover are separate incidents, even if the jour
 test('the demotion of a primary because its cluster was configured as a standby cluster is reported with that reason', () => {
   const demoted = step(0, 'did', 'demote', { mode: 'demote-cluster' })
   const [story] = told({ member: 'n1', records: [cycle(0, 'not-primary-in-standby-cluster', 'cannot', demoted)] })
-  assert.match(storyText(story as Story), /Why: The cluster was configured as a standby cluster/)
+  assert.match(incidentText(story as Incident), /Why: The cluster was configured as a standby cluster/)
 })
 
 test('a demotion without a successor, a later restart and a refused switchover are reported as three separate incidents', () => {
@@ -144,9 +144,12 @@ test('a demotion without a successor, a later restart and a refused switchover a
       ['refusal', 'n1'],
     ],
   )
-  assert.match(storyText(stories[0] as Story), /Why: n1 got no answer from the DCS/)
-  assert.match(storyText(stories[2] as Story), /refused a request to switch over from n1 to n2: no good candidates/)
-  assert.match(storyText(stories[2] as Story), /n2 is too far behind: 8 bytes/)
+  assert.match(incidentText(stories[0] as Incident), /Why: n1 got no answer from the DCS/)
+  assert.match(
+    incidentText(stories[2] as Incident),
+    /refused a request to switch over from n1 to n2: no good candidates/,
+  )
+  assert.match(incidentText(stories[2] as Incident), /n2 is too far behind: 8 bytes/)
 })
 
 const GOT = { answer: 'done', tookMs: 10 }
@@ -176,12 +179,15 @@ test('a member whose lease guard killed PostgreSQL is reported as the former lea
   }
   const story = told(STRUCK_N1, n3, N2).find(({ leaders }) => leaders?.after === 'n2')
   assert.deepEqual([story?.leaders?.before, story?.from], ['n1', T0 + 58_500])
-  assert.match(storyText(story as Story), /^ {2}Why: The agent of n1 no longer renewed the lease: .* the lease guard/m)
+  assert.match(
+    incidentText(story as Incident),
+    /^ {2}Why: The agent of n1 no longer renewed the lease: .* the lease guard/m,
+  )
 })
 
 test('a kill by the lease guard, which the agent records only after its restart, is shown at the time of the kill and as the reason for the failover', () => {
   const [, story] = told(STRUCK_N1, N2)
-  const text = storyText(story as Story)
+  const text = incidentText(story as Incident)
   assert.match(text, /^ {2}Why: The agent of n1 no longer renewed the lease: .* the lease guard killed PostgreSQL/m)
   assert.match(text, /^Failover at .*: n1 -> n2$/m)
   assert.equal(story?.from, T0 + 58_500)
@@ -207,7 +213,7 @@ test('a switchover names the client that requested it, whichever member received
   }
   const asked = (request: string) =>
     step(10_000, 'saw', 'REST request', { request, by: 'admin', from: '192.0.2.7' } as const)
-  const text = (...journals: MemberJournal[]) => storyText(told(...journals)[0] as Story)
+  const text = (...journals: MemberJournal[]) => incidentText(told(...journals)[0] as Incident)
   assert.match(
     text(n1(asked('POST /switchover')), n2),
     /^ {2}Why: .* was asked for\.\n {2}Asked by: admin at 192\.0\.2\.7$/m,
@@ -258,7 +264,7 @@ test('a crash of the primary between a failover and a switchover is reported as 
     ],
   )
   assert.match(
-    storyText(stories[1] as Story),
+    incidentText(stories[1] as Incident),
     /^PostgreSQL had ended at .*: n2\n {2}Why: PostgreSQL of n2 had ended although it was the primary\./,
   )
 })
@@ -266,7 +272,7 @@ test('a crash of the primary between a failover and a switchover is reported as 
 test('the report on a standby leader whose PostgreSQL is down calls it the standby leader, not the primary', () => {
   const down = step(70_000, 'saw', 'PostgreSQL is not running', { ...NOT_RUNNING, role: 'standby_leader' })
   const [story] = told({ member: 'n2', records: [cycle(70_100, 'start-in-place', 'starting', down)] })
-  assert.match(storyText(story as Story), /^ {2}Why: PostgreSQL of the standby leader n2 was not running\.$/m)
+  assert.match(incidentText(story as Incident), /^ {2}Why: PostgreSQL of the standby leader n2 was not running\.$/m)
 })
 
 test('the stopped server and diverged WAL that a former leader finds on its return are not given as the reason for the failover', () => {
@@ -290,7 +296,7 @@ test('the stopped server and diverged WAL that a former leader finds on its retu
       ),
     ],
   }
-  const text = storyText(told(n1, N2).at(-1) as Story)
+  const text = incidentText(told(n1, N2).at(-1) as Incident)
   assert.match(text, /Why: n1 did not renew its lease of 20 s/)
   assert.match(text, /its WAL is not part of the leader's, from 0\/5000000 on/)
   assert.match(text, /gives up what only it has: WAL of timeline 1 from 0\/5000000 to 0\/60000A0, by pg_rewind/)
@@ -320,7 +326,7 @@ test("the loss of a leader without a successor is an incident of its own, with e
       ['leaderless', 'n2'],
     ],
   )
-  const text = storyText(stories.at(-1) as Story)
+  const text = incidentText(stories.at(-1) as Incident)
   assert.match(text, /^Leader lost, no failover at .*: n2\n {2}Why: n2 did not renew its lease/)
   assert.match(text, /^ {4}n1 did not stand for leader: its tag nofailover forbids it$/m)
   assert.match(
@@ -348,7 +354,7 @@ test('a dismissed request for a failover or switchover is reported as a separate
     stories.map(({ kind }) => kind),
     ['start', 'refusal'],
   )
-  assert.match(storyText(stories[1] as Story), /Why: n1 dismissed a request: no healthy members found\./)
+  assert.match(incidentText(stories[1] as Incident), /Why: n1 dismissed a request: no healthy members found\./)
 })
 
 /** The journal of the winner of a switchover from n1. The agent of n1 was stopped afterwards, so its journal cannot be read. */
@@ -367,9 +373,9 @@ const SWITCHED: MemberJournal = {
 }
 
 test("a switchover is recognized from the new leader's journal, which has the request, after the old leader's agent was stopped", () => {
-  const story = told(SWITCHED).at(-1) as Story
+  const story = told(SWITCHED).at(-1) as Incident
   assert.equal(story.kind, 'switchover')
-  const text = storyText(story)
+  const text = incidentText(story)
   assert.match(text, /^Switchover at .*: n1 -> n2\n {2}Why: A switchover from n1 to n2 was asked for\.$/m)
   assert.doesNotMatch(text, /did not renew|Up to/)
 })
@@ -392,7 +398,7 @@ test('the promotion after matriarchctl recover is called a disaster recovery, an
       step(60_025, 'saw', 'failover request', request),
     ]
     const records = [cycle(60_100, 'promote-by-acquiring', 'promoted self to leader', ...steps)]
-    return storyText(told({ member: 'n2', records }).at(-1) as Story)
+    return incidentText(told({ member: 'n2', records }).at(-1) as Incident)
   }
   assert.match(
     after({ member: 'n2', recovery: true }),
@@ -454,11 +460,11 @@ test("a demotion in a DCS outage is not merged with the start of another member'
       ['restart', 'db1'],
     ],
   )
-  assert.doesNotMatch(storyText(stories.at(-1) as Story), /db3|demoted/)
+  assert.doesNotMatch(incidentText(stories.at(-1) as Incident), /db3|demoted/)
   const started = { ...db1, records: db1.records.map((one) => ({ ...one, entries: one.entries.slice(0, 1) })) }
-  const main = lastThatMatters(told(db3, started))
+  const main = lastMajorIncident(told(db3, started))
   assert.equal(main?.subject, 'db3')
-  assert.match(storyText(main), /Why: db3 got no answer from the DCS, .* \(1 of 3 voters answers\)\./)
+  assert.match(incidentText(main), /Why: db3 got no answer from the DCS, .* \(1 of 3 voters answers\)\./)
 })
 
 test('a journal entry of an unknown type, as from a newer agent, is shown in its own words', () => {
@@ -475,7 +481,7 @@ test('a journal entry of an unknown type, as from a newer agent, is shown in its
       ),
     ],
   }
-  assert.match(storyText(told(n1)[0] as Story), /n1 {2}did sing a song \(verses 3\)\n.*n1 {2}saw constructor$/m)
+  assert.match(incidentText(told(n1)[0] as Incident), /n1 {2}did sing a song \(verses 3\)\n.*n1 {2}saw constructor$/m)
 })
 
 test('if a primary is demoted in a DCS outage and promoted again afterwards, that is one incident, which lasts until the promotion', () => {
@@ -518,7 +524,7 @@ test('if a primary is demoted in a DCS outage and promoted again afterwards, tha
       ['shutdown', 'db2'],
     ],
   )
-  const text = storyText(lastThatMatters(stories) as Story)
+  const text = incidentText(lastMajorIncident(stories) as Incident)
   assert.match(text, /Why: db1 got no answer from the DCS, .* \(raft: no leader elected\)\.$/m)
   assert.match(text, /Took 1 min 31 s: until db1 was a primary again$/m)
 })
@@ -553,7 +559,7 @@ test('the start of a member, its bootstrap and its demotion are separate inciden
       ['demotion', 19_500],
     ],
   )
-  assert.equal(lastThatMatters(stories)?.kind, 'demotion')
+  assert.equal(lastMajorIncident(stories)?.kind, 'demotion')
 })
 
 test('no failover is reported when a running primary acquires the lock a second time, as after a move to another DCS', () => {
@@ -563,14 +569,14 @@ test('no failover is reported when a running primary acquires the lock a second 
     member: 'n1',
     records: [taken(100), cycle(10_000, 'no-action-leader', 'no action'), taken(500_000)],
   }).at(-1)
-  assert.match(storyText(story as Story), /^Leader key taken by a running primary at .*: n1 -> n1 again/)
+  assert.match(incidentText(story as Incident), /^Leader key taken by a running primary at .*: n1 -> n1 again/)
 })
 
 test('no failover is reported when an agent acquires the free lock for a PostgreSQL that already runs as a primary', () => {
   const text = 'acquired session lock as a leader'
   const entry = step(100, 'asked', 'acquire lock', { answer: 'done', tookMs: 10 })
   const [story] = told({ member: 'n1', records: [cycle(120, 'acquired-lock', text, entry)] })
-  const shown = storyText(story as Story)
+  const shown = incidentText(story as Incident)
   assert.match(shown, /^Leader key taken by a running primary at .*: n1\n/)
   assert.match(shown, /Why: n1 ran as a primary already, and no member had the leader key\./)
 })
@@ -587,9 +593,9 @@ test('commits that an earlier restore has undone are not attributed to a later f
     { member: 'n3', records: [...before, rewind, leader(170_000, 'n1', null)] },
   ).slice(-2)
   assert.deepEqual([failover?.from, failover?.leaders], [T0 + 170_000, { before: 'n1', after: 'n2' }])
-  assert.doesNotMatch(storyText(failover as Story), /110 commits/)
+  assert.doesNotMatch(incidentText(failover as Incident), /110 commits/)
   assert.match(
-    storyText(restore as Story),
+    incidentText(restore as Incident),
     /^Leader key lost and taken again at [^]*matriarchctl restore[^]*110 commits/,
   )
 })
@@ -610,7 +616,8 @@ test('a promotion that is part of an in-place upgrade is not reported as a failo
   assert.deepEqual(kinds('n2', restore(70_000)), ['start', 'failover', 'restore'])
 })
 
-const headline = (...journals: MemberJournal[]): string => storyText(lastThatMatters(told(...journals)) as Story)
+const headline = (...journals: MemberJournal[]): string =>
+  incidentText(lastMajorIncident(told(...journals)) as Incident)
 const stopped = (at: number, holdsLock = false): TimedEntry =>
   step(at, 'saw', 'PostgreSQL is not running', { role: 'primary', state: 'stopped', holdsLock })
 const leading = (at: number): CycleRecord => cycle(at, 'leader-with-lock', 'no action')
@@ -819,7 +826,7 @@ test('a fast failover is recognized as such even without the journal of the vote
     'no action',
     step(59_990, 'saw', 'leader key revoked', { leader: 'n1' }),
   )
-  const text = storyText(told(N2, { member: 'n3', records: [notice] }).at(-1) as Story)
+  const text = incidentText(told(N2, { member: 'n3', records: [notice] }).at(-1) as Incident)
   assert.match(text, /Why: Fast failover: n3 was told that the voters had revoked the leader key of n1\./)
   assert.doesNotMatch(text, /waiting for the lease/)
 })

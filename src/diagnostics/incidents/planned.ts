@@ -1,7 +1,7 @@
 import { isStep, type JournalEvent, textOf } from './events.ts'
-import { isLoss } from './leader-changes.ts'
+import { isLockLoss } from './leader-changes.ts'
 import { stepWords } from './step-words.ts'
-import type { Story, StoryKind } from './story.ts'
+import type { Incident, IncidentKind } from './story.ts'
 
 /*
  * An upgrade or a restore stops PostgreSQL and may take the lock anew, which in the journals looks like a crash or a failover. This file makes
@@ -11,7 +11,7 @@ import type { Story, StoryKind } from './story.ts'
 /** In an upgrade or a restore, the server is stopped and the lock is taken within this time before or after the step that journals that work. */
 const AROUND_MS = 30_000
 /** The kinds of incident that a server's planned stop looks like in its agent's journal. */
-const LOOKS_LIKE: readonly StoryKind[] = ['crash', 'restart', 'leaderless']
+const LOOKS_LIKE: readonly IncidentKind[] = ['crash', 'restart', 'leaderless']
 
 interface PlannedWork {
   readonly kind: 'upgrade' | 'restore'
@@ -21,7 +21,7 @@ interface PlannedWork {
 }
 
 /** `null`: this is no step of an upgrade or of a restore. */
-export function planOf(event: JournalEvent): PlannedWork | null {
+export function plannedWorkOf(event: JournalEvent): PlannedWork | null {
   const { member } = event
   if (isStep(event, 'did', 'upgrade in place') || isStep(event, 'did', 'admit clients')) {
     const takesLock = event.what === 'upgrade in place' && event.detail.phase === 'returned'
@@ -46,16 +46,16 @@ export function planOf(event: JournalEvent): PlannedWork | null {
 }
 
 /** Adds an incident for each step of an upgrade or a restore. That incident replaces any crash or failover for which the step was mistaken. */
-export function withPlannedWork(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
+export function withPlannedWork(stories: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
   let all = stories
   for (const anchor of events) {
-    const plan = planOf(anchor)
+    const plan = plannedWorkOf(anchor)
     if (!plan) continue
     const parts = plan.takesLock ? incidentsCausedByWork(all, anchor, plan.kind) : []
     const merged = [...new Set([anchor, ...parts.flatMap((part) => part.events)])].sort(
       (one, other) => one.at - other.at,
     )
-    const story: Story = {
+    const story: Incident = {
       kind: plan.kind,
       from: Math.min(anchor.at, ...parts.map(({ from }) => from)),
       until: Math.max(anchor.at, ...parts.map(({ until }) => until)),
@@ -77,11 +77,11 @@ export function withPlannedWork(stories: readonly Story[], events: readonly Jour
  * down after the step.
  */
 function incidentsCausedByWork(
-  stories: readonly Story[],
+  stories: readonly Incident[],
   { at, member }: JournalEvent,
   work: PlannedWork['kind'],
-): readonly Story[] {
-  const distance = ({ anchor }: Story): number => Math.abs(anchor.at - at)
+): readonly Incident[] {
+  const distance = ({ anchor }: Incident): number => Math.abs(anchor.at - at)
   const near = stories
     .filter((story) => distance(story) <= AROUND_MS)
     .sort((one, other) => distance(one) - distance(other))
@@ -90,11 +90,11 @@ function incidentsCausedByWork(
     ({ kind, leaders }) =>
       kind === 'failover' && leaders?.after === member && (work === 'upgrade' || (leaders.before ?? member) === member),
   )
-  const isStop = ({ kind, subject, from, anchor }: Story): boolean =>
+  const isStop = ({ kind, subject, from, anchor }: Incident): boolean =>
     subject === member && LOOKS_LIKE.includes(kind) && (from <= at || !isEndOfPrimary(anchor))
   return near.filter((story) => story === taking || isStop(story))
 }
 
 function isEndOfPrimary(event: JournalEvent): boolean {
-  return isLoss(event) || (isStep(event, 'saw', 'PostgreSQL is not running') && event.detail.role === 'primary')
+  return isLockLoss(event) || (isStep(event, 'saw', 'PostgreSQL is not running') && event.detail.role === 'primary')
 }

@@ -7,18 +7,18 @@ import { isStep, type JournalEvent, textOf } from './events.ts'
 import {
   decidingRule,
   isCleanHandover,
-  isRegainedUnseen,
+  isLockRegainedUnexplained,
+  isRunningPrimaryAdopted,
   isSiteDemotion,
-  isTakenOverRunning,
   reasonWords,
   storyTimes,
 } from './reasons.ts'
 import { duration, stepWords } from './step-words.ts'
-import type { Story } from './story.ts'
+import type { Incident } from './story.ts'
 
-/* Prints an incident (`Story`) for `matriarchctl why`, as text or as JSON. */
+/* Prints an incident (`Incident`) for `matriarchctl why`, as text or as JSON. */
 
-const TITLES: Readonly<Record<Story['kind'], string>> = {
+const TITLES: Readonly<Record<Incident['kind'], string>> = {
   failover: 'Failover',
   switchover: 'Switchover',
   demotion: 'Demotion',
@@ -37,7 +37,7 @@ const TITLES: Readonly<Record<Story['kind'], string>> = {
   rejoin: 'Rejoin of the site',
 }
 
-export function storyTitle(story: Story): string {
+export function incidentTitle(story: Incident): string {
   const { from, leaders, subject, outage } = story
   // The title of an outage says "after", because the only known time is that of the last journal record, and the members went down later.
   const when = `${outage ? 'after' : story.isSeenLate ? 'before' : 'at'} ${printSeconds(from)}`
@@ -51,14 +51,14 @@ export function storyTitle(story: Story): string {
   return `${titleOf(story)} ${when}: ${who}`
 }
 
-function titleOf(story: Story): string {
+function titleOf(story: Incident): string {
   if (story.request?.isRecovery) return 'Disaster recovery'
   if (story.outage) return 'Outage and failover'
   if (isStep(story.anchor, 'saw', 'backend crashed')) return 'Crash of a PostgreSQL process'
   if (isSiteDemotion(story)) return 'Demotion of the site'
-  if (isRegainedUnseen(story)) return 'Leader key lost and taken again'
+  if (isLockRegainedUnexplained(story)) return 'Leader key lost and taken again'
   if (isCleanHandover(story)) return 'Handover after a clean shutdown'
-  return isTakenOverRunning(story) ? 'Leader key taken by a running primary' : TITLES[story.kind]
+  return isRunningPrimaryAdopted(story) ? 'Leader key taken by a running primary' : TITLES[story.kind]
 }
 
 interface Step {
@@ -68,7 +68,7 @@ interface Step {
 }
 
 /** Returns the steps in order. A step that a member repeats is shown once. */
-function steps(story: Story): Step[] {
+function steps(story: Incident): Step[] {
   const lastTexts = new Map<string, string>()
   return story.events.flatMap((event) => {
     const text = isRedundant(event, story) ? null : stepWords(event)
@@ -80,20 +80,20 @@ function steps(story: Story): Step[] {
 }
 
 /** Whether the event adds nothing to the rest of the incident's timeline. */
-function isRedundant(event: JournalEvent, { leaders }: Story): boolean {
+function isRedundant(event: JournalEvent, { leaders }: Incident): boolean {
   const { kind, member } = event
   if (isStep(event, 'saw', 'leader')) return textOf(event.detail.to) === member
   // The verdicts of the members that lost the election decided nothing, and their results already say that they lost.
   return kind === 'considered' && leaders !== null && member !== leaders.after && member !== leaders.before
 }
 
-export function storyText(story: Story): string {
+export function incidentText(story: Incident): string {
   const rule = decidingRule(story)
   const width = Math.max(0, ...story.events.map(({ member }) => member.length))
   const considered = consideredIn(story)
   const { askedBy } = story
   const lines = [
-    storyTitle(story),
+    incidentTitle(story),
     `  Why: ${reasonWords(story)}`,
     ...lostCommitLines(story),
     ...(askedBy === null ? [] : [`  Asked by: ${askedBy}`]),
@@ -111,7 +111,7 @@ export function storyText(story: Story): string {
 }
 
 /** Returns the incident as JSON, with times in ISO 8601. */
-export function storyDocument(story: Story): JsonObject {
+export function incidentDocument(story: Incident): JsonObject {
   return {
     kind: story.kind,
     from: new Date(story.from).toISOString(),

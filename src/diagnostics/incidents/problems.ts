@@ -1,7 +1,7 @@
 import type { ProblemCode } from '../../cluster/reports/member-problem.ts'
 import { isStep, type JournalEvent, textOf } from './events.ts'
 import { causesOf } from './leader-changes.ts'
-import type { Story, StoryKind } from './story.ts'
+import type { Incident, IncidentKind } from './story.ts'
 
 /** These problems can cost a member its role or stop its server. */
 const DISABLING: readonly string[] = [
@@ -10,8 +10,8 @@ const DISABLING: readonly string[] = [
   'data_unusable',
   'cannot_start',
 ] satisfies ProblemCode[]
-/** The kinds of incident (`Story`) that `matriarchctl why` explains by such a problem. */
-const EXPLAINABLE_KINDS: readonly StoryKind[] = ['failover', 'demotion', 'leaderless', 'crash']
+/** The kinds of incident (`Incident`) that `matriarchctl why` explains by such a problem. */
+const EXPLAINABLE_KINDS: readonly IncidentKind[] = ['failover', 'demotion', 'leaderless', 'crash']
 
 function disablingTexts(event: JournalEvent | undefined): readonly string[] {
   if (!event || !isStep(event, 'saw', 'problems')) return []
@@ -24,7 +24,10 @@ function disablingTexts(event: JournalEvent | undefined): readonly string[] {
  * Adds to an incident the problems that its member had at the time. A problem is journalled when it begins, which may be long before the member
  * loses its role for it.
  */
-export function withStandingProblems(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
+export function withStandingProblems(
+  stories: readonly Incident[],
+  events: readonly JournalEvent[],
+): readonly Incident[] {
   return stories.map((story) => {
     if (!EXPLAINABLE_KINDS.includes(story.kind)) return story
     const last = events.findLast(
@@ -39,7 +42,7 @@ export function withStandingProblems(stories: readonly Story[], events: readonly
 }
 
 /** Returns a sentence for each disabling problem that the incident's member reported. */
-export function problemWords(story: Story): readonly string[] {
+export function problemWords(story: Incident): readonly string[] {
   if (!EXPLAINABLE_KINDS.includes(story.kind) || story.request) return []
   const own = causesOf(story).filter(({ member }) => member === story.subject)
   const texts = own.map(disablingTexts).findLast((found) => found.length > 0) ?? []

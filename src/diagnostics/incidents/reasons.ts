@@ -3,17 +3,17 @@ import type { Json } from '../../cluster/text/json.ts'
 import { namesText } from '../../cluster/text/quantities.ts'
 import { printSeconds } from '../../cluster/text/timestamp.ts'
 import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
-import { causesOf, isLoss, isRelease, isStoreSilent, isTaking } from './leader-changes.ts'
+import { causesOf, isLockLoss, isLockTaking, isRelease, isStoreSilent } from './leader-changes.ts'
 import { isNotable, wasFollowing } from './notable.ts'
-import { planOf } from './planned.ts'
+import { plannedWorkOf } from './planned.ts'
 import { problemWords } from './problems.ts'
 import { revocationWords } from './revocation.ts'
 import { stallReason } from './stalls.ts'
-import { actionText, aimed, stepWords } from './step-words.ts'
-import type { Outage, Story } from './story.ts'
+import { actionText, fromToPhrase, stepWords } from './step-words.ts'
+import type { Incident, Outage } from './story.ts'
 
 /**
- * Writes the line "Why" of an incident (`Story`) for `matriarchctl why`, and works out how long its phases took. Both come from the members'
+ * Writes the line "Why" of an incident (`Incident`) for `matriarchctl why`, and works out how long its phases took. Both come from the members'
  * journals.
  * The incident's `subject` is the member that it concerns, and its `anchor` is the event that gives it its kind, such as the acquisition of the lock.
  * `from` is the time of its first sign. `leaders` names the leader before and after, if the lock was taken. `isFormerSilent` means that the former
@@ -21,14 +21,14 @@ import type { Outage, Story } from './story.ts'
  */
 
 /** Explains why the incident happened, and what delayed it. */
-export function reasonWords(story: Story): string {
+export function reasonWords(story: Incident): string {
   const stall = stallReason(story)
   const cause = stall !== null && !story.request ? [stall] : [firstCause(story), ...(stall === null ? [] : [stall])]
   return [...new Set([...cause, ...problemWords(story), ...delaySentences(story)])].join(' ')
 }
 
 /** Explains what blocked a stop or a promotion. A shutdown reports each thing that it waits for, and the last one is what delayed it. */
-function delaySentences({ events, subject }: Story): readonly string[] {
+function delaySentences({ events, subject }: Incident): readonly string[] {
   const problems = events.flatMap((event) =>
     event.member === subject && isStep(event, 'saw', 'problems') && Array.isArray(event.detail.texts)
       ? (event.detail.texts as readonly Json[])
@@ -43,9 +43,9 @@ function delaySentences({ events, subject }: Story): readonly string[] {
 }
 
 /** Names the first cause of an incident. The text says "may" if the journal that would prove it cannot be read. */
-function firstCause(story: Story): string {
+function firstCause(story: Incident): string {
   const { leaders, subject, request, anchor } = story
-  const plan = planOf(anchor)
+  const plan = plannedWorkOf(anchor)
   if (plan) return plan.reason
   if (story.kind === 'promotion')
     return 'The standby cluster was configured as a primary cluster, as by promote-cluster or swap-clusters.'
@@ -55,12 +55,12 @@ function firstCause(story: Story): string {
     return `matriarchctl recover founded a new Raft group with ${request.candidate} as the primary. Commits that only the lost hosts had are lost.`
   if (story.outage) return outageWords(story, story.outage)
   if (request && leaders) {
-    return `A ${request.action}${aimed(leaders.before ?? undefined, request.candidate ?? undefined)} was asked for.`
+    return `A ${request.action}${fromToPhrase(leaders.before ?? undefined, request.candidate ?? undefined)} was asked for.`
   }
   const events = causesOf(story)
   if (story.kind === 'bootstrap') return 'There was no cluster yet.'
-  if (isTakenOverRunning(story)) return `${subject} ran as a primary already, and no member had the leader key.`
-  if (isRegainedUnseen(story))
+  if (isRunningPrimaryAdopted(story)) return `${subject} ran as a primary already, and no member had the leader key.`
+  if (isLockRegainedUnexplained(story))
     return `${subject} lost the leader key and took it again, as after a restart or matriarchctl restore. Its journal cannot be read now.`
   if (story.kind === 'refusal' || isStep(anchor, 'saw', 'backend crashed'))
     return `${anchor.member} ${stepWords(anchor) ?? ''}.`
@@ -72,7 +72,7 @@ function firstCause(story: Story): string {
   )
 }
 
-function ruleWords(story: Story): string {
+function ruleWords(story: Incident): string {
   const rule = decidingRule(story)
   return rule?.text ? `${rule.member} logged: ${rule.text}.` : 'The journal does not say.'
 }
@@ -80,7 +80,7 @@ function ruleWords(story: Story): string {
 /**
  * Describes an outage of all members. It says only what each journal shows, because a crash can erase a journal's end, and a journal may be missing.
  */
-function outageWords({ subject, request, leaders }: Story, { gaps }: Outage): string {
+function outageWords({ subject, request, leaders }: Incident, { gaps }: Outage): string {
   const gapTexts = gaps.map(
     ({ member, from, until }) => `${member} from ${printSeconds(from)} to ${printSeconds(until)}`,
   )
@@ -91,7 +91,7 @@ function outageWords({ subject, request, leaders }: Story, { gaps }: Outage): st
 }
 
 /** Whether the leader was shut down and released its lock, as in a reboot. Nothing has failed then. */
-export function isCleanHandover(story: Story): boolean {
+export function isCleanHandover(story: Incident): boolean {
   const { kind, leaders, request, outage } = story
   if (kind !== 'failover' || !leaders || request || outage) return false
   const events = causesOf(story)
@@ -101,7 +101,7 @@ export function isCleanHandover(story: Story): boolean {
 }
 
 /** Whether the primary was stopped because its cluster became a standby cluster. Nothing has failed then. */
-export function isSiteDemotion(story: Story): boolean {
+export function isSiteDemotion(story: Incident): boolean {
   const isClusterDemotion = (event: JournalEvent): boolean =>
     isStep(event, 'did', 'demote') && event.detail.mode === 'demote-cluster'
   return (story.kind === 'failover' || story.kind === 'demotion') && causesOf(story).some(isClusterDemotion)
@@ -112,7 +112,7 @@ function isLossAfterShutdown(event: JournalEvent): boolean {
 }
 
 /** Whether a running primary took the lock, as after an adoption, a change of agent or a move to another DCS. Nothing has failed then. */
-export function isTakenOverRunning(story: Story): boolean {
+export function isRunningPrimaryAdopted(story: Incident): boolean {
   const { kind, leaders, events } = story
   if (kind !== 'failover' || !leaders || story.outage || decidingRule(story)?.rule !== 'acquired-lock') return false
   return (
@@ -122,12 +122,12 @@ export function isTakenOverRunning(story: Story): boolean {
 }
 
 /** Whether the same member took the lock again, and only its unreadable journal could explain why the key was gone. */
-export function isRegainedUnseen({ kind, leaders, outage, request, isFormerSilent }: Story): boolean {
+export function isLockRegainedUnexplained({ kind, leaders, outage, request, isFormerSilent }: Incident): boolean {
   return kind === 'failover' && !outage && !request && isFormerSilent && leaders?.before === leaders?.after
 }
 
 /** Returns the cause that the journal of the incident's own member shows. */
-function causeInOwnJournal(member: string | null, events: readonly JournalEvent[], story: Story): string | null {
+function causeInOwnJournal(member: string | null, events: readonly JournalEvent[], story: Incident): string | null {
   const { kind } = story
   const own = events.filter((event) => event.member === member)
   if (own.some((event) => isStep(event, 'did', 'stop PostgreSQL for shutdown')))
@@ -181,7 +181,7 @@ function deliberateStopReason(own: readonly JournalEvent[]): string | null {
 }
 
 /** Explains why the leader released its lock, from the rule that decided that cycle. Returns `null` if the lock was not released. */
-function releaseWords(own: readonly JournalEvent[], { events }: Story): string | null {
+function releaseWords(own: readonly JournalEvent[], { events }: Incident): string | null {
   const released = own.find(isRelease)
   if (!released) return null
   // The cycle that released the lock may end after the successor has taken the lock.
@@ -193,8 +193,8 @@ function releaseWords(own: readonly JournalEvent[], { events }: Story): string |
 }
 
 /** Explains the loss of the leader key from what the other members saw. */
-function lossWords({ isFormerSilent }: Story, events: readonly JournalEvent[]): string | null {
-  const lockLoss = events.find(isLoss)
+function lossWords({ isFormerSilent }: Incident, events: readonly JournalEvent[]): string | null {
+  const lockLoss = events.find(isLockLoss)
   if (!lockLoss || !isStep(lockLoss, 'saw', 'leader')) return null
   const leader = textOf(lockLoss.detail.from) ?? 'The leader'
   if (events.some(isLossAfterShutdown))
@@ -207,7 +207,7 @@ function lossWords({ isFormerSilent }: Story, events: readonly JournalEvent[]): 
 }
 
 /** Returns the rule and the log line of the cycle that decided the incident. */
-export function decidingRule({ anchor, events, leaders }: Story): {
+export function decidingRule({ anchor, events, leaders }: Incident): {
   readonly member: string
   readonly rule: string
   readonly text: string
@@ -217,13 +217,13 @@ export function decidingRule({ anchor, events, leaders }: Story): {
       event.kind === 'result' &&
       event.member === anchor.member &&
       // If only other members saw the change of leader, its rule is unknown.
-      (!leaders || isTaking(anchor)) &&
+      (!leaders || isLockTaking(anchor)) &&
       (event.cycle === anchor.cycle || (leaders !== null && event.at >= anchor.at)) &&
       isNotable(event),
   )
   // A cycle that postponed the promotion decided nothing.
   const chosen = results.find(({ what }) => !what.startsWith('promotion-postponed')) ?? results[0]
-  if (!chosen || isLoss(anchor) || planOf(anchor)) return null
+  if (!chosen || isLockLoss(anchor) || plannedWorkOf(anchor)) return null
   return {
     member: chosen.member,
     rule: chosen.what,
@@ -252,9 +252,9 @@ export interface StoryTime {
 }
 
 /** Divides a change of leader into consecutive phases. A phase whose ends no journal has is left out. */
-export function takeoverPhases(story: Story): readonly StoryTime[] {
+export function takeoverPhases(story: Incident): readonly StoryTime[] {
   const { events, anchor, from, request, outage } = story
-  if (!isTaking(anchor) || outage) return []
+  if (!isLockTaking(anchor) || outage) return []
   const revoked = causesOf(story).find((event) => isStep(event, 'did', 'revoke leader key'))
   const silentMs = numberOf(revoked?.detail.silentMs)
   const leaseMs = storyTimes(story).find(({ isLimit }) => isLimit)?.ms
@@ -269,7 +269,7 @@ export function takeoverPhases(story: Story): readonly StoryTime[] {
 }
 
 /** Lists the durations that `why` prints for an incident: the outage, the wait for the lease, the takeover, and each long action. */
-export function storyTimes(story: Story): readonly StoryTime[] {
+export function storyTimes(story: Incident): readonly StoryTime[] {
   const { kind, events, leaders, from, request, anchor, outage } = story
   const times: StoryTime[] = []
   // The time without a primary counts from the end of the leader's own journal, because the replicas may have run for longer.
@@ -280,7 +280,7 @@ export function storyTimes(story: Story): readonly StoryTime[] {
       { what: 'from the first start of an agent to a primary', ms: outage.backAt - outage.startedAt },
     )
   const wasReleased = causesOf(story).some((event) => isRelease(event) || isLossAfterShutdown(event))
-  const lockLoss = events.find(isLoss)
+  const lockLoss = events.find(isLockLoss)
   const ttlMs = lockLoss && isStep(lockLoss, 'saw', 'leader') ? numberOf(lockLoss.detail.ttlMs) : null
   // The members waited for the lease to end only if the key was neither released nor revoked.
   if (
@@ -297,7 +297,7 @@ export function storyTimes(story: Story): readonly StoryTime[] {
       ms: ttlMs,
       isLimit: true,
     })
-  if (leaders && !outage && isTaking(anchor)) {
+  if (leaders && !outage && isLockTaking(anchor)) {
     times.push({ what: 'from the first sign to the new lock', ms: anchor.at - from })
     const promoted = endOfPromotion(events)
     if (promoted && promoted.at >= anchor.at)

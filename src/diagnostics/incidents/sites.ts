@@ -3,7 +3,7 @@
 // the first would be no incident, and the second a failover. An incident's `anchor` is the event that gives it its kind.
 import { isStep, type JournalEvent } from './events.ts'
 import { isNotable } from './notable.ts'
-import type { Story } from './story.ts'
+import type { Incident } from './story.ts'
 
 /** What the members do within this time after a promotion belongs to it. */
 const FOLLOW_MS = 30_000
@@ -25,7 +25,7 @@ function firstOfCycle(events: readonly JournalEvent[], event: JournalEvent): Jou
   return events.find(({ member, cycle }) => member === event.member && cycle === event.cycle) ?? event
 }
 
-function storyOf(kind: 'promotion' | 'rejoin', anchor: JournalEvent, events: readonly JournalEvent[]): Story {
+function storyOf(kind: 'promotion' | 'rejoin', anchor: JournalEvent, events: readonly JournalEvent[]): Incident {
   const [from, until] = [(events[0] ?? anchor).at, (events.findLast(isNotable) ?? anchor).at]
   const noRequest = { leaders: null, request: null, askedBy: null, isFormerSilent: false }
   return { kind, from, until, subject: anchor.member, anchor, events, ...noRequest }
@@ -47,7 +47,7 @@ function promotionsIn(events: readonly JournalEvent[]): readonly JournalEvent[] 
 }
 
 /** Adds an incident for each promotion of the site, and takes its events out of an incident shortly before it. */
-export function withPromotions(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
+export function withPromotions(stories: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
   let all = stories
   for (const anchor of promotionsIn(events)) {
     const { at: from } =
@@ -56,7 +56,7 @@ export function withPromotions(stories: readonly Story[], events: readonly Journ
       ) ?? anchor
     const limit = Math.min(anchor.at + FOLLOW_MS, ...all.flatMap((one) => (one.from > anchor.at ? [one.from] : [])))
     const own = events.filter(({ at }) => at >= from && at < limit)
-    const shortened = (story: Story): Story => {
+    const shortened = (story: Incident): Incident => {
       // If the election itself led to the promotion, the promotion is a part of that failover too.
       const isElection = story.events.some((one) => isResultOf(['promote-by-acquiring'], one))
       if (story.anchor.at >= from || story.until < from || isElection) return story
@@ -100,8 +100,8 @@ function rejoinsIn(events: readonly JournalEvent[]): readonly Rejoin[] {
  */
 export function acrossRejoins(
   events: readonly JournalEvent[],
-  storiesIn: (events: readonly JournalEvent[]) => readonly Story[],
-): readonly Story[] {
+  storiesIn: (events: readonly JournalEvent[]) => readonly Incident[],
+): readonly Incident[] {
   const rejoins = rejoinsIn(events)
   const starts = rejoins.map(({ anchor }) => events.indexOf(firstOfCycle(events, anchor)))
   const fromRejoins = rejoins.flatMap(({ anchor, ledAt }, i) => {

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { JournalEvent } from './events.ts'
 import { reasonWords } from './reasons.ts'
-import { findStories } from './stories.ts'
+import { findIncidents } from './stories.ts'
 
 type Step = readonly [second: number, member: string, kind: string, what: string, detail: JsonObject]
 
@@ -11,7 +11,7 @@ function told(...steps: readonly Step[]): readonly string[] {
   const events = steps.map(
     ([cycle, member, kind, what, detail]) => ({ at: cycle * 1000, member, cycle, kind, what, detail }) as JournalEvent,
   )
-  return findStories(events).map((story) => `${story.kind} from ${story.from / 1000}: ${reasonWords(story)}`)
+  return findIncidents(events).map((story) => `${story.kind} from ${story.from / 1000}: ${reasonWords(story)}`)
 }
 
 const HANGS: Step = [104, 'n1', 'saw', 'stall began', { cause: 'disk_stalled', forMs: 4000, detail: 'a write hangs' }]

@@ -3,11 +3,11 @@ import { causeWords } from '../stall-words.ts'
 import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
 import { isStoreSilent } from './leader-changes.ts'
 import { duration, stepWords } from './step-words.ts'
-import type { Story, StoryKind } from './story.ts'
+import type { Incident, IncidentKind } from './story.ts'
 
 /**
  * In a stall a server runs but makes no progress, as on a hung disk. For `matriarchctl why`, this file decides from the journal whether a stall
- * caused a failover, only accompanied one, or is an incident (`Story`) of its own. An incident's `subject` is the member that it is about, and its
+ * caused a failover, only accompanied one, or is an incident (`Incident`) of its own. An incident's `subject` is the member that it is about, and its
  * `anchor` is its central event.
  */
 
@@ -20,7 +20,7 @@ const SAME_INCIDENT_MS = 30_000
 const CAUSE_GAP_MS = 2_000
 /** These stalls can cost a primary its role. */
 const DISABLING = ['disk_stalled', 'not_responding', 'login_fails', 'unreachable', 'wal_stalled']
-const LOST_ROLE: readonly StoryKind[] = ['failover', 'demotion', 'leaderless']
+const LOST_ROLE: readonly IncidentKind[] = ['failover', 'demotion', 'leaderless']
 
 /** One stall of one member. */
 interface StallEpisode {
@@ -55,7 +55,7 @@ function episodesIn(events: readonly JournalEvent[]): readonly StallEpisode[] {
 }
 
 /** Adds each stall to the change of primary that it caused or accompanied. The other stalls become incidents of their own. */
-export function withStalls(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
+export function withStalls(stories: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
   const all = [...stories]
   // Stalls that can cost a primary its role come first, because they move the beginning of their incidents, and so decide which other stalls belong
   // to those incidents.
@@ -68,7 +68,7 @@ export function withStalls(stories: readonly Story[], events: readonly JournalEv
 }
 
 /** Returns the DCS outages that no other incident reports, because the primary outlasted them. */
-function dcsStalls(stories: readonly Story[], events: readonly JournalEvent[]): readonly Story[] {
+function dcsStalls(stories: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
   const runs: [JournalEvent, ...JournalEvent[]][] = []
   for (const event of events.filter(isStoreSilent)) {
     const run = runs.at(-1)
@@ -76,7 +76,7 @@ function dcsStalls(stories: readonly Story[], events: readonly JournalEvent[]): 
     else runs.push([event])
   }
   const roleLosses = stories.filter(({ kind }) => LOST_ROLE.includes(kind))
-  return runs.flatMap((run): Story[] => {
+  return runs.flatMap((run): Incident[] => {
     const [began] = run
     const until = run.at(-1)?.at ?? began.at
     if (roleLosses.some((story) => story.from <= until + SAME_INCIDENT_MS && story.until >= began.at)) return []
@@ -84,7 +84,7 @@ function dcsStalls(stories: readonly Story[], events: readonly JournalEvent[]): 
   })
 }
 
-function isCauseOf({ began, ended, isDisabling }: StallEpisode, story: Story): boolean {
+function isCauseOf({ began, ended, isDisabling }: StallEpisode, story: Incident): boolean {
   const { kind, subject, anchor, from } = story
   if (!isDisabling || began.member !== subject || !LOST_ROLE.includes(kind)) return false
   // The stall is the cause only if the primary was demoted or fenced, or a request replaced it. Otherwise its host was lost during the stall.
@@ -101,20 +101,20 @@ function isCauseOf({ began, ended, isDisabling }: StallEpisode, story: Story): b
   )
 }
 
-function accompanies({ from, began }: StallEpisode, story: Story): boolean {
+function accompanies({ from, began }: StallEpisode, story: Incident): boolean {
   if (story.kind === 'stall') return Math.abs(from - story.from) <= SAME_INCIDENT_MS
   if (story.kind === 'bootstrap' || !story.leaders || began.at < story.from) return false
   // A stall of the new primary is another incident.
   return from <= (began.member === story.leaders.before ? story.until : story.anchor.at)
 }
 
-function emptyStory({ began, from }: Pick<StallEpisode, 'began' | 'from'>): Story {
+function emptyStory({ began, from }: Pick<StallEpisode, 'began' | 'from'>): Incident {
   const none = { leaders: null, request: null, askedBy: null, isFormerSilent: false, events: [] }
   return { ...none, kind: 'stall', from, until: began.at, subject: began.member, anchor: began }
 }
 
 /** Adds the events of a stall, and the agent's responses to it, to an incident. */
-function withEpisode(story: Story, episode: StallEpisode, events: readonly JournalEvent[]): Story {
+function withEpisode(story: Incident, episode: StallEpisode, events: readonly JournalEvent[]): Incident {
   const { began, ended } = episode
   const isStallIncident = story.kind === 'stall'
   const lastAt = isStallIncident ? (ended?.at ?? Number.POSITIVE_INFINITY) + CAUSE_GAP_MS : story.until
@@ -140,7 +140,7 @@ function isReaction(event: JournalEvent): boolean {
 }
 
 /** Describes the stalls that an incident is about or that cost the primary its role. Returns `null` if there were none. */
-export function stallReason(story: Story): string | null {
+export function stallReason(story: Incident): string | null {
   if (isStoreSilent(story.anchor))
     return `${namesText([...new Set(story.events.map(({ member }) => member))].sort())} got no answer from the DCS.`
   const episodes = episodesIn(story.events).filter((one) => story.kind === 'stall' || isCauseOf(one, story))

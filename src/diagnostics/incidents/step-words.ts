@@ -2,7 +2,7 @@ import type { JournalSteps, Verdict } from '../../cluster/reports/journal-event.
 import { longAction } from '../../cluster/reports/long-action.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { blockerWords, causeWords } from '../stall-words.ts'
-import { type JournalEvent, numberOf, type Told, textOf } from './events.ts'
+import { type JournalEvent, numberOf, textOf, type UntrustedDetail } from './events.ts'
 import { isNotable } from './notable.ts'
 
 /**
@@ -16,7 +16,7 @@ import { isNotable } from './notable.ts'
  */
 type StepWords = {
   readonly [K in keyof JournalSteps]: {
-    readonly [W in keyof JournalSteps[K]]: (detail: Told<JournalSteps[K][W]>) => string
+    readonly [W in keyof JournalSteps[K]]: (detail: UntrustedDetail<JournalSteps[K][W]>) => string
   }
 }
 
@@ -55,7 +55,7 @@ const STEP_TEXTS: StepWords = {
       return reported.length > 0 ? `reported: ${reported.join('; ')}` : 'no longer reports a problem'
     },
     'REST request': (detail) => `was asked by ${askerWords(detail)}: ${valueText(detail.request)}`,
-    'failover request': ({ leader, member }) => `saw the request${aimed(leader, member)}`,
+    'failover request': ({ leader, member }) => `saw the request${fromToPhrase(leader, member)}`,
     'no initialize key, yet there may be data': ({ member }) =>
       `makes no new cluster: the DCS knows of none, but ${textOf(member) ?? 'another member'} may have data`,
   },
@@ -75,7 +75,7 @@ const STEP_TEXTS: StepWords = {
     'fail over stalled primary': () => 'decided to fail over from its stalled PostgreSQL',
     'keep stalled primary': ({ blockedBy }) => `kept the leader lock despite the stall: ${blockerWords(blockedBy)}`,
     'refuse request': ({ because: reason, leader, candidate }) =>
-      `refused a request to switch over${aimed(leader, candidate)}${because(reason)}`,
+      `refused a request to switch over${fromToPhrase(leader, candidate)}${because(reason)}`,
     'history diverged': ({ because: reason, switchpoint }) => {
       const point = numberOf(switchpoint)
       const from = point === null ? '' : `, from ${lsnText(point)} on`
@@ -94,7 +94,7 @@ const STEP_TEXTS: StepWords = {
         : `ended: ${actionText(detail)}${time}`
     },
     'accept request': ({ action, candidate }) =>
-      `accepted a ${textOf(action) ?? 'request'}${aimed(undefined, candidate)}`,
+      `accepted a ${textOf(action) ?? 'request'}${fromToPhrase(undefined, candidate)}`,
     'dismiss request': ({ because: reason }) => `dismissed a request: ${textOf(reason) ?? 'its time is over'}`,
     demote: ({ mode }) => `began to demote itself${DEMOTION_MODE_TEXTS[textOf(mode) ?? ''] ?? ''}`,
     // How many routers held their clients before a planned stop, and how long that took.
@@ -162,7 +162,7 @@ const STEP_TEXTS: StepWords = {
 export function stepWords(event: JournalEvent): string | null {
   if (!isNotable(event)) return null
   if (event.kind === 'result') return `${textOf(event.detail.text) ?? event.what} [rule ${event.what}]`
-  if (event.kind === 'considered') return `considered ${event.what}: ${verdictWords(event.detail)}`
+  if (event.kind === 'considered') return `considered ${event.what}: ${candidateVerdictText(event.detail)}`
   const { kind, what } = event
   const words: Readonly<Record<string, (detail: JsonObject) => string>> = STEP_TEXTS[kind]
   const detail: JsonObject = isObject(event.detail) ? event.detail : {}
@@ -188,7 +188,7 @@ const TAKE_LOCK: LockCallTexts = {
 }
 
 function lockCallText(
-  { answer, reason }: Told<{ readonly answer: string; readonly reason: string }>,
+  { answer, reason }: UntrustedDetail<{ readonly answer: string; readonly reason: string }>,
   { wish, done, refused }: LockCallTexts,
 ): string {
   if (isDone(answer)) return done
@@ -207,7 +207,10 @@ function stopped(outcome: Json | undefined): string {
 }
 
 /** Older agents write no `text`, and put the log's wording into `action`. */
-export function actionText({ text, action }: Told<{ readonly action: string; readonly text: string }>): string {
+export function actionText({
+  text,
+  action,
+}: UntrustedDetail<{ readonly action: string; readonly text: string }>): string {
   const reported = textOf(text) ?? textOf(action) ?? 'something'
   // The log uses Patroni's wording for every start of a standby, which misleads after a clean reboot.
   return reported === longAction('start-replica').text ? 'starting as a standby' : reported
@@ -222,7 +225,10 @@ const DEMOTION_MODE_TEXTS: Readonly<Record<string, string>> = {
 }
 
 /** `admin at 192.0.2.7` */
-export function askerWords({ by, from }: Told<{ readonly by: string | null; readonly from: string }>): string {
+export function askerWords({
+  by,
+  from,
+}: UntrustedDetail<{ readonly by: string | null; readonly from: string }>): string {
   return `${textOf(by) ?? 'an unknown client'} at ${textOf(from) ?? 'an unknown address'}`
 }
 
@@ -254,7 +260,7 @@ const VERDICTS: Readonly<Record<Verdict, (bytes: number | null, timeline: number
 }
 
 /** Why a member could or could not take over. */
-export function verdictWords(detail: Extract<JournalEvent, { readonly kind: 'considered' }>['detail']): string {
+export function candidateVerdictText(detail: Extract<JournalEvent, { readonly kind: 'considered' }>['detail']): string {
   const theirs = numberOf(detail.lsn)
   const own = numberOf(detail.ownLsn)
   const verdict = textOf(detail.verdict) ?? ''
@@ -264,7 +270,7 @@ export function verdictWords(detail: Extract<JournalEvent, { readonly kind: 'con
 }
 
 /** Returns text such as ` from db1 to db2`, without a name that is unknown. */
-export function aimed(leader: Json | undefined, candidate: Json | undefined): string {
+export function fromToPhrase(leader: Json | undefined, candidate: Json | undefined): string {
   const from = textOf(leader)
   const to = textOf(candidate)
   return `${from ? ` from ${from}` : ''}${to ? ` to ${to}` : ''}`

@@ -2,15 +2,15 @@ import type { Decided, Done, Seen } from '../../cluster/reports/journal-event.ts
 import { askerIn } from './asker.ts'
 import { withDivergedCommits } from './diverged-commits.ts'
 import { isStep, type JournalEvent } from './events.ts'
-import { isLoss, isStoreSilent, leaderChanges, loserOf } from './leader-changes.ts'
-import { isNotable, isWell } from './notable.ts'
+import { isLockLoss, isStoreSilent, leaderChanges, loserOf } from './leader-changes.ts'
+import { isHealthyCycleResult, isNotable } from './notable.ts'
 import { withOutages } from './outages.ts'
 import { withPlannedWork } from './planned.ts'
 import { withStandingProblems } from './problems.ts'
 import { isPromotion } from './reasons.ts'
 import { acrossRejoins, withPromotions } from './sites.ts'
 import { withStalls } from './stalls.ts'
-import type { Story, StoryKind } from './story.ts'
+import type { Incident, IncidentKind } from './story.ts'
 
 /*
  * Groups the members' merged journal events into the incidents (stories) of `matriarchctl why`. Changes of leader are found first, and the
@@ -22,13 +22,13 @@ import type { Story, StoryKind } from './story.ts'
 const SAME_INCIDENT_MS = 30_000
 
 /** Finds the incidents in the merged journals, oldest first. */
-export function findStories(events: readonly JournalEvent[]): readonly Story[] {
+export function findIncidents(events: readonly JournalEvent[]): readonly Incident[] {
   const all = withPromotions(acrossRejoins(events, incidentsIn), events)
   const stories = all.map((story) => withLateStartFlag(story, events)).sort((one, other) => one.from - other.from)
   return withDivergedCommits(withStandingProblems(stories, events), events)
 }
 
-function incidentsIn(events: readonly JournalEvent[]): readonly Story[] {
+function incidentsIn(events: readonly JournalEvent[]): readonly Incident[] {
   const changes = leaderChanges(events)
   const isInLeaderChange = ({ at }: JournalEvent): boolean =>
     changes.some(({ from, until }) => at >= from && at <= until)
@@ -44,7 +44,7 @@ function incidentsIn(events: readonly JournalEvent[]): readonly Story[] {
  * Marks an incident whose first event is from a member that had missed reads of the DCS, because the incident then began earlier than it
  * seems.
  */
-function withLateStartFlag(story: Story, events: readonly JournalEvent[]): Story {
+function withLateStartFlag(story: Incident, events: readonly JournalEvent[]): Incident {
   const first = story.events.find((event) => event.at === story.from && isStep(event, 'saw', 'leader'))
   // An agent journals `last leader` at its first read of the DCS after its start, or after a failed read.
   const isLate = events.some(
@@ -69,7 +69,7 @@ function expectedStops(events: readonly JournalEvent[]): ReadonlySet<JournalEven
       isStep(event, 'saw', 'rejoin of the site')
     )
       down.add(member)
-    else if (isWell(event) || isPromotion(event)) down.delete(member)
+    else if (isHealthyCycleResult(event) || isPromotion(event)) down.delete(member)
     else if (isStep(event, 'saw', 'PostgreSQL is not running') && event.detail.holdsLock !== true) {
       if (down.has(member) && event.detail.state !== 'running') expected.add(event)
       down.add(member)
@@ -79,7 +79,7 @@ function expectedStops(events: readonly JournalEvent[]): ReadonlySet<JournalEven
 }
 
 /** Returns the last incident that a DBA cares about. It skips an agent's start or shutdown, which often follows an outage. */
-export function lastThatMatters(stories: readonly Story[]): Story | null {
+export function lastMajorIncident(stories: readonly Incident[]): Incident | null {
   const significant = stories.filter(({ kind }) => kind !== 'start' && kind !== 'shutdown')
   // A DCS timeout without consequences must not hide the failover before it.
   const lastSerious = significant.findLast(({ kind, anchor }) => kind !== 'bootstrap' && !isStoreSilent(anchor))
@@ -91,7 +91,7 @@ export function lastThatMatters(stories: readonly Story[]): Story | null {
  * Whether the incident is that a member declined to lead. Its text gives advice for a cluster without a primary, and is outdated once there is a
  * primary.
  */
-export function isAboutStandingBack({ kind, anchor }: Story): boolean {
+export function isRefusalToLead({ kind, anchor }: Incident): boolean {
   return kind === 'refusal' && isStep(anchor, 'decided', 'stand back')
 }
 
@@ -99,15 +99,15 @@ export function isAboutStandingBack({ kind, anchor }: Story): boolean {
  * Whether the leader changed again after this incident without any journal recording it, as when the new leader runs Patroni, which keeps no
  * journal.
  */
-export function isOvertaken({ leaders }: Story, leader: string | null): boolean {
+export function hasLeaderChangedSince({ leaders }: Incident, leader: string | null): boolean {
   return leaders !== null && leader !== null && leaders.after !== leader
 }
 
-export function overtakenWords(leader: string | null): string {
+export function leaderChangedText(leader: string | null): string {
   return `${leader} took over later, and no journal has that change: see matriarchctl history.`
 }
 
-type Kinds<T> = { readonly [W in keyof T]?: StoryKind }
+type Kinds<T> = { readonly [W in keyof T]?: IncidentKind }
 /** The journal steps that make a minor incident, which is one without a change of leader, and the kind of incident for each. */
 const MINOR_INCIDENTS: { readonly saw: Kinds<Seen>; readonly decided: Kinds<Decided>; readonly did: Kinds<Done> } = {
   saw: {
@@ -128,7 +128,7 @@ const MINOR_INCIDENTS: { readonly saw: Kinds<Seen>; readonly decided: Kinds<Deci
   },
 }
 /** If several events happened together, the kind that comes last in this list names the incident. */
-const KIND_PRECEDENCE: readonly StoryKind[] = [
+const KIND_PRECEDENCE: readonly IncidentKind[] = [
   'refusal',
   'start',
   'shutdown',
@@ -141,12 +141,12 @@ const KIND_PRECEDENCE: readonly StoryKind[] = [
 ]
 
 /** Returns `null` if the event is no incident. */
-function minorKind(event: JournalEvent): StoryKind | null {
-  if (isLoss(event)) return 'leaderless'
+function minorKind(event: JournalEvent): IncidentKind | null {
+  if (isLockLoss(event)) return 'leaderless'
   if (isStep(event, 'did', 'dismiss request') && event.detail.because === null) return null
   if (event.kind === 'result') return event.what === 'demote-fence' ? 'demotion' : null
   if (event.kind === 'considered' || event.kind === 'asked') return null
-  const kinds: Readonly<Record<string, StoryKind>> = MINOR_INCIDENTS[event.kind]
+  const kinds: Readonly<Record<string, IncidentKind>> = MINOR_INCIDENTS[event.kind]
   return Object.hasOwn(kinds, event.what) ? (kinds[event.what] ?? null) : null
 }
 
@@ -164,9 +164,9 @@ interface Group {
  */
 function minorStories(
   events: readonly JournalEvent[],
-  changes: readonly Story[],
+  changes: readonly Incident[],
   expected: ReadonlySet<JournalEvent>,
-): Story[] {
+): Incident[] {
   const groups: Group[] = []
   for (const anchor of events) {
     if (minorKind(anchor) === null) continue
@@ -179,7 +179,7 @@ function minorStories(
     if (group) group.anchors.push(anchor)
     else if (!expected.has(anchor)) groups.push({ subject: loserOf(anchor) ?? anchor.member, anchors: [anchor] })
   }
-  return groups.map(({ subject, anchors }): Story => {
+  return groups.map(({ subject, anchors }): Incident => {
     const first = anchors[0] as JournalEvent
     // If a new agent finds its server stopped, the server went down with the previous agent or was not meant to run.
     const isAgentStartOrStop =
@@ -243,6 +243,6 @@ function belongsTo(anchor: JournalEvent, { subject, anchors }: Group): boolean {
   const last = anchors.at(-1)
   if (!last || anchor.at - last.at > SAME_INCIDENT_MS) return false
   if (isRequest(anchor) || isRequest(last)) return isRequest(anchor) && isRequest(last)
-  if (isStep(anchor, 'decided', 'stand back') && anchors.some(isLoss)) return true
+  if (isStep(anchor, 'decided', 'stand back') && anchors.some(isLockLoss)) return true
   return (loserOf(anchor) ?? anchor.member) === subject
 }

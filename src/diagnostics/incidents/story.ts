@@ -1,6 +1,6 @@
 import type { JournalEvent } from './events.ts'
 
-export type StoryKind =
+export type IncidentKind =
   | 'failover'
   | 'switchover'
   | 'demotion'
@@ -26,8 +26,8 @@ export type StoryKind =
   | 'rejoin'
 
 /** An incident with all its journal events, as `matriarchctl why` reports it. */
-export interface Story {
-  readonly kind: StoryKind
+export interface Incident {
+  readonly kind: IncidentKind
   /** The time of the first event, in milliseconds since 1970. */
   readonly from: number
   readonly until: number

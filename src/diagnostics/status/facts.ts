@@ -1,14 +1,14 @@
-import { clusterTimeline, isPassedOver } from '../../cluster/keys/history.ts'
+import { clusterTimeline, isSkippedTimeline } from '../../cluster/keys/history.ts'
 import { sharedEnd } from '../../cluster/keys/last-leader.ts'
-import { requiredSlots, shortfallWords, slotShortfall } from '../../cluster/keys/logical-slots.ts'
+import { requiredSlots, slotShortfall, slotShortfallText } from '../../cluster/keys/logical-slots.ts'
 import { mayBePromoted } from '../../cluster/keys/member.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
-import { wrongAnswerer } from '../../cluster/reports/answerer.ts'
+import { whyFromWrongMember } from '../../cluster/reports/answerer.ts'
 import type { MemberProblem, ProblemCode } from '../../cluster/reports/member-problem.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import type { AskedServer } from '../../cluster/store-servers.ts'
 import type { Json } from '../../cluster/text/json.ts'
-import type { Insight, Prospect, RaftGroup, StrayPrimary } from '../../ports/insight.ts'
+import type { ElectionProspect, Insight, RaftGroup, StrayPrimary } from '../../ports/insight.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
 import { type MemberReport, readReport } from './reading/report.ts'
 
@@ -37,11 +37,11 @@ export interface SeenMember {
 }
 
 /** Reads what was answered at a member's address. An answer under another member's name is no answer. */
-export function answerOf(
+export function readMemberAnswer(
   name: string,
   document: Json | undefined,
 ): Pick<SeenMember, 'report' | 'silentBecause' | 'wrongAddress'> {
-  const silentBecause = wrongAnswerer(name, document)
+  const silentBecause = whyFromWrongMember(name, document)
   return silentBecause === null
     ? { report: readReport(document), silentBecause }
     : { report: null, silentBecause, wrongAddress: true }
@@ -61,7 +61,7 @@ export interface ClusterFacts {
   /** The members, sorted by name. */
   readonly members: readonly SeenMember[]
   /** The election rules' verdict on each possible successor, as if the lock were free now. One that `yields` is fit, but would lose to another. */
-  readonly candidates: readonly Prospect[]
+  readonly candidates: readonly ElectionProspect[]
   /** The members that could be synchronous standbys of a given primary after a given member is lost. */
   readonly standbysOf: Insight['standbysOf']
   /** The role of the lock holder's PostgreSQL, which is asked if its agent does not answer. It is `null` if the server was not asked. */
@@ -75,24 +75,24 @@ export interface ClusterFacts {
   readonly isOnKubernetes?: boolean
 }
 
-export type HeardMember = SeenMember & { readonly report: MemberReport }
+export type AnsweringMember = SeenMember & { readonly report: MemberReport }
 
-export function heardMembers({ members }: ClusterFacts): readonly HeardMember[] {
-  return members.filter((member): member is HeardMember => member.report !== null)
+export function answeringMembers({ members }: ClusterFacts): readonly AnsweringMember[] {
+  return members.filter((member): member is AnsweringMember => member.report !== null)
 }
 
 /** Whether the member reports that it holds the lock. Patroni does not report that, so for its members the leader key decides. */
-export function leads(facts: ClusterFacts, { name, report }: HeardMember): boolean {
+export function leads(facts: ClusterFacts, { name, report }: AnsweringMember): boolean {
   if (report.holdsLock !== null) return report.holdsLock
   return lockOwner(facts.view) === name && (report.role === 'primary' || report.role === 'standby_leader')
 }
 
-export function leaderOf(facts: ClusterFacts): HeardMember | null {
-  return heardMembers(facts).find((member) => leads(facts, member)) ?? null
+export function leaderOf(facts: ClusterFacts): AnsweringMember | null {
+  return answeringMembers(facts).find((member) => leads(facts, member)) ?? null
 }
 
 /** Its server runs and is no standby. */
-export function isPrimary({ report }: HeardMember): boolean {
+export function isPrimary({ report }: AnsweringMember): boolean {
   return report.state === 'running' && report.inRecovery === false
 }
 
@@ -112,7 +112,7 @@ export function hasNoData({ report }: Pick<SeenMember, 'report'>): boolean {
 /** Whether the member has WAL that is not in the leader's history. A streaming standby never counts, even if it still reports an old timeline. */
 export function hasDiverged({ view }: ClusterFacts, report: MemberReport): boolean {
   if (report.isStreaming || report.inRecovery === null) return false
-  if (isPassedOver(view.history, report.timeline)) return true
+  if (isSkippedTimeline(view.history, report.timeline)) return true
   return report.problems.some(({ code }) => code === 'cannot_rewind') || sharedEnd(view, report) !== report.lsn
 }
 
@@ -127,8 +127,8 @@ export function followsHistory(facts: ClusterFacts, report: MemberReport, leader
  * Names the servers that were found to be primaries although no agent answered for them: a silent member's, or that of a second agent with a
  * member's name.
  */
-export function unheardPrimaries(facts: ClusterFacts): readonly string[] {
-  const heard = new Set(heardMembers(facts).map(({ name }) => name))
+export function primariesWithoutAgent(facts: ClusterFacts): readonly string[] {
+  const heard = new Set(answeringMembers(facts).map(({ name }) => name))
   const strays = (facts.strayPrimaries ?? []).filter(({ name, isNamesake }) => isNamesake || !heard.has(name))
   return strays.map(({ name, address, isNamesake }) => `${isNamesake ? 'a second ' : ''}${name} at ${address}`)
 }
@@ -137,7 +137,7 @@ export function unheardPrimaries(facts: ClusterFacts): readonly string[] {
  * Whether a member has heard from the DCS within about one cycle. If the member does not say when it last did, the reporting member's time is used.
  * @param name the member, by default the one that reports the status
  */
-export function hearsStore(facts: ClusterFacts, name = facts.teller): boolean {
+export function hasRecentDcsContact(facts: ClusterFacts, name = facts.teller): boolean {
   const report = facts.members.find((member) => member.name === name)?.report
   const heardMsAgo = (name === facts.teller ? null : report?.storeHeardMsAgo) ?? facts.storeHeardMsAgo
   return !report?.isStoreSilent && heardMsAgo <= facts.settings.loopWaitMs + 3_000
@@ -157,10 +157,10 @@ export function lockObstacle(members: readonly SeenMember[], member: string): st
 }
 
 /** Says which logical slots a takeover by this member would break, as a phrase to follow its name. Returns `null` if none. */
-export function slotWords({ view, settings }: ClusterFacts, name: string): string | null {
+export function brokenSlotsPhrase({ view, settings }: ClusterFacts, name: string): string | null {
   const member = memberNamed(view, name)
   if (!member || !mayBePromoted(member) || name === lockOwner(view) || settings.standbyCluster) return null
-  return shortfallWords(slotShortfall(requiredSlots(view.status.logicalSlots), member.data.logicalSlots))
+  return slotShortfallText(slotShortfall(requiredSlots(view.status.logicalSlots), member.data.logicalSlots))
 }
 
 /** Members that could take over now. Those that would win with the present WAL positions come first. */

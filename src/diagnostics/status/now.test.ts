@@ -9,7 +9,7 @@ import { failoverDelay, fastFailoverNotArmed, fastFailoverStatistics } from './f
 import { takeoverCell } from './forecast/takeover-cell.ts'
 import { Fields } from './reading/fields.ts'
 import { readMember, readState } from './reading/read-state.ts'
-import { stateOf } from './state.ts'
+import { clusterStateOf } from './state.ts'
 import { factsOf, leader, NOW, replica, type Scene, WAL } from './testing/scenes.ts'
 import { VERDICT_RULES } from './verdict.ts'
 import { summaryOf } from './views/overview.ts'
@@ -20,7 +20,7 @@ const strictWith = (shown: JsonObject): Scene => ({
 })
 
 test('status gives the reason why fast failover is not armed, and warns against resuming a suspended primary by hand', () => {
-  const { problems } = stateOf(
+  const { problems } = clusterStateOf(
     factsOf({
       config: { fast_failover: true },
       keys: { 'members/n1': { fast_failover: { armed: false, reason: 'n3 runs Patroni' } } },
@@ -34,10 +34,10 @@ test('status gives the reason why fast failover is not armed, and warns against 
 test('the forecast is unknown if the standbys do not reach the DCS, and names both standbys if either could take over', () => {
   const cutOff = replica({}, { store_heard_ms_ago: 18_000 })
   assert.equal(
-    stateOf(factsOf({ members: { n2: cutOff, n3: cutOff }, facts: { storeHeardMsAgo: 18_000 } })).ifLeaderIsLost,
+    clusterStateOf(factsOf({ members: { n2: cutOff, n3: cutOff }, facts: { storeHeardMsAgo: 18_000 } })).ifLeaderIsLost,
     'If n1 were lost now: unknown, because n2 does not reach the DCS.',
   )
-  assert.match(stateOf(factsOf({})).ifLeaderIsLost ?? '', /: n2 or n3 takes over/)
+  assert.match(clusterStateOf(factsOf({})).ifLeaderIsLost ?? '', /: n2 or n3 takes over/)
 })
 
 test('the forecast says "no commit is lost" only if synchronous_commit, synchronous_standby_names and fsync on the servers ensure that', () => {
@@ -45,7 +45,7 @@ test('the forecast says "no commit is lost" only if synchronous_commit, synchron
   const state = (ofLeader: JsonObject, ofStandby: JsonObject | null = {}) => {
     const n1 = leader({}, { commit_settings: { ...safe, ...ofLeader } })
     const n2 = replica({}, ofStandby ? { commit_settings: { ...safe, ...ofStandby } } : {})
-    return stateOf(factsOf({ members: { n1, n2 }, fit: ['n2'], config: { synchronous_mode: true } }))
+    return clusterStateOf(factsOf({ members: { n1, n2 }, fit: ['n2'], config: { synchronous_mode: true } }))
   }
   const local = state({ local_commit_sources: ['ALTER ROLE app'] })
   assert.match(local.ifLeaderIsLost ?? '', /may be lost, because synchronous_commit is off or local by ALTER ROLE app/)
@@ -65,12 +65,12 @@ test('in quorum mode the forecast warns that commits may be lost if a voter runs
     'members/n2': { version: '5.1.0' },
     'members/n3': { version: '5.0.0' },
   }
-  const { ifLeaderIsLost } = stateOf(factsOf({ keys, config: { synchronous_mode: 'quorum' } }))
+  const { ifLeaderIsLost } = clusterStateOf(factsOf({ keys, config: { synchronous_mode: 'quorum' } }))
   assert.match(ifLeaderIsLost ?? '', /commits may be lost .* a release before 5\.1 votes on n3\./)
 })
 
 test('a leader that has demoted itself is shown as a replica, even if the DCS named it as the leader when it was last read', () => {
-  const { members } = stateOf(factsOf({ members: { n1: replica() }, facts: { storeHeardMsAgo: 43_000 } }))
+  const { members } = clusterStateOf(factsOf({ members: { n1: replica() }, facts: { storeHeardMsAgo: 43_000 } }))
   assert.equal(members[0]?.role, 'replica')
 })
 
@@ -236,7 +236,7 @@ describe('the verdict on whether clients can write', () => {
     test(`the rule "${name}" gives the verdict: ${said}`, () => {
       const facts = factsOf(scene)
       const rule = VERDICT_RULES.find((one) => one.judge(facts) !== null)
-      const { code, sentence } = stateOf(facts).verdict
+      const { code, sentence } = clusterStateOf(facts).verdict
       assert.deepEqual([rule?.name, `${code}: ${sentence}`], [name, said])
     })
 
@@ -245,7 +245,7 @@ describe('the verdict on whether clients can write', () => {
     const sentence = (fast: boolean): string => {
       const config = { synchronous_mode: true, fast_failover: fast }
       const keys = { ...scene.keys, sync: { leader: 'n1', sync_standby: 'n2' } }
-      return stateOf(factsOf({ ...scene, keys, config })).verdict.sentence
+      return clusterStateOf(factsOf({ ...scene, keys, config })).verdict.sentence
     }
     assert.match(sentence(true), /by itself now, or within ttl if it has just started or reached the DCS again\.$/)
     assert.match(sentence(false), /by itself now\.$/)
@@ -295,21 +295,21 @@ describe('the verdict on whether clients can write', () => {
       keys: { 'members/n1': { fast_failover: { armed: true, voters: ['n2', 'n3'], fallback } } },
     })
     assert.equal(
-      stateOf(facts).ifLeaderIsLost,
+      clusterStateOf(facts).ifLeaderIsLost,
       'If n1 were lost now: n2 or n3 takes over, after about 2 s (fast failover is armed); commits of the last moments may be lost.',
     )
-    assert.equal(stateOf(facts).fastFailover, 'armed with a timeout of 1.5 s; voters: n2, n3')
+    assert.equal(clusterStateOf(facts).fastFailover, 'armed with a timeout of 1.5 s; voters: n2, n3')
     assert.match(fastFailoverNotArmed(facts)?.text ?? '', /armed with a timeout of 1\.5 s for now: the guard is slow/)
   })
 
   test('in strict mode without a standby, the verdict is "writable" if synchronous_standby_names is empty, and unknown if the leader does not report that setting', () => {
-    const codeOf = (shown: JsonObject): string => stateOf(factsOf(strictWith(shown))).verdict.code
+    const codeOf = (shown: JsonObject): string => clusterStateOf(factsOf(strictWith(shown))).verdict.code
     assert.deepEqual([codeOf({ fsync: true, synchronous_standby_names: '' }), codeOf({})], ['writable', 'not-known'])
   })
 
   test('an unknown verdict names the members and the DCS that do not answer', () => {
     const cutOff = factsOf({ members: { n1: null, n3: null }, facts: { storeHeardMsAgo: 40_000 } })
-    assert.deepEqual(stateOf(cutOff).verdict, {
+    assert.deepEqual(clusterStateOf(cutOff).verdict, {
       code: 'not-known',
       sentence:
         'n2 cannot tell whether there is a primary. n1 and n3 do not answer. The DCS has not answered for 40 s.',
@@ -322,17 +322,17 @@ describe('the verdict on whether clients can write', () => {
       keys: NOBODY,
       facts: { storeHeardMsAgo: 5_000 },
     })
-    assert.equal(stateOf(facts).verdict.code, 'not-known')
+    assert.equal(clusterStateOf(facts).verdict.code, 'not-known')
   })
 
   test("if the leader's agent does not answer but its PostgreSQL says that it is a primary, the verdict is writable", () => {
-    const { verdict } = stateOf(factsOf({ members: { n1: null }, facts: { silentOwner: 'primary' } }))
+    const { verdict } = clusterStateOf(factsOf({ members: { n1: null }, facts: { silentOwner: 'primary' } }))
     assert.equal(verdict.code, 'writable')
     assert.match(verdict.sentence, /its agent does not answer: its PostgreSQL does\. Its lock ends within 25 s/)
   })
 
   test("if neither the leader's agent nor its PostgreSQL answers the reporting member, the verdict is unknown, because clients may still reach them", () => {
-    const { verdict } = stateOf(factsOf({ members: { n1: null }, facts: { silentOwner: 'unknown' } }))
+    const { verdict } = clusterStateOf(factsOf({ members: { n1: null }, facts: { silentOwner: 'unknown' } }))
     assert.equal(verdict.code, 'not-known')
     assert.match(
       verdict.sentence,
@@ -342,13 +342,13 @@ describe('the verdict on whether clients can write', () => {
 
   test("if the leader's answer does not say whether it holds the lock, the leader key is used instead, and the verdict is writable", () => {
     const { dashboard: _, ...other } = leader()
-    assert.equal(stateOf(factsOf({ members: { n1: other } })).verdict.code, 'writable')
+    assert.equal(clusterStateOf(factsOf({ members: { n1: other } })).verdict.code, 'writable')
   })
 })
 
 /** Returns the severity, member and text of each root cause. */
 function told(scene: Scene): string[] {
-  return rootCauses(stateOf(factsOf(scene)).problems).map(
+  return rootCauses(clusterStateOf(factsOf(scene)).problems).map(
     ({ severity, member, text }) => `${severity} ${member ?? '-'}: ${text}`,
   )
 }
@@ -473,7 +473,7 @@ describe('the diagnosis of a sick cluster', () => {
 
   test('the time for which commits have waited is counted from the start of the stall, not from when a status request first saw it', () => {
     const n1 = leader(stalled('commits_wait'), { stuck_ms: 600, stuck_on: 'standby' })
-    assert.match(stateOf(factsOf({ members: { n1 } })).verdict.sentence, /For 12 s no synchronous/)
+    assert.match(clusterStateOf(factsOf({ members: { n1 } })).verdict.sentence, /For 12 s no synchronous/)
   })
 
   test("a replica's advice to reinitialize it is left out while the leader itself is silent or its port is unreachable", () => {
@@ -483,7 +483,9 @@ describe('the diagnosis of a sick cluster', () => {
   })
 
   test('for a member whose disk hangs and which therefore does not reach the DCS, the advice is about its storage, not about the DCS or the network', () => {
-    const { problems } = stateOf(factsOf({ members: { n2: replica(stalled('disk_stalled'), { store_silent: true }) } }))
+    const { problems } = clusterStateOf(
+      factsOf({ members: { n2: replica(stalled('disk_stalled'), { store_silent: true }) } }),
+    )
     assert.deepEqual(
       problems.map(({ todo }) => todo.split(' ', 3).join(' ')),
       ['Check its storage', 'Repair its disk'],
@@ -491,7 +493,7 @@ describe('the diagnosis of a sick cluster', () => {
   })
 
   test('a leader with slow connections stays writable, and status says that they are slow', () => {
-    const { verdict, problems } = stateOf(factsOf({ members: { n1: leader(stalled('connections_slow')) } }))
+    const { verdict, problems } = clusterStateOf(factsOf({ members: { n1: leader(stalled('connections_slow')) } }))
     assert.deepEqual([verdict.code, problems[0]?.text], ['writable', 'new connections slow for 12 s: the evidence'])
   })
 
@@ -500,7 +502,7 @@ describe('the diagnosis of a sick cluster', () => {
       const n1 = leader({
         progress: { stalls: [{ cause: 'not_responding', for_ms: 12_000, confirmed: true, detail }] },
       })
-      return JSON.stringify(stateOf(factsOf({ members: { n1 } })).problems).includes('T is stopped')
+      return JSON.stringify(clusterStateOf(factsOf({ members: { n1 } })).problems).includes('T is stopped')
     }
     assert.deepEqual(['its process is stopped (state T)', 'the other members get no answer either'].map(advises), [
       true,
@@ -509,7 +511,9 @@ describe('the diagnosis of a sick cluster', () => {
   })
 
   test('if no standby replies to the leader but nothing confirms that its port is unreachable, the verdict stays writable and only the silence is reported', () => {
-    const { verdict, problems } = stateOf(factsOf({ members: { n1: leader(stalled('unreachable', null, false)) } }))
+    const { verdict, problems } = clusterStateOf(
+      factsOf({ members: { n1: leader(stalled('unreachable', null, false)) } }),
+    )
     assert.deepEqual(
       [verdict.code, problems[0]?.text],
       ['writable', 'no reply from any standby for 12 s: the evidence'],
@@ -521,7 +525,7 @@ describe('the diagnosis of a sick cluster', () => {
       n1: leader(stalled('disk_stalled', { blocked_by: 'disabled' })),
       n2: replica(stalled('replay_stuck')),
     }
-    const { verdict, problems } = stateOf(factsOf({ members }))
+    const { verdict, problems } = clusterStateOf(factsOf({ members }))
     assert.match(verdict.sentence, /No automatic failover: primary_stall_timeout is 0\.$/)
     assert.equal(problems[0]?.command, 'matriarchctl failover orders --candidate n3')
   })
@@ -529,18 +533,18 @@ describe('the diagnosis of a sick cluster', () => {
   test('in strict mode the verdict is writable if a synchronous standby is connected', () => {
     const members = { n1: leader({ replication: [{ sync_state: 'async' }, { sync_state: 'sync' }] }) }
     const config = { synchronous_mode: true, synchronous_mode_strict: true }
-    assert.equal(stateOf(factsOf({ members, config })).verdict.code, 'writable')
+    assert.equal(clusterStateOf(factsOf({ members, config })).verdict.code, 'writable')
   })
 
   test('if no member reaches the DCS, the verdict says that no member can take the lock, and announces no takeover', () => {
     const cutOff = replica({}, { store_silent: true })
-    const { verdict } = stateOf(factsOf({ members: { n1: cutOff, n2: cutOff, n3: cutOff } }))
+    const { verdict } = clusterStateOf(factsOf({ members: { n1: cutOff, n2: cutOff, n3: cutOff } }))
     assert.equal(verdict.sentence, 'No member can take or renew the lock until the DCS answers again.')
   })
 
   test('a member is not shown as able to take over if it reports dcs_outdated, and no member is if one reports dcs_write_fails', () => {
     const able = (code: string): readonly string[] =>
-      stateOf(factsOf({ members: { n2: replica({ problems: [{ code, text: 'x' }] }) } })).members.flatMap(
+      clusterStateOf(factsOf({ members: { n2: replica({ problems: [{ code, text: 'x' }] }) } })).members.flatMap(
         ({ name, takeover }) => (takeover?.can ? [name] : []),
       )
     assert.deepEqual([able('dcs_outdated'), able('dcs_write_fails')], [['n3'], []])
@@ -556,7 +560,7 @@ describe('the diagnosis of a sick cluster', () => {
       { member: 'n2', verdict: 'fit', yields: true },
       { member: 'n3', verdict: 'fit' },
     ] as const
-    const state = stateOf(factsOf({ keys, facts: { candidates } }))
+    const state = clusterStateOf(factsOf({ keys, facts: { candidates } }))
     assert.deepEqual(state.members[1]?.takeover, {
       can: true,
       words: 'could take over, but lacks logical slot cdc',
@@ -575,20 +579,24 @@ describe('the diagnosis of a sick cluster', () => {
     const members = { n2: replica({}, { diverged_wal: [found] }) }
     const status = { optime: WAL, logical_slots: { cdc: { lsn: 5, timeline: 4, database: 'd', plugin: 'p' } } }
     const warns = (keys: JsonObject): boolean =>
-      stateOf(factsOf({ members, keys })).problems.some(({ text }) => text.includes('logical slots (cdc) may have'))
+      clusterStateOf(factsOf({ members, keys })).problems.some(({ text }) =>
+        text.includes('logical slots (cdc) may have'),
+      )
     assert.deepEqual([warns({ status }), warns({})], [true, false])
   })
 
   test('a member whose agent answers but whose PostgreSQL is down is described as having no running PostgreSQL, not as unreachable', () => {
     const members = { n3: replica({ state: 'start failed', xlog: null }) }
-    const state = stateOf(factsOf({ members, facts: { candidates: [{ member: 'n3', verdict: 'unreachable' }] } }))
+    const state = clusterStateOf(
+      factsOf({ members, facts: { candidates: [{ member: 'n3', verdict: 'unreachable' }] } }),
+    )
     assert.equal(state.members[2]?.takeover?.words, 'has no running PostgreSQL')
   })
 })
 
 describe('the state document', () => {
   test('survives a round trip through JSON', () => {
-    const state = stateOf(
+    const state = clusterStateOf(
       factsOf({
         members: { n3: null },
         config: { synchronous_mode: true },
@@ -617,7 +625,7 @@ describe('the state document', () => {
 test('a rolling restart is advised for a minor update, but no restart is advised while a member reports parameters_reverted', () => {
   const pending = { pending_restart_reason: { server_version: { old_value: '17.5', new_value: '17.6' } } }
   const commands = (n3: ReturnType<typeof replica>): string =>
-    stateOf(factsOf({ members: { n1: leader(pending), n3 } }))
+    clusterStateOf(factsOf({ members: { n1: leader(pending), n3 } }))
       .problems.map(({ command }) => command)
       .join()
   assert.match(commands(replica()), /matriarchctl restart \S+ --rolling/)
@@ -628,7 +636,7 @@ test('names with shell or SQL metacharacters are quoted in the commands that sta
   const name = 'x; $(reboot)'
   const pending = { pending_restart_reason: { port: {} }, scheduled_restart: { schedule: 'soon' } }
   const members = { [name]: replica(pending, { slots: [{ name: "a'); --", wal_status: 'lost' }] }) }
-  const state = stateOf(factsOf({ members, fit: [name], config: { pause: true }, facts: { scope: name } }))
+  const state = clusterStateOf(factsOf({ members, fit: [name], config: { pause: true }, facts: { scope: name } }))
   const all = [
     ...state.problems,
     ...clusterActions(state),
@@ -641,7 +649,7 @@ test('names with shell or SQL metacharacters are quoted in the commands that sta
 
 test('a member that reports the DCS as silent has that listed at once, whether it is the member that was asked for the status or another', () => {
   const silent = replica({}, { store_heard_ms_ago: 3_000, store_silent: true })
-  const told = (scene: Scene) => stateOf(factsOf(scene)).problems.map(({ member, text }) => [member, text])
+  const told = (scene: Scene) => clusterStateOf(factsOf(scene)).problems.map(({ member, text }) => [member, text])
   assert.deepEqual(told({ members: { n3: silent } }), [['n3', 'it has heard nothing from the DCS for 3 s']])
   assert.deepEqual(told({ members: { n2: silent }, facts: { storeHeardMsAgo: 3_000 } }), [
     [null, 'n2 has heard nothing from the DCS for 3 s'],
@@ -654,8 +662,8 @@ test('a member that has exited on a system ID mismatch shows that problem, also 
   const withKey = factsOf({ ...scene, keys: { 'members/n3': { state: 'stopped', problems } } })
   const members = withKey.members.map((one) => (one.name === 'n3' ? { ...one, lastProblems: problems } : one))
   const view = { ...withKey.view, members: withKey.view.members.filter(({ name }) => name !== 'n3') }
-  assert.notEqual(stateOf(factsOf(scene)).ifLeaderIsLost, null)
-  for (const state of [stateOf(withKey), stateOf({ ...withKey, view, members })]) {
+  assert.notEqual(clusterStateOf(factsOf(scene)).ifLeaderIsLost, null)
+  for (const state of [clusterStateOf(withKey), clusterStateOf({ ...withKey, view, members })]) {
     const said = state.problems.filter(({ member }) => member === 'n3').map(({ text, todo }) => `${text}. ${todo}`)
     assert.deepEqual(said, [`system ID mismatch. ${remedyText('foreign_data')}`])
     assert.equal(state.ifLeaderIsLost, null)
@@ -664,7 +672,7 @@ test('a member that has exited on a system ID mismatch shows that problem, also 
 
 test('the problem raft_outsider is listed once for the whole cluster, however many members report it', () => {
   const problems = [{ code: 'raft_outsider', text: 'stays out' }]
-  const state = stateOf(factsOf({ members: { n1: leader({ problems }), n2: replica({ problems }) } }))
+  const state = clusterStateOf(factsOf({ members: { n1: leader({ problems }), n2: replica({ problems }) } }))
   assert.deepEqual(
     state.problems.map(({ member, text }) => [member, text]),
     [[null, 'stays out']],
@@ -677,17 +685,19 @@ test('the problem raft_outsider is dropped once every address that it names belo
     const facts = factsOf({
       members: { n2: replica({ problems: [{ code: 'raft_outsider', text: `${address}: stays out` }] }) },
     })
-    return stateOf({ ...facts, members: facts.members.map((one) => ({ ...one, raftAddress: `${one.name}:2380` })) })
-      .problems.length
+    return clusterStateOf({
+      ...facts,
+      members: facts.members.map((one) => ({ ...one, raftAddress: `${one.name}:2380` })),
+    }).problems.length
   }
   assert.deepEqual([said('n3:2380'), said('n4:2380'), said('n3:2380, n4:2380')], [0, 1, 1])
 })
 
 test('while a bootstrap waits, matriarchctl bootstrap is advised only for the case that an absent host is gone for good, and not at all if a member has data', () => {
   const todo = (text: string): string | undefined =>
-    stateOf(factsOf({ members: { n1: replica({ problems: [{ code: 'bootstrap_waits', text }] }) } })).problems.find(
-      ({ code }) => code === 'bootstrap_waits',
-    )?.todo
+    clusterStateOf(
+      factsOf({ members: { n1: replica({ problems: [{ code: 'bootstrap_waits', text }] }) } }),
+    ).problems.find(({ code }) => code === 'bootstrap_waits')?.todo
   assert.match(
     todo('n3 is absent. Waiting for its agent to start') ?? '',
     /Only if .* gone for good .*: matriarchctl bootstrap$/,
@@ -698,7 +708,7 @@ test('while a bootstrap waits, matriarchctl bootstrap is advised only for the ca
 test('once one agent reports a member as outside the Raft group, the reports of other agents that this member is absent are dropped', () => {
   const n1 = replica({ problems: [{ code: 'bootstrap_waits', text: 'n3 is absent' }] })
   const texts = (problems: Json): readonly string[] =>
-    stateOf(factsOf({ members: { n1, n2: replica({ problems }) } })).problems.map(({ text }) => text)
+    clusterStateOf(factsOf({ members: { n1, n2: replica({ problems }) } })).problems.map(({ text }) => text)
   assert.ok(texts([]).includes('n3 is absent'))
   assert.deepEqual(
     texts([{ code: 'raft_outsider', text: 'stays out' }]).filter((text) => /absent|stays out/.test(text)),
@@ -758,7 +768,7 @@ describe('one fault is listed once', () => {
       n2: replica({ state: 'stopped', xlog: null, ...reports('cannot_start', 'disk_full', 'wal_retained') }, full),
       n3: replica({ state: 'stopped', xlog: null, ...reports('cannot_start', 'wal_not_archived') }),
     }
-    const [first, ...others] = rootCauses(stateOf(factsOf({ members })).problems)
+    const [first, ...others] = rootCauses(clusterStateOf(factsOf({ members })).problems)
     assert.deepEqual(outline(first), [
       'n1 archive_fails',
       'n1 wal_not_archived',
@@ -776,7 +786,7 @@ describe('one fault is listed once', () => {
   })
 
   test('a root cause gets the severity of its worst consequence, and causes and consequences survive a round trip through JSON', () => {
-    const state = stateOf(factsOf({ members: { n2: replica(behind), n3: replica(behind) }, fit: [] }))
+    const state = clusterStateOf(factsOf({ members: { n2: replica(behind), n3: replica(behind) }, fit: [] }))
     assert.deepEqual(outline(state.problems[0]), ['n2 no_stream', '- no_successor', '- single_copy', 'n2 lagging'])
     assert.equal(state.problems[0]?.severity, 'error')
     assert.deepEqual(readState(JSON.parse(JSON.stringify(state)))?.problems, state.problems)
@@ -785,7 +795,7 @@ describe('one fault is listed once', () => {
   test("a consequence is also listed as a problem of its own, for scripts and doctor, even if the agent's answer has it only beneath its cause", () => {
     const n1 = leader({}, { commit_settings: { fsync: true, synchronous_standby_names: 'n2' } })
     const config = { synchronous_mode: true, synchronous_mode_strict: true }
-    const state = stateOf(factsOf({ members: { n1, n2: null }, config }))
+    const state = clusterStateOf(factsOf({ members: { n1, n2: null }, config }))
     const waiting = state.problems.find(({ member }) => member === 'n1')
     assert.deepEqual([waiting?.code, waiting?.causedBy], ['no_standby', { code: 'member_silent', member: 'n2' }])
     const findings = findingsOf({ state, checkups: new Map(), expected: [], memberSlots: [] })
@@ -798,7 +808,7 @@ describe('one fault is listed once', () => {
     const n1 = leader({}, { commit_settings: { fsync: true, synchronous_standby_names: 'n2' } })
     const config = { synchronous_mode: true, synchronous_mode_strict: true }
     const commands = (isOnKubernetes: boolean): unknown => {
-      const [first] = stateOf(factsOf({ members: { n1, n2: null }, config, facts: { isOnKubernetes } })).problems
+      const [first] = clusterStateOf(factsOf({ members: { n1, n2: null }, config, facts: { isOnKubernetes } })).problems
       assert.deepEqual(outline(first), ['n2 member_silent', 'n1 no_standby'])
       return [first?.command, first?.consequences?.[0]?.command]
     }
@@ -813,14 +823,14 @@ describe('one fault is listed once', () => {
     const n1 = leader({}, { commit_settings: { fsync: true, synchronous_standby_names: 'n2' } })
     const n2 = replica({ state: 'stopped', role: 'uninitialized', xlog: null, ...reports('data_unusable') })
     const config = { synchronous_mode: true, synchronous_mode_strict: true }
-    const { problems } = stateOf(factsOf({ members: { n1, n2 }, config }))
+    const { problems } = clusterStateOf(factsOf({ members: { n1, n2 }, config }))
     assert.deepEqual(outline(problems[0]), ['n2 data_unusable', 'n1 no_standby'])
   })
 
   test("half-rewound data that cannot be moved aside get the command matriarchctl reinit, even if a long path truncates the problem's text", () => {
     const text = `PostgreSQL cannot be started: /data is half rewound, and cannot be moved aside: EBUSY ${'/x'.repeat(200)}`
     const n3 = replica({ state: 'stopped', xlog: null, problems: [{ code: 'cannot_start', text }] })
-    const [first, ...others] = rootCauses(stateOf(factsOf({ members: { n3 } })).problems)
+    const [first, ...others] = rootCauses(clusterStateOf(factsOf({ members: { n3 } })).problems)
     assert.deepEqual([first?.command, others], ['matriarchctl reinit orders n3', []])
   })
 
@@ -855,7 +865,7 @@ test('in a paused cluster without a primary, status advises starting the last le
   const commands = (members: NonNullable<Scene['members']>): readonly string[] => {
     const last = { name: 'n1', conn_url: 'postgres://n1', api_url: 'http://n1', version: '5.3.0', lease_ms: 30_000 }
     const keys = { ...NOBODY, status: { optime: WAL, last_leader: last } }
-    const { problems } = stateOf(factsOf({ members, config: { pause: true }, keys }))
+    const { problems } = clusterStateOf(factsOf({ members, config: { pause: true }, keys }))
     return problems.flatMap(({ command }) => command?.match(/restart|resume|n\d$/g) ?? [])
   }
   const stopped = replica({ state: 'stopped', xlog: null })
@@ -869,16 +879,16 @@ test('in a paused cluster without a primary, status advises starting the last le
 test('in a pause the advice for a stopped server says that the agent will not start it; the advice when no member could take over is only that losing the leader leaves no primary', () => {
   const scene = { members: { n3: replica({ state: 'stopped', xlog: null }) }, config: { pause: true }, fit: [] }
   assert.equal(
-    stateOf(factsOf(scene)).problems[0]?.todo,
+    clusterStateOf(factsOf(scene)).problems[0]?.todo,
     'The agent does not start it while the cluster is paused. Start it unless you are working on its data: matriarchctl restart orders n3',
   )
-  assert.equal(stateOf(factsOf({ fit: [] })).problems[0]?.todo, 'If the leader is lost, there is no primary.')
+  assert.equal(clusterStateOf(factsOf({ fit: [] })).problems[0]?.todo, 'If the leader is lost, there is no primary.')
 })
 
 test('a closed site is first advised something that loses nothing, then to rejoin, and then to open, and both name what they lose', () => {
   for (const code of ['site_replaced', 'site_held']) {
     const closed = replica({ state: 'stopped', xlog: null, problems: [{ code, text: 'x' }] })
-    const { problems } = stateOf(factsOf({ members: { n1: closed, n2: closed, n3: closed } }))
+    const { problems } = clusterStateOf(factsOf({ members: { n1: closed, n2: closed, n3: closed } }))
     const [first, rejoin, open] = problems.find((one) => one.code === code)?.ways ?? []
     assert.deepEqual([first?.command, first?.loses], [null, null])
     assert.match(`${rejoin?.command}: ${rejoin?.loses?.what}`, /--rejoin: the commits that only this site has/)
@@ -897,7 +907,7 @@ test('partner_site.keep_open is a warning, and the slot of a second site without
   assert.deepEqual(
     configs.map(
       (config) =>
-        stateOf(factsOf({ config, keys: { config } })).problems.find(({ reason }) => reason === 'site_unguarded')
+        clusterStateOf(factsOf({ config, keys: { config } })).problems.find(({ reason }) => reason === 'site_unguarded')
           ?.severity,
     ),
     ['warning', 'note', undefined, undefined],
@@ -906,14 +916,14 @@ test('partner_site.keep_open is a warning, and the slot of a second site without
 
 describe('the built-in Raft', () => {
   /** Builds a state in which the keys of silent members have expired. `voters` maps the name of each Raft voter to whether it is connected. */
-  function withGroup(scene: Scene, voters: Readonly<Record<string, boolean>>): ReturnType<typeof stateOf> {
+  function withGroup(scene: Scene, voters: Readonly<Record<string, boolean>>): ReturnType<typeof clusterStateOf> {
     const facts = factsOf(scene)
     const group = Object.entries(voters).map(([name, isConnected]) => ({
       address: `${name}:2380`,
       isVoter: true,
       isConnected,
     }))
-    return stateOf({
+    return clusterStateOf({
       ...facts,
       view: { ...facts.view, members: facts.view.members.filter(({ name }) => scene.members?.[name] !== null) },
       members: facts.members.map((one) => ({ ...one, raftAddress: `${one.name}:2380` })),
@@ -984,7 +994,7 @@ describe('the built-in Raft', () => {
 
   test('in a Raft group without a spare voter, the outcome of losing the leader is unknown if the leader does not publish its Raft address', () => {
     const members = ['n1:2380', 'n2:2380'].map((address) => ({ address, isVoter: true, isConnected: true }))
-    const state = stateOf(factsOf({ facts: { raftGroup: { self: 'n2:2380', members } } }))
+    const state = clusterStateOf(factsOf({ facts: { raftGroup: { self: 'n2:2380', members } } }))
     assert.match(state.ifLeaderIsLost ?? '', /now: unknown, because the Raft group has no spare voter/)
     assert.equal(state.members[1]?.takeover?.can, true)
   })
@@ -1002,12 +1012,12 @@ describe('the built-in Raft', () => {
 test('a cluster of one host has no problem, but is marked as lacking a failover unless expect_redundancy is false', () => {
   const alone = (config: JsonObject) => {
     const facts = factsOf({ config, fit: [], facts: { teller: 'n1' } })
-    return readState(JSON.parse(JSON.stringify(stateOf({ ...facts, members: facts.members.slice(0, 1) }))))
+    return readState(JSON.parse(JSON.stringify(clusterStateOf({ ...facts, members: facts.members.slice(0, 1) }))))
   }
   assert.deepEqual([alone({})?.problems, alone({})?.lacksFailover], [[], true])
   assert.deepEqual(summaryOf('orders', alone({}), []).problems, ['If n1 is lost now, no failover restores writes.'])
   assert.equal(alone({ expect_redundancy: false })?.lacksFailover, undefined)
-  assert.equal(stateOf(factsOf({})).lacksFailover, undefined)
+  assert.equal(clusterStateOf(factsOf({})).lacksFailover, undefined)
 })
 
 test('in strict mode with two servers, the forecast says that the successor would take no writes, because it would have no standby', () => {
@@ -1015,7 +1025,7 @@ test('in strict mode with two servers, the forecast says that the successor woul
   const withServers = (count: number, strict: boolean) => {
     const config = { synchronous_mode: true, synchronous_mode_strict: strict }
     const facts = factsOf({ members: { n1 }, config, fit: ['n2'] })
-    return stateOf({ ...facts, members: facts.members.slice(0, count) })
+    return clusterStateOf({ ...facts, members: facts.members.slice(0, count) })
   }
   const { problems, ifLeaderIsLost, members } = withServers(2, true)
   assert.match(ifLeaderIsLost ?? '', /n2 would lead but take no writes/)
@@ -1028,7 +1038,10 @@ test('in strict mode with two servers, the forecast says that the successor woul
 
 test('if the leader admits no clients while it waits for its standbys, the advice mentions turning synchronous_mode_strict off', () => {
   const n1 = leader({ problems: [{ code: 'clients_not_admitted', text: 'It waits for n2' }] })
-  assert.match(stateOf(factsOf({ members: { n1 } })).problems[0]?.todo ?? '', /set synchronous_mode_strict to false/)
+  assert.match(
+    clusterStateOf(factsOf({ members: { n1 } })).problems[0]?.todo ?? '',
+    /set synchronous_mode_strict to false/,
+  )
 })
 
 describe('a standby cluster that gets no WAL', () => {
@@ -1084,14 +1097,16 @@ test("the crash of a backend is a note for each member that reports it, and does
   const problems = [{ code: 'backend_crashed', text: 'it crashed' }]
   const all = { n1: leader({ problems }), n2: replica({ problems }), n3: replica({ problems, state: 'starting' }) }
   assert.deepEqual(
-    stateOf(factsOf({ members: all })).problems.map(({ severity, member, text }) => `${severity} ${member}: ${text}`),
+    clusterStateOf(factsOf({ members: all })).problems.map(
+      ({ severity, member, text }) => `${severity} ${member}: ${text}`,
+    ),
     ['note n1: it crashed', 'note n2: it crashed', 'note n3: not ready: starting', 'note n3: it crashed'],
   )
 })
 
 test('a setting that a member reports as ignored is listed as a note', () => {
   const n1 = leader({ ignored_settings: 'jit is dropped' })
-  const { problems } = stateOf(factsOf({ members: { n1, n2: replica(), n3: replica() } }))
+  const { problems } = clusterStateOf(factsOf({ members: { n1, n2: replica(), n3: replica() } }))
   assert.deepEqual(
     problems.map(({ severity, member, text }) => `${severity} ${member}: ${text}`),
     ['note n1: jit is dropped'],
@@ -1100,7 +1115,7 @@ test('a setting that a member reports as ignored is listed as a note', () => {
 
 test('a crash loop is listed once, without a second item for its last crash', () => {
   const n1 = leader({ problems: [{ code: 'backend_crashed', text: 'it crashed' }], ...stalled('crash_loop') })
-  const { problems } = stateOf(factsOf({ members: { n1, n2: replica(), n3: replica() } }))
+  const { problems } = clusterStateOf(factsOf({ members: { n1, n2: replica(), n3: replica() } }))
   assert.deepEqual(
     problems.map(({ code }) => code).filter((code) => code.includes('crash')),
     ['crash_loop'],
@@ -1120,7 +1135,7 @@ describe('without a primary', () => {
   const empty = { state: 'stopped', role: 'uninitialized', dashboard: { holds_lock: false } }
   const first = (members: NonNullable<Scene['members']>, keys: JsonObject = {}): Problem | undefined => {
     const status = { optime: WAL, last_leader: record }
-    return stateOf(factsOf({ members, keys: { leader: '', status, ...keys }, fit: [] })).problems[0]
+    return clusterStateOf(factsOf({ members, keys: { leader: '', status, ...keys }, fit: [] })).problems[0]
   }
 
   test('the first item advises starting the last leader, and then says how much WAL a failover to the most advanced standby would lose', () => {
@@ -1157,7 +1172,7 @@ describe('without a primary', () => {
 
 test('a diverged member is shown without a lag, and the forecast says that its takeover would lose all commits since it diverged', () => {
   const n2 = replica({ replication_state: null, timeline: 3, xlog: { replayed_location: WAL + 500 } })
-  const state = stateOf(factsOf({ members: { n2 }, keys: { history: [[3, WAL - 500, '']] }, fit: ['n2'] }))
+  const state = clusterStateOf(factsOf({ members: { n2 }, keys: { history: [[3, WAL - 500, '']] }, fit: ['n2'] }))
   const row = state.members.find(({ name }) => name === 'n2')
   assert.deepEqual([row?.receivedBehind, row?.replayedBehind], [null, null])
   assert.equal(row && takeoverCell(row), 'yes, but has diverged, and lacks all commits since then')
@@ -1168,7 +1183,7 @@ test('status shows what a failover waits for, and what follows', () => {
   const wait = { name: 'votes', because: 'n3 has not voted', left_ms: 12_000, outlook: 'it releases the lock' }
   const n1 = leader({ role: 'replica', xlog: { received_location: 1000, replayed_location: 1000 } }, { wait })
   assert.equal(
-    stateOf(factsOf({ members: { n1 } })).verdict.sentence,
+    clusterStateOf(factsOf({ members: { n1 } })).verdict.sentence,
     'n1 has the lock and is not promoted yet. It waits: n3 has not voted. If that lasts another 12 s, it releases the lock.',
   )
 })

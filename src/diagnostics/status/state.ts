@@ -2,7 +2,7 @@
  * Builds the state of the whole cluster that `matriarchctl status` and the dashboard show: whether it takes writes, its problems, what the loss of
  * each host would do, and a row for each member.
  */
-import { pending } from '../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import { lastLeaderOf } from '../../cluster/keys/last-leader.ts'
 import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { memberAddress, rowRole } from '../../cluster/reports/member-rows.ts'
@@ -11,9 +11,9 @@ import type { RunningWork } from '../../cluster/reports/work-progress.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { windowLines } from '../../cluster/wal/recovery-window.ts'
 import {
+  type AnsweringMember,
   type ClusterFacts,
   followsHistory,
-  type HeardMember,
   hasDiverged,
   leaderOf,
   leads,
@@ -21,7 +21,7 @@ import {
 } from './facts.ts'
 import { fastFailoverStatistics } from './forecast/fast-failover.ts'
 import type { Forecast } from './forecast/forecast.ts'
-import { forecastsOf, ifLeaderIsLost } from './forecast/leader-loss.ts'
+import { forecastsOf, leaderLossText } from './forecast/leader-loss.ts'
 import { type RehearsalState, rehearsalOf } from './forecast/rehearsal.ts'
 import { type Takeover, takeoverOf } from './forecast/takeover.ts'
 import { stoppedLastLeader } from './problems/pause.ts'
@@ -126,9 +126,9 @@ export interface ClusterState {
 }
 
 /** Derives all that `status` and the dashboard show from the facts that one member has collected. */
-export function stateOf(facts: ClusterFacts): ClusterState {
+export function clusterStateOf(facts: ClusterFacts): ClusterState {
   const { at, teller, scope, view, settings, storeHeardMsAgo } = facts
-  const request = pending(view.failover)
+  const request = pendingRequest(view.failover)
   const { leader, voters, quorum } = view.sync
   const verdict = verdictOf(facts)
   const window = leaderOf(facts)?.report.recoveryWindow
@@ -146,7 +146,7 @@ export function stateOf(facts: ClusterFacts): ClusterState {
     scope,
     verdict,
     problems: withVerdict(problemsOf(facts), verdict),
-    ifLeaderIsLost: ifLeaderIsLost(facts),
+    ifLeaderIsLost: leaderLossText(facts),
     ...(fastFailover && { fastFailover }),
     forecasts,
     ...(rehearsal && { rehearsal }),
@@ -180,7 +180,7 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
   const { name, report, silentForMs } = seen
   const member = memberNamed(facts.view, name)
   const { host, port } = member ? memberAddress(member) : { host: null, port: null }
-  const isLeader = report !== null && leads(facts, seen as HeardMember)
+  const isLeader = report !== null && leads(facts, seen as AnsweringMember)
   const leader = leaderOf(facts)
   const hasKnownLag = !isLeader && report && leader && followsHistory(facts, report, leader.report)
   const behind = (lsn: number | null | undefined): number | null =>

@@ -6,15 +6,15 @@ import { syncMode } from '../../cluster/settings/settings.ts'
 import { namesText, spanText } from '../../cluster/text/quantities.ts'
 import { epochMs, parseTimestamp } from '../../cluster/text/timestamp.ts'
 import {
+  type AnsweringMember,
+  answeringMembers,
   type ClusterFacts,
-  type HeardMember,
   hasNoData,
-  heardMembers,
-  hearsStore,
+  hasRecentDcsContact,
   isPrimary,
   leaderOf,
+  primariesWithoutAgent,
   successors,
-  unheardPrimaries,
 } from './facts.ts'
 import { isDataDiskFull } from './problems/disks.ts'
 import { sharedProblem } from './problems/outsiders.ts'
@@ -36,7 +36,10 @@ interface VerdictRule {
 }
 
 /** Builds a rule about the member that reports that it holds the lock. */
-function leaderRule(name: string, judge: (leader: HeardMember, facts: ClusterFacts) => Verdict | null): VerdictRule {
+function leaderRule(
+  name: string,
+  judge: (leader: AnsweringMember, facts: ClusterFacts) => Verdict | null,
+): VerdictRule {
   return {
     name,
     judge(facts) {
@@ -75,7 +78,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     const stall = writeStall(progress)
     if (!stall || stall.cause === 'commits_wait') return null
     // If the leader does not reach the DCS, the end of its lease decides the failover, not the stall timeout.
-    const next = hearsStore(facts, name) ? failoverWords(progress.failover) : ''
+    const next = hasRecentDcsContact(facts, name) ? failoverWords(progress.failover) : ''
     return say('not-writable', `${name} has the lock: ${stallWords(stall)}.${next}`)
   }),
   leaderRule('the leader has no connection slot for its agent', ({ name, report }) =>
@@ -183,7 +186,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       : say('commits-wait', `${alone}, and synchronous_mode_strict makes commits wait for one.`)
   }),
   leaderRule('the leader hears neither the store nor another member', ({ name, report }, facts) => {
-    const isAlone = facts.members.length > 1 && heardMembers(facts).length === 1
+    const isAlone = facts.members.length > 1 && answeringMembers(facts).length === 1
     const heard = report.storeHeardMsAgo ?? 0
     if (!isAlone || (!report.isStoreSilent && heard <= facts.settings.loopWaitMs + 1_000)) return null
     return say(
@@ -225,7 +228,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   {
     name: 'in pause a primary works without the lock',
     judge(facts) {
-      const primary = heardMembers(facts).find(isPrimary)
+      const primary = answeringMembers(facts).find(isPrimary)
       if (!primary || !facts.settings.paused) return null
       return say('writable', `${primary.name} is the primary, without the lock.`)
     },
@@ -233,7 +236,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   {
     name: 'a primary without the lock will not stay one',
     judge(facts) {
-      const primary = heardMembers(facts).find(isPrimary)
+      const primary = answeringMembers(facts).find(isPrimary)
       return primary
         ? say(
             'not-known',
@@ -245,7 +248,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   {
     name: 'no member is a primary',
     judge(facts) {
-      const heard = heardMembers(facts)
+      const heard = answeringMembers(facts)
       const owner = lockOwner(facts.view)
       // A member that waits because a primary may still run makes the verdict unknown.
       const waitingMember =
@@ -268,7 +271,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         return say('no-primary', 'The partner site may have been promoted, so this site stays closed: see below.')
       const next = successors(facts)
       if (facts.settings.paused) return say('no-primary', 'No member takes over by itself.')
-      if (!heard.some(({ name }) => hearsStore(facts, name)))
+      if (!heard.some(({ name }) => hasRecentDcsContact(facts, name)))
         return say('no-primary', 'No member can take or renew the lock until the DCS answers again.')
       const last = lastLeaderOf(facts.view)
       const isLastEmpty = heard.some((one) => one.name === last && hasNoData(one)) || facts.members.every(hasNoData)
@@ -291,8 +294,8 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   {
     name: 'the last leader has stepped down without the store',
     judge(facts) {
-      const former = heardMembers(facts).find(({ name }) => name === lockOwner(facts.view))
-      if (!former || hearsStore(facts, former.name)) return null
+      const former = answeringMembers(facts).find(({ name }) => name === lockOwner(facts.view))
+      if (!former || hasRecentDcsContact(facts, former.name)) return null
       const silent = facts.members.filter(({ report }) => report === null).map(({ name }) => name)
       const failsafe = facts.settings.failsafeMode ? ', and failsafe_mode needs an answer from every member' : ''
       return say(
@@ -306,7 +309,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     judge(facts) {
       const owner = lockOwner(facts.view)
       const silent = facts.members.find(({ name, report }) => name === owner && report === null)
-      if (!silent || !hearsStore(facts)) return null
+      if (!silent || !hasRecentDcsContact(facts)) return null
       const { name, silentForMs } = silent
       const next = afterLockExpiryText(facts, silentForMs)
       // `silentOwner` is what the lock holder's PostgreSQL has answered when it was asked directly.
@@ -334,11 +337,11 @@ export function primariesOf(facts: ClusterFacts): {
   readonly leader: string | null
 } {
   const silentOwner = facts.silentOwner === 'primary' ? lockOwner(facts.view) : null
-  const heard = heardMembers(facts)
+  const heard = answeringMembers(facts)
     .filter(isPrimary)
     .map(({ name }) => name)
   return {
-    primaries: [...(silentOwner === null ? [] : [silentOwner]), ...heard, ...unheardPrimaries(facts)],
+    primaries: [...(silentOwner === null ? [] : [silentOwner]), ...heard, ...primariesWithoutAgent(facts)],
     leader: leaderOf(facts)?.name ?? silentOwner,
   }
 }
@@ -350,14 +353,14 @@ export function verdictOf(facts: ClusterFacts): Verdict {
   }
   const silent = facts.members.filter(({ report }) => report === null).map(({ name }) => name)
   const unheard = silent.length === 0 ? '' : ` ${namesText(silent)} ${silent.length === 1 ? 'does' : 'do'} not answer.`
-  const store = hearsStore(facts) ? '' : ` The DCS has not answered for ${spanText(facts.storeHeardMsAgo)}.`
+  const store = hasRecentDcsContact(facts) ? '' : ` The DCS has not answered for ${spanText(facts.storeHeardMsAgo)}.`
   return withPauseWarning(
     facts,
     say('not-known', `${facts.teller} cannot tell whether there is a primary.${unheard}${store}`),
   )
 }
 
-const outlookOf = ({ wait }: HeardMember['report']): string => (wait ? ` ${outlookWords(wait)}` : '')
+const outlookOf = ({ wait }: AnsweringMember['report']): string => (wait ? ` ${outlookWords(wait)}` : '')
 
 function say(code: VerdictCode, sentence: string): Verdict {
   return { code, sentence }
@@ -373,8 +376,8 @@ function withPauseWarning({ settings }: ClusterFacts, { code, sentence }: Verdic
  * its view must be fresh, or more than half of the members must answer it.
  */
 function isLockSurelyFree(facts: ClusterFacts): boolean {
-  if (lockOwner(facts.view) !== null || !hearsStore(facts)) return false
-  return facts.storeHeardMsAgo < 2_000 || heardMembers(facts).length > facts.members.length / 2
+  if (lockOwner(facts.view) !== null || !hasRecentDcsContact(facts)) return false
+  return facts.storeHeardMsAgo < 2_000 || answeringMembers(facts).length > facts.members.length / 2
 }
 
 /** Whether the verdict is unknown only because the reporting member's view is some seconds old. The caller then reads the DCS again. */
@@ -382,13 +385,13 @@ export function needsFreshView(facts: ClusterFacts): boolean {
   return (
     verdictOf(facts).code === 'not-known' &&
     verdictOf({ ...facts, storeHeardMsAgo: 0 }).code === 'no-primary' &&
-    hearsStore(facts)
+    hasRecentDcsContact(facts)
   )
 }
 
 /** Whether a standby receives WAL. Then a primary may exist, although none answers. */
 function receivesWal(facts: ClusterFacts): boolean {
-  return heardMembers(facts).some(({ report }) => report.inRecovery === true && report.isStreaming)
+  return answeringMembers(facts).some(({ report }) => report.inRecovery === true && report.isStreaming)
 }
 
 function afterLockExpiryText(facts: ClusterFacts, silentForMs: number | null): string {

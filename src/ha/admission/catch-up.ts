@@ -11,12 +11,12 @@ import { maxLsn } from '../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import { ownPosition, type PositionSources } from '../leadership/gathering/own-position.ts'
-import { observation } from '../local-server.ts'
+import { observeServer } from '../local-server.ts'
 import { syncSlots } from '../retention/slots.ts'
 import type { CatchUp } from '../state/sync-readiness.ts'
 import { memberNames } from '../sync/names.ts'
-import { noteAwaited, noteCatchUp, noteCrashedLeader } from '../sync/readiness.ts'
-import { insideCycleMs } from '../waiting.ts'
+import { setAwaitingStandbysSince, setCrashedLeader, setStandbyCatchUp } from '../sync/readiness.ts'
+import { cappedCycleWaitMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { type Asker, askStandbys, possibleStandbys } from './ask-standbys.ts'
 import {
@@ -24,7 +24,7 @@ import {
   type CatchUpVerdict,
   judgeCatchUp,
   judgeDelayed,
-  needsStandbys,
+  mustAwaitStandbys,
   type Standby,
   standbysAmong,
 } from './rule.ts'
@@ -47,8 +47,8 @@ export async function letStandbysCatchUp(c: Scope, voterStatuses: readonly PeerS
   const { memory, clock, log, view } = c
   // The `sync` key still names the previous leader. That leader has crashed unless it has published a shutdown position.
   if (!isSyncLeader(view.sync, c.name))
-    noteCrashedLeader(memory, view.status.shutdownLsn === undefined ? view.sync.leader : null)
-  const { since } = waitOf(c)
+    setCrashedLeader(memory, view.status.shutdownLsn === undefined ? view.sync.leader : null)
+  const { since } = catchUpWaitOf(c)
   const verdict = mustCatchUp(c) ? await pollStandbys(c, voterStatuses) : await findOnlyDelayed(c)
   const waitedMs = Math.round(elapsedMs(since, clock.now()))
   if (verdict?.kind === 'wait') {
@@ -64,13 +64,13 @@ export async function letStandbysCatchUp(c: Scope, voterStatuses: readonly PeerS
   c.problems.report('clients_not_admitted', null)
   const gaveUp = verdict?.kind === 'give up'
   if (verdict) log[gaveUp ? 'warning' : 'info'](`The wait for standbys ends after ${waitedMs} ms: ${verdict.because}`)
-  noteAwaited(memory, gaveUp ? null : clock.now())
+  setAwaitingStandbysSince(memory, gaveUp ? null : clock.now())
   return null
 }
 
 export function endCatchUp({ memory, problems }: Pick<Cycle, 'memory' | 'problems'>): void {
   if (memory.sync.catchUp === null) return
-  noteCatchUp(memory, null)
+  setStandbyCatchUp(memory, null)
   problems.report('clients_not_admitted', null)
 }
 
@@ -84,7 +84,7 @@ function mustCatchUp(c: Scope): boolean {
   const { reserved, begun } = memory.promotion
   // The new timeline is reserved after the wait for standbys, so a reservation shows that the wait is over.
   const isOver = reserved !== null && !begun && view.status.timeline === reserved
-  if (isOver || !needsStandbys(c)) return false
+  if (isOver || !mustAwaitStandbys(c)) return false
   if (isSyncLeader(view.sync, name)) return true
   const old = memberNamed(view, view.sync.leader)?.data
   // The leader in the `sync` key may be an election winner that was never promoted, and not a former primary. Such a winner is a replica too, but it
@@ -104,7 +104,7 @@ async function findOnlyDelayed(c: Scope): Promise<CatchUpVerdict | null> {
   const possiblyDelayed = possibleStandbys(c)
     .filter(({ data }) => (data.replayLsn ?? 0) < (data.receiveLsn ?? 0))
     .map(({ name }): Standby => ({ name, lsn: null, timeline: null, state: 'delayed' }))
-  if (!needsStandbys(c) || !verdictOn(possiblyDelayed)) return null
+  if (!mustAwaitStandbys(c) || !verdictOn(possiblyDelayed)) return null
   const haveAnswered = (some: readonly Standby[]) =>
     possiblyDelayed.every(({ name }) => some.some((one) => one.name === name))
   return verdictOn(await askStandbys(c, withDistance(ASK_DELAYED_MS, 'request', c.peers), haveAnswered))
@@ -123,7 +123,7 @@ async function pollStandbys(c: Scope, voterStatuses: readonly PeerStatus[]): Pro
   const isOver = (): boolean => verdict.kind === 'replicated' || verdict.isFinal === true
   if (isOver()) return verdict
   let answered: readonly Standby[] = []
-  const limitMs = insideCycleMs(c, IN_CYCLE_MS)
+  const limitMs = cappedCycleWaitMs(c, IN_CYCLE_MS)
   const until = later(clock.now(), limitMs)
   const done = new AbortController()
   const asking = askStandbys({ ...c, signal: done.signal }, limitMs, (standbys) => {
@@ -143,7 +143,7 @@ async function pollStandbys(c: Scope, voterStatuses: readonly PeerStatus[]): Pro
 }
 
 /** The state of this leader's wait for its standbys. If none is recorded, the wait begins now. */
-export function waitOf({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): CatchUp {
+export function catchUpWaitOf({ memory, clock }: Pick<Cycle, 'memory' | 'clock'>): CatchUp {
   return memory.sync.catchUp ?? { since: clock.now(), movedAt: clock.now(), reached: {} }
 }
 
@@ -163,11 +163,11 @@ function recordAndJudge(c: Scope, end: CatchUpFacts['end'], reports: readonly St
     return byPosition.findLast((one) => one.name === standby) ?? { ...unknown, state: 'silent' }
   })
   const now = c.clock.now()
-  const before = waitOf(c)
+  const before = catchUpWaitOf(c)
   const reached = Object.fromEntries(standbys.map((one) => [one.name, maxLsn(one.lsn, before.reached[one.name])]))
   const hasMoved = standbys.some((one) => reached[one.name] !== before.reached[one.name])
   const wait = { since: before.since, movedAt: hasMoved ? now : before.movedAt, reached }
-  noteCatchUp(c.memory, wait)
+  setStandbyCatchUp(c.memory, wait)
   const times = { waitedMs: elapsedMs(wait.since, now), stalledMs: elapsedMs(wait.movedAt, now) }
   return judgeCatchUp({ name, view, settings, end, standbys, ...times })
 }
@@ -179,7 +179,7 @@ function recordAndJudge(c: Scope, end: CatchUpFacts['end'], reports: readonly St
 async function streamingStandbys(c: Scope, timeline: Timeline | null): Promise<readonly Standby[]> {
   const nameOf = memberNames(c)
   const possible = possibleStandbys(c).map(({ name }) => name)
-  return ((await observation(c))?.walSenders ?? [])
+  return ((await observeServer(c))?.walSenders ?? [])
     .map(({ applicationName, flushLsn }) => ({ name: nameOf(applicationName), lsn: flushLsn, timeline }))
     .filter(({ name, lsn }) => lsn !== null && (possible.includes(name) || isSyncMember(c.view.sync, name)))
 }

@@ -4,7 +4,7 @@ import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
-import { judgeCatchUp, needsStandbys, type Standby } from './rule.ts'
+import { judgeCatchUp, mustAwaitStandbys, type Standby } from './rule.ts'
 
 const at = (name: string, position: number, on = 2) => ({ name, lsn: lsn(position), timeline: timeline(on) })
 const SILENT: Standby = { name: 'b', lsn: null, timeline: null, state: 'silent' }
@@ -16,7 +16,7 @@ function leader({ strict = true, voters = ['b', 'c'], quorum = 1, keyOf = 'a' })
 
 /** The leader's WAL ends at LSN 1000 on timeline 2, which began at LSN 500. */
 function verdict(standbys: readonly Standby[], ms = 0, cluster = {}, stalledMs = ms) {
-  const end = { ...at('a', 1000), cameBy: [{ timeline: timeline(1), switchpoint: lsn(500), reason: '' }] }
+  const end = { ...at('a', 1000), timelineSwitches: [{ timeline: timeline(1), switchpoint: lsn(500), reason: '' }] }
   return judgeCatchUp({ ...leader(cluster), end, standbys, waitedMs: ms, stalledMs }).kind
 }
 
@@ -59,5 +59,5 @@ test('without strict mode a leader waits for its standbys at most retry_timeout,
 })
 
 test('a leader does not wait for standbys if the sync key names no other member that could replace it', () => {
-  assert.deepEqual([needsStandbys(leader({})), needsStandbys(leader({ voters: [], quorum: 0 }))], [true, false])
+  assert.deepEqual([mustAwaitStandbys(leader({})), mustAwaitStandbys(leader({ voters: [], quorum: 0 }))], [true, false])
 })

@@ -192,7 +192,7 @@ export function judgeDelayed(
 ): CatchUpVerdict | null {
   const delayed = standbys.filter(({ state }) => state === 'delayed')
   const members = leader.view.members.filter(({ name }) => !delayed.some((one) => one.name === name))
-  if (delayed.length === 0 || keepsStandbys({ ...leader, view: { ...leader.view, members } }, crashed)) return null
+  if (delayed.length === 0 || keepsSyncStandbys({ ...leader, view: { ...leader.view, members } }, crashed)) return null
   return { kind: 'give up', because: delayedText(delayed), isFinal: true }
 }
 
@@ -200,11 +200,11 @@ function delayedText(delayed: readonly Standby[]): string {
   return `the replay on ${names(delayed)} is delayed or paused`
 }
 
-/** Whether the standby's WAL is outside the leader's history. `end.cameBy` lists the leader's timeline switches, if they are known. */
+/** Whether the standby's WAL is outside the leader's history. `end.timelineSwitches` lists the leader's timeline switches, if they are known. */
 function hasDiverged({ lsn, timeline }: Standby, end: CatchUpFacts['end']): boolean {
   if (lsn === null || timeline === null || !end?.timeline || timeline === end.timeline) return false
-  if (end.cameBy === null) return timeline > end.timeline
-  return !end.cameBy.some((left) => left.timeline === timeline && lsn <= left.switchpoint)
+  if (end.timelineSwitches === null) return timeline > end.timeline
+  return !end.timelineSwitches.some((left) => left.timeline === timeline && lsn <= left.switchpoint)
 }
 
 function names(standbys: readonly Standby[]): string {
@@ -225,10 +225,10 @@ export function standbysAmong(answers: readonly PeerStatus[]): readonly Standby[
 }
 
 /** Whether a failover could go to another member, and so lose what only this leader has. */
-export function needsStandbys(leader: Leader): boolean {
+export function mustAwaitStandbys(leader: Leader): boolean {
   const { sync } = leader.view
   const namesAnother = sync.voters.length > 0 || !isSyncLeader(sync, leader.name)
-  return isSyncActive(leader) && !leader.settings.paused && namesAnother && keepsStandbys(leader)
+  return isSyncActive(leader) && !leader.settings.paused && namesAnother && keepsSyncStandbys(leader)
 }
 
 /**
@@ -236,7 +236,7 @@ export function needsStandbys(leader: Leader): boolean {
  * itself a primary is the former leader, which was lost or shut down.
  * @param crashed a former leader that needs crash recovery and a rewind before it can stream, which no commit should wait for
  */
-export function keepsStandbys({ name: self, view, settings }: Leader, crashed: string | null = null): boolean {
+export function keepsSyncStandbys({ name: self, view, settings }: Leader, crashed: string | null = null): boolean {
   const isGone = ({ name, data: { role, state } }: Member): boolean =>
     name === crashed || (role === 'primary' && (state === 'running' || state === 'stopped'))
   const mayReturn = view.members.some((one) => one.name !== self && !isNosync(one.data.tags) && !isGone(one))

@@ -6,11 +6,11 @@ import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
 import type { StartOutcome } from '../../ports/postgres.ts'
 import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
 import { hasCrashed } from '../data/recovery-plan.ts'
-import { noteCatchUp } from '../sync/readiness.ts'
+import { setStandbyCatchUp } from '../sync/readiness.ts'
 import type { Ha } from '../world.ts'
 import { askStandbys } from './ask-standbys.ts'
-import { waitOf } from './catch-up.ts'
-import { type CatchUpVerdict, GRACE_MS, judgeCatchUp, needsStandbys, type Standby } from './rule.ts'
+import { catchUpWaitOf } from './catch-up.ts'
+import { type CatchUpVerdict, GRACE_MS, judgeCatchUp, mustAwaitStandbys, type Standby } from './rule.ts'
 
 export type StoppedPrimary = Pick<
   Ha,
@@ -35,10 +35,10 @@ export async function startReadOnlyIfAhead(
 ): Promise<StartOutcome | null> {
   const { memory, name } = ha
   const leader = { name, view: memory.store.view ?? memory.store.lockedView ?? EMPTY_VIEW, settings: memory.settings }
-  if (!needsStandbys(leader)) return null
+  if (!mustAwaitStandbys(leader)) return null
   if (!hasCrashed(await ha.dataDirectory.controlData(signal))) return null
   if ((await ha.recovery.countUnarchived(signal)) > UNARCHIVED_MAX) return null
-  const end = wal && { lsn: wal.lsn, timeline: wal.timeline, cameBy: null }
+  const end = wal && { lsn: wal.lsn, timeline: wal.timeline, timelineSwitches: null }
   const judge = (standbys: readonly Standby[], waitedMs: number): CatchUpVerdict =>
     judgeCatchUp({ ...leader, end, standbys, waitedMs, stalledMs: waitedMs })
   const answered = await askStandbys(
@@ -50,13 +50,13 @@ export async function startReadOnlyIfAhead(
   if (kind !== 'wait') return null
   // Crash recovery runs in single-user mode first, because that ends with a shutdown checkpoint. Without that checkpoint, subtransactions that were
   // open at the crash can keep a hot standby from ever accepting connections.
-  if ((await ha.recovery.recoverAlone(signal)) === 'failed') return null
+  if ((await ha.recovery.recoverSingleUser(signal)) === 'failed') return null
   if (signal.aborted) return 'failed'
   if (memory.settings.paused) return null
   ha.log.warning(`PostgreSQL starts read-only: ${because}`)
   await ha.fence.disable()
   const outcome = await ha.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs, reload: false }, signal)
   // Record that the wait for standbys has begun, so that in a pause this leader is promoted instead of losing its lock.
-  noteCatchUp(memory, waitOf(ha))
+  setStandbyCatchUp(memory, catchUpWaitOf(ha))
   return outcome
 }

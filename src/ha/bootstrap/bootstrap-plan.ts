@@ -52,7 +52,7 @@ export interface RivalFacts {
 }
 
 /** @returns why the new cluster must be abandoned in favour of another; `null`: there is no sign of another cluster */
-export function rivalOf({ view, holdsLock, system, earlierData }: RivalFacts): string | null {
+export function whyAbandonBootstrap({ view, holdsLock, system, earlierData }: RivalFacts): string | null {
   const isNamed = isSystemIdentifier(view.initialize)
   if ((isLocked(view) && !holdsLock) || (isNamed && view.initialize !== system))
     return 'Another member has initialized the cluster meanwhile'

@@ -32,11 +32,11 @@ import {
 import type { Bootstrapping } from '../state/bootstrapping.ts'
 import { writeSync } from '../sync/key.ts'
 import { resetNames } from '../sync/names.ts'
-import { isReplaced } from '../upstream.ts'
+import { isSourceReplaced } from '../upstream.ts'
 import { freshCycle, reloadView, type StoreReader } from '../view-loading.ts'
-import { type Cycle, did, type Ha, holdsLock, inStore, saw } from '../world.ts'
-import { type AttemptFacts, chooseSource, nextStep, rivalOf, stageOf } from './bootstrap-plan.ts'
-import { describeCluster } from './cluster-keys.ts'
+import { type Cycle, type Ha, holdsLock, journalAction, journalSeen, withDcsBudget } from '../world.ts'
+import { type AttemptFacts, chooseSource, nextStep, stageOf, whyAbandonBootstrap } from './bootstrap-plan.ts'
+import { writeClusterKeys } from './cluster-keys.ts'
 import { type BootstrapObstacle, bootstrapObstacle } from './earlier-data.ts'
 
 export const NO_BOOTSTRAP: Bootstrapping = {
@@ -51,11 +51,11 @@ function updateBootstrap(memory: Pick<Memory, 'bootstrap'>, changes: Partial<Boo
   memory.bootstrap = { ...memory.bootstrap, ...changes }
 }
 
-export function noteSystemIdentifier(memory: Pick<Memory, 'bootstrap'>, systemIdentifier: string | null): void {
+export function setSystemIdentifier(memory: Pick<Memory, 'bootstrap'>, systemIdentifier: string | null): void {
   updateBootstrap(memory, { systemIdentifier })
 }
 
-export function noteJoinAborted(memory: Pick<Memory, 'bootstrap'>): void {
+export function recordJoinAborted(memory: Pick<Memory, 'bootstrap'>): void {
   updateBootstrap(memory, { joinAborted: true })
 }
 
@@ -73,7 +73,7 @@ export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   const copies = {
     member: isLocked(view) ? chooseCloneSource(c) : null,
     remote: copyOfRemote({ name: c.name, settings, view: { ...view, members } }),
-    backup: c.copies.areMadeWithoutSource(settings) ? { source: null, text: '(without leader)' } : null,
+    backup: c.copies.needNoSource(settings) ? { source: null, text: '(without leader)' } : null,
   }
   const chosen = chooseSource(stageOf(view), {
     'new cluster': mayCreateCluster(c),
@@ -86,7 +86,7 @@ export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   const copy = chosen && copies[chosen]
   if (!copy) return result(settings.standbyCluster ? 'wait-for-standby-leader' : 'wait-for-leader')
   return beginOrBusy(c, longAction('clone', copy.text), result('clone', copy.text), (signal) =>
-    cloneAndFollow(c, copy.source, signal).then((isCopied) => isCopied || isReplaced(c, copy.source)),
+    cloneAndFollow(c, copy.source, signal).then((isCopied) => isCopied || isSourceReplaced(c, copy.source)),
   )
 }
 
@@ -113,7 +113,7 @@ function mustWaitForData(
   const mustWait = missingSince !== null && elapsedMs(missingSince, clock.now()) < settings.ttlMs
   if (!obstacle && !mustWait) return false
   if (obstacle?.kind !== 'absent')
-    saw(c, 'no initialize key, yet there may be data', { member: obstacle?.member ?? null })
+    journalSeen(c, 'no initialize key, yet there may be data', { member: obstacle?.member ?? null })
   return true
 }
 
@@ -153,7 +153,7 @@ async function refusalOfRequest(
   if (c.settings.paused) return 'the cluster is paused'
   if (!mayCreateCluster(c)) return `${c.name} has no section bootstrap, or has the tag nofailover`
   if (c.actions.running) return `${c.actions.running.text} is in progress`
-  if ((await c.dataDirectory.look()).kind !== 'empty') return `the data directory of ${c.name} is not empty`
+  if ((await c.dataDirectory.inspect()).kind !== 'empty') return `the data directory of ${c.name} is not empty`
   const obstacle = signOfEarlierData(c)
   return obstacle?.kind === 'data' ? obstacle.text : null
 }
@@ -170,7 +170,12 @@ export function mustYieldBootstrap(c: EarlierDataScope & Pick<Cycle, 'memory' | 
 function whyToAbandon(c: EarlierDataScope & Pick<Cycle, 'memory' | 'settings'>): string | null {
   // The members of a standby cluster all copy the same remote data.
   const earlierData = c.settings.standbyCluster ? null : signOfEarlierData(c)
-  return rivalOf({ view: c.view, holdsLock: holdsLock(c), system: c.memory.bootstrap.systemIdentifier, earlierData })
+  return whyAbandonBootstrap({
+    view: c.view,
+    holdsLock: holdsLock(c),
+    system: c.memory.bootstrap.systemIdentifier,
+    earlierData,
+  })
 }
 
 /** What the member that creates a new cluster needs. */
@@ -193,12 +198,12 @@ type BootstrapScope = Pick<
 /** Begins the bootstrap if this member is the one that creates the `initialize` key. @returns `null` if the DCS does not answer */
 async function raceForInitialize(c: BootstrapScope & Pick<Cycle, 'settings' | 'signal'>): Promise<CycleResult | null> {
   const { memory, settings, dcs, bootstrap } = c
-  const won = await inStore(c, (budget) => dcs.writeInitialize('', { createOnly: true }, budget))
+  const won = await withDcsBudget(c, (budget) => dcs.writeInitialize('', { createOnly: true }, budget))
   if (won.kind === 'unknown') return null
   if (won.kind === 'refused') return result('initialize-lost')
   updateBootstrap(memory, { active: true, result: null, systemIdentifier: null })
   c.problems.report('bootstrap_waits', null)
-  did(c, 'win initialize')
+  journalAction(c, 'win initialize')
   if (settings.standbyCluster) {
     return beginOrBusy(
       c,
@@ -225,7 +230,7 @@ export async function continueBootstrap(c: Cycle): Promise<CycleResult> {
     case 'await recovery':
       return result('bootstrap-recovering')
     case 'set up':
-      c.postgres.becomes('primary')
+      c.postgres.setRole('primary')
       return beginOrBusy(c, longAction('post_bootstrap'), result('post-bootstrap'), async (signal) => {
         updateBootstrap(c.memory, { result: await c.bootstrap.finish(signal) })
       })
@@ -244,7 +249,7 @@ async function attemptFacts(
   // only after the check for such a cluster.
   if (setup === 'done' && !mustYieldBootstrap(c)) {
     dataDirectory.forgetSystemIdentifier()
-    noteSystemIdentifier(memory, await dataDirectory.systemIdentifier(c.signal))
+    setSystemIdentifier(memory, await dataDirectory.systemIdentifier(c.signal))
   }
   // `rival` is the reason to abandon this bootstrap in favour of another cluster, or `null`.
   const rival = setup === 'done' || mustYieldBootstrap(c) ? whyToAbandon(c) : null
@@ -261,7 +266,7 @@ async function publishNewCluster(c: Cycle, identifier: string): Promise<CycleRes
   const { memory, settings, callbacks, postgres, name, clock } = c
   if (!(await c.fence.activate(later(clock.now(), settings.ttlMs), settings.ttlMs)))
     return giveUp(c, 'The watchdog or the lease guard could not be armed, so this member cannot lead the new cluster')
-  const keysWritten = await describeCluster(c, 'all')
+  const keysWritten = await writeClusterKeys(c, 'all')
   if (keysWritten === 'refused') return result('initialize-lost')
   const isSynchronous = syncMode(settings) !== 'off'
   const isPublished =
@@ -276,7 +281,7 @@ async function publishNewCluster(c: Cycle, identifier: string): Promise<CycleRes
   await resetNames(c, isSynchronous && minimumSync(settings) > 0 ? 'hold commits' : 'release commits')
   await checkpointAfterPromotion(c)
   callbacks.fire('on_start', postgres.role)
-  did(c, 'open new cluster', { systemIdentifier: identifier, leader: leaderMember(c.view)?.name ?? name })
+  journalAction(c, 'open new cluster', { systemIdentifier: identifier, leader: leaderMember(c.view)?.name ?? name })
   c.alarm.set(clock.now())
   return result('initialized')
 }
@@ -299,7 +304,7 @@ async function giveUp(
   await c.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: c.settings.retryTimeoutMs }, c.signal)
   if (wasClaimed && (await reloadView(c)) && c.view.initialize === '') {
     log.info('The bootstrap has failed, so the initialize key is deleted and any member may try again')
-    await inStore(c, (budget) => c.dcs.deleteInitialize(budget))
+    await withDcsBudget(c, (budget) => c.dcs.deleteInitialize(budget))
   }
   await c.dataDirectory.moveAside()
   // Data whose system identifier is already in `initialize` are kept: they are set up, and no other bootstrap could take their place.

@@ -5,7 +5,7 @@
  */
 import { type ClusterView, isSystemIdentifier } from '../../cluster/keys/view.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'
-import { type Cycle, inStore } from '../world.ts'
+import { type Cycle, withDcsBudget } from '../world.ts'
 
 type Scope = Pick<Cycle, 'view' | 'dcs' | 'memory' | 'clock' | 'signal'>
 
@@ -19,11 +19,11 @@ const CLUSTER_KEYS: readonly ClusterKey[] = [
   { isThere: ({ initialize }) => isSystemIdentifier(initialize), write: replaceInitialize },
   {
     isThere: ({ config }) => config?.valid === true && Object.keys(config.document).length > 0,
-    write: (c) => inStore(c, (budget) => c.dcs.writeConfig(c.memory.store.dynamicConfig, null, budget)),
+    write: (c) => withDcsBudget(c, (budget) => c.dcs.writeConfig(c.memory.store.dynamicConfig, null, budget)),
   },
 ]
 
-export function isDescribed(view: ClusterView): boolean {
+export function hasClusterKeys(view: ClusterView): boolean {
   return CLUSTER_KEYS.every(({ isThere }) => isThere(view))
 }
 
@@ -31,7 +31,7 @@ export function isDescribed(view: ClusterView): boolean {
  * Writes the keys that describe the cluster, and stops at the first write that fails. A new cluster writes `all` keys, so that a write of
  * `initialize` that got no answer is repeated too.
  */
-export async function describeCluster(c: Scope, keys: 'all' | 'missing'): Promise<StoreOutcome['kind']> {
+export async function writeClusterKeys(c: Scope, keys: 'all' | 'missing'): Promise<StoreOutcome['kind']> {
   const identifier = c.memory.bootstrap.systemIdentifier
   for (const { write } of CLUSTER_KEYS.filter(({ isThere }) => keys === 'all' || !isThere(c.view))) {
     const { kind } = isSystemIdentifier(identifier) ? await write(c, identifier) : ({ kind: 'unknown' } as const)
@@ -44,5 +44,5 @@ export async function describeCluster(c: Scope, keys: 'all' | 'missing'): Promis
 export function replaceInitialize(c: Scope, identifier: string): Promise<StoreOutcome> {
   const { initialize } = c.view
   const options = initialize === null ? { createOnly: true } : { createOnly: false, replaces: initialize }
-  return inStore(c, (budget) => c.dcs.writeInitialize(identifier, options, budget))
+  return withDcsBudget(c, (budget) => c.dcs.writeInitialize(identifier, options, budget))
 }

@@ -1,22 +1,22 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Replacements, UnfinishedData } from '../../ports/postgres-recovery.ts'
+import type { NewDataSource, UnfinishedData } from '../../ports/postgres-recovery.ts'
 import { Scene } from '../testing/scene.ts'
 
 /**
  * Runs a cycle on data that a marker shows as unfinished, and checks that nothing starts.
  * @returns the sources from which the cycle would replace those data
  */
-async function offeredIn(s: Scene): Promise<readonly Replacements[]> {
-  const offers: Replacements[] = []
-  const unfinished: Pick<UnfinishedData, 'isMarked' | 'settle'> = {
+async function offeredIn(s: Scene): Promise<readonly NewDataSource[]> {
+  const offers: NewDataSource[] = []
+  const unfinished: Pick<UnfinishedData, 'isMarked' | 'cleanUp'> = {
     isMarked: async () => true,
-    async settle(replacements) {
+    async cleanUp(replacements) {
       offers.push(replacements)
       return 'copy'
     },
   }
-  Object.assign(s.ha.recovery, { unfinished })
+  Object.assign(s.ha.recovery, { startGuard: unfinished })
   await s.stopped('shut down').cycle()
   for (const call of ['initialize', 'bootstrap', 'clone', 'follow', 'start']) assert.ok(!s.did(call), call)
   return offers
@@ -77,9 +77,9 @@ test('after the cluster was removed from the DCS, the marker that a copy may lac
   for (const state of ['shut down', 'shut down in recovery']) {
     const s = new Scene().leader(null).stopped(state)
     for (const key of ['initialize', 'status', 'sync']) s.keys.delete(key)
-    await s.ha.recovery.writeDoubt({ kind: 'copy', evidence: 'a new copy' })
+    await s.ha.recovery.writeIncompleteWalMarker({ kind: 'copy', evidence: 'a new copy' })
     await s.cycle()
-    assert.equal((await s.ha.recovery.readDoubt()) === null, state === 'shut down')
+    assert.equal((await s.ha.recovery.readIncompleteWalMarker()) === null, state === 'shut down')
   }
 })
 

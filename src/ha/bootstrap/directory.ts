@@ -5,9 +5,9 @@
  */
 import { NO_STATUS } from '../../cluster/keys/status.ts'
 import { isSystemIdentifier, leaderMember } from '../../cluster/keys/view.ts'
-import type { Replacements } from '../../ports/postgres-recovery.ts'
+import type { NewDataSource } from '../../ports/postgres-recovery.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import { type DoubtScope, setDoubt } from '../data/wal-doubt.ts'
+import { type IncompleteWalScope, setIncompleteWalMarker } from '../data/wal-doubt.ts'
 import { requestInForce } from '../leadership/gathering/operator-request.ts'
 import { isPrimary, type ServerScope } from '../local-server.ts'
 import { releaseLock } from '../lock/lock.ts'
@@ -15,13 +15,20 @@ import { resetRecords } from '../lock/reset-records.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { unlessDiskHangs } from '../progress/disk-wait.ts'
 import { obstacleToCopy } from '../recovery/clone.ts'
-import { rejoinedBefore } from '../site/rejoin-plan.ts'
+import { rejoinedIfStillPending } from '../site/rejoin-plan.ts'
 import { remoteMember } from '../upstream.ts'
-import { forgetDatabase, reloadView, type StoreReader } from '../view-loading.ts'
+import { forgetTimelinesAndLeader, reloadView, type StoreReader } from '../view-loading.ts'
 import { type Cycle, holdsLock } from '../world.ts'
-import { fillEmptyDirectory, noteJoinAborted, noteSystemIdentifier } from './bootstrap.ts'
+import { fillEmptyDirectory, recordJoinAborted, setSystemIdentifier } from './bootstrap.ts'
 import { replaceInitialize } from './cluster-keys.ts'
-import { type Disk, isUnnamed, isUpgradedSince, type Obstacle, type Standing, standingOf } from './standing.ts'
+import {
+  type DataDirectoryVerdict,
+  type Disk,
+  isUpgradedSince,
+  judgeDataDirectory,
+  lacksSystemIdentifier,
+  type Obstacle,
+} from './standing.ts'
 
 type DiskScope = Pick<
   Cycle,
@@ -40,14 +47,17 @@ type DiskScope = Pick<
   | 'bootstrap'
 >
 type StandbyScope = ServerScope & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'callbacks' | 'log'>
-type RegisterScope = StoreReader & DoubtScope & Pick<Cycle, 'view' | 'signal' | 'dataDirectory'>
+type RegisterScope = StoreReader & IncompleteWalScope & Pick<Cycle, 'view' | 'signal' | 'dataDirectory'>
 
 /** Judges the data, and reports what is wrong with them. */
-export async function examineDirectory(c: DiskScope & StandbyScope & Pick<Cycle, 'problems'>): Promise<Standing> {
+export async function examineDirectory(
+  c: DiskScope & StandbyScope & Pick<Cycle, 'problems'>,
+): Promise<DataDirectoryVerdict> {
   const { name, view, problems, log } = c
   const { paused } = c.settings
   const disk = await readDisk(c)
-  const isUnknownStandby = disk.kind === 'database' && isUnnamed(view, paused) && (await runsAsUnknownStandby(c))
+  const isUnknownStandby =
+    disk.kind === 'database' && lacksSystemIdentifier(view, paused) && (await runsAsUnknownStandby(c))
   const facts = {
     name,
     disk,
@@ -56,9 +66,9 @@ export async function examineDirectory(c: DiskScope & StandbyScope & Pick<Cycle,
     holdsLock: holdsLock(c),
     isRunning: c.postgres.isAlive(),
     isUnknownStandby,
-    isRejoining: rejoinedBefore(c) !== null,
+    isRejoining: rejoinedIfStillPending(c) !== null,
   }
-  const standing = standingOf(facts)
+  const standing = judgeDataDirectory(facts)
   const { problem, notes = [] } = standing
   for (const [level, text] of notes) log[level](text)
   if (disk.kind !== 'hanging' && problem?.code !== 'data_unusable') problems.report('data_unusable', null)
@@ -68,14 +78,17 @@ export async function examineDirectory(c: DiskScope & StandbyScope & Pick<Cycle,
 }
 
 /** Writes the system identifier of usable data to `initialize` if that key has none. `null`: the cycle may go on with these data. */
-export async function admitData(c: RegisterScope, { obstacle, registers }: Standing): Promise<Obstacle | null> {
+export async function admitData(
+  c: RegisterScope,
+  { obstacle, registers }: DataDirectoryVerdict,
+): Promise<Obstacle | null> {
   if (registers === undefined) return obstacle
   return (await registerSystemId(c, registers)) ? null : { outcome: result('initialize-lost') }
 }
 
 /** The duty of a member whose data are unusable: it stands down, and fills an empty data directory by a bootstrap or a copy. */
 export async function handleUnusableData(c: Cycle, obstacle: Obstacle): Promise<CycleResult> {
-  if (obstacle.server === 'disown') noteJoinAborted(c.memory)
+  if (obstacle.server === 'disown') recordJoinAborted(c.memory)
   if (!(await standDown(c, obstacle))) return result('stop-failed')
   return obstacle.outcome === 'fill' ? fillEmptyDirectory(c) : obstacle.outcome
 }
@@ -99,10 +112,10 @@ async function stopServerWithoutData({
   settings,
   signal,
 }: Pick<Cycle, 'postgres' | 'lifecycle' | 'settings' | 'signal'>): Promise<boolean> {
-  postgres.becomes('uninitialized')
+  postgres.setRole('uninitialized')
   const request = { mode: 'immediate', checkpoint: false, limitMs: settings.retryTimeoutMs, untilFenced: true } as const
   if (postgres.isAlive()) return (await lifecycle.stop(request, signal)) === 'stopped'
-  if (postgres.state === 'running') postgres.settle('stopped')
+  if (postgres.state === 'running') postgres.syncStateWithProcess('stopped')
   return true
 }
 
@@ -111,7 +124,7 @@ async function readDisk(c: DiskScope): Promise<Disk> {
   if (!found) return { kind: 'hanging' }
   if (found.value) return found.value
   const system = await c.dataDirectory.systemIdentifier(c.signal)
-  noteSystemIdentifier(c.memory, system)
+  setSystemIdentifier(c.memory, system)
   return isSystemIdentifier(system) ? { kind: 'database', system } : { kind: 'no database' }
 }
 
@@ -121,12 +134,12 @@ async function readDisk(c: DiskScope): Promise<Disk> {
  */
 async function inspectAfterCleanup(c: DiskScope): Promise<Disk | null> {
   const { dataDirectory } = c
-  const { unfinished } = c.recovery
-  let content = await dataDirectory.look()
+  const { startGuard: unfinished } = c.recovery
+  let content = await dataDirectory.inspect()
   if (content.kind !== 'inaccessible' && unfinished && (await unfinished.isMarked())) {
-    const work = await unfinished.settle(await findReplacements(c))
+    const work = await unfinished.cleanUp(await findReplacements(c))
     dataDirectory.forgetSystemIdentifier()
-    content = await dataDirectory.look()
+    content = await dataDirectory.inspect()
     if (work !== null && content.kind === 'present') return { kind: 'unfinished', work }
   }
   return content.kind === 'present' ? null : content
@@ -137,7 +150,7 @@ async function inspectAfterCleanup(c: DiskScope): Promise<Disk | null> {
  * that nothing may be touched. A leader key alone does not show that there is a source for a copy: the key can outlive its host, and it may belong to
  * an empty cluster that was created meanwhile.
  */
-async function findReplacements(c: DiskScope): Promise<Replacements> {
+async function findReplacements(c: DiskScope): Promise<NewDataSource> {
   const { view, settings, signal } = c
   if (settings.paused || c.postgres.isAlive()) return 'hands off'
   const hasSystemId = isSystemIdentifier(view.initialize)
@@ -145,7 +158,7 @@ async function findReplacements(c: DiskScope): Promise<Replacements> {
   const isForeign = hasSystemId && own !== null && own !== view.initialize
   const member = holdsLock(c) ? null : leaderMember(view)
   const source: Upstream | null = member ? { kind: 'member', member } : remoteMember(c)
-  const hasBackup = c.copies.areMadeWithoutSource(settings)
+  const hasBackup = c.copies.needNoSource(settings)
   // A replica method that needs no source would not connect to the leader, so the leader is checked as a source for pg_basebackup.
   const options = { basebackupOnly: hasBackup }
   if (source && !isForeign && (await obstacleToCopy(c, source, options, signal)) === null) return 'leader'
@@ -175,7 +188,8 @@ async function registerSystemId(c: RegisterScope, system: string): Promise<boole
   // These data may be restored from the backup of a standby, which can contain the marker that a new copy may lack WAL. The marker no longer applies
   // if a DBA has since promoted the data (they were shut down as a primary), and has removed the old cluster from the DCS.
   const isPromotedRestore = control?.clusterState === 'shut down' && status.version === null && sync.version === null
-  if (isPromotedRestore && (await c.recovery.readDoubt())?.kind === 'copy') await setDoubt(c, null)
+  if (isPromotedRestore && (await c.recovery.readIncompleteWalMarker())?.kind === 'copy')
+    await setIncompleteWalMarker(c, null)
   const isRefused = c.view.initialize !== initialize || (await replaceInitialize(c, system)).kind === 'refused'
   // After a refused write, the cycle ends only if the DCS shows that another member has written another value.
   return !isRefused || !(await reloadView(c)) || [initialize, system].includes(c.view.initialize)
@@ -185,6 +199,6 @@ async function forgetOldDatabase(c: StoreReader & Pick<Cycle, 'view' | 'signal' 
   const outcome = await resetRecords(c, NO_STATUS)
   if (outcome === 'no lock') return false
   c.log.warning('The data were upgraded: removing the WAL positions and timelines of the old database from the DCS')
-  forgetDatabase(c.memory)
+  forgetTimelinesAndLeader(c.memory)
   return outcome === 'done' && reloadView(c)
 }

@@ -48,7 +48,7 @@ export interface Obstacle {
   readonly releasesLock?: boolean
 }
 
-export interface Standing {
+export interface DataDirectoryVerdict {
   readonly obstacle: Obstacle | null
   readonly problem?: { readonly code: 'data_unusable' | 'foreign_data'; readonly text: string }
   /** Lines for the log. */
@@ -60,7 +60,7 @@ export interface Standing {
 const INCOMPLETE =
   'pg_controldata finds no database in its data directory: the copy is incomplete or damaged, or postgresql.bin_dir is wrong. Check the kernel log for disk errors first. It may hold the real data: see docs/data-safety.md before you replace it'
 
-export function standingOf(facts: StandingFacts): Standing {
+export function judgeDataDirectory(facts: StandingFacts): DataDirectoryVerdict {
   const { disk, paused, holdsLock } = facts
   const releasingLock = (asLeader: CycleResult, otherwise: Obstacle['outcome']): Obstacle => ({
     outcome: holdsLock ? asLeader : otherwise,
@@ -105,13 +105,13 @@ export function standingOf(facts: StandingFacts): Standing {
 }
 
 /** `initialize` has no system identifier, and neither a leader nor a DBA in a pause is about to write one. */
-export function isUnnamed(view: ClusterView, paused: boolean): boolean {
+export function lacksSystemIdentifier(view: ClusterView, paused: boolean): boolean {
   return !isSystemIdentifier(view.initialize) && !isLocked(view) && !paused
 }
 
-function standingOfDatabase(facts: StandingFacts, system: string): Standing {
+function standingOfDatabase(facts: StandingFacts, system: string): DataDirectoryVerdict {
   const { view, paused, name } = facts
-  if (isUnnamed(view, paused))
+  if (lacksSystemIdentifier(view, paused))
     return facts.isUnknownStandby ? unknownStandbyStanding(name) : { obstacle: null, registers: system }
   const isForeign = isSystemIdentifier(view.initialize) && view.initialize !== system
   // Data with another system identifier are tolerated only if they are this site's own from before the partner's upgrade, which has recorded that
@@ -121,7 +121,7 @@ function standingOfDatabase(facts: StandingFacts, system: string): Standing {
 }
 
 /** The verdict on a standby that this agent has never managed. Its primary may run without an agent, so a promotion could cause a split-brain. */
-function unknownStandbyStanding(name: string): Standing {
+function unknownStandbyStanding(name: string): DataDirectoryVerdict {
   return {
     obstacle: { outcome: fatal('join-aborted'), server: 'disown' },
     notes: [
@@ -142,7 +142,7 @@ function unknownStandbyStanding(name: string): Standing {
 function foreignDataStanding(
   { name, view: { initialize }, paused, holdsLock }: StandingFacts,
   system: string,
-): Standing {
+): DataDirectoryVerdict {
   const both = `${initialize} != ${system}`
   if (paused)
     return {

@@ -104,7 +104,7 @@ export function isNumberUsedTwice({ because }: HistoryComparison): boolean {
 }
 
 /** What a member has that its leader never had, and that a rewind or a new copy throws away. */
-export interface Loss {
+export interface DiscardedWal {
   readonly timeline: Timeline
   /** Where the histories fork; `null`: the leader does not know the local timeline, so the fork is unknown. */
   readonly from: Lsn | null
@@ -121,7 +121,11 @@ export interface LocalEnd {
 }
 
 /** @returns `null` where nothing is lost */
-export function lossOf(local: LocalPosition, found: HistoryComparison, { end, lastChange }: LocalEnd): Loss | null {
+export function lossOf(
+  local: LocalPosition,
+  found: HistoryComparison,
+  { end, lastChange }: LocalEnd,
+): DiscardedWal | null {
   if (!found.needed) return null
   if (lastChange && found.switchpoint !== null && lastChange.begin < found.switchpoint) return null
   const to = lastChange?.end ?? (end > local.lsn ? end : local.lsn)
@@ -129,7 +133,7 @@ export function lossOf(local: LocalPosition, found: HistoryComparison, { end, la
   return { timeline: local.timeline, from, to, bytes: from === null ? null : to - from }
 }
 
-export function lossText({ timeline, from, to, bytes }: Loss, leader: string): string {
+export function lossText({ timeline, from, to, bytes }: DiscardedWal, leader: string): string {
   if (from === null)
     return `WAL on timeline ${timeline} up to ${printLsn(to)} is not in the history of ${leader}, from where on is not known`
   return `${bytes} bytes of WAL on timeline ${timeline} from ${printLsn(from)} to ${printLsn(to)} are not in the history of ${leader}`

@@ -6,30 +6,30 @@
  * could discard WAL that the present leader has, or let a standby replay one history on top of another.
  */
 import type { Instant } from '../../cluster/time.ts'
-import type { Divergence, Term } from '../state/divergence.ts'
+import type { Divergence, LeaderTimeline } from '../state/divergence.ts'
 
 /** The local server, as this cycle has found it. */
-export type Seen = RunningStandby | 'stopped'
+export type LocalServerState = RunningStandby | 'stopped'
 
 export interface RunningStandby {
   /** This cycle points the standby at another upstream. */
-  readonly isTurning: boolean
+  readonly isChangingUpstream: boolean
   /** The standby's timeline suggests that it cannot follow the leader. */
-  readonly isAstray: boolean
+  readonly mayHaveDiverged: boolean
   /** The standby streams a later timeline than the leader has published, so the DCS is outdated. */
   readonly isAheadOfDcs: boolean
 }
 
 interface ComparisonFacts {
-  readonly server: Seen
+  readonly server: LocalServerState
   /** The leader's name and its published timeline. It is `null` without a leader, and in a standby cluster, whose primary publishes nothing. */
-  readonly leader: Term | null
+  readonly leader: LeaderTimeline | null
   readonly isPaused: boolean
   readonly now: Instant
 }
 
 /** Whether the result of a comparison with `compared` still holds for the present leader and its timeline. */
-export function countsFor(compared: Term, leader: Term): boolean {
+export function isValidForSource(compared: LeaderTimeline, leader: LeaderTimeline): boolean {
   return compared.name === leader.name && compared.timeline >= leader.timeline
 }
 
@@ -49,8 +49,8 @@ export function isComparisonDue(known: Divergence, { server, leader, isPaused, n
   if (lastRepair === 'failed' && known.awaitsRemoval && !isPaused && now >= known.retryAt) return true
   // The files of a stopped server may have changed in any way, unless a repair was the last to touch them.
   if (server === 'stopped') return lastRepair === null
-  if (server.isAstray || (known.reuse !== null && leader !== null && lastRepair !== 'failed')) return true
+  if (server.mayHaveDiverged || (known.reuse !== null && leader !== null && lastRepair !== 'failed')) return true
   if (leader === null || lastRepair === 'failed' || server.isAheadOfDcs) return false
   // A standby whose history matched the last leader's connects to the new leader before any comparison, because commits may be waiting for it.
-  return clearedFor === null || (!server.isTurning && !countsFor(clearedFor, leader))
+  return clearedFor === null || (!server.isChangingUpstream && !isValidForSource(clearedFor, leader))
 }

@@ -69,7 +69,7 @@ test('a replica that does not stream advises matriarchctl reinit outright only i
   ] as const) {
     const s = new Scene().leader('b')
     const bound = { timeline: 1, lsn: 2000 }
-    const walSearch = { kind: 'removed', said: 'b: removed', archiveDoubt: null, isDelayed: false, bound }
+    const walSearch = { kind: 'removed', said: 'b: removed', whyArchiveMayHaveIt: null, isDelayed: false, bound }
     Object.assign(s.server, { streams: false, canRewind: false, rewindSource: source, walSearch })
     const said = await problemsAfter(s, 5)
     assert.match(said, advice)

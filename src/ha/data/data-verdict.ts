@@ -47,7 +47,7 @@ export function mayHoldRealData(verdict: DataVerdict | undefined): boolean {
  * Whether the data may be replaced only if an operator asks for it. Unreadable WAL includes damage that valid WAL follows, whose commits no
  * comparison would see.
  */
-export function staysOut(verdict: DataVerdict | undefined): boolean {
+export function needsOperatorToReplace(verdict: DataVerdict | undefined): boolean {
   return verdict === 'other-system' || verdict === 'unreadable-wal'
 }
 

@@ -2,9 +2,9 @@
  * A standby that has WAL beyond the point where the cluster left its timeline is on a dead timeline: it cannot stream, and shows rows that the
  * cluster has lost. This file detects that, and words the problem `cannot_rewind`, which tells the operator why the agent has not repaired it.
  */
-import { clusterTimeline, isPassedOver, sharedWalEnd } from '../../cluster/keys/history.ts'
+import { clusterTimeline, isSkippedTimeline, sharedWalEnd } from '../../cluster/keys/history.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
-import type { Reasoned } from '../../cluster/reports/member-problem.ts'
+import type { ProblemWithReasons } from '../../cluster/reports/member-problem.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
 import { type Timeline, UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
@@ -13,7 +13,7 @@ import { streamedTimeline, walPosition } from '../local-server.ts'
 import type { Ha } from '../world.ts'
 import { awaitsRepair } from './comparison-plan.ts'
 import { adviceOn, mayHoldRealData } from './data-verdict.ts'
-import { noteFollowing, repairAwaitsResume } from './divergence.ts'
+import { clearFailedRepair, repairAwaitsResume } from './divergence.ts'
 
 const REASON_MAX = 160
 /** The advice where `reinit` is refused: on a leader, and in a cluster without one. */
@@ -38,7 +38,7 @@ const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no spac
  * follow, as all standbys do in the first second after a failover.
  * @returns `null`: the DCS has no timeline history
  */
-export function isLeftBehind(
+export function hasWalPastFork(
   { memory }: Pick<Ha, 'memory'>,
   seen: Observation,
   timeline: Timeline | null,
@@ -47,8 +47,8 @@ export function isLeftBehind(
   const history = memory.store.view?.history ?? null
   if (!history) return null
   const follows = (streamedTimeline(seen) ?? UNKNOWN_TIMELINE) >= clusterTimeline(history)
-  if (follows) noteFollowing(memory)
-  if (!follows && isPassedOver(history, timeline)) return true
+  if (follows) clearFailedRepair(memory)
+  if (!follows && isSkippedTimeline(history, timeline)) return true
   return timeline !== null && position > sharedWalEnd(history, timeline, position)
 }
 
@@ -67,7 +67,7 @@ export function reportDeadTimeline(ha: Pick<Ha, 'name' | 'memory' | 'log' | 'pos
 }
 
 /** The text of the problem, with advice that depends on whether the data may be replaced; `null`: there is nothing to report. */
-function whyUnrepaired(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'>): Reasoned | string | null {
+function whyUnrepaired(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'>): ProblemWithReasons | string | null {
   const { divergence, position, start, store, settings } = ha.memory
   const hasDiverged = isOnDeadTimeline(ha) || divergence.lastRepair === 'failed'
   const verdict = divergence.judged?.verdict
@@ -78,7 +78,7 @@ function whyUnrepaired(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'>
   const leader = store.view && leaderMember(store.view)
   const hasCopySource = !settings.standbyCluster || (leader?.data.state === 'running' && leader.name !== ha.name)
   const advice = adviceOn(verdict, hasCopySource ? 'A new copy helps: matriarchctl reinit' : NO_SOURCE)
-  const withAdvice = (text: string): Reasoned => ({
+  const withAdvice = (text: string): ProblemWithReasons => ({
     text: `${text}. ${advice}`,
     reasons: verdict === 'replaceable' && hasCopySource ? ['new_copy_helps'] : [],
   })

@@ -8,9 +8,9 @@ import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import type { Memory } from '../memory.ts'
-import type { Divergence, Finding, Reuse, Term } from '../state/divergence.ts'
+import type { Divergence, DivergenceFinding, LeaderTimeline, Reuse } from '../state/divergence.ts'
 import type { Cycle, Ha } from '../world.ts'
-import { awaitsRepair, countsFor, isComparisonDue, type Seen } from './comparison-plan.ts'
+import { awaitsRepair, isComparisonDue, isValidForSource, type LocalServerState } from './comparison-plan.ts'
 
 const NOTHING_TO_REPAIR = { obstacle: null, failures: 0, awaitsRemoval: false, retryAt: LONG_AGO } as const
 const COMPARISON_DUE = { isUnanswered: true, clearedFor: null, finding: null } as const
@@ -49,50 +49,59 @@ export function endComparison({ memory }: { readonly memory: Known }): void {
  * Forgets the results of comparisons with another leader or an earlier timeline than that of `source`, and marks a new comparison as due if
  * one is needed.
  */
-export async function review(c: Scope, source: Upstream | null, server: Seen, mayRemove: boolean): Promise<void> {
+export async function refreshComparisonState(
+  c: Scope,
+  source: Upstream | null,
+  server: LocalServerState,
+  mayRemove: boolean,
+): Promise<void> {
   const { memory } = c
   const { finding, judged, awaitsRemoval } = memory.divergence
   const isPaused = memory.settings.paused
-  const term = source && termOf(source)
+  const term = source && sourceAndTimelineOf(source)
   if (term && judged && judged.leader !== term.name) change(memory, { judged: null })
-  if (term && finding && awaitsRepair(memory.divergence) && !countsFor(finding, term)) noteQuestion(memory)
+  if (term && finding && awaitsRepair(memory.divergence) && !isValidForSource(finding, term)) markComparisonDue(memory)
   // If a setting now allows the data to be replaced by a new copy, the backoff ends. The histories are compared again first, because data are never
   // removed on the strength of an old comparison.
   if (awaitsRemoval && mayRemove && !isPaused)
     change(memory, { ...COMPARISON_DUE, awaitsRemoval: false, retryAt: LONG_AGO })
   const facts = { server, leader: source?.kind === 'member' ? term : null, isPaused, now: c.clock.now() }
-  if (isComparisonDue(memory.divergence, facts)) await endClearance(c, source)
+  if (isComparisonDue(memory.divergence, facts)) await requestComparison(c, source)
 }
 
 /**
  * Marks a new comparison with the leader as due, but only if a repair could follow it or the standby waits for it. After a failed repair, that repair's error remains the
  * obstacle to report.
  */
-export async function endClearance({ memory, recovery, signal }: Scope, source: Upstream | null): Promise<void> {
+export async function requestComparison({ memory, recovery, signal }: Scope, source: Upstream | null): Promise<void> {
   if (mayNeedRepair(memory)) return
   const isPermitted = recovery.removeOnDivergedTimelines || memory.divergence.failures > 0
   const obstacle = isPermitted || memory.divergence.reuse ? null : await recovery.rewindObstacle(signal)
-  if (obstacle === null) noteQuestion(memory)
-  else noteCleared(memory, source && termOf(source), obstacle)
+  if (obstacle === null) markComparisonDue(memory)
+  else recordNoDivergence(memory, source && sourceAndTimelineOf(source), obstacle)
 }
 
 /** The source's name and the timeline that it has published, for which a comparison counts. */
-export function termOf(source: Upstream): Term {
+export function sourceAndTimelineOf(source: Upstream): LeaderTimeline {
   const published = source.kind === 'member' ? source.member.data.timeline : null
   return { name: upstreamName(source), timeline: published ?? UNKNOWN_TIMELINE }
 }
 
 /** Marks a comparison with the leader as due, and drops the result of the last one. */
-export function noteQuestion(memory: Known): void {
+export function markComparisonDue(memory: Known): void {
   change(memory, COMPARISON_DUE)
 }
 
-export function noteFinding(memory: Known, finding: Finding): void {
+export function recordDivergence(memory: Known, finding: DivergenceFinding): void {
   change(memory, { ...NOTHING_FOUND, finding })
 }
 
 /** @param obstacle why no repair would be possible, if the histories were not compared for that reason */
-export function noteCleared(memory: Known, clearedFor: Term | null, obstacle: string | null = null): void {
+export function recordNoDivergence(
+  memory: Known,
+  clearedFor: LeaderTimeline | null,
+  obstacle: string | null = null,
+): void {
   change(memory, { ...NOTHING_FOUND, ...NOTHING_TO_REPAIR, clearedFor, obstacle })
 }
 
@@ -100,30 +109,30 @@ export function noteReuse(memory: Known, reuse: Reuse | null): void {
   change(memory, { reuse })
 }
 
-export function noteStartChecked(memory: Known, startCheckedAt: Instant): void {
+export function setStartCheckedAt(memory: Known, startCheckedAt: Instant): void {
   change(memory, { startCheckedAt })
 }
 
-export function noteRestartFor(memory: Known, restartedFor: Divergence['restartedFor']): void {
+export function setRestartedFor(memory: Known, restartedFor: Divergence['restartedFor']): void {
   change(memory, { restartedFor })
 }
 
-export function noteJudged(memory: Known, judged: Divergence['judged']): void {
+export function recordDataVerdict(memory: Known, judged: Divergence['judged']): void {
   change(memory, { judged })
 }
 
-export function noteObstacle(memory: Known, obstacle: string): void {
+export function recordRepairObstacle(memory: Known, obstacle: string): void {
   change(memory, { obstacle })
 }
 
 /** Records that a rewind or a new copy has replaced the data, so that the divergence that was found no longer applies. */
-export function noteNewData(memory: Known, lastRepair: 'rewound' | null = null): void {
-  noteCleared(memory, memory.divergence.finding ?? memory.divergence.clearedFor)
+export function resetForNewData(memory: Known, lastRepair: 'rewound' | null = null): void {
+  recordNoDivergence(memory, memory.divergence.finding ?? memory.divergence.clearedFor)
   change(memory, { lastRepair, judged: null, reuse: null })
 }
 
 /** Records a failed repair and sets a backoff, because each attempt stops the server and so interrupts its read-only clients. */
-export function noteFailedRepair(memory: Known & Pick<Memory, 'settings'>, obstacle: string, now: Instant): void {
+export function recordFailedRepair(memory: Known & Pick<Memory, 'settings'>, obstacle: string, now: Instant): void {
   const { failures } = memory.divergence
   const loops = Math.min(2 ** failures, PAUSE_MAX_LOOPS)
   const retryAt = later(now, loops * memory.settings.loopWaitMs)
@@ -134,22 +143,22 @@ export function noteFailedRepair(memory: Known & Pick<Memory, 'settings'>, obsta
  * Records that a new copy was refused. The repair stays due, but only after the longest backoff, because the check that refused the copy may have
  * made the source read all its files.
  */
-export function noteRefusedCopy(memory: Known & Pick<Memory, 'settings'>, obstacle: string, now: Instant): void {
+export function recordRefusedCopy(memory: Known & Pick<Memory, 'settings'>, obstacle: string, now: Instant): void {
   change(memory, { obstacle, retryAt: later(now, PAUSE_MAX_LOOPS * memory.settings.loopWaitMs) })
 }
 
 /** Records that a rewind has failed and no setting allows a new copy in its place, so that the repair resumes when one does. */
-export function noteDataKept(memory: Known): void {
+export function recordRemovalForbidden(memory: Known): void {
   change(memory, { awaitsRemoval: true })
 }
 
 /** The repaired server has been started. */
-export function noteStartAfterRepair(memory: Known): void {
+export function recordStartAfterRepair(memory: Known): void {
   if (memory.divergence.lastRepair === 'rewound') change(memory, { lastRepair: null })
 }
 
 /** The standby streams the leader's timeline after all, so a failed repair no longer matters. */
-export function noteFollowing(memory: Known): void {
+export function clearFailedRepair(memory: Known): void {
   if (memory.divergence.lastRepair === 'failed') change(memory, { ...NOTHING_FOUND, obstacle: null })
 }
 

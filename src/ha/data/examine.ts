@@ -22,7 +22,14 @@ import {
 } from './compare-histories.ts'
 import { awaitsRepair, isUnrepaired } from './comparison-plan.ts'
 import { type DataVerdict, judgeData } from './data-verdict.ts'
-import { noteCleared, noteFinding, noteJudged, noteObstacle, noteQuestion, noteReuse } from './divergence.ts'
+import {
+  markComparisonDue,
+  noteReuse,
+  recordDataVerdict,
+  recordDivergence,
+  recordNoDivergence,
+  recordRepairObstacle,
+} from './divergence.ts'
 
 type Scope = Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'postgres' | 'recovery'>
 
@@ -35,7 +42,10 @@ export const SOURCE_ANSWER_MS = 5000
 const STRANDED_MS = 15_000
 const VERDICT_LASTS_MS = 60_000
 
-export function askSource(c: Pick<Cycle, 'clock' | 'signal' | 'recovery'>, source: Upstream): Promise<RewindSource> {
+export function askLeaderHistory(
+  c: Pick<Cycle, 'clock' | 'signal' | 'recovery'>,
+  source: Upstream,
+): Promise<RewindSource> {
   return withBudget(c.clock, SOURCE_ANSWER_MS, c.signal, (budget) => c.recovery.rewindSource(source, budget.signal))
 }
 
@@ -83,25 +93,25 @@ export async function examineData(
     isWalReadable: hasCheckpoint && !isWalUnreadable(c.memory.wal.doubt),
     isRunning: c.postgres.isAlive(),
   })
-  noteJudged(c.memory, { leader: upstreamName(source), verdict, at: c.clock.now() })
+  recordDataVerdict(c.memory, { leader: upstreamName(source), verdict, at: c.clock.now() })
   const misleads = found.needed && misleadsRewind({ timeline: local.timeline, history: history ?? [] }, leader)
   return { found, end, lastChange, verdict, misleads, wal }
 }
 
 /** Asks the leader for its timeline history, and remembers how the local history compares with it. */
-export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, source: Upstream): Promise<void> {
+export async function compareWithLeader(c: Scope & Pick<Cycle, 'journal' | 'log'>, source: Upstream): Promise<void> {
   const { memory, recovery, log, journal } = c
   if (source.kind === 'member' && source.member.data.role !== 'primary') return
   const name = upstreamName(source)
   const local = await recovery.localPosition(c.signal)
   if (!local) return
   log.info(`Local timeline=${local.timeline} lsn=${printLsn(local.lsn)}`)
-  const leader = await askSource(c, source)
+  const leader = await askLeaderHistory(c, source)
   if (leader.kind === 'unreachable') {
     // A leader that is being stopped is simply asked again. A refused login must be reported to the operator.
     const text = `The history of ${name} cannot be compared with the local one: ${leader.reason}`
     log[leader.refused ? 'warning' : 'info'](text)
-    if (leader.refused) noteObstacle(memory, leader.reason)
+    if (leader.refused) recordRepairObstacle(memory, leader.reason)
     // A mere sign of reuse must not keep a standby out for good, where the replication user may be the only one that can log in.
     if (leader.refused && memory.divergence.reuse?.isProven === false) noteReuse(memory, null)
     return
@@ -115,7 +125,7 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
   const term = { name, timeline: leader.timeline }
   if (verdict === 'other-system') {
     log.error(`The system identifier of ${name}, ${leader.systemIdentifier}, is not that of the local data`)
-    return noteFinding(memory, { ...term, fork: null, numberUsedTwice: false, loss: null })
+    return recordDivergence(memory, { ...term, fork: null, numberUsedTwice: false, loss: null })
   }
   if (leader.history.length > 0) log.info(`primary: history=${historyExcerpt(leader.history, local.timeline)}`)
   const loss = lossOf(local, found, { end, lastChange })
@@ -127,8 +137,8 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
   if (numberUsedTwice && source.kind === 'member') noteReuse(memory, { timeline: local.timeline, isProven: true })
   else if (!found.needed) noteReuse(memory, null)
   const finding = { ...term, fork: found.switchpoint, numberUsedTwice, misleadsRewind: misleads, loss }
-  if (found.needed) noteFinding(memory, finding)
-  else noteCleared(memory, term)
+  if (found.needed) recordDivergence(memory, finding)
+  else recordNoDivergence(memory, term)
   journal.record({
     kind: 'decided',
     what: found.needed ? 'history diverged' : 'history is a prefix of the leader',
@@ -156,35 +166,35 @@ export async function compareWith(c: Scope & Pick<Cycle, 'journal' | 'log'>, sou
 export async function lookForReuse(c: Scope, source: Upstream): Promise<void> {
   if (source.kind !== 'member' || source.member.data.role !== 'primary') return
   const local = await c.recovery.localPosition(c.signal)
-  const leader = local && local.timeline > 1 ? await askSource(c, source) : null
+  const leader = local && local.timeline > 1 ? await askLeaderHistory(c, source) : null
   if (!local || leader?.kind !== 'primary') return
   const { found, verdict } = await examineData(c, source, local, leader)
   if (!isNumberUsedTwice(found) || verdict === 'other-system') return
   noteReuse(c.memory, { timeline: local.timeline, isProven: true })
-  noteQuestion(c.memory)
+  markComparisonDue(c.memory)
 }
 
 /**
  * Judges from time to time whether the data of a member that cannot follow could be replaced. The advice for the operator needs that verdict,
  * even if no setting allows a repair.
  */
-export async function keepVerdictCurrent(c: Scope, source: Upstream): Promise<void> {
+export async function refreshDataVerdict(c: Scope, source: Upstream): Promise<void> {
   const { memory, clock } = c
   const { isUnanswered, judged } = memory.divergence
   const { isLeftBehind } = memory.report
   const { stuck } = memory.rebuild
   const isCutOff = stuck !== null && stuck.end !== null && elapsedMs(stuck.since, clock.now()) >= STRANDED_MS
   if (!(isCutOff || isLeftBehind || memory.start.failed || isUnrepaired(memory.divergence)))
-    return judged ? noteJudged(memory, null) : undefined
+    return judged ? recordDataVerdict(memory, null) : undefined
   if (isUnanswered || (judged && elapsedMs(judged.at, clock.now()) < VERDICT_LASTS_MS)) return
   // A pending repair acts on the verdict, so the verdict must come from the comparison that found the divergence, and is not refreshed here.
-  if (awaitsRepair(memory.divergence)) return judged?.verdict === 'other-system' ? noteQuestion(memory) : undefined
+  if (awaitsRepair(memory.divergence)) return judged?.verdict === 'other-system' ? markComparisonDue(memory) : undefined
   const name = upstreamName(source)
   const local = await c.recovery.localPosition(c.signal)
-  const leader = local && (await askSource(c, source))
+  const leader = local && (await askLeaderHistory(c, source))
   if (local && leader?.kind === 'primary') await examineData(c, source, local, leader)
   else {
     const verdict = !judged || judged.verdict === 'replaceable' ? 'unproven' : judged.verdict
-    noteJudged(memory, { leader: name, verdict, at: clock.now() })
+    recordDataVerdict(memory, { leader: name, verdict, at: clock.now() })
   }
 }

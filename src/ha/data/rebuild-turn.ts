@@ -6,13 +6,13 @@
  */
 import type { Member } from '../../cluster/keys/member.ts'
 
-export type Turn =
+export type RebuildTurn =
   /** `claim`: no other member copies or has a claim, and the DCS does not show this member's claim yet. */
   { readonly kind: 'go' | 'claim' } | { readonly kind: 'wait'; readonly member: string; readonly keepsClaim: boolean }
 
 export const CLAIM_KEY = 'rebuild_claim'
 
-export function turnOf(members: readonly Member[], name: string, claim: number | null): Turn {
+export function turnOf(members: readonly Member[], name: string, claim: number | null): RebuildTurn {
   const ahead = members.filter((one) => one.name !== name && (isCopying(one) || claimOf(one) !== null))
   const [first] = ahead
   if (first)

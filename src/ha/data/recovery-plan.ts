@@ -17,7 +17,7 @@ import type { ControlData } from '../../ports/postgres-data.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { Cycle } from '../world.ts'
 import { awaitsRepair } from './comparison-plan.ts'
-import { staysOut } from './data-verdict.ts'
+import { needsOperatorToReplace } from './data-verdict.ts'
 
 /**
  * These steps follow each other inside one long action. `wait`: the source of the rewind is not ready. `move aside` gives up half-rewound data. If
@@ -30,7 +30,7 @@ export type ActionStep = 'stop' | 'wait' | 'save WAL' | 'rewind' | 'move aside' 
  */
 export type CycleStep = 'end crash' | 'compare' | 'inspect' | 'copy' | 'copy and keep' | 'report'
 
-export interface Need {
+export interface RepairNeed {
   /** `start`: no repair is needed, or none is possible now. A running server keeps running. */
   readonly step: CycleStep | ActionStep | 'start'
   /** The reason, for the log. With `discard` it is the setting that permits the removal. */
@@ -38,9 +38,9 @@ export interface Need {
 }
 
 /** What the agent has found and done since this cycle began to repair the data. */
-export interface Progress {
+export interface RepairProgress {
   readonly source: Upstream | null
-  readonly done: readonly Need['step'][]
+  readonly done: readonly RepairNeed['step'][]
   /** This member has the lock and will be promoted, so there is no leader whose history it could compare. */
   readonly leads?: boolean
   /** This is set for a former primary that has crashed. A restored backup looks alike, but it needs its archive and does not count. */
@@ -61,7 +61,7 @@ interface FileFacts {
 
 type Removals = Pick<Cycle['recovery'], 'removeOnRewindFailure' | 'removeOnDivergedTimelines'>
 
-interface RecoveryFacts extends Progress, Pick<Cycle, 'name' | 'view' | 'settings'> {
+interface RecoveryFacts extends RepairProgress, Pick<Cycle, 'name' | 'view' | 'settings'> {
   readonly memory: Readonly<Pick<Cycle['memory'], 'divergence' | 'start' | 'wal'>>
   readonly recovery: Removals
   readonly now: Instant
@@ -70,7 +70,7 @@ interface RecoveryFacts extends Progress, Pick<Cycle, 'name' | 'view' | 'setting
   readonly isLeftToDba: boolean
 }
 
-const need = (step: Need['step'], because: string): Need => ({ step, because })
+const need = (step: RepairNeed['step'], because: string): RepairNeed => ({ step, because })
 const START = need('start', 'no repair is due')
 
 /** The answer is valid only for a server that is not running. */
@@ -85,12 +85,12 @@ export function removalSetting({ removeOnRewindFailure, removeOnDivergedTimeline
 }
 
 /** Returns the next step of the repair. It never names a step twice, so a step that changes nothing cannot keep the agent in a loop. */
-export function nextNeed(f: RecoveryFacts): Need {
+export function nextNeed(f: RecoveryFacts): RepairNeed {
   const next = f.done.includes('rewind') || f.done.includes('move aside') ? nextAfterFailure(f) : nextBeforeRewind(f)
   return f.done.includes(next.step) ? START : next
 }
 
-function nextBeforeRewind(f: RecoveryFacts): Need {
+function nextBeforeRewind(f: RecoveryFacts): RepairNeed {
   const { divergence, start } = f.memory
   // Once the server has been stopped for a rewind, the repair goes on. Otherwise a pause that begins now would leave the server down.
   if (f.done.includes('stop') || f.done.includes('save WAL')) return nextRewindStep(f)
@@ -114,7 +114,7 @@ function nextBeforeRewind(f: RecoveryFacts): Need {
   return mayStillAnswer ? START : need('move aside', 'no second pg_rewind can finish the half-rewound data')
 }
 
-function mildestRepair(f: RecoveryFacts, { rewindObstacle, wasReplaying, isHalfRewound }: FileFacts): Need {
+function mildestRepair(f: RecoveryFacts, { rewindObstacle, wasReplaying, isHalfRewound }: FileFacts): RepairNeed {
   const { divergence, start, wal } = f.memory
   const [verdict, hasWalGap] = [divergence.judged?.verdict, isWalUnreadable(wal.doubt)]
   if (verdict === 'other-system') return need('report', 'the leader is another database system')
@@ -124,7 +124,7 @@ function mildestRepair(f: RecoveryFacts, { rewindObstacle, wasReplaying, isHalfR
   // it.
   if (rewindObstacle === null && !hasWalGap && !wouldRewindWrongly)
     return isUnclean ? need('end crash', 'pg_rewind needs a clean shutdown') : nextRewindStep(f)
-  if (hasWalGap || staysOut(verdict)) return need('report', 'pg_waldump cannot read all of its WAL')
+  if (hasWalGap || needsOperatorToReplace(verdict)) return need('report', 'pg_waldump cannot read all of its WAL')
   // Example: old leader A and new leader B both call their history timeline 5. pg_rewind compares only the numbers, and would see nothing to do
   // on A. A new copy is made instead, because an operator who allows pg_rewind has accepted the loss of what B never had.
   if ((f.recovery.removeOnDivergedTimelines || rewindObstacle === null) && !f.settings.standbyCluster)
@@ -132,23 +132,24 @@ function mildestRepair(f: RecoveryFacts, { rewindObstacle, wasReplaying, isHalfR
   return need('report', rewindObstacle ?? 'a standby cluster makes no new copy by itself')
 }
 
-function nextRewindStep({ isRunning, source, done }: RecoveryFacts): Need {
+function nextRewindStep({ isRunning, source, done }: RecoveryFacts): RepairNeed {
   if (isRunning) return need('stop', 'it shows rows that the cluster has lost')
   if (!isReadyForRewind(source)) return need('wait', 'that member has not finished its first checkpoint as the primary')
   return need(done.includes('save WAL') ? 'rewind' : 'save WAL', "its WAL is not all in the leader's history")
 }
 
 /** The next step if the rewind has not repaired the data, or if they could not be moved aside, as on a mount point. */
-function nextAfterFailure(f: RecoveryFacts): Need {
+function nextAfterFailure(f: RecoveryFacts): RepairNeed {
   const [{ lastRepair, judged }, setting] = [f.memory.divergence, removalSetting(f.recovery)]
   // After a failed move, data that may not be removed get no further step, so that the action ends as failed and backs off. Otherwise the next
   // cycle would repeat the attempt at once.
-  const mayRemove = setting !== null && mayReplaceData(f) && isReadyForRewind(f.source) && !staysOut(judged?.verdict)
+  const mayRemove =
+    setting !== null && mayReplaceData(f) && isReadyForRewind(f.source) && !needsOperatorToReplace(judged?.verdict)
   // A failure that is the source's fault is not recorded, and a later cycle repeats the rewind.
   const hasRepairFailed = f.done.includes('rewind') ? lastRepair === 'failed' : mayRemove
   if (!hasRepairFailed) return START
   if (setting === null) return need('keep', 'no setting permits a removal')
-  if (staysOut(judged?.verdict)) return need('keep', `${setting} is set, but these may be the real data`)
+  if (needsOperatorToReplace(judged?.verdict)) return need('keep', `${setting} is set, but these may be the real data`)
   return need('discard', setting)
 }
 

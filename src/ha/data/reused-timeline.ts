@@ -9,7 +9,7 @@ import type { Role } from '../../cluster/instance.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { plannedTime } from '../../cluster/text/timestamp.ts'
 import { controlTimeline, type Timeline } from '../../cluster/wal/timeline.ts'
-import type { Term } from '../state/divergence.ts'
+import type { LeaderTimeline } from '../state/divergence.ts'
 import type { Cycle } from '../world.ts'
 import { noteReuse } from './divergence.ts'
 import { hasCrashed } from './recovery-plan.ts'
@@ -32,7 +32,7 @@ export interface ReuseFacts {
   readonly leader: { readonly name: string; readonly role: Role | null; readonly timeline: Timeline | null }
   /** The highest timeline that the `status` key has reserved; `null`: it has none, as under Patroni. */
   readonly reserved: Timeline | null
-  readonly clearedFor: Term | null
+  readonly clearedFor: LeaderTimeline | null
 }
 
 /** Whether the cluster may have begun another timeline with the number of the local one, or the leader may be about to. */

@@ -8,7 +8,7 @@ import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { isLocked, lockOwner } from '../../cluster/keys/view.ts'
 import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
-import type { WalDoubt } from '../../cluster/wal/wal-end.ts'
+import type { IncompleteWalMarker } from '../../cluster/wal/wal-end.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
 import { walOf } from '../leadership/facts/dcs-trust.ts'
@@ -39,14 +39,14 @@ export interface WalCheck {
    */
   readonly objection: string | null
   /** The evidence that this member lacks WAL that it has confirmed, so that it must neither vote nor lead (wal-doubt.ts). */
-  readonly doubt: WalDoubt | null
+  readonly doubt: IncompleteWalMarker | null
 }
 
 /** WAL is flushed and sent in whole pages, so a position at a page boundary may lie inside a record that the crash has torn. */
 const PAGE_BYTES = 8192
 
 /** Whether the `sync` key counts on this member to have acknowledged commits, as the leader or as a synchronous standby. */
-export function isReliedOn(facts: ClusterFacts, name: string): boolean {
+export function isCountedBySyncKey(facts: ClusterFacts, name: string): boolean {
   const { sync } = facts.view
   return isSyncActive(facts) && sync.voters.length > 0 && isSyncMember(sync, name)
 }
@@ -62,7 +62,7 @@ export function checkWal(facts: WalCheckFacts): WalCheck {
   const ownEnd = `its WAL ends at ${printLsn(wal.lsn)}`
   // WAL up to `position` counts as lost only if the `sync` key relies on this member, and a torn last record does not explain the difference.
   const isLost = (position: Lsn): boolean =>
-    isReliedOn(facts, name) && !(position % PAGE_BYTES === 0 && position <= wal.pagesEnd)
+    isCountedBySyncKey(facts, name) && !(position % PAGE_BYTES === 0 && position <= wal.pagesEnd)
   const published = ownPublishedLsn(facts)
   if (published !== null && published > wal.lsn) {
     const evidence = `${ownEnd}, but it had flushed ${printLsn(published)} as the primary`
@@ -105,7 +105,7 @@ function evidenceOfMoreWal({ view, wal, answers }: WalCheckFacts): string | null
 function unknownVoter(facts: WalCheckFacts): string | null {
   const { view, name, wal, start, answers } = facts
   const mayLead = !isLocked(view) || lockOwner(view) === name
-  if (start !== 'crash recovery' || !mayLead || !wal.opensAsStandby || !isReliedOn(facts, name)) return null
+  if (start !== 'crash recovery' || !mayLead || !wal.opensAsStandby || !isCountedBySyncKey(facts, name)) return null
   const isKnown = (voter: string): boolean => answers.some((peer) => peer.kind === 'reachable' && peer.name === voter)
   const unknown = view.sync.voters.find((voter) => voter !== name && !isKnown(voter))
   return unknown === undefined ? null : `the position of ${unknown} is unknown`

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { WalDoubt } from '../../cluster/wal/wal-end.ts'
+import type { IncompleteWalMarker } from '../../cluster/wal/wal-end.ts'
 import { Scene } from '../testing/scene.ts'
 import { NEW_COPY } from './wal-doubt.ts'
 
 /** The only synchronous standby may lack WAL, and is behind the position that the leader has published. */
-async function behind(doubt: WalDoubt): Promise<Scene> {
+async function behind(doubt: IncompleteWalMarker): Promise<Scene> {
   const s = new Scene().leader('b').config({ synchronous_mode: true })
   s.keys.set('sync', JSON.stringify({ leader: 'b', sync_standby: 'a' }))
   s.keys.set('status', JSON.stringify({ optime: 2 ** 40 }))
-  await s.ha.recovery.writeDoubt(doubt)
+  await s.ha.recovery.writeIncompleteWalMarker(doubt)
   return s
 }
 

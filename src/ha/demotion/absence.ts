@@ -1,19 +1,19 @@
 /**
  * Before a synchronous standby stops, it waits for the leader to take it out of the `sync` key, because commits would stall while it is away. It asks
- * for that with the tag `nosync`, which its member key has for as long as the agent is stopping or restarting the server (`isLeaving`). The stop may
+ * for that with the tag `nosync`, which its member key has for as long as the agent is stopping or restarting the server (`isStandbyBeingStopped`). The stop may
  * be delayed, but it is never refused.
  */
 import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { type ClusterView, lockOwner } from '../../cluster/keys/view.ts'
-import { isLeaving, type OwnMember, publishMember } from '../member-key.ts'
+import { isStandbyBeingStopped, type OwnMember, publishMember } from '../member-key.ts'
 import { loadView, type StoreReader } from '../view-loading.ts'
 import { awaitInDcs } from '../waiting.ts'
 import type { Ha } from '../world.ts'
 
 export type AbsenceScope = OwnMember & StoreReader & Pick<Ha, 'lifecycle'>
 
-export async function awaitRelease(ha: AbsenceScope, signal: AbortSignal): Promise<void> {
-  if (!isLeaving(ha)) return
+export async function awaitSyncStandbyRelease(ha: AbsenceScope, signal: AbortSignal): Promise<void> {
+  if (!isStandbyBeingStopped(ha)) return
   const { memory, name, log } = ha
   const leader = memory.store.view && lockOwner(memory.store.view)
   // In a pause a primary goes on without the lock, so a lost lock does not mean that the leader is deposed.

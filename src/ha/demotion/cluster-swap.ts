@@ -7,8 +7,8 @@ import { parseClusterSwap, withClusterSwap } from '../../cluster/keys/cluster-sw
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { isLeader } from '../lease/lease.ts'
-import { observation, type ServerScope, walPosition } from '../local-server.ts'
-import { type Cycle, inStore } from '../world.ts'
+import { observeServer, type ServerScope, walPosition } from '../local-server.ts'
+import { type Cycle, withDcsBudget } from '../world.ts'
 
 /**
  * Publishes where the WAL of the demoted cluster ends, which allows the promotion of the other cluster. Only the lock holder may do so: if
@@ -21,14 +21,14 @@ export async function publishShutdownForSwap(
 ): Promise<boolean> {
   const { dcs, log, name } = c
   const timeline = (await c.dataDirectory.controlData(c.signal))?.checkpointTimeline ?? null
-  const read = await inStore(c, (budget) => dcs.load(budget))
+  const read = await withDcsBudget(c, (budget) => dcs.load(budget))
   if (read.kind !== 'done' || timeline === null) return false
   const { config } = read.value
   const swap = parseClusterSwap(config?.document['cluster_swap'])
   if (!config || swap?.phase !== 'demoted' || swap.id !== c.settings.clusterSwap?.id || swap.shutdown) return true
   if (lockOwner(read.value) !== name || !isLeader(c)) return false
   const document = withClusterSwap(config.document, { ...swap, leader: name, shutdown: { lsn, timeline } })
-  const written = await inStore(c, (budget) => dcs.writeConfig(document, config.version, budget))
+  const written = await withDcsBudget(c, (budget) => dcs.writeConfig(document, config.version, budget))
   if (written.kind === 'done')
     log.info(`Published the shutdown checkpoint at ${printLsn(lsn)} for the swap with ${swap.peer}`)
   else log.warning(`Failed to publish the shutdown checkpoint for the swap with ${swap.peer}: ${written.reason}`)
@@ -43,7 +43,7 @@ export async function publishShutdownForSwap(
 export async function swapObjectionToPromotion(c: ServerScope & Pick<Cycle, 'settings'>): Promise<string | null> {
   const swap = c.settings.clusterSwap
   if (swap?.phase !== 'promoted' || !swap.shutdown) return null
-  const seen = await observation(c)
+  const seen = await observeServer(c)
   if (seen && walPosition(seen) > swap.shutdown.lsn) return null
   return `this member lacks the shutdown checkpoint of ${swap.peer} at ${printLsn(swap.shutdown.lsn)}; start the member that has it, or accept the loss by removing cluster_swap with edit-config`
 }

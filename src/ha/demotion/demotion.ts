@@ -20,11 +20,17 @@ import { resetNames } from '../sync/names.ts'
 import { chooseUpstream } from '../upstream.ts'
 import { freshCycle, type StoreReader } from '../view-loading.ts'
 import { awaitNextLeader } from '../waiting.ts'
-import { type Cycle, did, type Ha, holdsLock } from '../world.ts'
+import { type Cycle, type Ha, holdsLock, journalAction } from '../world.ts'
 import { publishShutdownForSwap } from './cluster-swap.ts'
 import { type DemotionMode, type DemotionPlan, demotionPlan } from './demotion-plan.ts'
 import { endOfShutdown } from './handover.ts'
-import { type Demotion, type Releaser, release, releaseAtCheckpoint, releaseWithoutLoss } from './lock-handover.ts'
+import {
+  type Demotion,
+  type LockHandoverScope,
+  publishLsnAndReleaseLock,
+  releaseAtCheckpoint,
+  releaseWithoutLoss,
+} from './lock-handover.ts'
 import { whileClientsWait } from './waiting-clients.ts'
 
 /** How long the other members get to take a released lock, before this member reads the DCS again. */
@@ -59,10 +65,10 @@ export async function demote(
   const objection = resume && !demotion.isReleased ? await releaseWithoutLoss(c, demotion, positions) : null
   if (resume && objection !== null) {
     if (isLeader(c) && !signal.aborted) await resume(objection)
-    else c.postgres.becomes('demoted')
+    else c.postgres.setRole('demoted')
     return true
   }
-  c.postgres.becomes('demoted')
+  c.postgres.setRole('demoted')
   await settleLock(c, demotion, positions)
   if (await prepareRestart(c, demotion)) await restartAsStandby(c, demotion)
   return true
@@ -77,13 +83,13 @@ export async function demoteCluster(c: Cycle, signal: AbortSignal): Promise<bool
   const demotion = { plan, signal, isLossless: false, isReleased: false }
   if (!(await stopPrimary(c, demotion))) return false
   const positions = await lastPositions(c, demotion)
-  c.postgres.becomes('demoted')
+  c.postgres.setRole('demoted')
   if (plan.atCheckpoint === 'publish for swap' && positions)
     await publishShutdownForSwap({ ...c, signal }, positions.checkpoint)
   await settleLock(c, demotion, positions)
   if (!(await prepareRestart(c, demotion))) return true
   if (isArchiving)
-    did(c, 'archive the shutdown checkpoint', { archived: await recovery.archiveLatestCheckpoint(signal) })
+    journalAction(c, 'archive the shutdown checkpoint', { archived: await recovery.archiveLatestCheckpoint(signal) })
   else c.log.info('WAL archiving is off, so the segment with the shutdown checkpoint stays in pg_wal only.')
   await restartAsStandby(c, demotion)
   return true
@@ -91,11 +97,11 @@ export async function demoteCluster(c: Cycle, signal: AbortSignal): Promise<bool
 
 function announce(c: Pick<Cycle, 'log' | 'journal'>, mode: DemotionPlan['mode']): void {
   c.log.info(`Demoting self (${mode})`)
-  did(c, 'demote', { mode })
+  journalAction(c, 'demote', { mode })
 }
 
 async function stopPrimary(
-  c: Releaser & Pick<Cycle, 'fence' | 'lifecycle' | 'dataDirectory' | 'routers' | 'coordinator'>,
+  c: LockHandoverScope & Pick<Cycle, 'fence' | 'lifecycle' | 'dataDirectory' | 'routers' | 'coordinator'>,
   demotion: Demotion,
   limits?: DemotionTerms['limits'],
 ): Promise<boolean> {
@@ -119,7 +125,11 @@ async function stopPrimary(
     lifecycle.stop({ ...request, ...hook }, signal)
   const begun = clock.now()
   const outcome = await (plan.holdsClients ? whileClientsWait(c, 'switchover', stop) : stop({}))
-  did(c, 'stop PostgreSQL', { mode: plan.stop.mode, outcome, tookMs: Math.round(elapsedMs(begun, clock.now())) })
+  journalAction(c, 'stop PostgreSQL', {
+    mode: plan.stop.mode,
+    outcome,
+    tookMs: Math.round(elapsedMs(begun, clock.now())),
+  })
   // The server may still take writes, so the lock and the fence stay, and commits go on waiting for their standbys.
   if (outcome !== 'stopped') c.log.error('PostgreSQL could not be stopped for the demotion')
   return outcome === 'stopped'
@@ -134,14 +144,14 @@ async function lastPositions(
 }
 
 async function settleLock(
-  c: Releaser & Pick<Cycle, 'fence' | 'fastFailover'>,
+  c: LockHandoverScope & Pick<Cycle, 'fence' | 'fastFailover'>,
   demotion: Demotion,
   positions: ShutdownPositions | null,
 ): Promise<void> {
   const lock = demotion.isReleased ? 'leave' : demotion.plan.lock
   if (lock !== 'keep') forgetLease(c.memory)
   else if ((await renewLock(c)) === 'done' && positions) await writeLastLsn(c, positions.checkpoint)
-  if (lock === 'release') await release(c, demotion, positions)
+  if (lock === 'release') await publishLsnAndReleaseLock(c, demotion, positions)
 }
 
 /** @returns false: the restart needs the data disk, on which killed processes still hang. A later cycle recovers the server when they are gone. */

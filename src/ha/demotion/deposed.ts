@@ -14,7 +14,7 @@ import { demoteCluster } from './demotion.ts'
 import { stepDown } from './step-down.ts'
 
 /** Stops a server that takes writes, or is about to, although this member does not have the lock. */
-export async function endWrites(c: Cycle, { server, lock, action }: Survey): Promise<CycleResult> {
+export async function stopDeposedPrimary(c: Cycle, { server, lock, action }: Survey): Promise<CycleResult> {
   // Only the `pre_promote` script runs so far, and the server can stay up as a standby.
   if (c.memory.promotion.prePromote === 'running') {
     c.actions.abort()
@@ -59,6 +59,6 @@ export function toleratePrimary(c: Pick<Cycle, 'name' | 'view' | 'log' | 'postgr
   const leader = leaderMember(c.view)
   if (leader?.data.role === 'primary' && leader.name !== c.name)
     c.log.warning(`${leader.name} has the lock and is a primary too: what is written here, it does not have`)
-  if (role === 'primary') c.postgres.becomes('primary')
+  if (role === 'primary') c.postgres.setRole('primary')
   return result('paused-primary-without-lock')
 }

@@ -20,9 +20,9 @@ import { pollUntil, withBudget } from '../../ports/clock.ts'
 import type { PeerAddress } from '../../ports/peers.ts'
 import { bytesShortOf } from '../leadership/facts/lost-bytes.ts'
 import { positionOf } from '../leadership/rules/member-rules.ts'
-import { endOutage, openPromises } from '../lease/failsafe.ts'
-import { did, type Ha } from '../world.ts'
-import { past } from './handover.ts'
+import { endFailsafeOutage, openFailsafeConsents } from '../lease/failsafe.ts'
+import { type Ha, journalAction } from '../world.ts'
+import { lsnAfterRecordStart } from './handover.ts'
 
 type FarewellScope = Pick<Ha, 'name' | 'memory' | 'clock' | 'peers' | 'journal' | 'log'>
 
@@ -33,11 +33,11 @@ const POLL_MS = 50
 /** Releases the members from their failsafe promises, provided that all of them have received this server's shutdown `checkpoint`. */
 export async function sayFarewell(ha: FarewellScope, checkpoint: Lsn, signal: AbortSignal): Promise<void> {
   const { name, clock, peers, log } = ha
-  const promises = openPromises(ha)
+  const promises = openFailsafeConsents(ha)
   if (promises === null) return
   const { members, outage } = promises
   // A released member asks this agent at once, and must not hear that failsafe mode is still active here.
-  endOutage(ha)
+  endFailsafeOutage(ha)
   const hasCheckpoint = await Promise.all(members.map((member) => awaitCheckpointOn(ha, member, checkpoint, signal)))
   const lacking = members.filter((_, i) => !hasCheckpoint[i]).map((member) => member.name)
   if (lacking.length > 0) {
@@ -52,7 +52,7 @@ export async function sayFarewell(ha: FarewellScope, checkpoint: Lsn, signal: Ab
     return isReleased ? [member.name] : []
   }
   const released = (await Promise.all(members.map(release))).flat()
-  did(ha, 'end failsafe', { asked: members.map((member) => member.name), released })
+  journalAction(ha, 'end failsafe', { asked: members.map((member) => member.name), released })
 }
 
 /** Polls, because the last WAL may still be on its way, also through a cascading standby. */
@@ -68,7 +68,9 @@ async function awaitCheckpointOn(
     pollUntil(clock, { everyMs: POLL_MS, limitMs: ANSWER_MS, signal: budget.signal }, async () => {
       const [peer] = await peers.statuses([member], budget, 'quiet')
       return (
-        peer?.kind === 'reachable' && peer.inRecovery && bytesShortOf(view, positionOf(peer), past(checkpoint)) <= 0
+        peer?.kind === 'reachable' &&
+        peer.inRecovery &&
+        bytesShortOf(view, positionOf(peer), lsnAfterRecordStart(checkpoint)) <= 0
       )
     }),
   )

@@ -44,7 +44,7 @@ export async function objectionAfterStop(c: SuccessorSearch, end: ShutdownPositi
   // candidate still has every acknowledged commit.
   if (end === null)
     return isSyncActive(c) ? null : 'no clean shutdown of PostgreSQL was confirmed, so the candidate may lack commits'
-  const lacking = await awaitSuccessor(c, past(end.checkpoint), IN_TRANSIT_MS)
+  const lacking = await awaitSuccessor(c, lsnAfterRecordStart(end.checkpoint), IN_TRANSIT_MS)
   return (
     lacking &&
     `no candidate received the shutdown checkpoint at ${printLsn(end.checkpoint)} (${lacking}); check replication`
@@ -52,17 +52,17 @@ export async function objectionAfterStop(c: SuccessorSearch, end: ShutdownPositi
 }
 
 /** Only another member whose server runs can become the successor. */
-export function runsAnother({ members }: Cycle['view'], self: string): boolean {
+export function isAnotherServerRunning({ members }: Cycle['view'], self: string): boolean {
   return members.some(({ name, data }) => name !== self && data.state === 'running')
 }
 
 /** Whether a successor has received the shutdown checkpoint. The server may stay down or go on archiving, so its own vote does not count. */
 export async function successorHasCheckpoint(c: SuccessorSearch, checkpoint: Lsn): Promise<boolean> {
-  return hasWinner(await successionAt(c, past(checkpoint), 'stopped'))
+  return hasWinner(await successionAt(c, lsnAfterRecordStart(checkpoint), 'stopped'))
 }
 
 /** The least position at which a member has received the record that starts at this LSN. A member whose WAL ends at that start lacks it. */
-export const past = (record: Lsn): Lsn => lsn(record + 1)
+export const lsnAfterRecordStart = (record: Lsn): Lsn => lsn(record + 1)
 
 /** Where the WAL of a stopped primary ends; `null`: nothing shows a clean shutdown. If pg_waldump fails, the control file is used. */
 export async function endOfShutdown(

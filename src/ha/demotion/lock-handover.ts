@@ -12,7 +12,7 @@ import type { Cycle } from '../world.ts'
 import type { DemotionPlan } from './demotion-plan.ts'
 import { objectionAfterStop, successorHasCheckpoint } from './handover.ts'
 
-export type Releaser = SuccessorSearch & OwnMember & Pick<Cycle, 'dcs' | 'mutex'>
+export type LockHandoverScope = SuccessorSearch & OwnMember & Pick<Cycle, 'dcs' | 'mutex'>
 
 /** One demotion while it runs. */
 export interface Demotion {
@@ -20,7 +20,7 @@ export interface Demotion {
   readonly signal: AbortSignal
   /** If true, the lock is released only after the primary's last WAL position was written to the DCS. */
   readonly isLossless: boolean
-  /** A demotion gives the leader key away at most once. Only `release` sets this. */
+  /** A demotion gives the leader key away at most once. Only `publishLsnAndReleaseLock` sets this. */
   isReleased: boolean
 }
 
@@ -28,8 +28,13 @@ export interface Demotion {
  * Releases the lock as soon as the shutdown checkpoint is written, if a successor has received it. The postmaster may go on archiving for long after
  * that, and the failover need not wait for it. Returns whether the lock is released.
  */
-export async function releaseAtCheckpoint(c: Releaser, demotion: Demotion, end: ShutdownPositions): Promise<boolean> {
-  if (!demotion.isReleased && (await successorHasCheckpoint(c, end.checkpoint))) await release(c, demotion, end)
+export async function releaseAtCheckpoint(
+  c: LockHandoverScope,
+  demotion: Demotion,
+  end: ShutdownPositions,
+): Promise<boolean> {
+  if (!demotion.isReleased && (await successorHasCheckpoint(c, end.checkpoint)))
+    await publishLsnAndReleaseLock(c, demotion, end)
   return demotion.isReleased
 }
 
@@ -38,20 +43,24 @@ export async function releaseAtCheckpoint(c: Releaser, demotion: Demotion, end: 
  * @returns why the lock stays
  */
 export async function releaseWithoutLoss(
-  c: Releaser,
+  c: LockHandoverScope,
   demotion: Demotion,
   end: ShutdownPositions | null,
 ): Promise<string | null> {
   const objection = await objectionAfterStop({ ...c, signal: demotion.signal }, end)
   if (objection !== null) return objection
-  await release(c, demotion, end)
+  await publishLsnAndReleaseLock(c, demotion, end)
   return demotion.isReleased ? null : 'the position of the shutdown checkpoint could not be written to the DCS'
 }
 
 /**
  * Writes the last WAL position to the DCS if the plan asks for one, and gives up the lock. A lossless demotion keeps the lock if that write fails.
  */
-export async function release(c: Releaser, demotion: Demotion, end: ShutdownPositions | null): Promise<void> {
+export async function publishLsnAndReleaseLock(
+  c: LockHandoverScope,
+  demotion: Demotion,
+  end: ShutdownPositions | null,
+): Promise<void> {
   const { plan, signal } = demotion
   const lastLsn = end && plan.lastPosition ? end[plan.lastPosition] : null
   const publishAndRelease = async (): Promise<void> => {
@@ -59,7 +68,7 @@ export async function release(c: Releaser, demotion: Demotion, end: ShutdownPosi
     const isPublished = lastLsn === null || (await writeLastLsn({ ...c, signal }, lastLsn))
     if (!isPublished && demotion.isLossless) return
     demotion.isReleased = true
-    c.postgres.becomes('demoted')
+    c.postgres.setRole('demoted')
     await releaseLock(c, signal)
   }
   // A caller that cancels the demotion holds the mutex, so a cancellation must end the wait for the mutex. That caller decides what becomes of

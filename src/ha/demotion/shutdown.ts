@@ -12,19 +12,19 @@ import { primaryStopLimitMs } from '../../cluster/settings/settings.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { aborted, withBudget } from '../../ports/clock.ts'
 import type { ShutdownPositions } from '../../ports/postgres-data.ts'
-import { endOutage, hasPromised, openPromises } from '../lease/failsafe.ts'
+import { endFailsafeOutage, hasGivenFailsafeConsent, openFailsafeConsents } from '../lease/failsafe.ts'
 import { isLeader } from '../lease/lease.ts'
 import { deleteLock, renewLock } from '../lock/lock.ts'
 import { publishMember } from '../member-key.ts'
 import { writeLastLsn } from '../status.ts'
-import { noteFinalStop } from '../sync/readiness.ts'
+import { recordAgentStopping } from '../sync/readiness.ts'
 import { freshCycle, newCycle, type StoreReader } from '../view-loading.ts'
-import { deadlineEvent } from '../waiting.ts'
-import { did, type Ha, holdsLock } from '../world.ts'
-import { type AbsenceScope, awaitRelease } from './absence.ts'
+import { awaitDcsEvent } from '../waiting.ts'
+import { type Ha, holdsLock, journalAction } from '../world.ts'
+import { type AbsenceScope, awaitSyncStandbyRelease } from './absence.ts'
 import { endLongAction } from './demotion.ts'
 import { sayFarewell } from './farewell.ts'
-import { endOfShutdown, runsAnother, stopStallLimitMs, successorHasCheckpoint } from './handover.ts'
+import { endOfShutdown, isAnotherServerRunning, stopStallLimitMs, successorHasCheckpoint } from './handover.ts'
 
 type ShutdownScope = AbsenceScope & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>
 
@@ -50,7 +50,7 @@ export function successorsMayAsk(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boo
 function awaitsSuccessor(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
   const { settings, store } = ha.memory
   const wasLast = store.lockedView !== null && lockOwner(store.lockedView) === ha.name
-  return settings.failsafeMode && wasLast && !hasPromised(ha)
+  return settings.failsafeMode && wasLast && !hasGivenFailsafeConsent(ha)
 }
 
 function isOrSeemsLeader(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
@@ -70,8 +70,8 @@ export async function shutdown(ha: ShutdownScope, signal: AbortSignal): Promise<
   if (memory.bootstrap.joinAborted) return
   const leader = isOrSeemsLeader(ha)
   const staysForSuccessor = leader ? memory.settings.failsafeMode : awaitsSuccessor(ha)
-  if (!leader && postgres.isAlive()) noteFinalStop(memory)
-  await awaitRelease(ha, signal)
+  if (!leader && postgres.isAlive()) recordAgentStopping(memory)
+  await awaitSyncStandbyRelease(ha, signal)
   // Even if no server runs, the agent must disable the watchdog, release the lock and publish its last member key.
   await stopServer(ha, leader, signal)
   if (staysForSuccessor) await waitForSuccessor(ha, signal)
@@ -85,8 +85,8 @@ function waitForSuccessor(ha: Pick<Ha, 'clock' | 'dcs' | 'name'>, signal: AbortS
       if (read.kind !== 'done') return
       const view = read.value
       if (isLocked(view) && lockOwner(view) !== ha.name) return
-      if (!runsAnother(view, ha.name)) return
-      await deadlineEvent(ha, POLL_MS, budget.signal, ['leader'])
+      if (!isAnotherServerRunning(view, ha.name)) return
+      await awaitDcsEvent(ha, POLL_MS, budget.signal, ['leader'])
     }
   })
 }
@@ -117,7 +117,7 @@ async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSigna
     return renewing
   }
   // A primary in failsafe mode that has just read the free lock no longer counts as the leader, but the promises to it still hold.
-  const hasFailsafeConsent = openPromises(ha) !== null
+  const hasFailsafeConsent = openFailsafeConsents(ha) !== null
   // The farewell (farewell.ts) runs concurrently with the release of the lock, so that neither a silent DCS nor a
   // silent member delays the other.
   let farewell: Promise<void> | undefined
@@ -125,7 +125,7 @@ async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSigna
     if (released) return true
     // The archiver may keep the postmaster running for a long time. The role `demoted` tells the other members that the server takes no more
     // writes.
-    postgres.becomes('demoted')
+    postgres.setRole('demoted')
     farewell ??= sayFarewell(ha, checkpoint, signal)
     if (!leader) return true
     await endRenewals()
@@ -155,8 +155,8 @@ async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSigna
     signal,
   )
   await endRenewals()
-  postgres.becomes(role)
-  did(ha, 'stop PostgreSQL for shutdown', { outcome: stopped, releasedEarly: released })
+  postgres.setRole(role)
+  journalAction(ha, 'stop PostgreSQL for shutdown', { outcome: stopped, releasedEarly: released })
   if (stopped !== 'stopped') {
     log.error(
       `PostgreSQL did not stop and may still take writes, so no leader key is released.${fence.isRunning ? ' Fencing stays armed.' : ''}`,
@@ -168,6 +168,6 @@ async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSigna
     if (positions) farewell ??= sayFarewell(ha, positions.checkpoint, signal)
     if (leader) await deleteLock(ha, signal, positions?.previous ?? null)
   }
-  endOutage(ha)
+  endFailsafeOutage(ha)
   await Promise.all([publishMember(ha, signal), farewell])
 }

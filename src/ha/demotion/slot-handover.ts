@@ -9,7 +9,7 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import { judgeSlots } from '../leadership/rules/slot-rules.ts'
 import { currentSlotRecords } from '../status.ts'
 import { freshCycle, type StoreReader } from '../view-loading.ts'
-import { type Cycle, inStore } from '../world.ts'
+import { type Cycle, withDcsBudget } from '../world.ts'
 
 /**
  * How long a switchover waits for a candidate to verify its copy of a logical slot. That takes one standby feedback message, which is sent
@@ -56,7 +56,7 @@ async function reassign(
 ): Promise<SlotHandover> {
   c.log.info(`switchover: choosing ${candidate}, which has the logical slots`)
   const named = { ...request, candidate, scheduledAt: null }
-  const outcome = await inStore(c, (budget) => c.dcs.writeFailover(named, request.version, budget))
+  const outcome = await withDcsBudget(c, (budget) => c.dcs.writeFailover(named, request.version, budget))
   return outcome.kind === 'done'
     ? { kind: 'reassigned' }
     : { kind: 'refused', because: `the candidate ${candidate} could not be written to the DCS: ${outcome.reason}` }

@@ -13,9 +13,9 @@ import type { StopRequest } from '../../ports/postgres.ts'
 import { repeatCheckpoint } from '../../ports/repeat-checkpoint.ts'
 import type { HoldReport } from '../../ports/routers.ts'
 import { isLeader } from '../lease/lease.ts'
-import { deadlineEvent } from '../waiting.ts'
-import { did, type Ha } from '../world.ts'
-import { runsAnother } from './handover.ts'
+import { awaitDcsEvent } from '../waiting.ts'
+import { type Ha, journalAction } from '../world.ts'
+import { isAnotherServerRunning } from './handover.ts'
 
 type HoldScope = Pick<Ha, 'memory' | 'journal' | 'log' | 'postgres' | 'routers' | 'coordinator'>
 type LockWatcher = Pick<Ha, 'name' | 'memory' | 'clock' | 'dcs' | 'log'>
@@ -57,7 +57,7 @@ export async function letClientsWaitForShutdown(
   const { memory, postgres, sql, routers, coordinator, clock } = ha
   // Without a successor the clients of a pooler would wait for nothing. A Citus worker without a successor is often back within ttl, and until
   // then the coordinator could only fail its queries.
-  const asksRouters = routers.present.length > 0 && runsAnother(memory.store.view ?? EMPTY_VIEW, ha.name)
+  const asksRouters = routers.present.length > 0 && isAnotherServerRunning(memory.store.view ?? EMPTY_VIEW, ha.name)
   if (!asksRouters && !coordinator.isThere) return
   if (memory.settings.paused || !isLeader(ha) || postgres.role !== 'primary') return
   if (!isLockInForce(ha)) return
@@ -113,7 +113,7 @@ async function endWhenLockIsLost(ha: LockWatcher, ending: AbortController): Prom
       ending.abort()
       return
     }
-    await deadlineEvent(ha, DCS_POLL_MS, signal, ['leader'])
+    await awaitDcsEvent(ha, DCS_POLL_MS, signal, ['leader'])
   }
 }
 
@@ -146,6 +146,6 @@ export async function letClientsWait(
   )
   if (unheld.length > 0)
     log.warning(`Clients do not wait at ${unheld.join(', ')}: no answer in time, or it cannot do it`)
-  did(ha, 'let clients wait', { because, routers: report.routers, held, open, tookMs: Math.round(tookMs) })
+  journalAction(ha, 'let clients wait', { because, routers: report.routers, held, open, tookMs: Math.round(tookMs) })
   return report
 }

@@ -2,7 +2,7 @@
  * When the primary crashes, the promotion of a synchronous standby can end the outage sooner than crash recovery. But the crashed member must then be
  * rewound. These pure rules say when the failover is worth that.
  */
-import { pending } from '../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import type { Member } from '../../cluster/keys/member.ts'
 import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
@@ -23,7 +23,7 @@ export function prefersFailover(facts: ClusterFacts & { readonly name: string })
   if (!isSyncActive(facts) || !isSyncLeader(view.sync, name)) return false
   // A pending manual failover may promote an asynchronous member, which would lose commits.
   // A request without a leader is a manual failover. No request at all gives `undefined`, which passes.
-  return pending(view.failover)?.leader !== null
+  return pendingRequest(view.failover)?.leader !== null
 }
 
 /**

@@ -1,11 +1,11 @@
 import { isStarting } from '../../cluster/instance.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { stepDown } from '../demotion/step-down.ts'
-import { noteGivenBack } from '../leadership/facts/free-lock.ts'
+import { recordLockGivenUp } from '../leadership/facts/free-lock.ts'
 import { hasUntriedSuccessor } from '../leadership/succession/successors.ts'
-import { observation } from '../local-server.ts'
+import { observeServer } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { waitOrPassOn } from '../promotion/passing-on.ts'
+import { waitOrHandOverLock } from '../promotion/passing-on.ts'
 import type { Idleness } from '../state/idleness.ts'
 import type { Cycle } from '../world.ts'
 
@@ -21,11 +21,11 @@ export function endIdleness({ memory }: Pick<Cycle, 'memory'>): void {
  * stalled-primary.ts.
  * @returns `null` if the member keeps the lock
  */
-export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
+export async function giveUpIfNeverPromoted(c: Cycle): Promise<CycleResult | null> {
   const { memory, settings, postgres, clock } = c
   const isExempt = settings.paused || settings.standbyCluster !== null || isStarting(postgres.state)
   // A leader that waits for its standbys to catch up keeps the lock: that wait has limits of its own, and a successor would lack WAL.
-  if (isExempt || memory.sync.catchUp !== null || !((await observation(c))?.inRecovery ?? isUnpromoted(c))) {
+  if (isExempt || memory.sync.catchUp !== null || !((await observeServer(c))?.inRecovery ?? isUnpromoted(c))) {
     endIdleness(c)
     return null
   }
@@ -38,10 +38,10 @@ export async function endIdlePrimary(c: Cycle): Promise<CycleResult | null> {
     // server.
     const hasPromoteFailed = memory.promotion.failed && postgres.role === 'replica' && !c.fence.isRunning
     return hasPromoteFailed
-      ? waitOrPassOn(c, 'obstacle', since, "the request to promote PostgreSQL fails, as its agent's log explains")
+      ? waitOrHandOverLock(c, 'obstacle', since, "the request to promote PostgreSQL fails, as its agent's log explains")
       : null
   }
-  noteGivenBack(memory, 'promotion', clock.now())
+  recordLockGivenUp(memory, 'promotion', clock.now())
   await stepDown(c, 'serves no clients')
   return result('stopped-idle-primary')
 }

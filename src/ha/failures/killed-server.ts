@@ -2,7 +2,7 @@ import { isFailoverPossible, type SuccessorSearch } from '../leadership/successi
 import { releaseLock } from '../lock/lock.ts'
 import type { OwnMember } from '../member-key.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { type Facts, leads } from '../situation/situation.ts'
+import { type Facts, isLockConfirmed } from '../situation/situation.ts'
 import type { Cycle } from '../world.ts'
 
 /**
@@ -13,9 +13,9 @@ export async function waitForKilledProcesses(
   c: SuccessorSearch & OwnMember & Pick<Cycle, 'dcs' | 'fence'>,
   facts: Facts,
 ): Promise<CycleResult> {
-  if (leads(facts) && (c.settings.paused || (await isFailoverPossible(c)))) {
+  if (isLockConfirmed(facts) && (c.settings.paused || (await isFailoverPossible(c)))) {
     c.actions.abort()
-    c.postgres.becomes('demoted')
+    c.postgres.setRole('demoted')
     await c.fence.disable()
     await releaseLock(c, c.signal)
   }

@@ -1,7 +1,7 @@
 import { elapsedMs } from '../../cluster/time.ts'
 import { STALL_STEP_DOWN_INTERVAL_MS } from '../demotion/step-down.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { noteLoginRestart } from '../progress/watch.ts'
+import { recordLoginRestart } from '../progress/watch.ts'
 import { beginRestart, type RestartScope } from '../requests/restart.ts'
 import type { Cycle } from '../world.ts'
 
@@ -20,7 +20,7 @@ export function restartForLostMemory(c: RestartScope & Pick<Cycle, 'settings' | 
   // Like failovers after a stall, these restarts are limited to one in 10 minutes.
   if (loginRestartAt !== null && elapsedMs(loginRestartAt, now) < STALL_STEP_DOWN_INTERVAL_MS) return null
   if (beginRestart(c, null).kind !== 'begun') return null
-  noteLoginRestart(memory, now)
+  recordLoginRestart(memory, now)
   log.warning(`Restarting PostgreSQL, which has lost its shared memory: ${stall.detail}`)
   return result('restart-initiated')
 }

@@ -89,7 +89,7 @@ class Primary {
       return { kind: 'done', value: undefined }
     }
     ha.sql.observe = async (signal) => {
-      const answer = this.refusal ?? (await ha.sql.look(signal))
+      const answer = this.refusal ?? (await ha.sql.observeNow(signal))
       if (answer.kind !== 'observed') return answer
       const changes = { walSenders: [STANDBY], activity: { ...CALM, ...this.activity }, ...this.seen }
       return { ...answer, observation: { ...answer.observation, ...changes } }
@@ -277,7 +277,10 @@ for (const [process, leader, seconds] of [
 
 /** A primary that answers no new connection in time, neither its agent's nor those of the other members. */
 function slow(): Primary {
-  const p = Object.assign(new Primary({ primary_start_timeout: 0 }), { connection: HANGS, readings: { isHeld: false } })
+  const p = Object.assign(new Primary({ primary_start_timeout: 0 }), {
+    connection: HANGS,
+    readings: { isBlockedOutsidePoll: false },
+  })
   p.peers.leader = 'failed'
   return p
 }
@@ -285,7 +288,7 @@ function slow(): Primary {
 const EXCUSES: Readonly<Record<string, (p: Primary, second: number) => void>> = {
   'a client commits': (p, second) => (p.activity = { nextXid: `${second}`, clientMark: `${second}` }),
   'it is idle and answers after 10 s': (p, second) => {
-    if (second % 10 === 0 && p.process === 'sleeping' && !p.readings.isHeld)
+    if (second % 10 === 0 && p.process === 'sleeping' && !p.readings.isBlockedOutsidePoll)
       p.readings = { lateAnswerAt: p.scene.ha.clock.now() }
   },
   'its successor is as slow': (p) =>
@@ -302,14 +305,14 @@ for (const [title, each] of Object.entries(EXCUSES)) {
   })
 
   test(`a frozen postmaster or a hung disk fails over after 20 s, even if connections were slow and ${title}`, async () => {
-    const frozen = [{ process: 'stopped' }, { process: 'blocked' }, { readings: { isHeld: true } }]
+    const frozen = [{ process: 'stopped' }, { process: 'blocked' }, { readings: { isBlockedOutsidePoll: true } }]
     for (const p of [...frozen.map((fault) => Object.assign(slow(), fault)), slow().hangDisk()])
       assert.equal(await p.run(60, (second) => each(p, second)), 20)
   })
 }
 
 test('commits do not keep a primary in its role if nothing shows that its postmaster takes connections', async () => {
-  const p = Object.assign(slow(), { readings: { isHeld: null } })
+  const p = Object.assign(slow(), { readings: { isBlockedOutsidePoll: null } })
   assert.equal(await p.run(60, (second) => (p.activity = { nextXid: `${second}`, clientMark: `${second}` })), 20)
 })
 
@@ -547,7 +550,7 @@ test('a standby reports replay_stuck if its replay waits for a relation lock, bu
 test('a cycle that hangs on the disk ends, and the next ones renew the lock and fail over', async () => {
   const p = new Primary().hangDisk()
   const { ha } = p.scene
-  ha.dataDirectory.look = () => HANGS
+  ha.dataDirectory.inspect = () => HANGS
   ha.journal.endCycle = () => {}
   const clock = { ...ha.clock }
   ha.clock.deadline = () => ({ signal: AbortSignal.abort(), done: () => {} })

@@ -18,23 +18,23 @@ import { addressesOf, successorCandidates } from '../leadership/facts/known-memb
 import { isSyncActive } from '../leadership/facts/sync-mode.ts'
 import { judgeSuccession } from '../leadership/succession/succession.ts'
 import { askForSuccession, failoverQuestion, type SuccessorSearch } from '../leadership/succession/successors.ts'
-import { observation, type ServerScope } from '../local-server.ts'
+import { observeServer, type ServerScope } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { QUICK_LOOK_MS, quickStallLimitMs } from '../progress/quick-stall.ts'
 import { type Deadline, firstDeadline, type OpenStall, unconfirmedLimitMs, withRaftLimit } from '../progress/stalls.ts'
 import {
   hasFailingRaftLog,
   isDiskStalled,
-  noteFailoverPlan,
-  noteRunning,
+  recordServerRan,
   STALL_CYCLE_MS,
+  setFailoverPlan,
   watchProgress,
 } from '../progress/watch.ts'
-import { askWitnesses } from '../progress/witness.ts'
+import { askMembersToProbe } from '../progress/witness.ts'
 import type { FailoverPlan } from '../state/progress.ts'
 import { recordFailover } from '../status.ts'
 import { memberNames } from '../sync/names.ts'
-import { insideCycleMs } from '../waiting.ts'
+import { cappedCycleWaitMs } from '../waiting.ts'
 import { type Cycle, considered, decided } from '../world.ts'
 
 const NO_PLAN: FailoverPlan = { at: null, blockedBy: null, sharedAt: null, recordedAt: null }
@@ -69,13 +69,13 @@ export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
   const counted = hasFailingRaftLog(c) ? stalls.map((stall) => ({ ...stall, starvedMs: 0 })) : stalls
   const deadline = firstDeadline(counted, settings, quickStallLimitMs(c))
   if (deadline === null || postgres.role !== 'primary') {
-    noteFailoverPlan(memory, null)
+    setFailoverPlan(memory, null)
     return null
   }
   const { cause, detail, beganAt } = deadline.stall
   const before = memory.progress.plan ?? NO_PLAN
   const { isDue, ...plan } = await planFailover({ ...c, settings }, deadline, before)
-  noteFailoverPlan(memory, plan)
+  setFailoverPlan(memory, plan)
   if (plan.blockedBy !== null && plan.blockedBy !== before.blockedBy) {
     log.warning(`The stalled primary keeps the leader lock: ${BLOCKER_TEXTS[plan.blockedBy]}`)
     decided(c, 'keep stalled primary', { cause, blockedBy: plan.blockedBy })
@@ -84,7 +84,7 @@ export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
   if (plan.blockedBy === null) alarm.set(later(clock.now(), STALL_CYCLE_MS))
   if (!isDue || hasJustRecovered(c, deadline.stall)) return null
   const recordedAt = Math.floor(clock.wallMs() / 1000)
-  noteFailoverPlan(memory, { ...plan, recordedAt })
+  setFailoverPlan(memory, { ...plan, recordedAt })
   if (!c.storeFailed && !(await recordFailover(c, { stallFailoverAt: recordedAt }))) {
     // The record only limits how often stalls fail over. From the second attempt on it is enough that the candidates can use the DCS.
     if (before.recordedAt === null) return null
@@ -147,12 +147,12 @@ async function planFailover(
  */
 async function awaitStreamingSuccessor(c: Planner): Promise<boolean> {
   const [successors, nameOf] = [successorCandidates(failoverQuestion(c)).map(({ name }) => name), memberNames(c)]
-  const polling = { everyMs: STREAM_POLL_MS, limitMs: insideCycleMs(c, STALL_CYCLE_MS), signal: c.signal }
+  const polling = { everyMs: STREAM_POLL_MS, limitMs: cappedCycleWaitMs(c, STALL_CYCLE_MS), signal: c.signal }
   const found = await pollUntil(c.clock, polling, async () => {
     c.sql.forgetObservation()
-    const seen = await observation(c)
+    const seen = await observeServer(c)
     if (!seen) return isDown(c) && 'down'
-    noteRunning(c.memory, c.clock.now())
+    recordServerRan(c.memory, c.clock.now())
     return seen.walSenders.some((one) => one.state === 'streaming' && successors.includes(nameOf(one.applicationName)))
   })
   if (found === null) c.alarm.set(c.clock.now())
@@ -197,8 +197,8 @@ async function judgeCandidates(
   const members = addressesOf(successorCandidates(question))
   const [peerStatuses, tests, dcs] = await Promise.all([
     askForSuccession(c, question, { hearsAllCandidates: true }),
-    askWitnesses(c, members, 'candidate'),
-    c.storeFailed ? askWitnesses(c, members, 'dcs') : null,
+    askMembersToProbe(c, members, 'candidate'),
+    c.storeFailed ? askMembersToProbe(c, members, 'dcs') : null,
   ])
   // If the DCS is down for all, no member can be elected, and a stopped primary could not even serve again when its stall ends.
   const statuses = peerStatuses.filter(

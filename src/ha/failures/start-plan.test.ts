@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allowanceFor, type SlowStartFacts } from './start-plan.ts'
+import { type SlowStartFacts, startTimeLeft } from './start-plan.ts'
 
 test('primary_start_timeout limits a start and a crash recovery, but a restart that was requested with a timeout is limited by that timeout', () => {
   const usual: SlowStartFacts = {
@@ -20,5 +20,5 @@ test('primary_start_timeout limits a start and a crash recovery, but a restart t
     [{ action: 'restart', grantedMs: 50 }, Infinity, false],
   ]
   for (const [facts, leftMs, mayBeCutShort] of cases)
-    assert.deepEqual(allowanceFor({ ...usual, ...facts }), { leftMs, mayBeCutShort }, JSON.stringify(facts))
+    assert.deepEqual(startTimeLeft({ ...usual, ...facts }), { leftMs, mayBeCutShort }, JSON.stringify(facts))
 })

@@ -15,13 +15,19 @@ export interface SlowStartFacts {
   readonly grantedMs: number | null
 }
 
-export interface Allowance {
+export interface StartTimeLeft {
   readonly leftMs: number
   /** Fast failover may end the wait earlier. */
   readonly mayBeCutShort: boolean
 }
 
-export function allowanceFor({ action, state, waitedMs, primaryStartTimeoutMs, grantedMs }: SlowStartFacts): Allowance {
+export function startTimeLeft({
+  action,
+  state,
+  waitedMs,
+  primaryStartTimeoutMs,
+  grantedMs,
+}: SlowStartFacts): StartTimeLeft {
   // The DBA expects no failover within the time limit that was given for a requested restart.
   if (action === null && grantedMs !== null) return { leftMs: grantedMs - waitedMs, mayBeCutShort: false }
   const isInPlace = action === 'start-primary'

@@ -13,7 +13,7 @@ import { handleRequestAsLeader, interruptForFailover } from '../requests/failove
 import type { StoreReader } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { failOverIfFaster } from './crash-failover.ts'
-import { allowanceFor } from './start-plan.ts'
+import { startTimeLeft } from './start-plan.ts'
 
 /**
  * Keeps the lock while the server starts, or fails over.
@@ -23,7 +23,7 @@ export async function waitOrFailOver(c: Cycle, { action }: { readonly action?: L
   const { postgres, clock } = c
   // The action may have ended during this cycle.
   const since = action ? c.actions.since : postgres.stateSince
-  const { leftMs, mayBeCutShort } = allowanceFor({
+  const { leftMs, mayBeCutShort } = startTimeLeft({
     action: action?.kind ?? null,
     state: postgres.state,
     waitedMs: since === null ? 0 : elapsedMs(since, clock.now()),
@@ -52,7 +52,7 @@ export async function resignAfterFailedStart(
   const { postgres, signal } = c
   await c.fence.disable()
   if (postgres.role === 'primary' || postgres.role === 'standby_leader') {
-    postgres.becomes('demoted')
+    postgres.setRole('demoted')
     c.callbacks.fire('on_role_change', 'demoted')
   }
   // The end of the stopped server's WAL is published with the release of the lock. Otherwise a restart that fails, on a bad setting for example,

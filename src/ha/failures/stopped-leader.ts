@@ -16,7 +16,7 @@ import { isFailoverPossible, type SuccessorSearch } from '../leadership/successi
 import { stepAside } from '../lock/lock.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { noteStartOrdered, permissionToLaunch } from '../recovery/start.ts'
+import { permissionToLaunch, recordStartRequested } from '../recovery/start.ts'
 import { checkWalBeforeStart, type WalCheckScope } from '../recovery/wal-check.ts'
 import type { Cycle } from '../world.ts'
 
@@ -24,7 +24,7 @@ import type { Cycle } from '../world.ts'
  * Fails over at once if `primary_start_timeout` is 0, or if the server exited during its promotion. Such a server, on a full disk for example,
  * would exit during the next promotion too.
  */
-export async function yieldToSuccessor(c: Cycle): Promise<CycleResult | null> {
+export async function failOverAtOnce(c: Cycle): Promise<CycleResult | null> {
   const isStartTimeoutZero = c.settings.primaryStartTimeoutMs === 0
   if (!(isStartTimeoutZero || c.memory.promotion.failed) || !(await isFailoverPossible(c))) return null
   await c.fence.disable()
@@ -33,7 +33,7 @@ export async function yieldToSuccessor(c: Cycle): Promise<CycleResult | null> {
 }
 
 /** Waits for disk space after a promotion has failed on a full disk. Each attempt uses up a timeline ID, so it is repeated only once in `ttl`. */
-export async function awaitRoom(
+export async function awaitDiskSpace(
   c: Pick<Cycle, 'memory' | 'postgres' | 'clock' | 'fence'>,
 ): Promise<CycleResult | null> {
   const { promotion, report, settings } = c.memory
@@ -52,7 +52,7 @@ type InPlaceScope = WalCheckScope &
 export async function startInPlace(c: InPlaceScope): Promise<CycleResult | null> {
   const timeoutMs = c.settings.primaryStartTimeoutMs
   if (timeoutMs === 0 || !(await isLastPrimary(c))) return null
-  noteStartOrdered(c.memory)
+  recordStartRequested(c.memory)
   return beginOrBusy(c, longAction('start-primary'), result('start-in-place'), async (signal) => {
     const { mayRecover, wal } = await checkWalBeforeStart(c, 'in place', signal)
     if (!mayRecover || (await startReadOnlyIfAhead(c, wal, timeoutMs, signal))) return

@@ -7,9 +7,9 @@
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import { stepDown } from '../demotion/step-down.ts'
 import { allMembersConsent, forgetFailsafe, isFailsafeActive } from '../lease/failsafe.ts'
-import { learnTimeline, observation, type ServerScope } from '../local-server.ts'
+import { learnTimeline, observeServer, type ServerScope } from '../local-server.ts'
 import { renewWithinLease } from '../lock/remaining-lease.ts'
-import { tellProblems } from '../member-key.ts'
+import { journalProblemChanges } from '../member-key.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { testDiskDuringOutage } from '../progress/watch.ts'
 import { syncSlotsWithoutStore } from '../retention/slots.ts'
@@ -29,7 +29,7 @@ export function reportOutage(
     c.log.error('Error communicating with DCS')
     // The problems are normally journaled with the member key, which is not written now. One of them may be the cause, such as a full
     // disk under the Raft log.
-    tellProblems(c)
+    journalProblemChanges(c)
     void testDiskDuringOutage(c)
   }
   return result('store-inaccessible')
@@ -41,7 +41,7 @@ export function reportOutage(
  */
 export async function awaitDcs(c: Waiter): Promise<CycleResult> {
   if (!c.settings.paused && !c.signal.aborted) {
-    const seen = await observation(c)
+    const seen = await observeServer(c)
     if (seen?.inRecovery) await learnTimeline(c, seen, c.signal)
     await syncSlotsWithoutStore(c)
   }

@@ -10,7 +10,7 @@ import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { peerTiming } from './timing.ts'
 
 /** Records a time span in which too few voters were heard, for the statistics that show which timeout is safe. */
-export type NoteSilence = (from: Instant, to: Instant) => void
+export type SilenceRecorder = (from: Instant, to: Instant) => void
 
 export interface SentHeartbeat {
   readonly sentAt: Instant
@@ -26,17 +26,17 @@ export class Acknowledgements {
   readonly needed: number
   /** By voter: the newest heartbeat that it acknowledged. */
   readonly #heard: Map<string, SentHeartbeat>
-  readonly #noteSilence: NoteSilence
+  readonly #noteSilence: SilenceRecorder
   #heardByEnough: SentHeartbeat
 
-  constructor(voters: readonly Voter[], start: SentHeartbeat, noteSilence: NoteSilence) {
+  constructor(voters: readonly Voter[], start: SentHeartbeat, noteSilence: SilenceRecorder) {
     this.needed = leaseQuorums(voters.length).acknowledgements
     this.#heard = new Map(voters.map(({ name }) => [name, start]))
     this.#heardByEnough = start
     this.#noteSilence = noteSilence
   }
 
-  get heardByEnough(): SentHeartbeat {
+  get quorumHeartbeat(): SentHeartbeat {
     return this.#heardByEnough
   }
 
@@ -45,7 +45,7 @@ export class Acknowledgements {
    * acknowledged until enough have acknowledged a later one. One silent voter does not lengthen that gap if the others are enough.
    * @returns the end of the lease that enough voters have granted; `null`: they have heard nothing new
    */
-  note(voter: string, heartbeat: SentHeartbeat, now: Instant): Instant | null {
+  record(voter: string, heartbeat: SentHeartbeat, now: Instant): Instant | null {
     if (heartbeat.sentAt > (this.#heard.get(voter) ?? heartbeat).sentAt) this.#heard.set(voter, heartbeat)
     if (heartbeat.sentAt <= this.#heardByEnough.sentAt) return null
     const enough = [...this.#heard.values()].sort((a, b) => b.sentAt - a.sentAt).slice(0, this.needed)

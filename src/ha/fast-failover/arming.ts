@@ -40,7 +40,7 @@ export function armingObstacle(facts: ArmingFacts): string | null {
 }
 
 /** Names a member whose release may not support a timeout below 1 s; `null`: all support it. */
-export function releaseObstacle(others: readonly Member[]): string | null {
+export function subsecondTimeoutObstacle(others: readonly Member[]): string | null {
   const older = others.find(
     ({ data: { raw } }) => !isObject(raw['fast_failover']) || raw['fast_failover']['heartbeat_timeout'] !== true,
   )

@@ -16,7 +16,7 @@ export interface PeerLeasePorts {
    */
   readonly echoes: EchoSessions
   /** How many milliseconds the guard takes to suspend a server on this host, or why that is unknown. */
-  readonly timeGuard: () => Promise<number | string>
+  readonly measureGuardMs: () => Promise<number | string>
   readonly send: SendPeerLease
   /** Makes a ticket, the ID by which a voter recognizes one peer lease. It is unique even across restarts of the agent. */
   readonly newTicket: () => string
@@ -25,7 +25,7 @@ export interface PeerLeasePorts {
   /** Whether the DCS can be restored from a snapshot while this agent runs. */
   readonly isDcsRestorable: boolean
   /** Passes the leadership of the built-in Raft to another host, so that the loss of this one needs no Raft election. */
-  readonly handOnRaft?: () => Promise<void>
+  readonly transferRaftLeadership?: () => Promise<void>
   readonly raftGroup?: () => RaftGroup | null
   /** Returns at once what is known of the servers of an external DCS, and refreshes that in the background. `null`: they are unknown. */
   readonly storeServers?: () => readonly StoreServer[] | null

@@ -52,7 +52,7 @@ export class EchoWatch {
    * Records a heartbeat of the primary's agent, and starts the polling if it does not run.
    * @returns whether the voter sees the session, which permits the guard's echoes
    */
-  noteHeartbeat({ enrolledMs }: Vote, graceMs: number): boolean {
+  onHeartbeat({ enrolledMs }: Vote, graceMs: number): boolean {
     const { clock, log } = this.#c
     this.#lastHeartbeatAt = clock.now()
     const isWatching = this.#state === 'seen'
@@ -98,7 +98,7 @@ export class EchoWatch {
   async #look(): Promise<void> {
     const { clock, signal, echoes } = this.#c
     this.#triedAt = clock.now()
-    const look = await echoes.look(this.session, signal)
+    const look = await echoes.inspect(this.session, signal)
     if (this.#state === 'gone') return
     this.#state = look.kind
     if (look.kind === 'gone') this.close()

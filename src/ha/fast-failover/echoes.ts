@@ -55,7 +55,7 @@ export class VoterEcho {
   }
 
   /** Opens, replaces or closes the session, as the setting and the voter's state require. */
-  async tend(member: Member | undefined): Promise<void> {
+  async maintainSession(member: Member | undefined): Promise<void> {
     const { clock, memory, echoes } = this.#c
     const graceMs = memory.settings.agentGraceMs
     if (this.#isOpening) return
@@ -78,7 +78,7 @@ export class VoterEcho {
    * the session is closed.
    * @param announced the `announcement` in the heartbeat that was answered
    */
-  noteAnswer(announced: Heartbeat['echo'], { sentAt, timeoutMs }: SentHeartbeat, answer: PeerLeaseAnswer): void {
+  handleAnswer(announced: Heartbeat['echo'], { sentAt, timeoutMs }: SentHeartbeat, answer: PeerLeaseAnswer): void {
     const echo = this.#echo
     if (!echo || echo.session.name !== announced?.name) return
     if (answer.kind !== 'granted' || sentAt < this.#lastAnsweredSentAt) return

@@ -10,11 +10,11 @@ import { elapsedMs } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
 import type { PeerLeaseContext } from './context.ts'
-import type { Evidence } from './evidence.ts'
+import type { TimeoutEvidence } from './evidence.ts'
 import { peerTiming, ROUND_TRIP_SHARE, timeoutAdvice } from './timing.ts'
 
 type Enrolling = Pick<PeerLeaseContext, 'name' | 'clock' | 'signal' | 'send'> & {
-  readonly evidence: Pick<Evidence, 'noteRoundTrip' | 'wasSlow'>
+  readonly evidence: Pick<TimeoutEvidence, 'recordRoundTrip' | 'hadSlowRoundTrip'>
 }
 
 export interface Candidate {
@@ -106,11 +106,11 @@ async function enrollOne(
   const tookMs = elapsedMs(sentAt, c.clock.now())
   if (tookMs > roundTripMs) {
     // A slow enrollment is repeated once, because the first request may have had to open a TLS connection, which heartbeats then reuse.
-    if (!isRepeated && !c.evidence.wasSlow(name, sentAt)) return enrollOne(c, { name, url }, timeoutMs, true)
+    if (!isRepeated && !c.evidence.hadSlowRoundTrip(name, sentAt)) return enrollOne(c, { name, url }, timeoutMs, true)
     if (tookMs - (c.clock.starvedMs?.(sentAt) ?? 0) <= roundTripMs)
       return `${name}: its answer was read too late, because the agent of ${c.name} was starved of CPU or memory`
     // The time is rounded because the text goes into the member key, and each change of it is a DCS write.
-    const shownMs = Math.ceil(c.evidence.noteRoundTrip(name, sentAt, c.clock.now()) / 10) * 10
+    const shownMs = Math.ceil(c.evidence.recordRoundTrip(name, sentAt, c.clock.now()) / 10) * 10
     const limit = `the ${roundTripMs} ms that fast_failover_timeout ${referenceTimeoutMs / 1000} allows`
     return `${name}: the round trip exceeds ${limit}; it takes up to ${shownMs} ms, and ${timeoutAdvice(shownMs * ROUND_TRIP_SHARE)}`
   }

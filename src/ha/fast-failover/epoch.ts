@@ -12,8 +12,8 @@ import { type LeaseTerms, leaseQuorums, type NonVoter, type Voter } from '../../
 import type { Version } from '../../cluster/keys/stored.ts'
 import { later } from '../../cluster/time.ts'
 import { budgetOf, withBudget } from '../../ports/clock.ts'
-import { inStore } from '../world.ts'
-import { Acknowledgements, type NoteSilence } from './acknowledgements.ts'
+import { withDcsBudget } from '../world.ts'
+import { Acknowledgements, type SilenceRecorder } from './acknowledgements.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
 import { VoterEcho } from './echoes.ts'
 import { isWitness, nonVotersAmong } from './enrollment.ts'
@@ -39,7 +39,7 @@ export class Epoch {
   readonly isInherited: boolean
   readonly #c: Scope
   readonly #ended: Wakeup
-  readonly #recordSilence: NoteSilence
+  readonly #recordSilence: SilenceRecorder
   /** The heartbeats that each voter has acknowledged. `needed` is how many voters it takes to renew the lease. */
   #heard: Acknowledgements
   /**
@@ -63,7 +63,7 @@ export class Epoch {
     scope: Scope,
     { voters, nonVoters, timeoutMs }: LeaseTerms,
     lock: Version | null,
-    noteSilence: NoteSilence,
+    noteSilence: SilenceRecorder,
   ) {
     this.#c = scope
     this.voters = voters
@@ -80,11 +80,11 @@ export class Epoch {
 
   /** The timeout in force. It changes only when enough voters have acknowledged a heartbeat with another timeout, as the lease does. */
   get timeoutMs(): number {
-    return this.#heard.heardByEnough.timeoutMs
+    return this.#heard.quorumHeartbeat.timeoutMs
   }
 
   /** The timeout that the newest heartbeat has named. It differs from `timeoutMs` until enough voters have acknowledged the change. */
-  get namedMs(): number {
+  get announcedTimeoutMs(): number {
     return this.#announcedMs
   }
 
@@ -100,23 +100,23 @@ export class Epoch {
    * Updates the list of members. Call this only while the lease holds: afterwards the DCS may have been restored from a snapshot, and may not
    * list this primary's successor.
    */
-  noteMembers(others: readonly Member[]): void {
+  updateMembers(others: readonly Member[]): void {
     if (others === this.#others) return
     this.#others = others
     const members = nonVotersAmong(others, this.voters)
     if (JSON.stringify(members) === JSON.stringify(this.#nonVoters)) return
     this.#nonVoters = members
-    this.#c.guard.keep(this.terms)
+    this.#c.guard.saveTerms(this.terms)
   }
 
   /**
    * Keeps the guard's sessions on the voters open. The logins begin only after the second heartbeat, so that they do not compete with the standbys
    * that connect to a new primary.
    */
-  tendEchoes(others: readonly Member[]): void {
+  keepEchoSessionsOpen(others: readonly Member[]): void {
     if (this.#sequence < 2) return
     for (const [i, voter] of this.voters.entries())
-      void this.#echoes[i]?.tend(others.find(({ name }) => name === voter.name))
+      void this.#echoes[i]?.maintainSession(others.find(({ name }) => name === voter.name))
   }
 
   /** Whether enough voters have an echo session for the guard to renew the lease by itself. */
@@ -195,10 +195,10 @@ export class Epoch {
       const optional = { ...shorter, ...(echo && { echo }) }
       void send(url, { kind: 'heartbeat', ticket, sequence, lock, voters, consents, ...optional }, budget).then(
         (answer) => {
-          const leaseEnd = answer.kind === 'granted' ? this.#heard.note(name, sent, clock.now()) : null
+          const leaseEnd = answer.kind === 'granted' ? this.#heard.record(name, sent, clock.now()) : null
           if (this.#end !== null) return
           if (leaseEnd !== null) guard.extend(leaseEnd)
-          this.#echoes[i]?.noteAnswer(echo, sent, answer)
+          this.#echoes[i]?.handleAnswer(echo, sent, answer)
         },
       )
     }
@@ -247,7 +247,7 @@ export class Epoch {
     // A silence of the voters is normally measured when they acknowledge the next heartbeat. No heartbeat is sent during a disarm, so the silence is
     // measured up to their releases instead. A release never extends the lease.
     if (this.#isReleased && !wasReleased && this.#sequence > 0)
-      this.#recordSilence(this.#heard.heardByEnough.sentAt, clock.now())
+      this.#recordSilence(this.#heard.quorumHeartbeat.sentAt, clock.now())
     if (this.#isReleased) this.#finish('disarmed')
   }
 
@@ -257,11 +257,11 @@ export class Epoch {
     // with the built-in Raft when the voters are silent, because Raft runs on their hosts. So Raft must answer a read before the rewrite is sent.
     // With an external DCS that read is skipped, because little time is left before the guard suspends the server.
     const mayLoseAnswer = !isDcsRestorable && !this.isInherited && this.isUnheard
-    const ping = mayLoseAnswer ? await inStore(this.#c, (budget) => lock.ping(budget)) : null
+    const ping = mayLoseAnswer ? await withDcsBudget(this.#c, (budget) => lock.ping(budget)) : null
     if (this.#end !== null) return
     const outcome =
       ping === null || ping.kind === 'done'
-        ? await inStore(this.#c, (budget) => lock.rewriteLock(this.#lockVersion, budget))
+        ? await withDcsBudget(this.#c, (budget) => lock.rewriteLock(this.#lockVersion, budget))
         : ({ kind: 'unknown', reason: ping.reason } as const)
     if (this.#end !== null) return
     if (outcome.kind === 'done') this.#finish('disarmed')

@@ -5,7 +5,7 @@
  */
 import { type SilenceSummary, Silences, smallestSafeTimeoutMs } from '../../cluster/silences.ts'
 import { type Instant, LONG_AGO } from '../../cluster/time.ts'
-import type { NoteSilence } from './acknowledgements.ts'
+import type { SilenceRecorder } from './acknowledgements.ts'
 import { GUARD_SHARE, peerTiming, timeoutAdvice } from './timing.ts'
 
 /** Silences are reported for this long. The record is the leader's own, so a silence that caused a failover shows only in `matriarchctl why`. */
@@ -21,7 +21,7 @@ const TRIAL_MS = 5000
  * that suspends PostgreSQL when the lease ends) needs at most 1/`GUARD_SHARE` of the timeout. Packet loss or a busy
  * host can rule it out later, and the primary then returns to the default.
  */
-export class Evidence {
+export class TimeoutEvidence {
   #intervalMs = 0
   #since: Instant = LONG_AGO
   #silencesOfDay = new Silences()
@@ -31,7 +31,7 @@ export class Evidence {
   guard: number | string = 'it has not run yet'
 
   /** Sets the heartbeat interval. Each measured gap between acknowledgements includes that interval, so a change discards the measurements. */
-  measureAt(intervalMs: number, now: Instant): void {
+  setHeartbeatInterval(intervalMs: number, now: Instant): void {
     if (intervalMs === this.#intervalMs) return
     this.#intervalMs = intervalMs
     this.#since = now
@@ -39,19 +39,19 @@ export class Evidence {
     this.#recentSilences = new Silences(RECENT_MINUTES * 60_000)
   }
 
-  readonly noteSilence: NoteSilence = (from, to) => {
-    if (from >= this.#since) for (const record of [this.#silencesOfDay, this.#recentSilences]) record.note(from, to)
+  readonly noteSilence: SilenceRecorder = (from, to) => {
+    if (from >= this.#since) for (const record of [this.#silencesOfDay, this.#recentSilences]) record.record(from, to)
   }
 
   /** @returns the voter's longest recent round trip. The timeout recommended to the user is based on it, because round trips vary. */
-  noteRoundTrip(voter: string, from: Instant, to: Instant): number {
+  recordRoundTrip(voter: string, from: Instant, to: Instant): number {
     const record = this.#roundTrips.get(voter) ?? new Silences(RECENT_MINUTES * 60_000)
     this.#roundTrips.set(voter, record)
-    record.note(from, to)
+    record.record(from, to)
     return record.summary(to).longest[0]?.ms ?? 0
   }
 
-  wasSlow(voter: string, now: Instant): boolean {
+  hadSlowRoundTrip(voter: string, now: Instant): boolean {
     return (this.#roundTrips.get(voter)?.summary(now).longest.length ?? 0) > 0
   }
 
@@ -61,13 +61,13 @@ export class Evidence {
 
   /**
    * Returns why the primary must not change to this short timeout, or keep it; `null`: it may.
-   * @param epoch the current peer lease. `namedMs` is the timeout that its heartbeats announce, and `silentFor` lists
+   * @param epoch the current peer lease. `announcedTimeoutMs` is the timeout that its heartbeats announce, and `silentFor` lists
    * the voters that have not answered for that long.
    * @param armedMs for how long the primary has held that lease
    */
   obstacle(
     timeoutMs: number,
-    epoch: { readonly namedMs: number; silentFor(ms: number): readonly string[] },
+    epoch: { readonly announcedTimeoutMs: number; silentFor(ms: number): readonly string[] },
     armedMs: number,
     now: Instant,
   ): string | null {
@@ -86,7 +86,7 @@ export class Evidence {
       const neededMs = Math.max(smallestSafeTimeoutMs(silence) ?? Number.POSITIVE_INFINITY, guardMs * GUARD_SHARE)
       return `${findings.join(', and ')}; ${timeoutAdvice(neededMs)}`
     }
-    const isChanging = epoch.namedMs !== timeoutMs
+    const isChanging = epoch.announcedTimeoutMs !== timeoutMs
     if (isChanging && armedMs < TRIAL_MS)
       return `the silences between heartbeats are being measured, for ${TRIAL_MS / 1000} s`
     if (isChanging && epoch.silentFor(intervalMs + roundTripMs).length > 0)

@@ -53,7 +53,7 @@ export class FastFailover implements FastFailoverHooks {
 
   /** Call this before the agent first connects to PostgreSQL, which may be suspended. */
   start(): Promise<void> {
-    return this.#primary.inherit()
+    return this.#primary.adoptEarlierLease()
   }
 
   beforeCycle(): Promise<void> {
@@ -68,7 +68,7 @@ export class FastFailover implements FastFailoverHooks {
     const isOn = this.#c.memory.settings.peerLeaseMs !== null
     this.#silences = isOn && isLeader(this.#c) ? silenceReport(this.#primary.silences) : null
     if (!isOn) return
-    this.#primary.notice()
+    this.#primary.afterCycle()
     const { role, state, stateSince } = this.#c.postgres
     if (state === 'starting' && stateSince !== this.#stateSince) this.#suspectCrash()
     this.#stateSince = stateSince
@@ -101,7 +101,7 @@ export class FastFailover implements FastFailoverHooks {
   }
 
   awaitedBeforeResuming(): string | null {
-    return this.#primary.awaited
+    return this.#primary.awaitedMembers
   }
 
   revokedLeader(): string | null {
@@ -186,8 +186,8 @@ export class FastFailover implements FastFailoverHooks {
    * peer lease guards, but not for starting or promoting a server.
    */
   async #confirmRenewal(budget: Budget): Promise<StoreOutcome> {
-    const { lapse } = this.#primary
-    const isAwaiting = (): boolean => this.#primary.awaited !== null
+    const { guardFailure: lapse } = this.#primary
+    const isAwaiting = (): boolean => this.#primary.awaitedMembers !== null
     // While the server waits for the members' answers it stays suspended, and the situation `suspended` keeps the cycle away from it.
     if (isAwaiting()) return DONE
     if (lapse !== null && !(await this.#primary.disarm(lapse, budget.deadline)))

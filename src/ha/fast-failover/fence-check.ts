@@ -101,7 +101,7 @@ export class FenceCheck {
    * out.
    */
   async #checkForNewWal(): Promise<void> {
-    const look = await this.#c.sql.look(this.#c.signal)
+    const look = await this.#c.sql.observeNow(this.#c.signal)
     if (look.kind !== 'observed' || !streamsFrom(look.observation, this.primary)) return
     const sent = look.observation.walReceiver?.latestEndLsn ?? null
     if (sent !== null && sent > (this.#lastSentLsn ?? sent)) this.#hasShownLifeSinceProbe = true

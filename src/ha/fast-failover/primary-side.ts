@@ -21,8 +21,8 @@ import {
 import type { SilenceSummary } from '../../cluster/silences.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { forgetLease, isLeader } from '../lease/lease.ts'
-import { inStore, saw } from '../world.ts'
-import { armingObstacle, releaseObstacle } from './arming.ts'
+import { journalSeen, withDcsBudget } from '../world.ts'
+import { armingObstacle, subsecondTimeoutObstacle } from './arming.ts'
 import { type PeerLeaseContext, Wakeup, wakeToPublish } from './context.ts'
 import {
   type Candidate,
@@ -36,10 +36,10 @@ import {
   withoutFormerLeader,
 } from './enrollment.ts'
 import { Epoch } from './epoch.ts'
-import { Evidence } from './evidence.ts'
+import { TimeoutEvidence } from './evidence.ts'
 import { askReplicas, whyFailoverCannotHelp } from './prospect.ts'
 import { mayHaveSuccessor } from './successor.ts'
-import { enrolledTimeoutMs, peerTiming, REPLACEMENT_MS } from './timing.ts'
+import { AGENT_RESTART_MS, enrolledTimeoutMs, peerTiming } from './timing.ts'
 
 /** The pause between two attempts to arm, or to add a voter. */
 const RETRY_MS = 1000
@@ -72,7 +72,7 @@ export class PrimarySide {
   readonly #unbound: Wakeup
   readonly #retry: Wakeup
   /** The measured gaps in the heartbeats and the guard's speed, which decide whether a timeout below 1 s (a short timeout) is safe. */
-  readonly #evidence = new Evidence()
+  readonly #evidence = new TimeoutEvidence()
   #guardTimedAt: Instant = LONG_AGO
   #fullCheckAt: Instant = LONG_AGO
   /** The epoch is set from before the guard is bound until after it is unbound. */
@@ -117,7 +117,7 @@ export class PrimarySide {
    * Why the guard no longer protects the server that it is bound to; `null`: it does. A guard that is still starting is not reported, because
    * no voter can revoke before the first heartbeat.
    */
-  get lapse(): string | null {
+  get guardFailure(): string | null {
     if (!this.isBound || this.#isGuardStarting) return null
     if (this.#c.guard.hasExpired()) return 'the peer lease expired'
     return this.#c.guard.isWatching() ? null : 'the lease guard or PostgreSQL has exited'
@@ -127,7 +127,7 @@ export class PrimarySide {
    * After an expiry PostgreSQL stays suspended, even if the DCS confirms the leader key, until the members that may have succeeded it have answered
    * (successor.ts). This names those members; `null`: there are none.
    */
-  get awaited(): string | null {
+  get awaitedMembers(): string | null {
     return this.#awaited
   }
 
@@ -153,7 +153,7 @@ export class PrimarySide {
    * Takes over the peer lease of an earlier agent that was killed. The guard is still bound to that agent's PostgreSQL, and has probably suspended
    * it by now.
    */
-  async inherit(): Promise<void> {
+  async adoptEarlierLease(): Promise<void> {
     const left = await this.#c.guard.inherit()
     if (!left) return
     this.#epoch = new Epoch(this.#c, left.terms ?? { voters: [], nonVoters: [], timeoutMs: RETRY_MS }, null, () => {})
@@ -162,7 +162,7 @@ export class PrimarySide {
   }
 
   /** Runs after each cycle, because settings, members or the version of the leader key may have changed. */
-  notice(): void {
+  afterCycle(): void {
     this.#isUsefulnessCheckDue = true
     if (this.#isFailoverFutile) this.#retry.wake()
     if (this.#isRunning) this.#checkNow()
@@ -184,7 +184,7 @@ export class PrimarySide {
 
   /** Disarms for a while, so that the agent can be killed and started again without a failover. */
   expectReplacement(): void {
-    this.#unarmedUntil = later(this.#c.clock.now(), REPLACEMENT_MS)
+    this.#unarmedUntil = later(this.#c.clock.now(), AGENT_RESTART_MS)
     this.#checkNow()
   }
 
@@ -266,10 +266,10 @@ export class PrimarySide {
     const { clock, signal, memory, log } = this.#c
     const { intervalMs } = peerTiming(wantedMs)
     const begunAt = clock.now()
-    this.#evidence.measureAt(intervalMs, begunAt)
+    this.#evidence.setHeartbeatInterval(intervalMs, begunAt)
     // If this host leads Raft and is lost, a revocation would wait longer for Raft's election than for the short timeout. So Raft's leadership
     // is handed on to another voter as soon as the primary begins to measure the silences.
-    if (isShortTimeout(wantedMs)) void this.#c.handOnRaft?.()
+    if (isShortTimeout(wantedMs)) void this.#c.transferRaftLeadership?.()
     let [invitedAt, sentAt, stalledAt] = [begunAt, begunAt, LONG_AGO]
     this.#fullCheckAt = LONG_AGO
     while (!signal.aborted && memory.settings.peerLeaseMs === wantedMs) {
@@ -285,13 +285,13 @@ export class PrimarySide {
       if (this.#endsBecause !== null) return
       const shortTimeoutObstacle = this.#whyNoShortTimeout(wantedMs, epoch, elapsedMs(begunAt, now))
       const timeoutMs = shortTimeoutObstacle === null ? wantedMs : epoch.enrolledMs
-      const isChange = timeoutMs !== epoch.namedMs
+      const isChange = timeoutMs !== epoch.announcedTimeoutMs
       epoch.sendHeartbeat(timeoutMs)
       sentAt = now
       if (isFullCheck) this.#fullCheckAt = now
       if (isFullCheck || isChange) this.#publish(armedState(epoch.terms, shortTimeoutObstacle, epoch.echoFailure))
-      epoch.tendEchoes(this.#others())
-      epoch.noteMembers(this.#others())
+      epoch.keepEchoSessionsOpen(this.#others())
+      epoch.updateMembers(this.#others())
       if (this.#isUsefulnessCheckDue && !this.#isCheckingUsefulness)
         this.#endIfFailoverCannotHelp(epoch).catch((error: unknown) => log.error('Unexpected exception', error))
       if (elapsedMs(invitedAt, now) >= 2 * RETRY_MS) {
@@ -329,7 +329,9 @@ export class PrimarySide {
 
   #whyNoShortTimeout(wantedMs: number, epoch: Epoch, armedMs: number): string | null {
     if (!isShortTimeout(wantedMs)) return null
-    return releaseObstacle(this.#others()) ?? this.#evidence.obstacle(wantedMs, epoch, armedMs, this.#c.clock.now())
+    return (
+      subsecondTimeoutObstacle(this.#others()) ?? this.#evidence.obstacle(wantedMs, epoch, armedMs, this.#c.clock.now())
+    )
   }
 
   /**
@@ -361,7 +363,7 @@ export class PrimarySide {
     }
     // The leader key is rewritten first. Some DCSs let the voters delete it by its version only after such a rewrite. It also shows that a later
     // disarm, which may need a rewrite, is possible.
-    const lock = await inStore(c, (budget) => c.lock.rewriteLock(c.lock.ownLockVersion(), budget))
+    const lock = await withDcsBudget(c, (budget) => c.lock.rewriteLock(c.lock.ownLockVersion(), budget))
     if (lock.kind !== 'done') return `the leader key cannot be rewritten: ${lock.reason}`
     const obstacle = this.#endsBecause ?? this.#whyNotArm()
     if (obstacle !== null) return obstacle
@@ -395,7 +397,7 @@ export class PrimarySide {
 
   async #timeGuard(): Promise<void> {
     this.#guardTimedAt = this.#c.clock.now()
-    this.#evidence.guard = await this.#c.timeGuard()
+    this.#evidence.guard = await this.#c.measureGuardMs()
   }
 
   #forgetLostVoters(voters: readonly Voter[]): void {
@@ -410,7 +412,7 @@ export class PrimarySide {
    */
   #whyEpochMustEnd(epoch: Epoch, isFullCheck: boolean, isSilenceExcused: boolean): string | null {
     const { guard } = this.#c
-    // This is only a quick check of the guard. Each cycle makes the full one, in `lapse`.
+    // This is only a quick check of the guard. Each cycle makes the full one, in `guardFailure`.
     if (!guard.isWatching(true)) return 'the lease guard or PostgreSQL has exited'
     const hearsAll = epoch.silentFor(epoch.timing.silenceMs).length === 0
     // While all voters answer, the lease can expire only if the host was suspended, so the expiry is then checked only at intervals.
@@ -464,7 +466,7 @@ export class PrimarySide {
       await c.guard.unbind()
       if (hasExpired) c.log.warning('Fast failover: the peer lease expired but was not revoked, the suspension is over')
     }
-    if (hasExpired) saw(c, 'peer lease expired', { because, lost })
+    if (hasExpired) journalSeen(c, 'peer lease expired', { because, lost })
     this.#forgetEpoch()
     if (hasExpired) c.wake()
   }

@@ -15,18 +15,18 @@ import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
 import type { UnfencedLeader } from '../../ports/peer-lease.ts'
 import { isLeader } from '../lease/lease.ts'
-import { insideCycleMs } from '../waiting.ts'
-import { did, saw } from '../world.ts'
+import { cappedCycleWaitMs } from '../waiting.ts'
+import { journalAction, journalSeen } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
 import { EchoWatch } from './echo-watch.ts'
 import { isWitness } from './enrollment.ts'
 import { FenceCheck } from './fence-check.ts'
 import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
-import { DCS_REPEAT_MS, echoesEndMs, GUARD_SHARE, peerTiming, REPLACEMENT_MS, RESTORE_MS } from './timing.ts'
-import { echoed, judgeRequest, mayBeOutvoted, newVote, type Vote } from './vote.ts'
+import { AGENT_RESTART_MS, DCS_REPEAT_MS, DCS_RESTORE_MIN_MS, echoesEndMs, GUARD_SHARE, peerTiming } from './timing.ts'
+import { judgeRequest, mayBeOutvoted, newVote, type Vote, voteAfterEcho } from './vote.ts'
 
 /** A voter acts on consents only within this time. A DCS that is restored later may show the old version of the leader key again. */
-const REVOKE_WITHIN_MS = RESTORE_MS
+const REVOKE_WITHIN_MS = DCS_RESTORE_MIN_MS
 /** A voter that has stalled past the end of its promise gives the old primary this long to show that it runs. */
 const PROBE_MS = 100
 /** How long to wait for another voter's notice of a revocation. The DCS watch may report the deleted leader key before that notice arrives. */
@@ -92,7 +92,7 @@ export class ReplicaSide {
   async awaitFenceCheck(signal: AbortSignal): Promise<void> {
     const { clock } = this.#c
     const leftMs = elapsedMs(clock.now(), this.#fenceCheck?.answerDueAt ?? LONG_AGO)
-    if (leftMs > 0) await clock.sleep(insideCycleMs(this.#c, leftMs), signal)
+    if (leftMs > 0) await clock.sleep(cappedCycleWaitMs(this.#c, leftMs), signal)
   }
 
   /** The check that belongs to the present gap in the heartbeats. A new heartbeat outdates it. */
@@ -121,7 +121,7 @@ export class ReplicaSide {
     if (request.kind === 'consent') this.#consentedAt = clock.now()
     if (request.kind === 'release') this.#releaseAsked = vote.ticket
     if (request.kind === 'revoked') {
-      saw(this.#c, 'leader key revoked', { leader: vote.leader })
+      journalSeen(this.#c, 'leader key revoked', { leader: vote.leader })
       this.#recordRevocation(vote)
     }
     const watchesEcho = request.kind === 'heartbeat' && this.#watchEchoes(vote, request)
@@ -135,12 +135,12 @@ export class ReplicaSide {
         this.#vote?.ticket === ticket && this.#vote.state === 'promised' ? this.#vote : null
       const prolong = (since: Instant | null): void => {
         const promised = current()
-        if (promised) this.#vote = echoed(promised, since, this.#c.clock.now())
+        if (promised) this.#vote = voteAfterEcho(promised, since, this.#c.clock.now())
       }
       this.#echoWatch?.close()
       this.#echoWatch = echo ? new EchoWatch(this.#c, echo, { current, prolong }) : null
     }
-    return echo !== undefined && this.#echoWatch?.noteHeartbeat(vote, echo.grace_ms) === true
+    return echo !== undefined && this.#echoWatch?.onHeartbeat(vote, echo.grace_ms) === true
   }
 
   /**
@@ -176,7 +176,7 @@ export class ReplicaSide {
    */
   async leave(): Promise<void> {
     const { clock, signal, memory, send, log } = this.#c
-    this.#noEnrollmentUntil = later(clock.now(), REPLACEMENT_MS)
+    this.#noEnrollmentUntil = later(clock.now(), AGENT_RESTART_MS)
     const vote = this.#vote && judgeRequest(this.#vote, { kind: 'release', ticket: this.#vote.ticket }, clock.now())
     if (vote === null || typeof vote === 'string') return
     this.#vote = vote
@@ -324,7 +324,7 @@ export class ReplicaSide {
     c.log.warning(
       `Fast failover: revoked the leader key of ${leader} after ${silentMs} ms without a heartbeat, with the consent of ${voters.join(', ')}`,
     )
-    did(c, 'revoke leader key', { leader, voters, silentMs })
+    journalAction(c, 'revoke leader key', { leader, voters, silentMs })
     this.#recordRevocation(vote)
     await this.#askOthers(vote, heartbeat, 'revoked', heartbeat.voters.length - 1)
   }

@@ -11,7 +11,7 @@ import { Scene } from '../testing/scene.ts'
 import { Acknowledgements } from './acknowledgements.ts'
 import { type ArmingFacts, armingObstacle } from './arming.ts'
 import { candidatesOf, enroll as enrollAll } from './enrollment.ts'
-import { Evidence } from './evidence.ts'
+import { TimeoutEvidence } from './evidence.ts'
 import { fencedLeader, revocationOf } from './revocation.ts'
 import { judgeRequest, newVote, type Vote } from './vote.ts'
 import { WitnessVoter } from './witness-voter.ts'
@@ -54,9 +54,9 @@ test('if voters have acknowledged heartbeats with different timeouts, the peer l
   const voters = ['b', 'c', 'd', 'e'].map((name) => ({ ...VOTER, name }))
   const heard = new Acknowledgements(voters, { sentAt: at(0), timeoutMs: 1500 }, () => {})
   const note = (name: string, sentAt: number, timeoutMs: number): number | null =>
-    heard.note(name, { sentAt: at(sentAt), timeoutMs }, at(sentAt + 1))
+    heard.record(name, { sentAt: at(sentAt), timeoutMs }, at(sentAt + 1))
   assert.deepEqual([note('b', 100, 1500), note('c', 200, 600)], [null, 700])
-  assert.deepEqual(heard.heardByEnough, { sentAt: 100, timeoutMs: 600 }, 'the primary disarms before that lease ends')
+  assert.deepEqual(heard.quorumHeartbeat, { sentAt: 100, timeoutMs: 600 }, 'the primary disarms before that lease ends')
   assert.deepEqual([note('b', 300, 1500), note('c', 300, 1500)], [700, 1550])
 })
 
@@ -139,10 +139,10 @@ test('a fast_failover_timeout from 0.5 s to below 1 s takes effect only in the s
 })
 
 test('a voter that answers slowly prevents the change from the default timeout to a shorter one, but does not undo that change once it is made', () => {
-  const evidence = new Evidence()
+  const evidence = new TimeoutEvidence()
   evidence.guard = 1
-  const doubt = (namedMs: number, silentMs: number): string | null =>
-    evidence.obstacle(500, { namedMs, silentFor: (ms) => (silentMs >= ms ? ['b'] : []) }, 5000, at(5000))
+  const doubt = (announcedTimeoutMs: number, silentMs: number): string | null =>
+    evidence.obstacle(500, { announcedTimeoutMs, silentFor: (ms) => (silentMs >= ms ? ['b'] : []) }, 5000, at(5000))
   assert.match(doubt(1500, 200) ?? '', /the round trip to a voter exceeds the 83 ms/)
   assert.deepEqual([doubt(1500, 100), doubt(500, 200)], [null, null])
 })
@@ -186,7 +186,7 @@ test('a witness still accepts the heartbeats of the current peer lease after the
 })
 
 test("if a replica answers the primary's request to enroll as a voter slowly, it is asked once more unless it is already known to be slow, and is left out if it stays slow", async () => {
-  const evidence = new Evidence()
+  const evidence = new TimeoutEvidence()
   let now = 0
   const enrolled = async (...roundTripsMs: number[]) => {
     const send = async () => {

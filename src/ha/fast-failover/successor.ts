@@ -10,11 +10,11 @@ import type { Timeline } from '../../cluster/wal/timeline.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { addressesOf } from '../leadership/facts/known-members.ts'
-import { noteTimelines } from '../view-loading.ts'
+import { recordMemberTimelines } from '../view-loading.ts'
 import type { PeerLeaseContext } from './context.ts'
 import { isWitness } from './enrollment.ts'
 import type { Epoch } from './epoch.ts'
-import { DCS_REPEAT_MS, RESTORE_MS } from './timing.ts'
+import { DCS_REPEAT_MS, DCS_RESTORE_MIN_MS } from './timing.ts'
 
 type Scope = Pick<
   PeerLeaseContext,
@@ -37,7 +37,7 @@ export async function mayHaveSuccessor(
   const { guard, postgres, clock, signal, log } = c
   // An inherited epoch is that of an earlier agent on this host. While no agent ran, any kind of DCS may have been restored.
   const mayBeRestored = c.isDcsRestorable || epoch.isInherited
-  const needsProof = mayBeRestored && guard.expiredForMs() > RESTORE_MS && postgres.isAlive()
+  const needsProof = mayBeRestored && guard.expiredForMs() > DCS_RESTORE_MIN_MS && postgres.isAlive()
   const since = clock.now()
   for (let round = 0; ; round++) {
     const { hasSuccessor, silent, areAllKnown } = await askMembers(c, epoch)
@@ -86,7 +86,7 @@ async function askMembers(c: Scope, { terms: { voters, nonVoters }, timing }: Ep
   const answers = await withBudget(clock, timing.silenceMs, signal, (budget) => c.peers.statuses(others, budget))
   // The timelines in the answers are remembered for the next election. That election asks only the members that the DCS lists, so it could miss
   // the successor and promote this member's server again.
-  noteTimelines(c.memory, answers)
+  recordMemberTimelines(c.memory, answers)
   const isSuccessor = (peer: PeerStatus): boolean =>
     (peer.kind === 'reachable' && (!peer.inRecovery || peer.role === 'promoted')) || (timelineOf(peer) ?? 0) > timeline
   const answeredNames = answers.filter((peer) => timelineOf(peer) !== null).map((peer) => peer.name)

@@ -63,7 +63,7 @@ export const DCS_REPEAT_MS = 500
  * The one assumption about a restore of the DCS from a snapshot: the time from stopping the DCS to its first answer is longer than this
  * constant plus the fast failover timeout.
  */
-export const RESTORE_MS = 5000
+export const DCS_RESTORE_MIN_MS = 5000
 
 /** An agent that is about to be stopped or restarted takes no part in fast failover for this time, so that its absence causes no failover. */
-export const REPLACEMENT_MS = 30_000
+export const AGENT_RESTART_MS = 30_000

@@ -59,7 +59,7 @@ function renewed(vote: Vote, heartbeat: Heartbeat, now: Instant): Vote {
 }
 
 /** The vote after an echo that the primary's guard has sent between `since` and `now`. With `null` it may have sent none. */
-export function echoed(vote: Vote, since: Instant | null, now: Instant): Vote {
+export function voteAfterEcho(vote: Vote, since: Instant | null, now: Instant): Vote {
   const { enrolledMs } = vote
   const revocableFrom =
     since === null ? vote.revocableFrom : (Math.max(vote.revocableFrom, since + enrolledMs) as Instant)

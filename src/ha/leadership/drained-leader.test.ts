@@ -12,7 +12,7 @@ import { lsn } from '../../cluster/wal/lsn.ts'
 import { shutdown, successorsMayAsk } from '../demotion/shutdown.ts'
 import { receiveFailsafe } from '../lease/failsafe.ts'
 import { Scene } from '../testing/scene.ts'
-import { consentFromBeforeTheStart } from './rules/race-rules.ts'
+import { awaitFailsafeConsentEnd } from './rules/race-rules.ts'
 import { noSecondPrimary } from './rules/request-rules.ts'
 
 const TTL_MS = 30_000
@@ -39,7 +39,7 @@ function afterEviction(s: Scene, status: JsonObject = {}, leader: JsonObject = {
 /** Scenes in which the member stands back in its next cycle, each with the rule that makes it do so. */
 const WAITS: readonly (readonly [rule: string, before: () => Promise<Scene>])[] = [
   [
-    consentFromBeforeTheStart.name,
+    awaitFailsafeConsentEnd.name,
     async () => {
       const s = inFailsafeMode()
       return s.remembers('failsafe', { agentStartedAt: s.nowMs as Instant })

@@ -4,14 +4,14 @@
  * in failsafe mode not to lead, and it has won only if its lease still runs after the next read of the DCS.
  */
 import { withDistance } from '../../cluster/distance.ts'
-import { pending } from '../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import { isLocked, memberNamed } from '../../cluster/keys/view.ts'
 import { boundedWait } from '../../cluster/reports/waits.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import { noteWait } from '../current-wait.ts'
-import { hasPromised } from '../lease/failsafe.ts'
+import { reportWait } from '../current-wait.ts'
+import { hasGivenFailsafeConsent } from '../lease/failsafe.ts'
 import { isLeader } from '../lease/lease.ts'
-import { isPrimary, isReceiving, observation } from '../local-server.ts'
+import { isPrimary, isReceiving, observeServer } from '../local-server.ts'
 import { acquireLock, releaseLock } from '../lock/lock.ts'
 import { type OwnMember, publishMember } from '../member-key.ts'
 import { type CycleResult, result } from '../messages.ts'
@@ -19,12 +19,12 @@ import { isDiskStalled } from '../progress/watch.ts'
 import type { Facts } from '../situation/situation.ts'
 import { chooseUpstream } from '../upstream.ts'
 import { reloadView, type StoreReader } from '../view-loading.ts'
-import { awaitNextLeader, deadlineEvent } from '../waiting.ts'
+import { awaitDcsEvent, awaitNextLeader } from '../waiting.ts'
 import { type Cycle, holdsLock } from '../world.ts'
-import { noteFreeLock } from './facts/free-lock.ts'
+import { recordLockFreeSince } from './facts/free-lock.ts'
 import type { ElectionSources } from './gather.ts'
-import { settleRequest } from './gathering/operator-request.ts'
-import { LOOK_AGAIN_MS } from './rules/rule.ts'
+import { clearRequestAsWinner } from './gathering/operator-request.ts'
+import { ELECTION_POLL_MS } from './rules/rule.ts'
 import { judgeCandidacy } from './take-lock.ts'
 
 /** A member with a stalled disk waits this long for another member to take the lock. */
@@ -59,18 +59,18 @@ export async function runForLock(
     const wouldLeaveUpstream =
       c.postgres.role === 'replica' && !c.settings.paused && chooseUpstream(c)?.kind !== 'member'
     // A rule that polls expects this member to enter the election again soon, so it must not wait for a winner.
-    const isPolling = c.alarm.at !== null && elapsedMs(c.clock.now(), c.alarm.at) <= LOOK_AGAIN_MS
+    const isPolling = c.alarm.at !== null && elapsedMs(c.clock.now(), c.alarm.at) <= ELECTION_POLL_MS
     await (wouldLeaveUpstream && !isPolling ? reloadWithWinner(c) : reloadView(c))
     return 'stood back'
   }
   const answer = await acquireLock(c)
   if (answer === 'unknown') return 'unknown'
   // While the request for the lock was on its way, this member may have promised a primary in failsafe mode that it would not lead.
-  if (answer === 'done' && hasPromised(c)) {
+  if (answer === 'done' && hasGivenFailsafeConsent(c)) {
     await releaseLock(c, c.signal)
     return 'beaten'
   }
-  if (answer === 'done') await settleRequest(c)
+  if (answer === 'done') await clearRequestAsWinner(c)
   await reloadView(c)
   if (answer === 'refused') return holdsLock(c) ? 'own key' : 'beaten'
   return isLeader(c) ? 'won' : 'unconfirmed'
@@ -79,7 +79,7 @@ export async function runForLock(
 /** Reads the view again. If the lock is still free, this waits a moment for the winner, and then reads once more. */
 async function reloadWithWinner(c: StoreReader & Pick<Cycle, 'view' | 'signal' | 'peers'>): Promise<void> {
   let isOver = false
-  await deadlineEvent(c, withDistance(WAIT_FOR_WINNER_MS, 'dcs', c.peers), c.signal, ['leader'], async () => {
+  await awaitDcsEvent(c, withDistance(WAIT_FOR_WINNER_MS, 'dcs', c.peers), c.signal, ['leader'], async () => {
     isOver = !(await reloadView(c)) || isLocked(c.view)
     return isOver
   })
@@ -95,14 +95,14 @@ async function isInRaceBackoff(
 ): Promise<boolean> {
   const { settings, memory, clock } = c
   const isWanted = settings.primaryRaceBackoffMs > 0 && !settings.paused && !settings.standbyCluster
-  if (!isWanted || pending(c.view.failover)?.candidate || memory.position.previousLsn === null) return false
+  if (!isWanted || pendingRequest(c.view.failover)?.candidate || memory.position.previousLsn === null) return false
   if (await isPrimary(c)) return false
   const now = clock.now()
-  const since = noteFreeLock(memory, now)
+  const since = recordLockFreeSince(memory, now)
   const wait = boundedWait('race backoff', since, { settings, now }, 'the primary may only have lost the DCS')
   const isPutOff =
-    elapsedMs(since, now) < settings.loopWaitMs || (wait !== null && isReceiving(memory, await observation(c)))
-  if (isPutOff) noteWait(c, wait)
+    elapsedMs(since, now) < settings.loopWaitMs || (wait !== null && isReceiving(memory, await observeServer(c)))
+  if (isPutOff) reportWait(c, wait)
   return isPutOff
 }
 

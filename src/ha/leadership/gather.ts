@@ -7,24 +7,24 @@ import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { failsafeMembers, isLocked } from '../../cluster/keys/view.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
-import { doubtText } from '../data/wal-doubt.ts'
-import { isPrimary, observation, type ServerScope } from '../local-server.ts'
-import { noteTimelines } from '../view-loading.ts'
+import { incompleteWalText } from '../data/wal-doubt.ts'
+import { isPrimary, observeServer, type ServerScope } from '../local-server.ts'
+import { recordMemberTimelines } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { formerLeader, type OwnFacts, type OwnServer, type RaceFacts, stoppedAmong } from './facts/facts.ts'
-import { asksFailsafeRecord } from './facts/failsafe-members.ts'
-import { livingPrimary, noteFreeLock, noteRace } from './facts/free-lock.ts'
+import { mustAskFailsafeMembers } from './facts/failsafe-members.ts'
+import { livingPrimary, recordElectionWaits, recordLockFreeSince } from './facts/free-lock.ts'
 import { otherAddresses, otherMembers, withEveryCommit } from './facts/known-members.ts'
 import { withLastLeader } from './facts/last-leader.ts'
 import { isQuorumActive } from './facts/sync-mode.ts'
-import { type Asker, askMembers, askMembersUntil, FORMER_LEADER_MS, noteAnswers } from './gathering/ask-members.ts'
+import { type Asker, askMembers, askMembersUntil, FORMER_LEADER_MS, journalAnswers } from './gathering/ask-members.ts'
 import { requestInForce } from './gathering/operator-request.ts'
 import { ownPosition } from './gathering/own-position.ts'
-import { unattendedServer } from './gathering/unattended-server.ts'
+import { probeSuspectedPrimary } from './gathering/unattended-server.ts'
 import { standbyToCatchUpFrom } from './rules/catch-up.ts'
-import { areAnswersEnough, haveEnoughVotersAnswered, mayDoWithoutSome } from './rules/enough-answers.ts'
-import { whyOutdated } from './rules/outdated-dcs.ts'
-import { missesStandby } from './rules/returning-members.ts'
+import { areAnswersEnough, haveEnoughVotersAnswered, maySkipSilentVoters } from './rules/enough-answers.ts'
+import { whyDcsIsOutdated } from './rules/outdated-dcs.ts'
+import { isKnownStandbySilent } from './rules/returning-members.ts'
 import { judgeSuccession } from './succession/succession.ts'
 import type { SuccessorSearch } from './succession/successors.ts'
 
@@ -45,9 +45,9 @@ export async function gatherOwnFacts(c: ElectionSources): Promise<OwnFacts> {
     server: await ownServer(c),
     request: requestInForce(c),
     lockedView: withLastLeader(memory.store.lockedView, view),
-    isFirstVacancy: !isLocked(memory.store.lockedView ?? view),
+    mayFollowFullOutage: !isLocked(memory.store.lockedView ?? view),
     trust: memory.store.trust,
-    freeSince: noteFreeLock(memory, clock.now()),
+    freeSince: recordLockFreeSince(memory, clock.now()),
     agentStartedAt: memory.failsafe.agentStartedAt,
     promotionFailedAt: memory.freeLock.promotionFailedAt,
     fenceFailedAt: memory.freeLock.fenceFailedAt,
@@ -59,7 +59,7 @@ async function ownServer(c: ServerScope & Pick<Cycle, 'settings' | 'dataDirector
   const { postgres, dataDirectory } = c
   if (isStarting(postgres.state)) return { kind: 'starting' }
   if (!(await isPrimary(c))) return { kind: 'standby' }
-  const seen = await observation(c)
+  const seen = await observeServer(c)
   const systemIdentifier = c.settings.paused ? await dataDirectory.systemIdentifier(c.signal) : null
   return { kind: 'primary', timeline: seen?.timeline ?? null, systemIdentifier }
 }
@@ -94,17 +94,32 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   }
   const asking = askOthers(c, before)
   const stopped = asking.then(stoppedAmong, () => [])
-  const [unattended, answers] = await Promise.all([unattendedServer(c, stopped, own.request?.leader), asking])
+  const [unattended, answers] = await Promise.all([probeSuspectedPrimary(c, stopped, own.request?.leader), asking])
   const now = c.clock.now()
-  noteTimelines(c.memory, answers)
+  recordMemberTimelines(c.memory, answers)
   const { doubt } = c.memory.wal
-  const facts = { ...before, trust: c.memory.store.trust, now, unattended, answers, doubt: doubt && doubtText(doubt) }
-  const found = { isStandbyAhead: standbyToCatchUpFrom(facts) !== null, isDcsOutdated: whyOutdated(facts) !== null }
+  const facts = {
+    ...before,
+    trust: c.memory.store.trust,
+    now,
+    unattended,
+    answers,
+    doubt: doubt && incompleteWalText(doubt),
+  }
+  const found = {
+    isStandbyAhead: standbyToCatchUpFrom(facts) !== null,
+    isDcsOutdated: whyDcsIsOutdated(facts) !== null,
+  }
   // Whether the lock was found free just after this member reached the DCS again. The very first read may come from a cache that still shows the old
   // lock.
   const wasCutOff = elapsedMs(returnedAt, own.freeSince) < own.settings.retryTimeoutMs
-  const isFirstVacancy = own.isFirstVacancy || (wasCutOff && missesStandby(facts))
-  return { ...facts, isFirstVacancy, ...noteRace(c.memory, answers, found, now), ...successionAfterSwitchover(facts) }
+  const mayFollowFullOutage = own.mayFollowFullOutage || (wasCutOff && isKnownStandbySilent(facts))
+  return {
+    ...facts,
+    mayFollowFullOutage,
+    ...recordElectionWaits(c.memory, answers, found, now),
+    ...successionAfterSwitchover(facts),
+  }
 }
 
 /** If the candidate of a switchover fails, its old leader needs to know whether any other member can take the lock. */
@@ -125,9 +140,9 @@ async function askOthers(c: Asker, own: RaceFacts): Promise<readonly PeerStatus[
   const revoked = all
     .filter(({ name }) => name === own.revokedLeader)
     .map(({ name }): PeerStatus => ({ kind: 'unreachable', name, stopped: true }))
-  noteAnswers(c, revoked)
+  journalAnswers(c, revoked)
   if (!own.request) {
-    if (mayDoWithoutSome(own, members.length)) {
+    if (maySkipSilentVoters(own, members.length)) {
       const early = await askMembers(c, members, AFTER_REVOCATION_MS)
       if (haveEnoughVotersAnswered(own, early)) return [...early, ...revoked]
     }
@@ -147,7 +162,7 @@ async function askOthers(c: Asker, own: RaceFacts): Promise<readonly PeerStatus[
 
 function membersToAsk(own: RaceFacts): readonly PeerAddress[] {
   const others = otherAddresses(own)
-  if (own.request || !asksFailsafeRecord(own)) return others
+  if (own.request || !mustAskFailsafeMembers(own)) return others
   // A primary that runs without the DCS would be at its address in the failsafe record, even if a new member of the same name has published
   // another. After a clean shutdown of the primary the members may all have moved, so their current addresses are used. Each of them still has
   // to answer.
@@ -162,7 +177,7 @@ function membersToAsk(own: RaceFacts): readonly PeerAddress[] {
 /** The members whose answers can decide the race. The others are asked only for WAL to catch up with. */
 function awaitedMembers(own: RaceFacts): readonly string[] {
   const others = otherMembers(own)
-  if (asksFailsafeRecord(own)) return others.map(({ name }) => name)
+  if (mustAskFailsafeMembers(own)) return others.map(({ name }) => name)
   const counting = withEveryCommit(own, others).filter(
     ({ name, isNofailover }) => !isNofailover || (isQuorumActive(own) && isVoter(own.view.sync, name)),
   )

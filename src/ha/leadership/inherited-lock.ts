@@ -4,18 +4,18 @@
  * primary in place. If a rule objects (`standBack`), the member gives the lock up.
  */
 import type { Timeline } from '../../cluster/wal/timeline.ts'
-import { noteTimelines } from '../view-loading.ts'
+import { recordMemberTimelines } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { primaryAmong } from './facts/facts.ts'
 import { otherAddresses } from './facts/known-members.ts'
 import { askMembers } from './gathering/ask-members.ts'
 import { ownPosition, type PositionSources } from './gathering/own-position.ts'
-import { type AgeFacts, memberAhead, whyOutdated } from './rules/outdated-dcs.ts'
+import { memberAhead, type OutdatedDcsFacts, whyDcsIsOutdated } from './rules/outdated-dcs.ts'
 import { synchronousStandby } from './rules/race-rules.ts'
 import { decide, type Rule, standBack, warning } from './rules/rule.ts'
 import type { SuccessorSearch } from './succession/successors.ts'
 
-interface InheritedLockFacts extends AgeFacts {
+interface InheritedLockFacts extends OutdatedDcsFacts {
   /** `null`: the timeline is not known, or it does not matter because this is a standby cluster. */
   readonly timeline: Timeline | null
 }
@@ -46,7 +46,7 @@ const LATER_LEADER_RULES: readonly Rule<InheritedLockFacts>[] = [
     name: 'an inherited lock is given back where the DCS is older than the data',
     prevents: 'A leader key from a snapshot promotes a member while the one with the last commits is down.',
     judge(facts) {
-      const evidence = whyOutdated(facts)
+      const evidence = whyDcsIsOutdated(facts)
       return evidence === null ? null : standBack(`the DCS is older than the data (${evidence})`)
     },
   },
@@ -107,7 +107,7 @@ async function askAndJudge(
   const { leader: last } = view.status
   const namesake = last?.name === name && last.apiUrl !== c.identity().apiUrl ? [{ name, apiUrl: last.apiUrl }] : []
   const answers = await askMembers(c, [...others, ...namesake])
-  noteTimelines(memory, answers)
+  recordMemberTimelines(memory, answers)
   const { trust } = memory.store
   const { objection, notes } = decide(rules, { view, settings, name, trust, answers, ...own })
   for (const { level, text } of notes) log[level](text)

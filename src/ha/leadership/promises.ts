@@ -9,10 +9,10 @@ import { boundedWait, type Wait } from '../../cluster/reports/waits.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
-import { doubtText } from '../data/wal-doubt.ts'
-import { insideCycleMs } from '../waiting.ts'
+import { incompleteWalText } from '../data/wal-doubt.ts'
+import { cappedCycleWaitMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
-import { beginPromiseWait, endPromiseWait, noteOldPrimaryEnded } from './facts/free-lock.ts'
+import { beginPromiseWait, endPromiseWait, recordOldPrimaryEnded } from './facts/free-lock.ts'
 import { otherAddresses } from './facts/known-members.ts'
 import { isQuorumActive } from './facts/sync-mode.ts'
 import { askMembersUntil } from './gathering/ask-members.ts'
@@ -46,10 +46,10 @@ export async function collectPromises(c: Scope): Promise<Outcome> {
   const wonBy = memory.lease.taken ? memory.freeLock.win : null
   if (wonBy === 'order' || settings.paused) return { kind: 'promote' }
   // This member's WAL may be incomplete.
-  if (memory.wal.doubt !== null) return { kind: 'give up', because: doubtText(memory.wal.doubt) }
+  if (memory.wal.doubt !== null) return { kind: 'give up', because: incompleteWalText(memory.wal.doubt) }
   if (!isQuorumActive(c) || votesNeeded(view.sync, name) === 0) return { kind: 'promote' }
   const since = beginPromiseWait(memory, clock.now())
-  const until = later(clock.now(), insideCycleMs(c, IN_CYCLE_MS))
+  const until = later(clock.now(), cappedCycleWaitMs(c, IN_CYCLE_MS))
   let verdict = await askVoters(c, since)
   for (let ms = FIRST_POLL_MS; verdict.kind === 'wait' && clock.now() < until && !c.signal.aborted; ms *= 1.3) {
     await clock.sleep(ms, c.signal)
@@ -97,7 +97,7 @@ async function askVoters(c: Scope, since: Instant): Promise<Promises> {
     c.sql.forgetObservation()
     verdict = judgePromises({ ...facts, position: (await ownPosition(c)) ?? position, answers })
   }
-  if (hasOldPrimaryEnded(view, answers)) noteOldPrimaryEnded(memory)
+  if (hasOldPrimaryEnded(view, answers)) recordOldPrimaryEnded(memory)
   return { ...verdict, answers }
 }
 

@@ -4,24 +4,24 @@
  * rules/ decide, and records the verdict.
  */
 import { leaderMember } from '../../cluster/keys/view.ts'
-import { noteWait } from '../current-wait.ts'
+import { reportWait } from '../current-wait.ts'
 import { type Cycle, considered, decided } from '../world.ts'
 import type { OwnFacts } from './facts/facts.ts'
 import {
   forgetFailedPromotion,
   forgetFreeLock,
   noteCatchUp,
-  noteGivingWay,
-  noteOldPrimaryEnded,
   noteRequest,
   noteWin,
+  recordOldPrimaryEnded,
+  recordWaitForBetterMember,
 } from './facts/free-lock.ts'
 import { addressesOf, otherAddresses } from './facts/known-members.ts'
 import { type ElectionSources, gatherOwnFacts, gatherRaceFacts } from './gather.ts'
 import { askMembers, FORMER_LEADER_MS } from './gathering/ask-members.ts'
-import { cleanRequest } from './gathering/operator-request.ts'
+import { clearFailoverRequest } from './gathering/operator-request.ts'
 import { ownPosition } from './gathering/own-position.ts'
-import { unattendedServer } from './gathering/unattended-server.ts'
+import { probeSuspectedPrimary } from './gathering/unattended-server.ts'
 import { contestOf, elect } from './rules/contests.ts'
 import { outdatedDcs } from './rules/outdated-dcs.ts'
 import { OWN_RULES } from './rules/own-rules.ts'
@@ -56,7 +56,7 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
   if (ownVerdict.verdict !== 'undecided') {
     // Even a standby that does not enter the race goes on following a primary that still takes writes, and its vote needs a proven position.
     // In a pause, the candidate of a manual failover needs to know whether this standby sees that primary.
-    if (own.server.kind === 'standby') await Promise.all([unattendedServer(c), ownPosition(c)])
+    if (own.server.kind === 'standby') await Promise.all([probeSuspectedPrimary(c), ownPosition(c)])
     noteWin(c.memory, 'votes', rivals)
     return ownVerdict.verdict === 'lead'
   }
@@ -66,7 +66,7 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
   // because its machine may have been frozen, together with the lease guard.
   const heard = facts.answers.filter(({ name }) => name !== facts.revokedLeader)
   noteWin(c.memory, contestOf(own) === 'ordered-to-me' ? 'order' : 'votes', rivals)
-  if (hasOldPrimaryEnded(own.view, heard)) noteOldPrimaryEnded(c.memory)
+  if (hasOldPrimaryEnded(own.view, heard)) recordOldPrimaryEnded(c.memory)
   noteCatchUp(c.memory, verdict.catchUpFrom)
   reportOutdatedDcs(c, verdict.objection)
   await recordVerdict(c, verdict)
@@ -78,7 +78,7 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
  * server has itself shown that it takes no writes. They are asked after the first probe, so that their own probes have had time too.
  */
 async function judgeOrderInPause(c: ElectionSources, own: OwnFacts): Promise<Verdict> {
-  const factsWithoutAnswers = { ...own, unattended: await unattendedServer(c), position: null, answers: [] }
+  const factsWithoutAnswers = { ...own, unattended: await probeSuspectedPrimary(c), position: null, answers: [] }
   const verdict = decide<SuspensionFacts>([unknownToSuspendedPrimary], factsWithoutAnswers)
   const hasEnded =
     factsWithoutAnswers.unattended?.role === 'not-running' || factsWithoutAnswers.unattended?.role === 'standby'
@@ -95,7 +95,7 @@ export async function whyRevokedPrimaryMayWrite(c: ElectionSources): Promise<str
   const member = c.fastFailover?.unfencedLeader()?.primary
   if (!member) return null
   const [unattended, answers] = await Promise.all([
-    unattendedServer(c),
+    probeSuspectedPrimary(c),
     askMembers(c, addressesOf([member]), FORMER_LEADER_MS),
   ])
   const facts = { unattended, answers, settings: c.settings, now: c.clock.now(), request: null }
@@ -103,7 +103,7 @@ export async function whyRevokedPrimaryMayWrite(c: ElectionSources): Promise<str
 }
 
 /** Forgets the state of the election, because a member has the lock. */
-export function endVacancy(c: Pick<Cycle, 'view' | 'memory' | 'problems'>): void {
+export function endElection(c: Pick<Cycle, 'view' | 'memory' | 'problems'>): void {
   forgetFreeLock(c.memory)
   if (leaderMember(c.view)?.data.role === 'primary') forgetFailedPromotion(c.memory)
   c.problems.report('dcs_outdated', null)
@@ -124,8 +124,8 @@ async function recordVerdict(
   for (const { level, text } of notes) c.log[level](text)
   for (const { member, verdict: standing, detail } of verdict.considered) considered(c, member, standing, detail)
   if (lookAgainAt !== null) c.alarm.set(lookAgainAt)
-  noteGivingWay(c.memory, verdict.wait, c.clock.now())
-  if (verdict.wait) noteWait(c, verdict.wait)
+  recordWaitForBetterMember(c.memory, verdict.wait, c.clock.now())
+  if (verdict.wait) reportWait(c, verdict.wait)
   if (objection) decided(c, 'stand back', objection)
-  if (verdict.withdrawsRequest) await cleanRequest(c)
+  if (verdict.withdrawsRequest) await clearFailoverRequest(c)
 }

@@ -13,11 +13,11 @@ import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { type Lsn, parseLsn } from '../../cluster/wal/lsn.ts'
 import { withBudget } from '../../ports/clock.ts'
-import type { Farewell, PeerAddress } from '../../ports/peers.ts'
-import { observation, type ServerScope, slotPositions } from '../local-server.ts'
+import type { FailsafeRelease, PeerAddress } from '../../ports/peers.ts'
+import { observeServer, type ServerScope, slotPositions } from '../local-server.ts'
 import type { Memory } from '../memory.ts'
 import type { Consent } from '../state/consent.ts'
-import { type Cycle, did, type Ha, inStore } from '../world.ts'
+import { type Cycle, type Ha, journalAction, withDcsBudget } from '../world.ts'
 import { extendLease, guardLease, isLeader } from './lease.ts'
 
 export function noConsent(agentStartedAt: Instant): Consent {
@@ -46,7 +46,7 @@ export async function publishFailsafeRecord(
   for (const member of c.view.members) if (member.data.apiUrl !== null) urls[member.name] = member.data.apiUrl
   urls[c.name] = c.identity().apiUrl
   change(c.memory, { written: c.settings.failsafeMode ? urls : null })
-  if (c.settings.failsafeMode) await inStore(c, (budget) => c.dcs.writeFailsafe(urls, budget))
+  if (c.settings.failsafeMode) await withDcsBudget(c, (budget) => c.dcs.writeFailsafe(urls, budget))
 }
 
 /**
@@ -67,7 +67,7 @@ export async function allMembersConsent(
     .map(([name, apiUrl]) => ({ name, apiUrl }))
   const slots: Record<string, Lsn> = {}
   if (others.length > 0) {
-    const seen = await observation(c)
+    const seen = await observeServer(c)
     const positions = seen && slotPositions(c, seen)
     const { connUrl, apiUrl } = identity()
     const outage =
@@ -82,7 +82,7 @@ export async function allMembersConsent(
     }
     const answers = await withBudget(c.clock, CONSENT_MS, c.signal, (budget) => peers.askFailsafe(others, body, budget))
     const accepted = answers.filter((answer) => answer.accepted).map(({ name }) => name)
-    did(c, 'ask failsafe', { asked: others.map(({ name }) => name), accepted })
+    journalAction(c, 'ask failsafe', { asked: others.map(({ name }) => name), accepted })
     if (!others.every((one) => answers.some((answer) => answer.name === one.name && answer.accepted))) return false
     for (const answer of answers) if (answer.lsn !== null) slots[answer.name] = answer.lsn
   }
@@ -93,7 +93,7 @@ export async function allMembersConsent(
 }
 
 /** Whether this member promised another one not to race, and the promise holds. */
-export function hasPromised(ha: Pick<Ha, 'memory' | 'clock'>): boolean {
+export function hasGivenFailsafeConsent(ha: Pick<Ha, 'memory' | 'clock'>): boolean {
   return ha.memory.settings.failsafeMode && ha.memory.failsafe.leader !== null && isFailsafeActive(ha)
 }
 
@@ -102,7 +102,7 @@ export function forgetFailsafe(ha: Pick<Ha, 'memory'>): void {
 }
 
 /** The DCS has confirmed this member's lock, or its server has stopped for good, so no write rests on consent any more. */
-export function endOutage(ha: Pick<Ha, 'memory'>): void {
+export function endFailsafeOutage(ha: Pick<Ha, 'memory'>): void {
   const { outage, endedOutage } = ha.memory.failsafe
   change(ha.memory, { outage: null, endedOutage: outage ?? endedOutage })
   forgetFailsafe(ha)
@@ -120,7 +120,7 @@ export function endNeedlessPromise(ha: Pick<Ha, 'memory'>, view: ClusterView): v
 }
 
 /** The members that may still keep a promise to this one, and the outage for which they gave it; `null`: there are none. */
-export function openPromises(
+export function openFailsafeConsents(
   ha: Pick<Ha, 'memory' | 'clock'>,
 ): { readonly members: readonly PeerAddress[]; readonly outage: number } | null {
   const { failsafe, settings } = ha.memory
@@ -134,7 +134,7 @@ export function openPromises(
  * Serves `DELETE /failsafe`, in which a primary that has shut down releases this member from its promise.
  * @returns false: this member keeps a promise that is also, or only, for another primary or another outage
  */
-export function receiveFarewell(ha: Pick<Ha, 'memory' | 'clock' | 'log' | 'wake'>, farewell: Farewell): boolean {
+export function receiveFarewell(ha: Pick<Ha, 'memory' | 'clock' | 'log' | 'wake'>, farewell: FailsafeRelease): boolean {
   const { leader, promisedFor } = ha.memory.failsafe
   if (leader === null || !isFailsafeActive(ha)) return true
   if (leader.name !== farewell.name || promisedFor !== farewell.outage) return false

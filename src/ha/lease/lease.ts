@@ -34,12 +34,12 @@ export async function armFence({
   return settings.paused || fence.isRunning || fence.activate(memory.lease.until, memory.lease.termMs)
 }
 
-export function noteLockTaken(memory: Known): void {
+export function recordLockTaken(memory: Known): void {
   memory.lease = { ...memory.lease, taken: true }
 }
 
 /** Records that the lease has run out. Another member may have led since, and a restored DCS would not show it. */
-export function noteLeaseLapsed(memory: Known): void {
+export function recordLeaseLapsed(memory: Known): void {
   memory.lease = { ...memory.lease, taken: false }
 }
 

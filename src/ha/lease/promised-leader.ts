@@ -13,12 +13,12 @@ import { type ClusterView, failsafeMembers, isLocked, lockOwner, memberNamed } f
 import { elapsedMs } from '../../cluster/time.ts'
 import { withLastLeader } from '../leadership/facts/last-leader.ts'
 import type { Memory } from '../memory.ts'
-import type { Sender } from '../state/consent.ts'
+import type { FailsafePrimary } from '../state/consent.ts'
 
 type FailsafeMemory = Readonly<Pick<Memory, 'failsafe' | 'store' | 'settings'>>
 
 /** Returns the view with the primary to which this member has given failsafe consent as its leader. */
-export function withPromisedLeader(memory: FailsafeMemory, view: ClusterView): ClusterView {
+export function withFailsafeLeader(memory: FailsafeMemory, view: ClusterView): ClusterView {
   const { leader: sender, slots } = memory.failsafe
   // If the sender still has the lock and a member key, that key is current.
   if (!sender || (isLocked(view) && (lockOwner(view) !== sender.name || memberNamed(view, sender.name)))) return view
@@ -36,7 +36,7 @@ export function withPromisedLeader(memory: FailsafeMemory, view: ClusterView): C
  * later leader, the sender must also have asked for a whole `ttl`.
  */
 function entryToFollow(
-  sender: Sender,
+  sender: FailsafePrimary,
   { failsafe, store, settings }: FailsafeMemory,
   view: ClusterView,
 ): Member | null {

@@ -2,11 +2,11 @@
  * The DCS key `history` records at which LSN each timeline ended, and which member was promoted then. Members use it to recognize diverged WAL
  * without asking the primary, which keeps the key up to date from its own history file.
  */
-import { clusterTimeline, type HistoryRecord, withPassedOver } from '../../cluster/keys/history.ts'
+import { clusterTimeline, type HistoryRecord, withSkippedTimelines } from '../../cluster/keys/history.ts'
 import { plannedTime } from '../../cluster/text/timestamp.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import { observation, type ServerScope } from '../local-server.ts'
-import { type Cycle, inStore } from '../world.ts'
+import { observeServer, type ServerScope } from '../local-server.ts'
+import { type Cycle, withDcsBudget } from '../world.ts'
 
 /**
  * Whether this primary's timeline is still missing from the `history` key. Until that key says at which LSN the timeline began, an election
@@ -24,13 +24,13 @@ export function lacksTimeline({ history }: Cycle['view'], seen: Observation): bo
 export async function maintainHistory(
   c: ServerScope & Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'dcs' | 'dataDirectory'>,
 ): Promise<'retry' | 'settled'> {
-  const seen = await observation(c)
+  const seen = await observeServer(c)
   if (!seen || seen.timeline === 0) return 'settled'
   const known = c.view.history
   const stored = known?.records ?? []
   const damaged = known !== null && !known.whole
   if (seen.timeline === 1) {
-    if (stored.length > 0 || damaged) await inStore(c, (budget) => c.dcs.writeHistory([], budget))
+    if (stored.length > 0 || damaged) await withDcsBudget(c, (budget) => c.dcs.writeHistory([], budget))
     return 'settled'
   }
   const last = stored.at(-1)
@@ -40,7 +40,7 @@ export async function maintainHistory(
   if (!local || local.switches.length === 0) return 'settled'
   const byTimeline = new Map(stored.map((record) => [record.timeline, record]))
   // The history file knows neither the time of earlier promotions nor the promoted members, so those are kept from the stored records.
-  const records = withPassedOver(local.switches, seen.timeline).map((line): HistoryRecord => {
+  const records = withSkippedTimelines(local.switches, seen.timeline).map((line): HistoryRecord => {
     const found = byTimeline.get(line.timeline)
     const sameSwitch = found?.lsn === line.switchpoint ? found : undefined
     const isOwnPromotion = line.timeline === seen.timeline - 1
@@ -54,7 +54,7 @@ export async function maintainHistory(
   })
   const { maxTimelinesHistory } = c.settings
   const kept = maxTimelinesHistory > 0 ? records.slice(-maxTimelinesHistory) : records
-  const written = await inStore(c, (budget) => c.dcs.writeHistory(kept, budget))
+  const written = await withDcsBudget(c, (budget) => c.dcs.writeHistory(kept, budget))
   const isRecent = Math.abs(c.clock.wallMs() - (plannedTime(local.modifiedAt) ?? 0)) < c.settings.ttlMs
   return written.kind !== 'done' && isRecent ? 'retry' : 'settled'
 }

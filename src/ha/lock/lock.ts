@@ -5,7 +5,7 @@
  *
  * Invariant: the lease counts from when its request was sent. A refusal ends it, and an unknown outcome neither ends nor extends it.
  */
-import { pending } from '../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import type { Status } from '../../cluster/keys/status.ts'
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
 import type { Asked } from '../../cluster/reports/journal-event.ts'
@@ -14,13 +14,13 @@ import { elapsedMs, later } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { Lease, StoreOutcome } from '../../ports/dcs.ts'
-import { noteGivenBack } from '../leadership/facts/free-lock.ts'
-import { extendLease, forgetLease, guardLease, isLeader, noteLeaseLapsed, noteLockTaken } from '../lease/lease.ts'
+import { recordLockGivenUp } from '../leadership/facts/free-lock.ts'
+import { extendLease, forgetLease, guardLease, isLeader, recordLeaseLapsed, recordLockTaken } from '../lease/lease.ts'
 import { type OwnMember, publishMember } from '../member-key.ts'
 import { restartRetention } from '../retention/retention.ts'
 import { publishStatus, type StatusScope, statusForRenewal, writeLastLsn } from '../status.ts'
 import { forgetView } from '../view-loading.ts'
-import { type Cycle, did, type Ha, inStore } from '../world.ts'
+import { type Cycle, type Ha, journalAction, withDcsBudget } from '../world.ts'
 
 /**
  * Records the outcome of a request for the lock. The lease counts from when the request was sent, so it ends on this member before it ends in
@@ -54,7 +54,7 @@ function createKey(
   c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'fastFailover'>,
   write: (budget: Budget) => Promise<StoreOutcome<Lease>>,
 ): Promise<StoreOutcome<Lease>> {
-  return inStore(c, (budget) => c.fastFailover?.gateCreation(budget, () => write(budget)) ?? write(budget))
+  return withDcsBudget(c, (budget) => c.fastFailover?.gateCreation(budget, () => write(budget)) ?? write(budget))
 }
 
 /**
@@ -73,11 +73,11 @@ export async function acquireLock(
     status: status.version,
     ...(c.settings.failsafeMode ? { failsafe: failsafe?.version ?? null } : {}),
   }
-  const isSynchronous = syncMode(c.settings) !== 'off' && isSyncMember(sync, c.name) && !pending(c.view.failover)
+  const isSynchronous = syncMode(c.settings) !== 'off' && isSyncMember(sync, c.name) && !pendingRequest(c.view.failover)
   const outcome = await createKey(c, (budget) => c.dcs.acquire(budget, basis))
   const answer = recordOutcome(c, 'acquire lock', outcome, isSynchronous ? { asSynchronous: true } : {})
   if (answer === 'done') {
-    noteLockTaken(c.memory)
+    recordLockTaken(c.memory)
     restartRetention(c)
     await guardLease(c)
   }
@@ -93,8 +93,8 @@ export async function renewLock(
   status?: Status,
 ): Promise<StoreOutcome<Lease>['kind']> {
   const mayCreate = isLeader(c)
-  if (!mayCreate) noteLeaseLapsed(c.memory)
-  const outcome = await inStore(c, (budget) => {
+  if (!mayCreate) recordLeaseLapsed(c.memory)
+  const outcome = await withDcsBudget(c, (budget) => {
     const renew = (isAllowed: boolean): Promise<StoreOutcome<Lease>> =>
       c.dcs.renew(c.view, budget, isAllowed && mayCreate, status)
     return c.fastFailover?.gateRenewal(budget, renew) ?? renew(true)
@@ -118,7 +118,7 @@ export async function takeLock(
   c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'fastFailover'>,
 ): Promise<StoreOutcome<Lease>['kind']> {
   const answer = recordOutcome(c, 'take lock', await createKey(c, (budget) => c.dcs.take(budget)))
-  if (answer === 'done') noteLockTaken(c.memory)
+  if (answer === 'done') recordLockTaken(c.memory)
   return answer
 }
 
@@ -135,10 +135,10 @@ export async function deleteLock(
   const publish = async (): Promise<boolean> => lastLsn === null || writeLastLsn(scope, lastLsn)
   const isPublished = await publish().then((isDone) => isDone || publish())
   if (!isPublished) return
-  const outcome = await inStore(scope, (budget) => ha.dcs.release(budget))
+  const outcome = await withDcsBudget(scope, (budget) => ha.dcs.release(budget))
   if (outcome.kind !== 'done') ha.log.warning(`Failed to delete the leader key: ${outcome.reason}`)
   forgetView(ha.memory)
-  did(ha, 'delete leader key', { outcome: outcome.kind })
+  journalAction(ha, 'delete leader key', { outcome: outcome.kind })
 }
 
 /** Releases the lock, and publishes the member key so that the other members see the new state. */
@@ -156,6 +156,6 @@ export async function stepAside(
   c: OwnMember & Pick<Cycle, 'dcs' | 'signal'>,
   failed: 'promotion' | 'fence',
 ): Promise<void> {
-  noteGivenBack(c.memory, failed, c.clock.now())
+  recordLockGivenUp(c.memory, failed, c.clock.now())
   await releaseLock(c, c.signal)
 }

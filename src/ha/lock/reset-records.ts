@@ -8,7 +8,7 @@ import type { StoreOutcome } from '../../ports/dcs.ts'
 import { publishMember } from '../member-key.ts'
 import { restartRetention } from '../retention/retention.ts'
 import { resetNames } from '../sync/names.ts'
-import { type Cycle, holdsLock, inStore } from '../world.ts'
+import { type Cycle, holdsLock, withDcsBudget } from '../world.ts'
 import { acquireLock, renewLock } from './lock.ts'
 
 /** Borrows the lock to replace `status` and empty `history`. It gives the lock back, because the election has still to decide who leads. */
@@ -17,12 +17,12 @@ export async function resetRecords(
   status: Status,
 ): Promise<'done' | 'no lock' | 'failed'> {
   const { dcs, view } = c
-  if ((await inStore(c, (budget) => dcs.acquire(budget, { status: view.status.version }))).kind !== 'done')
+  if ((await withDcsBudget(c, (budget) => dcs.acquire(budget, { status: view.status.version }))).kind !== 'done')
     return 'no lock'
   const isReset =
-    (await inStore(c, (budget) => dcs.writeStatus(status, budget))).kind === 'done' &&
-    (await inStore(c, (budget) => dcs.writeHistory([], budget))).kind === 'done'
-  await inStore(c, (budget) => dcs.release(budget))
+    (await withDcsBudget(c, (budget) => dcs.writeStatus(status, budget))).kind === 'done' &&
+    (await withDcsBudget(c, (budget) => dcs.writeHistory([], budget))).kind === 'done'
+  await withDcsBudget(c, (budget) => dcs.release(budget))
   return isReset ? 'done' : 'failed'
 }
 
@@ -32,11 +32,11 @@ export async function resetRecords(
  * @returns false if another member still has the lock
  * @throws {Error} if a write to the DCS fails
  */
-export async function claimStore(c: Cycle, system: string): Promise<boolean> {
+export async function takeLockForUpgrade(c: Cycle, system: string): Promise<boolean> {
   const { dcs, view, name, signal } = c
   if ((await (holdsLock(c) ? renewLock(c) : acquireLock(c))) !== 'done') return false
   const write = async (work: (budget: Budget) => Promise<StoreOutcome<unknown>>): Promise<void> => {
-    const outcome = await inStore(c, work)
+    const outcome = await withDcsBudget(c, work)
     if (outcome.kind !== 'done') throw new Error(`the DCS was not changed: ${outcome.reason}`)
   }
   await write((budget) => dcs.writeInitialize(system, { createOnly: false }, budget))

@@ -1,14 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../../cluster/time.ts'
-import { crashLoop, NO_CRASHES, seenStarting } from './crashes.ts'
+import { crashesAfterStarting, crashLoop, NO_CRASHES } from './crashes.ts'
 
 type Pids = readonly [postmaster: number, startup: number | null, checkpointer: number | null]
 
 function isLoop(...samples: readonly Pids[]): boolean {
   const now = 0 as Instant
   const crashes = samples.reduce(
-    (before, [postmaster, startup, checkpointer]) => seenStarting(before, { postmaster, startup, checkpointer }, now),
+    (before, [postmaster, startup, checkpointer]) =>
+      crashesAfterStarting(before, { postmaster, startup, checkpointer }, now),
     NO_CRASHES,
   )
   return crashLoop(crashes, now).length > 0

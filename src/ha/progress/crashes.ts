@@ -29,7 +29,7 @@ const QUIET_MS = 30_000
  * Records that the server runs, and counts a crash if the same postmaster has a new checkpointer. After the crash of a backend the postmaster
  * restarts all its children, often unseen between two cycles.
  */
-export function seenRunning(before: Crashes, seen: Observation): Crashes {
+export function crashesAfterRunning(before: Crashes, seen: Observation): Crashes {
   const last = { startTime: seen.postmasterStartTime, checkpointerPid: seen.activity?.checkpointerPid ?? null }
   const earlierPid = before.last?.startTime === last.startTime ? before.last.checkpointerPid : null
   const hasCrashed = earlierPid !== null && last.checkpointerPid !== null && earlierPid !== last.checkpointerPid
@@ -37,7 +37,7 @@ export function seenRunning(before: Crashes, seen: Observation): Crashes {
 }
 
 /** Records that the server is down, and counts a crash if it ran before and the stop was not planned. */
-export function seenDown(before: Crashes, now: Instant, isPlanned: boolean): Crashes {
+export function crashesAfterDown(before: Crashes, now: Instant, isPlanned: boolean): Crashes {
   return { ...before, at: [...recent(before, now), ...(before.last && !isPlanned ? [now] : [])], last: null }
 }
 
@@ -45,7 +45,7 @@ export function seenDown(before: Crashes, now: Instant, isPlanned: boolean): Cra
  * Records that the server is starting, and counts a crash if its startup process or checkpointer was replaced. Otherwise a server that crashes
  * again before any cycle has seen it run would look like one long start.
  */
-export function seenStarting(before: Crashes, seen: StartingProcesses, now: Instant): Crashes {
+export function crashesAfterStarting(before: Crashes, seen: StartingProcesses, now: Instant): Crashes {
   const known = before.starting?.postmaster === seen.postmaster ? before.starting : seen
   const starting = {
     postmaster: seen.postmaster,

@@ -10,7 +10,7 @@ import type { StallCause } from '../../cluster/reports/progress.ts'
 import { type ClusterSettings, syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { ProbeState } from '../../ports/postgres-probes.ts'
-import { lastedMs, type Sample, type Signals, type Standstill, seenIn } from './signals.ts'
+import { lastedMs, observationIn, type Sample, type Signals, type Standstill } from './signals.ts'
 
 /** A stall as one cycle's readings show it. */
 export interface StallSign {
@@ -81,10 +81,10 @@ export function needsDiskProbe({ io }: Signals, { at, disk, isPrimary }: Sample)
 }
 
 /** Whether the other members should try to connect to this primary. */
-export function needsPeers({ replies }: Signals, sample: Sample): boolean {
+export function needsPeerProbe({ replies }: Signals, sample: Sample): boolean {
   const { at, connection, process, disk } = sample
   if (isOverdue(connection, at)) return process === 'sleeping'
-  if (replies === null || seenIn(sample) === null || isOverdue(disk, at)) return false
+  if (replies === null || observationIn(sample) === null || isOverdue(disk, at)) return false
   if (replies.peers === 'fail') return true
   // `isOwed`: no standby has all WAL, so a healthy one would reply at once. `peers` is `null` until the other members have been asked.
   return lastedMs(replies, at) >= (replies.isOwed && replies.peers === null ? STALL_MS : REPLY_LATE_MS)
@@ -94,25 +94,25 @@ export function needsPeers({ replies }: Signals, sample: Sample): boolean {
  * Adds the result of the other members' attempts to connect to this primary.
  * @param peersFail every member that answered has just failed to connect; `null`: none answered
  */
-export function withPeers(signals: Signals, peersFail: boolean | null, at: Instant): Signals {
+export function withPeerProbeResult(signals: Signals, peersFail: boolean | null, at: Instant): Signals {
   const { replies } = signals
   if (replies === null || (peersFail === null && replies.peers === 'fail')) return signals
   return { ...signals, replies: peersFail ? { ...replies, peers: 'fail' } : { ...replies, peers: 'reach', since: at } }
 }
 
 /**
- * Whether the postmaster is stopped (state T), blocked in the kernel (state D), or waits elsewhere than in its poll for connections (`isHeld`). Its
+ * Whether the postmaster is stopped (state T), blocked in the kernel (state D), or waits elsewhere than in its poll for connections (`isBlockedOutsidePoll`). Its
  * sessions may go on committing, but it accepts no new one.
  */
-function isFrozen({ process, isHeld }: Sample): boolean {
-  return process === 'stopped' || process === 'blocked' || isHeld === true
+function isFrozen({ process, isBlockedOutsidePoll }: Sample): boolean {
+  return process === 'stopped' || process === 'blocked' || isBlockedOutsidePoll === true
 }
 
 /**
  * Whether this primary should test connections to its possible successors. If they are slow too, the cause is overload, and a failover would not
  * help. The test is needed only if there is no recent evidence of overload.
  */
-export function needsSuccessors({ connectionWait }: Signals, sample: Sample): boolean {
+export function needsSuccessorProbe({ connectionWait }: Signals, sample: Sample): boolean {
   if (connectionWait === null || !isOverdue(sample.connection, sample.at) || isFrozen(sample)) return false
   return connectionWait.excuse === null || lastedMs(connectionWait.excuse, sample.at) >= LONG_STALL_MS
 }
@@ -135,7 +135,7 @@ export function findStalls(signals: Signals, sample: Sample, peersFail: boolean)
     signal && lastedMs(signal, at) >= leastMs ? { cause, since: signal.since, confirmed: true, detail } : null
   const disk = diskStall(signals, sample)
   const unresponsive = noResponseStall(signals, sample, peersFail)
-  const wait = seenIn(sample)?.activity?.startupWait
+  const wait = observationIn(sample)?.activity?.startupWait
   const replay = `received WAL is not replayed${wait ? ` (the startup process waits for ${wait})` : ''}`
   const full = answer?.kind === 'unreachable' ? answer.reason : 'too many clients for max_connections'
   return [
@@ -220,10 +220,11 @@ function noResponseStall({ silence, connectionWait }: Signals, sample: Sample, p
  * would lose the commits that cannot reach a standby.
  */
 function unreachableStall({ replies }: Signals, sample: Sample, peersFail: boolean): StallSign | null {
-  if (replies?.peers !== 'fail' || seenIn(sample) === null || lastedMs(replies, sample.at) < STALL_MS) return null
+  if (replies?.peers !== 'fail' || observationIn(sample) === null || lastedMs(replies, sample.at) < STALL_MS)
+    return null
   // A server that is late for its own agent is late for the other members too, whatever the network does.
   if (isOverdue(sample.connection, sample.at)) return null
-  const isIdle = !replies.hasServed
+  const isIdle = !replies.mayHaveCommitted
   const clients = isIdle ? 'no client commits' : 'clients may have commits that no standby has'
   const detail = `no standby replies, and the other members cannot connect to its PostgreSQL port; ${clients}`
   return { cause: 'unreachable', since: replies.since, confirmed: isIdle && peersFail, detail, isOnlyLate: true }

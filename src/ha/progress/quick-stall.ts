@@ -10,8 +10,8 @@ import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { isSyncActive } from '../leadership/facts/sync-mode.ts'
 import type { Ha } from '../world.ts'
-import { needsDisk, type Standstill, seenIn } from './signals.ts'
-import { noteDiskWait } from './watch.ts'
+import { needsDisk, observationIn, type Standstill } from './signals.ts'
+import { recordDiskWait } from './watch.ts'
 
 /** With the short timeout the agent queries its server this often, because the next cycle could come later than the timeout itself. */
 export const QUICK_LOOK_MS = 1000
@@ -40,9 +40,9 @@ export async function watchDisk(
   let pendingQuery: Promise<Observation | null> | null = null
   // The query may wait for the disk too. A second one would queue behind it, and delay the health checks on that connection.
   const observe = (): Promise<Observation | null> => {
-    pendingQuery ??= sql.look(signal).then((answer) => {
+    pendingQuery ??= sql.observeNow(signal).then((answer) => {
       pendingQuery = null
-      return seenIn({ answer })
+      return observationIn({ answer })
     })
     return Promise.race([pendingQuery, pause(SUSPECT_MS).then(() => null)])
   }
@@ -62,7 +62,7 @@ export async function watchDisk(
       if (still === null) continue
       probes.testDisk()
       if (!(await pause(SUSPECT_MS)) || !probes.isDiskTestPending()) continue
-      noteDiskWait(ha.memory, still)
+      recordDiskWait(ha.memory, still)
     }
     ha.wake()
   }

@@ -42,7 +42,7 @@ export interface Replies {
   /** In how many cycles since the last reply of a standby the next transaction ID had advanced. */
   readonly commitSamples: number
   /** Clients may have committed since the last reply of a standby, and a failover would lose those commits. */
-  readonly hasServed: boolean
+  readonly mayHaveCommitted: boolean
 }
 
 /** What the server has done since the agent's test connection began to wait for an answer. */
@@ -98,7 +98,7 @@ const IDLE_REPLAY_WAITS = /^Recovery(ApplyDelay|Pause|WalAll|WalStream|RetrieveR
  */
 const COMMIT_SAMPLES = 3
 
-export function seenIn({ answer }: Pick<Sample, 'answer'>): Observation | null {
+export function observationIn({ answer }: Pick<Sample, 'answer'>): Observation | null {
   return answer?.kind === 'observed' ? answer.observation : null
 }
 
@@ -199,14 +199,18 @@ function nextConnectionWait(before: ConnectionWait | null, sample: Sample): Conn
   const since = connection.openSince
   if (since === null) return null
   const last = before?.since === since ? before : { sampledAt: since, clients: null, excuse: null }
-  const seen = seenIn(sample)
+  const seen = observationIn(sample)
   const clients = seen && !seen.inRecovery ? clientsOf(seen) : last.clients
   // Autovacuum changes only the transaction ID, and a client that reads changes only the sessions' fingerprint.
   const hasCommitted =
     clients && last.clients && clients.nextXid !== last.clients.nextXid && clients.mark !== last.clients.mark
-  // Sessions also commit under a postmaster that hangs, so commits count only while it is seen to wait for connections (`isHeld` is false).
+  // Sessions also commit under a postmaster that hangs, so commits count only while it is seen to wait for connections (`isBlockedOutsidePoll` is false).
   const kind =
-    hasCommitted && sample.isHeld === false ? 'commits' : lateAnswerAt > last.sampledAt ? 'late answer' : null
+    hasCommitted && sample.isBlockedOutsidePoll === false
+      ? 'commits'
+      : lateAnswerAt > last.sampledAt
+        ? 'late answer'
+        : null
   return { since, sampledAt: at, clients, excuse: kind ? { kind, since: at } : last.excuse }
 }
 
@@ -223,9 +227,9 @@ function nextReplies(before: Replies | null, seen: Observation, at: Instant): Re
   const now = { marks, isOwed, clients }
   // Before the first reply the agent cannot know what clients have committed without a standby.
   if (before === null || marks.some((mark) => !before.marks.includes(mark)))
-    return { ...now, since: at, peers: null, commitSamples: 0, hasServed: before === null && isOwed }
+    return { ...now, since: at, peers: null, commitSamples: 0, mayHaveCommitted: before === null && isOwed }
   const hasCommitted = clients?.nextXid !== before.clients?.nextXid
   const commitSamples = before.commitSamples + Number(hasCommitted)
   const byClients = hasCommitted && (clients?.mark !== before.clients?.mark || commitSamples >= COMMIT_SAMPLES)
-  return { ...before, ...now, commitSamples, hasServed: before.hasServed || byClients }
+  return { ...before, ...now, commitSamples, mayHaveCommitted: before.mayHaveCommitted || byClients }
 }

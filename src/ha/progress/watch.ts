@@ -17,21 +17,28 @@ import { addressesOf } from '../leadership/facts/known-members.ts'
 import { isLeader } from '../lease/lease.ts'
 import type { Memory } from '../memory.ts'
 import type { FailoverPlan, Progress } from '../state/progress.ts'
-import { type Cycle, type Ha, saw } from '../world.ts'
-import { crashLoop, NO_CRASHES, seenDown, seenRunning, seenStarting } from './crashes.ts'
+import { type Cycle, type Ha, journalSeen } from '../world.ts'
+import { crashesAfterDown, crashesAfterRunning, crashesAfterStarting, crashLoop, NO_CRASHES } from './crashes.ts'
 import {
   discountStarvation,
   findStalls,
   needsDiskProbe,
-  needsPeers,
-  needsSuccessors,
+  needsPeerProbe,
+  needsSuccessorProbe,
   type StallSign,
-  withPeers,
+  withPeerProbeResult,
   withSlowSuccessors,
 } from './findings.ts'
-import { hasSynchronousCommits, NO_SIGNALS, nextSignals, type Sample, type Standstill, seenIn } from './signals.ts'
+import {
+  hasSynchronousCommits,
+  NO_SIGNALS,
+  nextSignals,
+  observationIn,
+  type Sample,
+  type Standstill,
+} from './signals.ts'
 import { nextStalls, type OpenStall } from './stalls.ts'
-import { areSuccessorsSlow, askWitnesses } from './witness.ts'
+import { areSuccessorsSlow, askMembersToProbe } from './witness.ts'
 
 export const NO_PROGRESS_SEEN: Progress = {
   sampleDueSince: null,
@@ -106,7 +113,7 @@ export function crashesOnItsDisk({ progress }: Pick<Memory, 'progress'>): boolea
   return progress.stalls.some(({ isLocal }) => isLocal)
 }
 
-export function noteFailoverPlan(memory: Pick<Memory, 'progress'>, plan: FailoverPlan | null): void {
+export function setFailoverPlan(memory: Pick<Memory, 'progress'>, plan: FailoverPlan | null): void {
   change(memory, { plan })
 }
 
@@ -114,17 +121,17 @@ export function noteFailoverPlan(memory: Pick<Memory, 'progress'>, plan: Failove
  * Records that the server was seen running between two cycles. A cycle that begins during a start does not query the server, and in a quick
  * crash loop that may be every cycle.
  */
-export function noteRunning(memory: Pick<Memory, 'progress'>, ranAt: Instant): void {
+export function recordServerRan(memory: Pick<Memory, 'progress'>, ranAt: Instant): void {
   change(memory, { crashes: { ...memory.progress.crashes, ranAt } })
 }
 
 /** Records a standstill that was seen outside a cycle, so that a stall counts from then even if the next sample comes late. */
-export function noteDiskWait(memory: Pick<Memory, 'progress'>, io: Standstill): void {
+export function recordDiskWait(memory: Pick<Memory, 'progress'>, io: Standstill): void {
   const { signals } = memory.progress
   if (signals.io?.mark !== io.mark) change(memory, { signals: { ...signals, io } })
 }
 
-export function noteLoginRestart(memory: Pick<Memory, 'progress'>, loginRestartAt: Instant): void {
+export function recordLoginRestart(memory: Pick<Memory, 'progress'>, loginRestartAt: Instant): void {
   change(memory, { loginRestartAt })
 }
 
@@ -181,16 +188,16 @@ export async function watchProgress(
   // The other members are asked whether this primary answers them, and whether its possible successors are slow too, so that a failover would not
   // help.
   const [answers, areSuccessorsSlowToo] = await Promise.all([
-    isPrimary && view && needsPeers(signals, sample) && isLeader(c) ? askWitnesses(c, others, 'leader') : null,
-    isPrimary && known && needsSuccessors(signals, sample) ? areSuccessorsSlow(c, known) : false,
+    isPrimary && view && needsPeerProbe(signals, sample) && isLeader(c) ? askMembersToProbe(c, others, 'leader') : null,
+    isPrimary && known && needsSuccessorProbe(signals, sample) ? areSuccessorsSlow(c, known) : false,
   ])
   if (areSuccessorsSlowToo) signals = withSlowSuccessors(signals, sample.at)
   if (answers) {
     peersFail = answers.includes('passed') ? false : answers.includes('failed') || null
-    signals = withPeers(signals, peersFail, sample.at)
+    signals = withPeerProbeResult(signals, peersFail, sample.at)
   }
-  const seen = seenIn(sample)
-  change(memory, { signals, ...(seen ? { crashes: seenRunning(memory.progress.crashes, seen) } : {}) })
+  const seen = observationIn(sample)
+  change(memory, { signals, ...(seen ? { crashes: crashesAfterRunning(memory.progress.crashes, seen) } : {}) })
   if (answer?.kind !== 'unreachable') change(memory, { commitsAreSynchronous: !!seen && hasSynchronousCommits(seen) })
   const findings = findStalls(signals, sample, peersFail === true)
   updateStalls(c, discountStarvation(findings, memory.settings, starvedSince, sample.at), sample.at)
@@ -237,7 +244,7 @@ function watchedReadings(ha: Watcher): ProbeReadings | null {
     signals: NO_SIGNALS,
     commitsAreSynchronous: false,
     ...(!crashesOnItsDisk(memory) && { plan: null }),
-    crashes: seenDown(starting ? seenStarting(crashes, starting, now) : crashes, now, isPlanned),
+    crashes: crashesAfterDown(starting ? crashesAfterStarting(crashes, starting, now) : crashes, now, isPlanned),
   })
   // A hung disk outlasts the server that was killed because of it, and explains why the server does not start.
   const stillHung = stalls.filter(({ cause }) => cause === 'disk_stalled' && probes.isDiskTestPending())
@@ -257,11 +264,11 @@ function updateStalls(ha: Reporter, findings: readonly StallSign[], now: Instant
   for (const { cause, beganAt } of without(before, stalls)) {
     const forMs = Math.round(elapsedMs(beganAt, now))
     log.info(`Stall ended after ${Math.round(forMs / 1000)} s (${cause})`)
-    saw(ha, 'stall ended', { cause, forMs })
+    journalSeen(ha, 'stall ended', { cause, forMs })
   }
   for (const { cause, beganAt, detail } of without(stalls, before)) {
     log.warning(`Stall detected (${cause}): ${detail}`)
-    saw(ha, 'stall began', { cause, forMs: Math.round(elapsedMs(beganAt, now)), detail })
+    journalSeen(ha, 'stall began', { cause, forMs: Math.round(elapsedMs(beganAt, now)), detail })
   }
 }
 

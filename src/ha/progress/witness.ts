@@ -25,7 +25,7 @@ const POLL_MS = 20
 const DISK_MS = 5000
 
 /** Asks other members to run a probe: a connection to the leader, or a test of their disk or the DCS. The answers are in the order of `members`. */
-export function askWitnesses(
+export function askMembersToProbe(
   c: Pick<Cycle, 'clock' | 'memory' | 'signal' | 'peers'>,
   members: readonly PeerAddress[],
   question: ProbeQuestion,

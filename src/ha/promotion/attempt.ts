@@ -29,7 +29,7 @@ function change(memory: PromotionMemory, changes: Partial<Promotion>): void {
  * Forgets the result of `pre_promote` and any failed promotion, which count only as long as this member keeps the lock. A script that still
  * runs has to be cancelled first.
  */
-export function endAttempt({ memory }: { readonly memory: PromotionMemory }): void {
+export function endPromotionAttempt({ memory }: { readonly memory: PromotionMemory }): void {
   if (memory.promotion.prePromote !== 'running')
     change(memory, { prePromote: 'none', isRequestedInPause: false, failed: false, obstructedAt: null })
 }
@@ -47,18 +47,18 @@ export function notePrePromote(memory: PromotionMemory, prePromote: Promotion['p
  * Records that something postpones the promotion.
  * @returns when the first obstacle appeared
  */
-export function noteObstructed(memory: PromotionMemory, now: Instant): Instant {
+export function recordPromotionObstacle(memory: PromotionMemory, now: Instant): Instant {
   const obstructedAt = memory.promotion.obstructedAt ?? now
   change(memory, { obstructedAt })
   return obstructedAt
 }
 
-export function noteReserved(memory: PromotionMemory, reserved: Timeline): void {
+export function recordReservedTimeline(memory: PromotionMemory, reserved: Timeline): void {
   change(memory, { reserved, begun: false })
 }
 
 /** PostgreSQL is asked to promote. That uses up the reserved timeline ID and the result of `pre_promote`. */
-export function noteBegun(memory: PromotionMemory & Pick<Memory, 'settings'>): void {
+export function recordPromoteRequested(memory: PromotionMemory & Pick<Memory, 'settings'>): void {
   const isOfThisPause = memory.settings.paused
   change(memory, {
     prePromote: 'none',
@@ -75,15 +75,15 @@ export function endPromotionInPause({ memory }: { readonly memory: PromotionMemo
   if (memory.promotion.isOfThisPause) change(memory, { isOfThisPause: false })
 }
 
-export function noteOutcome(memory: PromotionMemory, failed: boolean): void {
+export function recordPromotionOutcome(memory: PromotionMemory, failed: boolean): void {
   change(memory, { failed })
 }
 
-export function noteReplay(memory: PromotionMemory, replay: PromotionReplay | null): void {
+export function recordPromotionReplay(memory: PromotionMemory, replay: PromotionReplay | null): void {
   change(memory, { replay })
 }
 
 /** This member gives up a promotion that is stuck. */
-export function noteHandover(memory: PromotionMemory, handedOverAt: Instant): void {
+export function recordPromotionGivenUp(memory: PromotionMemory, handedOverAt: Instant): void {
   change(memory, { replay: null, handedOverAt })
 }

@@ -10,13 +10,13 @@ const ACTIVITY = { freeConnections: 9, waitsForIo: false, checkpointerPid: 1, ne
 function blocked(startupWait: string | null = 'RecoveryConflictSnapshot', more: Partial<Observation> = {}): Scene {
   const s = new Scene().config(STRICT).leader('b').peer('b', { lacksStandby: true })
   s.server.streams = false
-  const look = s.ha.sql.look.bind(s.ha.sql)
+  const look = s.ha.sql.observeNow.bind(s.ha.sql)
   const waiting = async (signal: AbortSignal): Promise<ObservationOutcome> => {
     const seen = await look(signal)
     if (seen.kind !== 'observed') return seen
     return { ...seen, observation: { ...seen.observation, activity: { ...ACTIVITY, startupWait }, ...more } }
   }
-  Object.assign(s.ha.sql, { look: waiting, observe: waiting })
+  Object.assign(s.ha.sql, { observeNow: waiting, observe: waiting })
   return s
 }
 

@@ -13,9 +13,9 @@ import { later } from '../../cluster/time.ts'
 import { upstreamName } from '../../ports/upstream.ts'
 import { addressesOf } from '../leadership/facts/known-members.ts'
 import { askMembers } from '../leadership/gathering/ask-members.ts'
-import { observation, streamsFrom } from '../local-server.ts'
+import { observeServer, streamsFrom } from '../local-server.ts'
 import { chooseUpstream } from '../upstream.ts'
-import { type Cycle, did, holdsLock } from '../world.ts'
+import { type Cycle, holdsLock, journalAction } from '../world.ts'
 
 type TerminationScope = Pick<Cycle, 'sql' | 'signal' | 'log' | 'journal'>
 type Scope = TerminationScope &
@@ -40,7 +40,7 @@ export async function freeReplayForCommits(c: Scope): Promise<void> {
   // Commits can wait for this replay in two cases: this member holds the lock and is not promoted yet (`leader` is `null`), or it could be a
   // synchronous standby of `leader` and does not stream from it yet.
   const leader = holdsLock(c) ? null : leaderThatMayNeedMe(c)
-  const seen = holdsLock(c) || leader ? await observation(c) : null
+  const seen = holdsLock(c) || leader ? await observeServer(c) : null
   if (!seen?.inRecovery || (leader && streamsFrom(seen, leader))) return
   const wait = seen.activity?.startupWait ?? ''
   const hasBacklog = seen.receivedLsn > seen.replayedLsn && !RESTING.test(wait)
@@ -55,7 +55,7 @@ export async function freeReplayForCommits(c: Scope): Promise<void> {
   if (didCommitsWait || leader?.data.role !== 'primary') c.alarm.set(later(clock.now(), RECHECK_MS))
   if (!didCommitsWait || !mayConflict) return
   await clock.sleep(GRACE_MS, c.signal)
-  const again = await sql.look(c.signal)
+  const again = await sql.observeNow(c.signal)
   const standsStill = again.kind === 'observed' && again.observation.replayedLsn === seen.replayedLsn
   if (standsStill && (await doCommitsWait())) await terminateBlockers(c, 'unless the standby delay is raised')
 }
@@ -67,7 +67,7 @@ export async function terminateBlockers(
   const pids = await c.sql.unblockReplay(c.signal, when)
   if (pids.length === 0) return
   c.log.warning(`Terminated the sessions that blocked WAL replay while commits waited for it: pid ${pids.join(', ')}`)
-  did(c, 'terminate sessions blocking replay', { pids })
+  journalAction(c, 'terminate sessions blocking replay', { pids })
 }
 
 /** The leader, if this member could be its synchronous standby. */

@@ -4,7 +4,7 @@
  */
 import { isStarting } from '../../cluster/instance.ts'
 import { withBudget } from '../../ports/clock.ts'
-import { observation } from '../local-server.ts'
+import { observeServer } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 
 /** The checkpoint after a promotion is delayed by this much, because it saturates the disk, and the first commits would wait behind it. */
@@ -20,7 +20,7 @@ export async function checkpointAfterPromotion(
   c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dataDirectory' | 'postgres' | 'sql' | 'wake'>,
 ): Promise<void> {
   const { memory, sql, dataDirectory, clock } = c
-  const seen = isStarting(c.postgres.state) ? null : await observation(c)
+  const seen = isStarting(c.postgres.state) ? null : await observeServer(c)
   if (!seen || seen.inRecovery) return
   const { timeline } = seen
   if (memory.checkpoint?.timeline === timeline) {
@@ -40,6 +40,6 @@ export async function checkpointAfterPromotion(
   })
 }
 
-export function endCheckpoint({ memory }: Pick<Cycle, 'memory'>): void {
+export function forgetFirstCheckpoint({ memory }: Pick<Cycle, 'memory'>): void {
   memory.checkpoint = null
 }

@@ -10,10 +10,10 @@ import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import { type BoundedWait, boundedWait, endlessWait } from '../../cluster/reports/waits.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { maxLsn } from '../../cluster/wal/lsn.ts'
-import { noteWait } from '../current-wait.ts'
+import { reportWait } from '../current-wait.ts'
 import { endLongAction } from '../demotion/demotion.ts'
 import { stepDown } from '../demotion/step-down.ts'
-import { noteGivenBack } from '../leadership/facts/free-lock.ts'
+import { recordLockGivenUp } from '../leadership/facts/free-lock.ts'
 import { isSyncActive } from '../leadership/facts/sync-mode.ts'
 import { ownPosition } from '../leadership/gathering/own-position.ts'
 import { hasUntriedSuccessor } from '../leadership/succession/successors.ts'
@@ -27,7 +27,7 @@ import type { Cycle } from '../world.ts'
  * Waits out an obstacle to the promotion for the time limit of the wait `name`, and then passes the lock on if another member can take it.
  * @returns `null`: this member keeps the lock, and `status` shows its wait
  */
-export async function waitOrPassOn(
+export async function waitOrHandOverLock(
   c: Cycle,
   name: BoundedWait,
   since: Instant,
@@ -36,8 +36,8 @@ export async function waitOrPassOn(
   const wait = boundedWait(name, since, { settings: c.settings, now: c.clock.now() }, because)
   // The `pre_promote` script may be slow on every member. So each member cancels it only once, or it would never finish anywhere.
   const hasFailedBefore = name === 'script' && c.memory.freeLock.promotionFailedAt !== null
-  if (wait || hasFailedBefore || !(await mayPassOn(c))) {
-    noteWait(c, wait ?? endlessWait('successor', because))
+  if (wait || hasFailedBefore || !(await canHandOverLock(c))) {
+    reportWait(c, wait ?? endlessWait('successor', because))
     return null
   }
   c.log.warning(`This member cannot be promoted, and passes the leader lock on: ${because}`)
@@ -50,7 +50,7 @@ async function release(c: Cycle): Promise<void> {
   // A plain standby only releases the lock. But once the fence (watchdog or lease guard) is armed, PostgreSQL may have got the promotion request, or
   // a request that hangs may still arrive. The server must then be stopped first.
   if (!c.fence.isRunning && !c.actions.running && !(await isPrimaryOrPromoting(c))) return stepAside(c, 'promotion')
-  noteGivenBack(c.memory, 'promotion', c.clock.now())
+  recordLockGivenUp(c.memory, 'promotion', c.clock.now())
   await stepDown(c, 'disk hangs')
 }
 
@@ -59,12 +59,12 @@ export async function watchPromotionRequest(c: Cycle): Promise<CycleResult | nul
   const { since } = c.actions
   if (since === null || c.postgres.role === 'promoted' || c.postgres.role === 'primary') return null
   return c.memory.promotion.prePromote === 'running'
-    ? waitOrPassOn(c, 'script', since, 'its pre_promote script has not ended')
-    : waitOrPassOn(c, 'obstacle', since, 'the request to promote PostgreSQL has not been written yet')
+    ? waitOrHandOverLock(c, 'script', since, 'its pre_promote script has not ended')
+    : waitOrHandOverLock(c, 'obstacle', since, 'the request to promote PostgreSQL has not been written yet')
 }
 
 /** Whether another member has all of this member's WAL, could win the election, and has not just failed its own promotion. */
-export async function mayPassOn(c: Cycle): Promise<boolean> {
+export async function canHandOverLock(c: Cycle): Promise<boolean> {
   const position = await ownPosition(c)
   const { lsn, proof } = c.memory.position
   // The last position that a restarted server showed may lie before the end of its WAL, which `proof` has measured on disk.

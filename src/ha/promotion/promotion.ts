@@ -11,7 +11,7 @@ import { boundedWait, type Wait } from '../../cluster/reports/waits.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import { endCatchUp, letStandbysCatchUp } from '../admission/catch-up.ts'
-import { noteWait } from '../current-wait.ts'
+import { reportWait } from '../current-wait.ts'
 import { swapObjectionToPromotion } from '../demotion/cluster-swap.ts'
 import { whyNotPromoteOnInheritedLock } from '../leadership/inherited-lock.ts'
 import { collectPromises } from '../leadership/promises.ts'
@@ -22,13 +22,19 @@ import { releaseLock, stepAside } from '../lock/lock.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { awaitRestoresEnded } from '../recovery/manual-recovery.ts'
-import { notePrimaryRecord } from '../retention/archive-need.ts'
+import { rememberPrimaryRecord } from '../retention/archive-need.ts'
 import type { Facts } from '../situation/situation.ts'
-import { notePromoting } from '../sync/readiness.ts'
+import { recordPromotionTime } from '../sync/readiness.ts'
 import { prepareSyncForPromotion } from '../sync/step.ts'
-import { type Cycle, did } from '../world.ts'
-import { noteBegun, noteObstructed, noteOutcome, notePrePromote, noteRequestedInPause } from './attempt.ts'
-import { mayPassOn, waitOrPassOn } from './passing-on.ts'
+import { type Cycle, journalAction } from '../world.ts'
+import {
+  notePrePromote,
+  noteRequestedInPause,
+  recordPromoteRequested,
+  recordPromotionObstacle,
+  recordPromotionOutcome,
+} from './attempt.ts'
+import { canHandOverLock, waitOrHandOverLock } from './passing-on.ts'
 import { reserveTimeline } from './reserve-timeline.ts'
 
 /**
@@ -43,13 +49,13 @@ type Clearance =
   | { readonly next: 'release' | 'step aside'; readonly because: CycleResult }
 
 export async function seekPromotion(c: Cycle, { lock }: Facts): Promise<CycleResult> {
-  notePrimaryRecord(c, false)
+  rememberPrimaryRecord(c, false)
   if (lock === 'won' && c.settings.paused) noteRequestedInPause(c.memory)
   const wasFenced = c.fence.isRunning
   if (!(await armFence(c))) {
     const now = c.clock.now()
     await stepAside(c, 'fence')
-    noteWait(c, boundedWait('failed watchdog', now, { settings: c.settings, now }, 'it cannot arm its watchdog'))
+    reportWait(c, boundedWait('failed watchdog', now, { settings: c.settings, now }, 'it cannot arm its watchdog'))
     return result('not-promoting-fence')
   }
   const clearance = await getClearance(c, lock).catch((error: unknown) => asObstacle(c, error))
@@ -59,7 +65,7 @@ export async function seekPromotion(c: Cycle, { lock }: Facts): Promise<CycleRes
     // failing.
     endCatchUp(c)
     forgetTimeline(c.memory)
-    notePromoting(c.memory, c.clock.now())
+    recordPromotionTime(c.memory, c.clock.now())
     return beginOrBusy(c, longAction('promote'), begun, (signal) => promote(c, clearance.timeline, signal))
   }
   // A standby that loses the lock is not demoted, so a fence that stayed armed would kill it or reset its host.
@@ -67,10 +73,10 @@ export async function seekPromotion(c: Cycle, { lock }: Facts): Promise<CycleRes
   if (clearance.next === 'run script')
     return beginOrBusy(c, longAction('promote'), begun, (signal) => runScript(c, signal))
   if (clearance.next === 'retry') {
-    const since = noteObstructed(c.memory, c.clock.now())
-    return (await waitOrPassOn(c, 'obstacle', since, clearance.obstacle)) ?? clearance.because
+    const since = recordPromotionObstacle(c.memory, c.clock.now())
+    return (await waitOrHandOverLock(c, 'obstacle', since, clearance.obstacle)) ?? clearance.because
   }
-  if (clearance.next === 'wait') noteWait(c, clearance.wait)
+  if (clearance.next === 'wait') reportWait(c, clearance.wait)
   if (clearance.next === 'release') await releaseLock(c, c.signal)
   if (clearance.next === 'step aside') await stepAside(c, 'promotion')
   return clearance.because
@@ -106,7 +112,7 @@ async function getClearance(c: Cycle, lock: Facts['lock']): Promise<Clearance> {
   if (votes.kind === 'wait')
     return { next: 'wait', wait: votes.wait, because: result('promotion-postponed-votes', votes.wait.because) }
   if (votes.kind !== 'promote') {
-    const next = votes.kind === 'overdue' && (await mayPassOn(c)) ? 'step aside' : 'release'
+    const next = votes.kind === 'overdue' && (await canHandOverLock(c)) ? 'step aside' : 'release'
     return { next, because: result('lock-released-votes', votes.because) }
   }
 
@@ -166,11 +172,11 @@ async function promote(
   const { memory } = c
   // No await stands between this check and the request, so a lease that has ended promotes nothing.
   if (isLeader(c)) {
-    noteBegun(memory)
+    recordPromoteRequested(memory)
     c.coordinator.announcePromotion()
     const outcome = await c.lifecycle.promote(c.settings.loopWaitMs, signal, timeline)
-    noteOutcome(memory, outcome === 'failed')
-    did(c, 'promote', { outcome, timeline })
+    recordPromotionOutcome(memory, outcome === 'failed')
+    journalAction(c, 'promote', { outcome, timeline })
   }
   if (await staysStandby(c)) await c.fence.disable()
   return !memory.promotion.failed
@@ -180,6 +186,6 @@ async function promote(
 async function staysStandby({ postgres, sql, signal }: Pick<Cycle, 'postgres' | 'sql' | 'signal'>): Promise<boolean> {
   if (postgres.role === 'promoted' || postgres.role === 'primary') return false
   if (!postgres.isAlive()) return true
-  const seen = await sql.look(signal)
+  const seen = await sql.observeNow(signal)
   return seen.kind === 'observed' && seen.observation.inRecovery
 }

@@ -9,10 +9,10 @@ import { backlogAt } from '../../cluster/wal/archiving.ts'
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import { highestCredible, type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { lastLsnAfterElection } from '../leadership/gathering/own-position.ts'
-import { observation, type ServerScope, walPosition } from '../local-server.ts'
+import { observeServer, type ServerScope, walPosition } from '../local-server.ts'
 import { asLastLeader, currentSlotRecords, type StatusScope } from '../status.ts'
-import { type Cycle, did, inStore } from '../world.ts'
-import { noteReserved } from './attempt.ts'
+import { type Cycle, journalAction, withDcsBudget } from '../world.ts'
+import { recordReservedTimeline } from './attempt.ts'
 
 /** Reserves the number of the next timeline in the DCS, before PostgreSQL is promoted. */
 export async function reserveTimeline(
@@ -46,10 +46,10 @@ export async function reserveTimeline(
     timeline: next,
     leader: asLastLeader(c, true),
   }
-  const written = await inStore(c, (budget) => dcs.writeStatus(status, budget))
-  did(c, 'reserve timeline', { timeline: next, outcome: written.kind })
+  const written = await withDcsBudget(c, (budget) => dcs.writeStatus(status, budget))
+  journalAction(c, 'reserve timeline', { timeline: next, outcome: written.kind })
   if (written.kind !== 'done') return { obstacle: `its timeline could not be reserved in DCS: ${written.reason}` }
-  noteReserved(memory, next)
+  recordReservedTimeline(memory, next)
   return { timeline: next }
 }
 
@@ -64,7 +64,7 @@ async function inheritArchiveBacklog(
   const { leader, lastLsn } = c.view.status
   const oldest = leader?.unarchived
   if (!oldest?.startsWith(timelineHex(own)) || leader?.name === c.name || c.view.failover?.leader) return
-  const seen = await observation(c)
+  const seen = await observeServer(c)
   if (!seen?.archiver) return
   const at = { primary: lastLsn, own: maxLsn(walPosition(seen), c.memory.position.proof?.end) }
   c.archiveWatch?.inherit(backlogAt(oldest, at, seen.archiver.segmentBytes))

@@ -6,14 +6,14 @@ import { isStarting } from '../../cluster/instance.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { isUnrepaired } from '../data/comparison-plan.ts'
 import { SOURCE_ANSWER_MS } from '../data/examine.ts'
-import { observation } from '../local-server.ts'
+import { observeServer } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { type Follower, follow } from '../recovery/follow.ts'
 import type { Facts } from '../situation/situation.ts'
-import { forgetPromises } from '../sync/step.ts'
+import { deleteStandbySyncKey } from '../sync/step.ts'
 import { chooseUpstream, remoteMember } from '../upstream.ts'
 import { reloadView } from '../view-loading.ts'
-import { insideCycleMs } from '../waiting.ts'
+import { cappedCycleWaitMs } from '../waiting.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 
 /** The leader of a standby cluster is never promoted, because the remote primary takes the writes. */
@@ -23,7 +23,7 @@ export async function followRemotePrimary(
 ): Promise<CycleResult> {
   const wasStandbyLeader = c.postgres.role === 'standby_leader'
   // A `sync` key from the time as a primary cluster no longer says which members have all commits, so it is deleted.
-  if (wasStandbyLeader) await forgetPromises(c)
+  if (wasStandbyLeader) await deleteStandbySyncKey(c)
   const isBehind = await remoteIsOnNewerTimeline(c)
   await reloadView(c)
   const lockKeptResult = wasStandbyLeader
@@ -34,7 +34,7 @@ export async function followRemotePrimary(
   // new role.
   const alreadyFollowsRemote = !c.actions.running && holdsLock(c) && chooseUpstream(c)?.kind === 'remote'
   if (alreadyFollowsRemote && c.postgres.role !== 'standby_leader') {
-    c.postgres.becomes('standby_leader')
+    c.postgres.setRole('standby_leader')
     c.callbacks.fire('on_role_change', 'standby_leader')
   }
   return outcome
@@ -53,11 +53,11 @@ async function remoteIsOnNewerTimeline(
   const remote = remoteMember(c)
   if (!remote || !settings.standbyCluster?.host || settings.paused || isStarting(postgres.state)) return false
   if (memory.divergence.isUnanswered || isUnrepaired(memory.divergence)) return false
-  const seen = await observation(c)
+  const seen = await observeServer(c)
   if (!seen?.inRecovery || seen.walReceiver?.status === 'streaming') return false
   const local = await recovery.localPosition(c.signal)
   if (!local) return false
-  const source = await withBudget(c.clock, insideCycleMs(c, SOURCE_ANSWER_MS), c.signal, (budget) =>
+  const source = await withBudget(c.clock, cappedCycleWaitMs(c, SOURCE_ANSWER_MS), c.signal, (budget) =>
     recovery.rewindSource(remote, budget.signal),
   )
   return source.kind === 'primary' && source.timeline > local.timeline

@@ -7,18 +7,18 @@ import { syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { observedWalEnd, provenWalEnd } from '../../cluster/wal/wal-end.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import { noteWait } from '../current-wait.ts'
+import { reportWait } from '../current-wait.ts'
 import { STALL_STEP_DOWN_INTERVAL_MS, stepDown } from '../demotion/step-down.ts'
-import { noteGivenBack } from '../leadership/facts/free-lock.ts'
+import { recordLockGivenUp } from '../leadership/facts/free-lock.ts'
 import { hasUntriedSuccessor, type SuccessorSearch } from '../leadership/succession/successors.ts'
-import { observation, walPosition } from '../local-server.ts'
+import { observeServer, walPosition } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
 import type { Facts } from '../situation/situation.ts'
 import { nameCaughtUpStandbys } from '../sync/handover.ts'
 import type { SyncScope } from '../sync/scope.ts'
 import { syncStep } from '../sync/step.ts'
-import { type Cycle, saw } from '../world.ts'
-import { noteHandover, noteReplay } from './attempt.ts'
+import { type Cycle, journalSeen } from '../world.ts'
+import { recordPromotionGivenUp, recordPromotionReplay } from './attempt.ts'
 import { terminateBlockers } from './blocked-replay.ts'
 
 /**
@@ -38,20 +38,20 @@ export async function watchPromotion(c: Cycle, { lock }: Facts): Promise<CycleRe
 /** @returns `null`: this member keeps the lock */
 async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
   const { memory, settings, clock } = c
-  const seen = await observation(c)
+  const seen = await observeServer(c)
   if (!seen?.inRecovery || settings.paused) return null
   const now = clock.now()
   const { replay, handedOverAt } = memory.promotion
   const since = replay?.lsn === seen.replayedLsn ? replay.since : now
   const stalledMs = Math.round(elapsedMs(since, now))
   const isStalled = stalledMs >= BLOCKED_MS
-  noteReplay(memory, { lsn: seen.replayedLsn, since, isReported: isStalled || replay?.isReported === true })
+  recordPromotionReplay(memory, { lsn: seen.replayedLsn, since, isReported: isStalled || replay?.isReported === true })
   if (stalledMs < settings.retryTimeoutMs) c.alarm.set(later(now, BLOCKED_MS))
   if (!isStalled) return null
   if (!replay?.isReported) {
     const pendingBytes = walPosition(seen) - seen.replayedLsn
     c.log.warning(`Promotion has not finished and WAL replay stands still, with ${pendingBytes} bytes left to replay`)
-    saw(c, 'promotion stalled', { stalledMs, pendingBytes })
+    journalSeen(c, 'promotion stalled', { stalledMs, pendingBytes })
   }
   await terminateBlockers(c, 'always')
   const mayHandOver = handedOverAt === null || elapsedMs(handedOverAt, now) >= STALL_STEP_DOWN_INTERVAL_MS
@@ -60,11 +60,11 @@ async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
   // `wait` is `null` once replay has stood still for longer than its time limit.
   const wait = boundedWait('stuck replay', since, { settings, now }, because)
   if (wait || !mayHandOver || !(await prepareHandover(c, seen))) {
-    noteWait(c, wait ?? endlessWait('successor', because))
+    reportWait(c, wait ?? endlessWait('successor', because))
     return null
   }
-  noteHandover(memory, clock.now())
-  noteGivenBack(memory, 'promotion', clock.now())
+  recordPromotionGivenUp(memory, clock.now())
+  recordLockGivenUp(memory, 'promotion', clock.now())
   await stepDown(c, 'promotion stuck')
   return result('stuck-promotion-handed-over')
 }
@@ -80,7 +80,7 @@ async function prepareHandover(c: SyncScope & SuccessorSearch, seen: Observation
   if (!(await hasUntriedSuccessor(c, { requiredLsn: end, requiredTimeline }))) return false
   // The promotion may have finished while the other members were asked.
   c.sql.forgetObservation()
-  const latest = await observation(c)
+  const latest = await observeServer(c)
   return latest?.inRecovery === true && latest.replayedLsn === seen.replayedLsn
 }
 
@@ -90,6 +90,6 @@ async function prepareHandover(c: SyncScope & SuccessorSearch, seen: Observation
  */
 export function finishSlowPromotion(c: Pick<Cycle, 'memory' | 'journal'>): void {
   if (c.memory.promotion.replay === null) return
-  noteReplay(c.memory, null)
-  saw(c, 'promotion finished')
+  recordPromotionReplay(c.memory, null)
+  journalSeen(c, 'promotion finished')
 }

@@ -5,8 +5,8 @@
  */
 import { isStarting } from '../../cluster/instance.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
-import { lastSlotsWords } from '../../cluster/last-slots.ts'
-import type { Reasoned } from '../../cluster/reports/member-problem.ts'
+import { lastSlotCopiesText } from '../../cluster/last-slots.ts'
+import type { ProblemWithReasons } from '../../cluster/reports/member-problem.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import type { RemovedWal, WalSearch } from '../../cluster/wal/missing-wal.ts'
 import { observedWalEnd } from '../../cluster/wal/wal-end.ts'
@@ -16,11 +16,11 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import { upstreamName } from '../../ports/upstream.ts'
 import { isUnrepaired } from '../data/comparison-plan.ts'
 import { adviceOn, type DataVerdict, mayHoldRealData } from '../data/data-verdict.ts'
-import { askSource, examineData } from '../data/examine.ts'
+import { askLeaderHistory, examineData } from '../data/examine.ts'
 import { turnOf } from '../data/rebuild-turn.ts'
 import { streamedTimeline } from '../local-server.ts'
 import { usableSlots } from '../member-key.ts'
-import type { Proof } from '../state/rebuild.ts'
+import type { ReplacementProof } from '../state/rebuild.ts'
 import { chooseUpstream } from '../upstream.ts'
 import type { Cycle } from '../world.ts'
 import type { RebuildFacts } from './verdict.ts'
@@ -32,7 +32,7 @@ export type FactScope = Pick<Cycle, 'name' | 'view' | 'settings' | 'signal' | 'm
 const BEFORE_ADVICE_MAX = 160
 
 /** Whether WAL really arrives. A WAL receiver calls itself `streaming` even in the moment before its source refuses the request. */
-export function getsWal(seen: Observation): boolean {
+export function isReceivingWal(seen: Observation): boolean {
   return streamedTimeline(seen) !== null && (seen.walReceiver?.latestEndLsn ?? null) !== null
 }
 
@@ -41,7 +41,7 @@ export function getsWal(seen: Observation): boolean {
  * tries `restore_command`. A server whose start fails or does not finish counts as waiting too.
  * @returns `null`: the standby does not wait, it has no running leader or no upstream, or its history has to be repaired first
  */
-export function walWanted(c: FactScope, seen: Observation | null): WalSearchRequest | null {
+export function walSearchRequest(c: FactScope, seen: Observation | null): WalSearchRequest | null {
   const { postgres, memory } = c
   const member = leaderMember(c.view)
   if (member?.data.state !== 'running' || member.name === c.name) return null
@@ -54,7 +54,7 @@ export function walWanted(c: FactScope, seen: Observation | null): WalSearchRequ
     upstream: upstreamName(followed) === member.name ? null : followed,
   } as const
   if (failsToStart || isStarting(postgres.state)) return { ...sources, end: null }
-  if (!seen?.inRecovery || getsWal(seen) || seen.replayDelayed || seen.replayPaused) return null
+  if (!seen?.inRecovery || isReceivingWal(seen) || seen.replayDelayed || seen.replayPaused) return null
   const end = observedWalEnd(seen)
   return end === null ? null : { ...sources, end }
 }
@@ -63,13 +63,13 @@ export function walWanted(c: FactScope, seen: Observation | null): WalSearchRequ
  * Whether the leader's server provably has every commit of this member. This check is stricter than that of `reinit`. It fails for diverged
  * commits, although they could be saved. It also fails if this member has received WAL, even unreplayed, beyond the end of the leader's WAL.
  */
-export async function proveData(
+export async function proveDataReplaceable(
   c: FactScope,
   { leader, end }: WalSearchRequest,
   { bound, blocksStart }: RemovedWal,
-): Promise<Proof> {
+): Promise<ReplacementProof> {
   const local = await c.recovery.localPosition(c.signal)
-  const theirs = local && (await askSource(c, leader))
+  const theirs = local && (await askLeaderHistory(c, leader))
   if (!local || theirs?.kind !== 'primary') return 'unproven'
   const { verdict, found } = await examineData(c, leader, local, theirs)
   if (mayHoldRealData(verdict)) return verdict
@@ -82,7 +82,12 @@ export async function proveData(
   return c.postgres.isAlive() && theirs.timeline > local.timeline ? 'superseded' : 'unproven'
 }
 
-export function rebuildFacts(c: FactScope, { end }: WalSearchRequest, wal: RemovedWal, data: Proof): RebuildFacts {
+export function rebuildFacts(
+  c: FactScope,
+  { end }: WalSearchRequest,
+  wal: RemovedWal,
+  data: ReplacementProof,
+): RebuildFacts {
   const { view, name, settings } = c
   const { otherCauseAt, backoff, claim } = c.memory.rebuild
   const damaged = view.members.find(
@@ -94,7 +99,7 @@ export function rebuildFacts(c: FactScope, { end }: WalSearchRequest, wal: Remov
     settings,
     backoff,
     hadOtherCause: end !== null && end === otherCauseAt,
-    lastSlots: lastSlotsWords(c, name, usableSlots(c)),
+    slotLossText: lastSlotCopiesText(c, name, usableSlots(c)),
     damagedMember: damaged?.name ?? null,
     now: c.clock.now(),
     turn: turnOf(view.members, name, claim),
@@ -106,7 +111,7 @@ const UPSTREAM_IS_AWAY =
   /Connection refused|closed the connection|closed unexpectedly|the database system is |terminating |no COPY in progress|EOF detected|reset by peer|slot "[^"]*" does not exist|forked off|highest timeline/
 
 /** What `status` says about a standby that does not stream, until the search for its WAL has a result. */
-export function earlyCause(logged: StreamError | null): Reasoned | null {
+export function loggedStreamProblem(logged: StreamError | null): ProblemWithReasons | null {
   if (logged?.kind !== 'logged' || UPSTREAM_IS_AWAY.test(logged.text)) return null
   return { text: `it does not stream: ${logged.text}`, reasons: ['wal_not_known_missing'] }
 }
@@ -121,11 +126,11 @@ interface OtherFindings {
  * What `status` says about a standby that does not stream although its sources have not removed the WAL that it needs. Nothing is reported while
  * the standby is starting or can get that WAL from the archive, because both may take long for good reasons.
  */
-export function otherCause(
+export function streamProblemAfterSearch(
   { end }: WalSearchRequest,
   wal: Exclude<WalSearch, RemovedWal>,
   { data, rewindObstacle, logged }: OtherFindings,
-): Reasoned | null {
+): ProblemWithReasons | null {
   if (end === null || wal.kind === 'archived') return null
   if (rewindObstacle !== null && !mayHoldRealData(data))
     return { text: `it does not stream, because it has diverged and cannot be rewound: ${rewindObstacle}`, reasons: [] }

@@ -12,7 +12,7 @@ import { backoff, elapsedMs, type Instant, LONG_AGO, later } from '../../cluster
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import { isUnrepaired } from '../data/comparison-plan.ts'
-import { observation, type ServerScope } from '../local-server.ts'
+import { observeServer, type ServerScope } from '../local-server.ts'
 import { beginOrBusy } from '../long-action.ts'
 import type { Memory } from '../memory.ts'
 import type { CycleResult } from '../messages.ts'
@@ -51,11 +51,11 @@ export async function restartOutdatedStandby(c: Scope, begun: CycleResult): Prom
   const { memory } = c
   const versions = c.configuration.pendingRestart['server_version']
   const upstream = versions && !isUnrepaired(memory.divergence) ? chooseUpstream(c) : null
-  const seen = upstream && (await observation(c))
+  const seen = upstream && (await observeServer(c))
   if (!versions || !upstream || !seen?.inRecovery || seen.walReceiver?.status === 'streaming') {
     // The versions are unknown for a moment after each start, so their agreement alone does not end the backoff.
     const isCured =
-      !versions && memory.outdated.restarts > 0 && (await observation(c))?.walReceiver?.status === 'streaming'
+      !versions && memory.outdated.restarts > 0 && (await observeServer(c))?.walReceiver?.status === 'streaming'
     change(memory, { outage: null, ...(isCured ? { restarts: 0, restartNotBefore: LONG_AGO } : {}) })
     return null
   }

@@ -10,7 +10,7 @@ import { Scene, SYSTEM_ID } from '../testing/scene.ts'
 const REMOVED: RemovedWal = {
   kind: 'removed',
   said: 'b: requested WAL segment 000000010000000000000003 has already been removed',
-  archiveDoubt: null,
+  whyArchiveMayHaveIt: null,
   isDelayed: false,
   blocksStart: false,
   bound: { timeline: timeline(1), lsn: lsn(2000) },
@@ -66,7 +66,7 @@ const REFUSED: readonly (readonly [string, (s: Scene) => unknown, RegExp])[] = [
   ['it is a delayed replica', (s) => (s.server.walSearch = { ...REMOVED, isDelayed: true }), /delayed replica/],
   [
     'the archive does not answer',
-    (s) => (s.server.walSearch = { ...REMOVED, archiveDoubt: 'down' }),
+    (s) => (s.server.walSearch = { ...REMOVED, whyArchiveMayHaveIt: 'down' }),
     /archive may have it: down/,
   ],
   [

@@ -11,21 +11,29 @@
 import { isStarting } from '../../cluster/instance.ts'
 import { isLocked } from '../../cluster/keys/view.ts'
 import { longAction } from '../../cluster/reports/long-action.ts'
-import type { Reasoned } from '../../cluster/reports/member-problem.ts'
+import type { ProblemWithReasons } from '../../cluster/reports/member-problem.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import type { WalSearchRequest } from '../../ports/postgres-data.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
-import { observation } from '../local-server.ts'
+import { observeServer } from '../local-server.ts'
 import { beginOrBusy } from '../long-action.ts'
 import type { Memory } from '../memory.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { type CopyScope, chooseCloneSource } from '../recovery/clone.ts'
 import { type Replacement, replaceData } from '../recovery/replace-data.ts'
-import type { Proof, Rebuild, Stuck } from '../state/rebuild.ts'
+import type { Rebuild, ReplacementProof, Stuck } from '../state/rebuild.ts'
 import { freshCycle } from '../view-loading.ts'
-import { type Cycle, did, holdsLock } from '../world.ts'
-import { earlyCause, type FactScope, getsWal, otherCause, proveData, rebuildFacts, walWanted } from './facts.ts'
-import { afterRebuild, judgeRebuild } from './verdict.ts'
+import { type Cycle, holdsLock, journalAction } from '../world.ts'
+import {
+  type FactScope,
+  isReceivingWal,
+  loggedStreamProblem,
+  proveDataReplaceable,
+  rebuildFacts,
+  streamProblemAfterSearch,
+  walSearchRequest,
+} from './facts.ts'
+import { backoffAfterRebuild, judgeRebuild } from './verdict.ts'
 
 const NOT_STUCK = { stuck: null, hasTriedLogin: false, logged: null, found: null, claim: null, problem: null } as const
 export const NO_REBUILD: Rebuild = { ...NOT_STUCK, isSearching: false, otherCauseAt: null, backoff: null }
@@ -65,10 +73,10 @@ export async function rebuildIfWalIsGone(c: RebuildScope): Promise<CycleResult |
 async function examineStandby(c: RebuildScope): Promise<CycleResult | null> {
   const { memory, postgres } = c
   const follows = isLocked(c.view) && !holdsLock(c) && postgres.role === 'replica' && postgres.state === 'running'
-  const seen = follows ? await observation(c) : null
-  const wanted = walWanted(c, seen)
+  const seen = follows ? await observeServer(c) : null
+  const wanted = walSearchRequest(c, seen)
   if (!wanted) {
-    const receivesWal = seen !== null && getsWal(seen)
+    const receivesWal = seen !== null && isReceivingWal(seen)
     change(memory, { ...NOT_STUCK, ...(receivesWal ? { backoff: null } : {}) })
     return null
   }
@@ -148,13 +156,16 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
   if (judged === 'more-wal' || judged === 'other-wal' || found?.wal.kind === 'offered')
     change(memory, { otherCauseAt: wanted.end })
   if (!found) {
-    change(memory, { problem: earlyCause(logged) })
+    change(memory, { problem: loggedStreamProblem(logged) })
     return null
   }
   const { wal } = found
   if (wal.kind !== 'removed') {
     const rewindObstacle = memory.report.isLeftBehind ? memory.divergence.obstacle : null
-    change(memory, { claim: null, problem: otherCause(wanted, wal, { data: judged, rewindObstacle, logged }) })
+    change(memory, {
+      claim: null,
+      problem: streamProblemAfterSearch(wanted, wal, { data: judged, rewindObstacle, logged }),
+    })
     return null
   }
   // A start can fail for many reasons that a new copy would not cure, and `cannot_start` names them.
@@ -162,14 +173,14 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
     change(memory, { claim: null, problem: null })
     return null
   }
-  const data = found.data ?? (await proveData(c, wanted, wal))
+  const data = found.data ?? (await proveDataReplaceable(c, wanted, wal))
   if (memory.rebuild.found === found) change(memory, { found: { ...found, data } })
   const facts = rebuildFacts(c, wanted, wal, data)
   const verdict = judgeRebuild(facts)
   const isCopyAdvised =
     verdict.kind === 'refused' && verdict.refusal === 'off' && (data === 'replaceable' || data === 'superseded')
   const reason = data === 'superseded' ? 'earlier_timeline' : 'new_copy_helps'
-  const problem: Reasoned = { text: verdict.text, reasons: isCopyAdvised ? [reason] : [] }
+  const problem: ProblemWithReasons = { text: verdict.text, reasons: isCopyAdvised ? [reason] : [] }
   if (verdict.kind === 'refused') {
     const keepsClaim = verdict.refusal === 'not its turn' && facts.turn.kind === 'wait' && facts.turn.keepsClaim
     change(memory, { problem, ...(keepsClaim ? {} : { claim: null }) })
@@ -196,13 +207,18 @@ function sourceOfCopy({ name, view, random, identity }: RebuildScope): Upstream 
   return chooseCloneSource({ name, view: { ...view, members }, random, identity })?.source
 }
 
-async function rebuild(ha: RebuildScope, source: Upstream, proof: Proof, signal: AbortSignal): Promise<void> {
+async function rebuild(
+  ha: RebuildScope,
+  source: Upstream,
+  proof: ReplacementProof,
+  signal: AbortSignal,
+): Promise<void> {
   const { memory, clock } = ha
   let outcome: Replacement = { kind: 'copy failed' }
   const keepsOldData = proof !== 'replaceable'
   try {
     outcome = await replaceData(ha, source, signal, { keepsOldData, isStillDue: () => isStillDue(ha, proof, signal) })
-    if ('reason' in outcome) did(ha, 'keep the data', { because: outcome.reason })
+    if ('reason' in outcome) journalAction(ha, 'keep the data', { because: outcome.reason })
   } finally {
     const { backoff, claim } = memory.rebuild
     const isCopied = outcome.kind === 'copied'
@@ -212,7 +228,7 @@ async function rebuild(ha: RebuildScope, source: Upstream, proof: Proof, signal:
     const keptData = keepsOldData && !('reason' in outcome)
     change(memory, {
       ...NOT_STUCK,
-      backoff: outcome.kind === 'called off' ? backoff : afterRebuild(backoff, reason, keptData, clock.now()),
+      backoff: outcome.kind === 'called off' ? backoff : backoffAfterRebuild(backoff, reason, keptData, clock.now()),
       claim: isCopied ? claim : null,
     })
   }
@@ -222,14 +238,14 @@ async function rebuild(ha: RebuildScope, source: Upstream, proof: Proof, signal:
  * Gathers and judges all facts again. `proof` says whether the leader had all commits of this member, and has decided whether the old data
  * are kept. So a different result calls the rebuild off.
  */
-async function isStillDue(ha: RebuildScope, proof: Proof, signal: AbortSignal): Promise<boolean> {
-  const queried = ha.postgres.state === 'running' ? await ha.sql.look(signal) : null
+async function isStillDue(ha: RebuildScope, proof: ReplacementProof, signal: AbortSignal): Promise<boolean> {
+  const queried = ha.postgres.state === 'running' ? await ha.sql.observeNow(signal) : null
   const before = await freshCycle(ha, signal)
-  const wanted = before && walWanted(before, queried?.kind === 'observed' ? queried.observation : null)
+  const wanted = before && walSearchRequest(before, queried?.kind === 'observed' ? queried.observation : null)
   if (!wanted || wanted.end !== ha.memory.rebuild.stuck?.end) return false
   const wal = await ha.copies.searchWal(wanted, signal)
   if (wal.kind !== 'removed') return false
-  const data = await proveData(before, wanted, wal)
+  const data = await proveDataReplaceable(before, wanted, wal)
   const c = await freshCycle(ha, signal)
   if (!c || c.view.leader?.name !== upstreamName(wanted.leader) || data !== proof) return false
   const { kind, text } = judgeRebuild(rebuildFacts(c, wanted, wal, data))

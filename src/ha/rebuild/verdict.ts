@@ -7,8 +7,8 @@ import { inOneLine } from '../../cluster/text/values.ts'
 import { type Instant, later } from '../../cluster/time.ts'
 import type { RemovedWal } from '../../cluster/wal/missing-wal.ts'
 import { adviceOn } from '../data/data-verdict.ts'
-import type { Turn } from '../data/rebuild-turn.ts'
-import type { Backoff, Proof } from '../state/rebuild.ts'
+import type { RebuildTurn } from '../data/rebuild-turn.ts'
+import type { Backoff, ReplacementProof } from '../state/rebuild.ts'
 
 /** A standby whose next WAL segment its sources have removed. */
 export interface RebuildFacts {
@@ -16,17 +16,17 @@ export interface RebuildFacts {
   /** The standby was already stuck at this position while its source still had the WAL, so the real cause may be a diverged history. */
   readonly hadOtherCause: boolean
   /** What the comparison with the leader says about giving up the local data. */
-  readonly data: Proof
+  readonly data: ReplacementProof
   readonly settings: Pick<ClusterSettings, 'rebuildsReplicas' | 'paused' | 'standbyCluster'>
   /** Which logical slots a rebuild would lose, in words; `null`: none. */
-  readonly lastSlots: string | null
+  readonly slotLossText: string | null
   /** Another member that has read pages with a wrong checksum. */
   readonly damagedMember: string | null
   /** The pause after earlier rebuilds that did not make this standby stream; `null`: there were none. */
   readonly backoff: Backoff | null
   readonly now: Instant
   /** Whether this member may go next, because members rebuild one at a time. */
-  readonly turn: Turn
+  readonly turn: RebuildTurn
 }
 
 const REASON_MAX = 100
@@ -47,11 +47,11 @@ const REBUILDABLE = {
   },
 } as const
 
-function isRebuildable(data: Proof): data is keyof typeof REBUILDABLE {
+function isRebuildable(data: ReplacementProof): data is keyof typeof REBUILDABLE {
   return data in REBUILDABLE
 }
 
-function rebuildAdvice(data: Proof, setting: 'on' | 'off'): string {
+function rebuildAdvice(data: ReplacementProof, setting: 'on' | 'off'): string {
   return isRebuildable(data) ? REBUILDABLE[data][setting] : adviceOn(data, '')
 }
 
@@ -61,14 +61,14 @@ function rebuildAdvice(data: Proof, setting: 'on' | 'off'): string {
  */
 const REFUSALS = {
   'archive may have it': ({ wal }) =>
-    wal.archiveDoubt && `the archive may have it: ${wal.archiveDoubt}. Repair the access to it`,
+    wal.whyArchiveMayHaveIt && `the archive may have it: ${wal.whyArchiveMayHaveIt}. Repair the access to it`,
   'standby cluster': ({ settings }) =>
     settings.standbyCluster && 'a standby cluster makes no new copy by itself. See docs/data-safety.md',
   'no proof': ({ data }) => !isRebuildable(data) && adviceOn(data, '').replace(/^It/, 'it'),
   'other cause': ({ hadOtherCause }) =>
     hadOtherCause && `it did not stream while that WAL was still there. ${adviceOn('unproven', '')}`,
   delayed: ({ wal }) => wal.isDelayed && 'it is a delayed replica, and a new copy would end its view of the past',
-  'last slots': ({ lastSlots }) => lastSlots,
+  'last slots': ({ slotLossText: lastSlots }) => lastSlots,
   'checksum failures': ({ damagedMember }) =>
     damagedMember && `${damagedMember} has checksum failures, so this member may have the only intact pages`,
   off: ({ settings, data }) => !settings.rebuildsReplicas && `rebuild_replicas is off. ${rebuildAdvice(data, 'off')}`,
@@ -110,7 +110,7 @@ const PAUSE_MAX_MS = 86_400_000
  * Each rebuild reads the whole source. Until the replica streams, each one doubles the pause before the next.
  * After a rebuild that kept the old data, no second one of that kind follows until it streams, because kept data would fill the disk.
  */
-export function afterRebuild(before: Backoff | null, reason: string, keptData: boolean, now: Instant): Backoff {
+export function backoffAfterRebuild(before: Backoff | null, reason: string, keptData: boolean, now: Instant): Backoff {
   const pauseMs = before ? Math.min(2 * before.pauseMs, PAUSE_MAX_MS) : FIRST_PAUSE_MS
   const hasKeptData = keptData || before?.hasKeptData === true
   return { attempts: (before?.attempts ?? 0) + 1, hasKeptData, reason, pauseMs, until: later(now, pauseMs) }

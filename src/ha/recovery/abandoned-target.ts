@@ -8,10 +8,10 @@
  *   and never connects again.
  * - The standby has timeline 2 as its target. PostgreSQL changes the target only to a descendant of the present one, which timeline 3 is not.
  */
-import { clusterTimeline, isPassedOver, sharedWalEnd } from '../../cluster/keys/history.ts'
+import { clusterTimeline, isSkippedTimeline, sharedWalEnd } from '../../cluster/keys/history.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
-import { observation, type ServerScope, streamedTimeline } from '../local-server.ts'
+import { observeServer, type ServerScope, streamedTimeline } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 
 /** Whether this standby has to be restarted to follow its leader. That is tried only once for each timeline of the cluster. */
@@ -28,7 +28,7 @@ export async function isStuckAtFork(
     leaderTimeline === memory.divergence.restartedFor
   )
     return false
-  const seen = await observation(c)
+  const seen = await observeServer(c)
   if (!seen?.inRecovery || streamedTimeline(seen) !== null || seen.replayDelayed || seen.replayPaused) return false
   const fork = seen.replayedLsn
   // Only a standby that has replayed exactly up to the fork is concerned. The two checks after this one are the header's two cases, in order.
@@ -37,7 +37,7 @@ export async function isStuckAtFork(
   for (let other = ownTimeline + 1; other < leaderTimeline; other++) {
     const target = await dataDirectory.timelineHistory(timeline(other))
     const ownTimelineEnd = target?.switches.find((line) => line.timeline === ownTimeline)
-    if (ownTimelineEnd && (ownTimelineEnd.switchpoint > fork || isPassedOver(history, other))) return true
+    if (ownTimelineEnd && (ownTimelineEnd.switchpoint > fork || isSkippedTimeline(history, other))) return true
   }
   return false
 }

@@ -45,7 +45,7 @@ test('without a leader, an empty member makes a copy only with a method that nee
   const alone = async (initialize: string, works: boolean): Promise<string> => {
     const { s, asked } = empty()
     s.leader(null).keys.set('initialize', initialize)
-    Object.assign(s.ha.copies, { areMadeWithoutSource: () => works })
+    Object.assign(s.ha.copies, { needNoSource: () => works })
     const { text } = await s.cycle()
     assert.deepEqual(
       asked.map(({ source }) => source),

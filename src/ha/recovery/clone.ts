@@ -9,12 +9,12 @@ import { isWalUnreadable } from '../../cluster/wal/wal-end.ts'
 import type { CopyRequest, OldDataFate } from '../../ports/postgres-data.ts'
 import { successorOf, type Upstream, upstreamName } from '../../ports/upstream.ts'
 import { mayHoldRealData } from '../data/data-verdict.ts'
-import { noteCleared, noteNewData, termOf } from '../data/divergence.ts'
-import { isReliedOn } from '../data/wal-check-plan.ts'
-import { type DoubtScope, NEW_COPY, setDoubt } from '../data/wal-doubt.ts'
+import { recordNoDivergence, resetForNewData, sourceAndTimelineOf } from '../data/divergence.ts'
+import { isCountedBySyncKey } from '../data/wal-check-plan.ts'
+import { type IncompleteWalScope, NEW_COPY, setIncompleteWalMarker } from '../data/wal-doubt.ts'
 import { chooseUpstream, remoteMember } from '../upstream.ts'
 import { freshCycle, type StoreReader } from '../view-loading.ts'
-import { type Cycle, did, type Ha, holdsLock } from '../world.ts'
+import { type Cycle, type Ha, holdsLock, journalAction } from '../world.ts'
 
 export interface CloneSource {
   readonly source: Upstream
@@ -62,7 +62,7 @@ export function copyOfRemote(c: Pick<Cycle, 'name' | 'view' | 'settings'>): Clon
 
 /** What a member needs to copy another member. */
 export type CopyScope = StoreReader &
-  DoubtScope &
+  IncompleteWalScope &
   Pick<Ha, 'copies' | 'identity' | 'log' | 'dataDirectory' | 'lifecycle'>
 
 interface CloneOptions {
@@ -135,12 +135,12 @@ export async function cloneAndFollow(
   const { memory, copies, log, dataDirectory, lifecycle } = ha
   const leaderName = memory.store.view?.leader?.name ?? null
   const text = cloneText(source, leaderName)
-  noteNewData(memory)
+  resetForNewData(memory)
   // In the synchronous modes the copy gets the incomplete-WAL marker (`doubt`), which says that it may lack commits that this member has confirmed.
   const doubt = syncMode(memory.settings) === 'off' ? null : NEW_COPY
   const request = cloneRequest(ha, source, options)
   const cloned = await copies.make({ ...request, doubt }, signal)
-  did(ha, 'clone', { source: text, cloned })
+  journalAction(ha, 'clone', { source: text, cloned })
   if (!cloned) {
     log.error(`failed to bootstrap ${text}`)
     if (!(await mayBeLastCopy(ha, request, signal)) && !signal.aborted) await dataDirectory.remove()
@@ -149,13 +149,13 @@ export async function cloneAndFollow(
   log.info(`bootstrapped ${text}`)
   // A fresh copy cannot have diverged from its source, so it is recorded as compared. A real comparison would only delay the first cycle, and the
   // member cannot vote until that cycle has ended.
-  if (source) noteCleared(memory, termOf(source))
+  if (source) recordNoDivergence(memory, sourceAndTimelineOf(source))
   dataDirectory.forgetSystemIdentifier()
   const fresh = await freshCycle(ha, signal)
   // The marker stays only if the `sync` key counts on this member. That key names a member, not its disk, so the new copy may lack commits that this
   // member confirmed with its old data directory.
-  const isInSyncKey = fresh ? isReliedOn(fresh, ha.name) : syncMode(memory.settings) !== 'off'
-  await setDoubt(ha, isInSyncKey ? NEW_COPY : null)
+  const isInSyncKey = fresh ? isCountedBySyncKey(fresh, ha.name) : syncMode(memory.settings) !== 'off'
+  await setIncompleteWalMarker(ha, isInSyncKey ? NEW_COPY : null)
   const upstream = fresh ? chooseUpstream(fresh) : source
   const role = fresh?.settings.standbyCluster && holdsLock(fresh) ? 'standby_leader' : 'replica'
   await lifecycle.follow({ upstream, role, timeoutMs: null, reload: false }, signal)
@@ -167,7 +167,7 @@ export async function cloneAndFollow(
  * changed the old data. Those files are then kept, and the marker of an unfinished copy prevents a start of PostgreSQL on them.
  */
 async function mayBeLastCopy(ha: CopyScope, request: CopyRequest, signal: AbortSignal): Promise<boolean> {
-  if (!request.source || signal.aborted || (await ha.dataDirectory.look()).kind !== 'present') return false
+  if (!request.source || signal.aborted || (await ha.dataDirectory.inspect()).kind !== 'present') return false
   return (await ha.copies.obstacle({ ...request, destroysData: true }, signal)) !== null
 }
 
@@ -182,7 +182,7 @@ export async function bootstrapStandbyLeader(
   if (cloned) {
     c.log.info(`bootstrapped ${cloneText(source, null)}`)
     await c.lifecycle.follow({ upstream: source, role: 'standby_leader', timeoutMs: null, reload: false }, signal)
-    c.postgres.becomes('standby_leader')
+    c.postgres.setRole('standby_leader')
   } else c.log.error(`failed to bootstrap ${cloneText(source, null)}`)
   return cloned
 }

@@ -14,7 +14,7 @@ export interface ConnectionFacts {
   readonly isPaused: boolean
   readonly isStandbyCluster: boolean
   /** No member has the lock, and the primary that sends its WAL to this standby belongs to no known member. */
-  readonly isFedByStranger: boolean
+  readonly isFedByNonMember: boolean
 }
 
 /**
@@ -28,12 +28,12 @@ export function whyKeepConnection(
   if (f.upstream?.kind === 'remote' || f.upstream?.member.data.connUrl) return null
   if (f.isPaused) return 'chosen by the DBA'
   if (f.isStandbyCluster) return 'takes no commits'
-  return f.isFedByStranger ? 'only primary' : null
+  return f.isFedByNonMember ? 'only primary' : null
 }
 
 export interface HistoryFacts {
   /** The standby gets another upstream in this cycle. */
-  readonly isTurning: boolean
+  readonly isChangingUpstream: boolean
   readonly isStreaming: boolean
   /** `null`: not known. */
   readonly timeline: Timeline | null
@@ -43,13 +43,13 @@ export interface HistoryFacts {
 }
 
 /**
- * Judges from the timelines whether a standby may have diverged from its leader. If so (`isAstray`), the timeline histories have to be compared.
+ * Judges from the timelines whether a standby may have diverged from its leader. If so (`mayHaveDiverged`), the timeline histories have to be compared.
  * `isAheadOfDcs`: the standby streams on a later timeline than the leader's key shows, so that key is merely outdated.
  */
 export function signsOfDivergence(f: HistoryFacts): RunningStandby {
   const timelinesAhead = f.timeline === null || f.leaderTimeline === null ? 0 : f.timeline - f.leaderTimeline
   const isAheadOfDcs = timelinesAhead > 0 && f.isStreaming
   // Another timeline than the leader's is normal until the standby has the right upstream.
-  const isAstray = f.mayHaveForked || (!f.isTurning && timelinesAhead !== 0 && !isAheadOfDcs)
-  return { isTurning: f.isTurning, isAstray, isAheadOfDcs }
+  const mayHaveDiverged = f.mayHaveForked || (!f.isChangingUpstream && timelinesAhead !== 0 && !isAheadOfDcs)
+  return { isChangingUpstream: f.isChangingUpstream, mayHaveDiverged, isAheadOfDcs }
 }

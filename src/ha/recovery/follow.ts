@@ -9,11 +9,11 @@ import { isLocked, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import { longAction } from '../../cluster/reports/long-action.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import { endClearance, noteRestartFor } from '../data/divergence.ts'
+import { requestComparison, setRestartedFor } from '../data/divergence.ts'
 import { type OwnTimeline, watchForReuse } from '../data/reused-timeline.ts'
 import { livingPrimary } from '../leadership/facts/free-lock.ts'
 import { isSyncActive } from '../leadership/facts/sync-mode.ts'
-import { observation, streamedTimeline } from '../local-server.ts'
+import { observeServer, streamedTimeline } from '../local-server.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
 import type { Facts } from '../situation/situation.ts'
@@ -28,7 +28,7 @@ export type Follower = RepairScope & Pick<Cycle, 'sql' | 'configuration'>
 
 export function followLeader(c: Follower, { lock, isPaused, isStandbyCluster }: Facts): Promise<CycleResult> {
   // The DBA may have turned a primary into a standby during the pause.
-  if (isPaused && c.postgres.role !== 'standby_leader') c.postgres.becomes('replica')
+  if (isPaused && c.postgres.role !== 'standby_leader') c.postgres.setRole('replica')
   // These cases differ only in the message. `beaten`: this member ran for the lock and lost. `stood back`: the rules kept it from running.
   if (lock === 'beaten') return follow(c, result('follow-race-lost'))
   if (lock === 'stood back')
@@ -50,7 +50,7 @@ export async function follow(c: Follower, following: CycleResult, isBehindRemote
 }
 
 async function runningTimeline(c: Follower): Promise<OwnTimeline | null> {
-  const seen = isStarting(c.postgres.state) ? null : await observation(c)
+  const seen = isStarting(c.postgres.state) ? null : await observeServer(c)
   const { timeline } = c.memory.position
   return seen && timeline ? { timeline, isStreaming: streamedTimeline(seen) !== null } : null
 }
@@ -63,20 +63,20 @@ async function reconcile(c: Follower, following: CycleResult, isBehindRemote: bo
     isPaused: c.settings.paused,
     isStandbyCluster: c.settings.standbyCluster !== null,
     // No member leads, but the remote primary of this standby cluster still sends WAL.
-    isFedByStranger: !isLocked(c.view) && livingPrimary(c)?.server.kind === 'remote',
+    isFedByNonMember: !isLocked(c.view) && livingPrimary(c)?.server.kind === 'remote',
   })
   if (keepReason === 'chosen by the DBA') return result('no-action', c.name)
   const change = keepReason ? 'none' : await c.configuration.recoveryDifference(upstream, c.signal)
   const history = await historyFacts(c, isBehindRemote)
-  // `isTurning`: the standby's recovery settings are about to change, as for a new upstream.
-  const repair = await repairDivergence(c, signsOfDivergence({ ...history, isTurning: change !== 'none' }))
+  // `isChangingUpstream`: the standby's recovery settings are about to change, as for a new upstream.
+  const repair = await repairDivergence(c, signsOfDivergence({ ...history, isChangingUpstream: change !== 'none' }))
   if (repair) return repair
   if ((chooseUpstream(c) === null) !== (upstream === null)) return null
   const role = upstream?.kind === 'remote' && holdsLock(c) ? 'standby_leader' : 'replica'
   const isStuck = change === 'none' && upstream?.kind === 'member' && (await isStuckAtFork(c))
   if (isStuck) {
     c.log.warning("Restarting PostgreSQL: it has replayed up to the leader's fork, and does not switch timelines")
-    noteRestartFor(c.memory, clusterTimeline(c.view.history))
+    setRestartedFor(c.memory, clusterTimeline(c.view.history))
   }
   const mustRestart = change === 'restart' || isStuck
   const connect = async (signal: AbortSignal): Promise<boolean> =>
@@ -84,7 +84,7 @@ async function reconcile(c: Follower, following: CycleResult, isBehindRemote: bo
   const mustWake = needsWakeUp(c, upstream, history.isStreaming)
   if (!mustRestart && (change === 'reload' || mustWake)) await connect(c.signal)
   // The upstream changes, and may send other WAL, so the timeline histories have to be compared again.
-  if (change !== 'none') await endClearance(c, divergenceSource(c))
+  if (change !== 'none') await requestComparison(c, divergenceSource(c))
   if (mustRestart) return beginOrBusy(c, longAction('restart-to-follow'), following, connect)
   return keepReason === 'takes no commits' ? result('old-standby-leader') : following
 }
@@ -105,8 +105,8 @@ function needsWakeUp(
   return hasReturned && !isStreaming && isSyncActive(c) && !c.settings.paused && c.postgres.state === 'running'
 }
 
-async function historyFacts(c: Follower, isBehindRemote: boolean): Promise<Omit<HistoryFacts, 'isTurning'>> {
-  const seen = await observation(c)
+async function historyFacts(c: Follower, isBehindRemote: boolean): Promise<Omit<HistoryFacts, 'isChangingUpstream'>> {
+  const seen = await observeServer(c)
   const leaderTimeline = leaderMember(c.view)?.data.timeline ?? null
   // A promotion by hand in a standby cluster leaves the history file of a timeline that the leader does not have.
   const next =

@@ -47,7 +47,7 @@ test('a diverged standby is only reported in a pause, and rewound afterwards', a
 test('a standby that the DBA stops in a pause stays stopped, even if the agent has yet to check whether it has diverged from the leader', async () => {
   const s = new Scene().leader(null).config({ pause: true })
   s.ha.memory.divergence = { ...s.ha.memory.divergence, isUnanswered: true }
-  s.stopped('shut down in recovery').ha.postgres.becomes('replica')
+  s.stopped('shut down in recovery').ha.postgres.setRole('replica')
   assert.equal((await s.cycle()).rule, 'paused-not-running')
 })
 
@@ -74,7 +74,7 @@ test('the member key shows promoted_in_pause after a manual failover in a pause,
 test('after a manual failover in a pause, a running standby that has diverged is rewound, but a stopped one stays stopped', async () => {
   const requested = (): Scene => diverged().member('b', { timeline: 2, promoted_in_pause: true })
   const [running, stopped] = [requested(), requested()]
-  stopped.stopped('shut down in recovery').ha.postgres.becomes('replica')
+  stopped.stopped('shut down in recovery').ha.postgres.setRole('replica')
   for (let i = 0; i < 3; i++) for (const s of [running, stopped]) await s.cycle()
   assert.match(changes(running).join(), /rewind.*follow/)
   assert.deepEqual(changes(stopped), [])

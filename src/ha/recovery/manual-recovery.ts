@@ -4,21 +4,21 @@
  * failover request names this member or, outside a pause, if another member leads. A new leader waits briefly for that before it promotes. A leader
  * lock that this member has won for the restored server also overrules the recovery, except in a standby cluster.
  */
-import { pending } from '../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import { type ClusterView, isLocked } from '../../cluster/keys/view.ts'
 import { deleteLock } from '../lock/lock.ts'
 import { type CycleResult, result } from '../messages.ts'
 import type { StoreReader } from '../view-loading.ts'
-import { awaitInDcs, insideCycleMs } from '../waiting.ts'
-import { type Cycle, holdsLock, inStore } from '../world.ts'
+import { awaitInDcs, cappedCycleWaitMs } from '../waiting.ts'
+import { type Cycle, holdsLock, withDcsBudget } from '../world.ts'
 
 /** Whether the agent leaves a restore by hand alone. */
-export async function isLeftToRecover(
+export async function leavesManualRecoveryAlone(
   c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'configuration' | 'postgres'>,
 ): Promise<boolean> {
   const { view, settings, postgres } = c
   if (!(await c.configuration.isInManualRecovery?.()) || !postgres.isAlive()) return false
-  if (pending(view.failover)?.candidate === c.name || postgres.role === 'promoted') return false
+  if (pendingRequest(view.failover)?.candidate === c.name || postgres.role === 'promoted') return false
   // This member's own lock overrules the restore only if it was won for the restored server. Outside a pause, that is a lock that this agent
   // took itself. In a pause the lock must come from a failover request, because any other lock dates from before the DBA exchanged the server.
   // The agent has to remember that request, because it is removed from the DCS once its candidate has the lock.
@@ -32,7 +32,7 @@ export async function isLeftToRecover(
 export async function releaseLockForManualRecovery(
   c: Pick<Cycle, 'name' | 'view' | 'signal' | 'memory' | 'clock' | 'dcs' | 'log' | 'journal' | 'postgres'>,
 ): Promise<CycleResult> {
-  c.postgres.becomes('replica')
+  c.postgres.setRole('replica')
   if (!holdsLock(c)) return result('no-action', c.name)
   await deleteLock(c, c.signal, null)
   return result('paused-lock-removed-not-primary')
@@ -55,9 +55,9 @@ export async function awaitRestoresEnded(
   // In a pause the other member's agent leaves the recovery alone, and the DBA has asked for this promotion.
   if (member === undefined || c.settings.paused) return
   c.log.warning(`The promotion waits until ${member} has ended its recovery by hand, which could open a second primary`)
-  const limitMs = insideCycleMs(c, c.settings.retryTimeoutMs)
+  const limitMs = cappedCycleWaitMs(c, c.settings.retryTimeoutMs)
   await awaitInDcs(c, { limitMs, events: ['members'] }, c.signal, async () => {
-    const read = await inStore(c, (budget) => c.dcs.load(budget))
+    const read = await withDcsBudget(c, (budget) => c.dcs.load(budget))
     return read.kind !== 'done' || otherMemberInRecovery(c.name, read.value) === undefined
   })
 }

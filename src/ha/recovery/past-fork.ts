@@ -10,7 +10,7 @@ import { switchesIn } from '../../cluster/keys/history.ts'
 import { maxLsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { controlTimeline } from '../../cluster/wal/timeline.ts'
 import { withBudget } from '../../ports/clock.ts'
-import { endClearance } from '../data/divergence.ts'
+import { requestComparison } from '../data/divergence.ts'
 import { divergenceSource } from '../upstream.ts'
 import type { Cycle } from '../world.ts'
 
@@ -40,6 +40,6 @@ export async function staysDownForRepair(c: Scope): Promise<boolean> {
   c.log.info(
     `PostgreSQL is not started yet, because it has diverged: timeline ${own} ended at ${printLsn(fork)}, and its WAL goes on to ${printLsn(wal.lsn)}`,
   )
-  await endClearance(c, source)
+  await requestComparison(c, source)
   return true
 }

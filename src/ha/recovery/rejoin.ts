@@ -5,7 +5,7 @@ import { longAction } from '../../cluster/reports/long-action.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { later } from '../../cluster/time.ts'
 import { endComparison, mayNeedRepair, repairAwaitsResume } from '../data/divergence.ts'
-import { hasCrashed, type Progress } from '../data/recovery-plan.ts'
+import { hasCrashed, type RepairProgress } from '../data/recovery-plan.ts'
 import { deleteLock } from '../lock/lock.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
@@ -15,7 +15,7 @@ import { chooseUpstream } from '../upstream.ts'
 import { reloadView } from '../view-loading.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { type RepairScope, repairDivergence } from './repair.ts'
-import { noteStandbyStart, noteStartOrdered } from './start.ts'
+import { recordStandbyStart, recordStartRequested } from './start.ts'
 import { saveUnreplayedWal } from './unreplayed-wal.ts'
 import { checkWalBeforeStart, type WalCheckScope } from './wal-check.ts'
 
@@ -52,7 +52,7 @@ export async function leaveStopped(c: RejoinScope, facts: Facts): Promise<CycleR
   return isRewinding ? rejoin(c, facts) : result('paused-not-running')
 }
 
-async function findCrash({ dataDirectory, recovery, sql, log, signal }: RejoinScope): Promise<Progress['crash']> {
+async function findCrash({ dataDirectory, recovery, sql, log, signal }: RejoinScope): Promise<RepairProgress['crash']> {
   const control = await dataDirectory.controlData(signal)
   log.info(`The control file says: ${control?.clusterState ?? 'nothing that can be read'}`)
   // From PostgreSQL 15 on, a `backup_label` means a restored backup. In earlier versions it could be left from an exclusive backup during which
@@ -75,12 +75,12 @@ async function startAsStandby(c: RejoinScope): Promise<CycleResult> {
   const upstream = hasLock && role === 'replica' ? null : chooseUpstream(c, { isStart: true })
   const timeoutMs = (hasLock && settings.primaryStartTimeoutMs) || null
   if (!hasLock && syncMode(settings) !== 'off') await resetNames(c, 'release commits')
-  noteStartOrdered(memory)
+  recordStartRequested(memory)
   return beginOrBusy(c, longAction('start-replica'), startingResult, async (signal) => {
     const { wal } = await checkWalBeforeStart(c, 'standby', signal)
     await saveUnreplayedWal(c, wal, signal)
     const outcome = await c.lifecycle.follow({ upstream, role, timeoutMs, reload: false }, signal)
-    noteStandbyStart(memory, outcome === 'failed', later(c.clock.now(), memory.settings.loopWaitMs))
+    recordStandbyStart(memory, outcome === 'failed', later(c.clock.now(), memory.settings.loopWaitMs))
     return outcome !== 'failed'
   })
 }

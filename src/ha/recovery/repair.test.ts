@@ -278,8 +278,8 @@ test('a member that needs a new copy because a crash may have orphaned a relatio
 function halfRewound(s: Scene, isMovable = true): Scene {
   const isHalfRewound = async () => !s.did('remove data') && !(isMovable && s.did('give up'))
   const giveUpRewind = async () => s.calls.push('give up') > 0 && isMovable
-  const unfinished = { isMarked: isHalfRewound, settle: async () => null, isHalfRewound, giveUpRewind }
-  Object.assign(s.ha.recovery, { unfinished })
+  const unfinished = { isMarked: isHalfRewound, cleanUp: async () => null, isHalfRewound, giveUpRewind }
+  Object.assign(s.ha.recovery, { startGuard: unfinished })
   s.server.starts = false
   return s
 }

@@ -5,49 +5,59 @@
 
 import { longAction } from '../../cluster/reports/long-action.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
-import { awaitsRepair, type Seen } from '../data/comparison-plan.ts'
+import { awaitsRepair, type LocalServerState } from '../data/comparison-plan.ts'
 import {
   mayNeedRepair,
-  noteDataKept,
-  noteFailedRepair,
-  noteNewData,
-  noteObstacle,
+  recordFailedRepair,
+  recordRemovalForbidden,
+  recordRepairObstacle,
+  refreshComparisonState,
   repairAwaitsResume,
-  review,
+  resetForNewData,
 } from '../data/divergence.ts'
-import { compareWith, keepVerdictCurrent, lookForReuse } from '../data/examine.ts'
+import { compareWithLeader, lookForReuse, refreshDataVerdict } from '../data/examine.ts'
 import {
   type ActionStep,
   type CycleStep,
-  type Need,
   nextNeed,
-  type Progress,
+  type RepairNeed,
+  type RepairProgress,
   removalSetting,
 } from '../data/recovery-plan.ts'
 import { watchForReuse } from '../data/reused-timeline.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { divergenceSource, isReplaced } from '../upstream.ts'
-import { type Cycle, did } from '../world.ts'
+import { divergenceSource, isSourceReplaced } from '../upstream.ts'
+import { type Cycle, journalAction } from '../world.ts'
 import type { CopyScope } from './clone.ts'
-import { discardData, noteLoss, reinitializeFrom, replaceSuspectData, saveDivergedWal } from './replace-data.ts'
-import { noteCrashRecovery, noteStandbyStart } from './start.ts'
-import { saveBacklogIfReplaced } from './wal-check.ts'
+import {
+  discardData,
+  journalDiscardedWal,
+  reinitializeFrom,
+  replaceSuspectData,
+  saveDivergedWal,
+} from './replace-data.ts'
+import { noteCrashRecovery, recordStandbyStart } from './start.ts'
+import { archiveIfAnotherLeads } from './wal-check.ts'
 
 /** What the repair of diverged data needs. */
 export type RepairScope = CopyScope & Pick<Cycle, 'view' | 'settings' | 'signal' | 'recovery' | 'postgres' | 'actions'>
 
 /** One attempt at the repair, which begins in a cycle and may go on in a long action. */
-interface Pass extends Progress {
-  readonly server: Seen
-  readonly done: Need['step'][]
-  files: Progress['files']
+interface Pass extends RepairProgress {
+  readonly server: LocalServerState
+  readonly done: RepairNeed['step'][]
+  files: RepairProgress['files']
   /** Whether the crash recovery of a former primary, which adds WAL on its old timeline, may run. The long action asks this just before. */
   readonly mayAddWal?: (signal: AbortSignal) => Promise<boolean>
 }
 
 /** @returns the result of the long action that it has begun; `null`: nothing to do, or nothing that can be done */
-export async function repairDivergence(c: RepairScope, seen: Seen, known?: Partial<Pass>): Promise<CycleResult | null> {
+export async function repairDivergence(
+  c: RepairScope,
+  seen: LocalServerState,
+  known?: Partial<Pass>,
+): Promise<CycleResult | null> {
   const pass: Pass = { source: divergenceSource(c), server: seen, done: [], crash: null, files: null, ...known }
   for (;;) {
     const { step, because } = takeNext(c, pass)
@@ -58,7 +68,7 @@ export async function repairDivergence(c: RepairScope, seen: Seen, known?: Parti
   }
 }
 
-function takeNext(c: RepairScope, pass: Pass): Need {
+function takeNext(c: RepairScope, pass: Pass): RepairNeed {
   const facts = { ...c, ...pass, now: c.clock.now(), isRunning: c.postgres.isAlive() }
   const need = nextNeed({ ...facts, isLeftToDba: repairAwaitsResume(c) })
   pass.done.push(need.step)
@@ -73,22 +83,22 @@ const IN_CYCLE: Record<CycleStep, Step<[pass: Pass, because: string], CycleResul
     noteCrashRecovery(c.memory, 'tried')
     return beginOrBusy(c, longAction('single-user-recovery'), result('single-user-recovery'), async (signal) => {
       if (crash && mayAddWal && !(await mayAddWal(signal))) return noteCrashRecovery(c.memory, 'declined')
-      await saveBacklogIfReplaced(c, signal)
-      await c.recovery.recoverAlone(signal)
+      await archiveIfAnotherLeads(c, signal)
+      await c.recovery.recoverSingleUser(signal)
     })
   },
   async compare(c, { source, server }) {
     if (server === 'stopped') await watchForReuse(c, null)
-    await review(c, source, server, removalSetting(c.recovery) !== null)
+    await refreshComparisonState(c, source, server, removalSetting(c.recovery) !== null)
     const isWaived = server === 'stopped' && c.memory.divergence.lastRepair === null && !mayNeedRepair(c.memory)
     if (source && isWaived) await lookForReuse(c, source)
-    if (source) await keepVerdictCurrent(c, source)
-    if (source && c.memory.divergence.isUnanswered) await compareWith(c, source)
+    if (source) await refreshDataVerdict(c, source)
+    if (source && c.memory.divergence.isUnanswered) await compareWithLeader(c, source)
   },
   async inspect({ memory, postgres, recovery, dataDirectory, signal }, pass) {
     const [isStopped, isDiverged] = [!postgres.isAlive(), awaitsRepair(memory.divergence)]
     pass.files = {
-      isHalfRewound: isStopped && (await recovery.unfinished?.isHalfRewound()) === true,
+      isHalfRewound: isStopped && (await recovery.startGuard?.isHalfRewound()) === true,
       // The search for a leftover relation file reads every directory, so it runs only after a refused start or a divergence.
       suspect: isStopped && (isDiverged || memory.start.failed) ? await recovery.suspectFile(signal) : null,
       rewindObstacle: isDiverged ? await recovery.rewindObstacle(signal) : null,
@@ -98,16 +108,16 @@ const IN_CYCLE: Record<CycleStep, Step<[pass: Pass, because: string], CycleResul
   },
   copy(c, { source }) {
     if (!source) return null
-    noteLoss(c, 'new copy')
+    journalDiscardedWal(c, 'new copy')
     return beginOrBusy(c, longAction('reinitialize-diverged'), result('reinitialize-diverged'), async (signal) => {
       // The unarchived WAL may not be saved yet, because the server's crash recovery may have run before another member took the lock.
-      if (!c.postgres.isAlive()) await saveBacklogIfReplaced(c, signal)
+      if (!c.postgres.isAlive()) await archiveIfAnotherLeads(c, signal)
       // After a PITR only pg_basebackup will do: the newest backup may be of the abandoned history, and need this repair again.
       return reinitializeFrom(c, source, signal, c.memory.divergence.finding?.misleadsRewind)
     })
   },
   'copy and keep': (c, { source }, because) => source && replaceSuspectData(c, source, because),
-  report: (c, _, because) => noteObstacle(c.memory, because),
+  report: (c, _, because) => recordRepairObstacle(c.memory, because),
 }
 
 /**
@@ -127,37 +137,41 @@ const IN_ACTION: Record<ActionStep, Step<[source: Upstream, because: string, sig
   async rewind(c, source, _, signal) {
     const name = upstreamName(source)
     const outcome = await c.recovery.rewind(source, signal)
-    did(c, 'pg_rewind', { source: name, outcome: outcome.kind, ...('reason' in outcome && { reason: outcome.reason }) })
-    if (outcome.kind === 'done') noteNewData(c.memory, 'rewound')
+    journalAction(c, 'pg_rewind', {
+      source: name,
+      outcome: outcome.kind,
+      ...('reason' in outcome && { reason: outcome.reason }),
+    })
+    if (outcome.kind === 'done') resetForNewData(c.memory, 'rewound')
     else if (outcome.kind === 'failed' && outcome.sourceHealthy)
       c.log.error(`pg_rewind failed although its source ${name} is a working primary: ${outcome.reason}`)
     else c.log.warning(`pg_rewind could not use ${name} as its source: ${outcome.reason}`)
-    if (outcome.kind === 'postponed') noteObstacle(c.memory, outcome.reason)
+    if (outcome.kind === 'postponed') recordRepairObstacle(c.memory, outcome.reason)
     if (outcome.kind === 'failed' && (outcome.sourceHealthy || outcome.isFinal))
-      noteFailedRepair(c.memory, outcome.reason, c.clock.now())
+      recordFailedRepair(c.memory, outcome.reason, c.clock.now())
     return outcome.kind === 'done' || null
   },
   async 'move aside'(c, _, because) {
-    if (await c.recovery.unfinished?.giveUpRewind(because)) return true
+    if (await c.recovery.startGuard?.giveUpRewind(because)) return true
     // The failure is recorded as a failed start. Otherwise this member would go on saying that it is about to start, and an election would wait for
     // it.
-    return noteStandbyStart(c.memory, true, c.clock.now())
+    return recordStandbyStart(c.memory, true, c.clock.now())
   },
   discard: (c, source, because, signal) => discardData(c, source, because, signal).then(() => true),
   keep(c, _, because) {
-    if (removalSetting(c.recovery) === null) noteDataKept(c.memory)
+    if (removalSetting(c.recovery) === null) recordRemovalForbidden(c.memory)
     else c.log.error(because)
     return true
   },
 }
 
-const isActionStep = (step: Need['step']): step is ActionStep => step in IN_ACTION
+const isActionStep = (step: RepairNeed['step']): step is ActionStep => step in IN_ACTION
 
-function beginAction(c: RepairScope, pass: Pass, source: Upstream, first: Need): CycleResult {
+function beginAction(c: RepairScope, pass: Pass, source: Upstream, first: RepairNeed): CycleResult {
   const isRewind = first.step !== 'move aside'
   const action = isRewind ? longAction('pg_rewind', upstreamName(source)) : longAction('reinitialize')
   const begun = isRewind ? result('rewind', upstreamName(source)) : result('action-in-progress', action.text)
-  if (isRewind) noteLoss(c, 'pg_rewind')
+  if (isRewind) journalDiscardedWal(c, 'pg_rewind')
   // A failed start of the diverged data says nothing about the rewound ones.
   if (isRewind && first.step !== 'wait' && !pass.files?.isHalfRewound) c.problems.report('cannot_start', null)
   return beginOrBusy(c, action, begun, async (signal) => {
@@ -165,6 +179,6 @@ function beginAction(c: RepairScope, pass: Pass, source: Upstream, first: Need):
       const outcome = await IN_ACTION[need.step](c, source, need.because, signal)
       if (typeof outcome === 'boolean') return outcome
     }
-    return isReplaced(c, source)
+    return isSourceReplaced(c, source)
   })
 }

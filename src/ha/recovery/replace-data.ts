@@ -8,12 +8,12 @@ import { longAction } from '../../cluster/reports/long-action.ts'
 import { later } from '../../cluster/time.ts'
 import { divergedCommitsText, savedWalText } from '../../cluster/wal/diverged-wal.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
-import { forgetDivergence, noteFailedRepair, noteObstacle, noteRefusedCopy } from '../data/divergence.ts'
-import { askSource } from '../data/examine.ts'
+import { forgetDivergence, recordFailedRepair, recordRefusedCopy, recordRepairObstacle } from '../data/divergence.ts'
+import { askLeaderHistory } from '../data/examine.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { isReplaced } from '../upstream.ts'
-import { type Cycle, did, type Ha } from '../world.ts'
+import { isSourceReplaced } from '../upstream.ts'
+import { type Cycle, type Ha, journalAction } from '../world.ts'
 import { type CopyScope, cloneAndFollow, fateOfOldData, obstacleToCopy } from './clone.ts'
 
 const DAY_MS = 86_400_000
@@ -45,7 +45,7 @@ export async function replaceData(
   // The fate of the old data is `replaced` (set aside until the new copy streams), `kept` (set aside for good) or `overwritten`, unless the copy is
   // `refused`.
   const fate = await fateOfOldData(ha, source, { basebackupOnly, keepsOldData }, signal)
-  if (signal.aborted || (fate.kind === 'refused' && isReplaced(ha, source))) return { kind: 'called off' }
+  if (signal.aborted || (fate.kind === 'refused' && isSourceReplaced(ha, source))) return { kind: 'called off' }
   if (fate.kind === 'refused') return fate
   // A directory that could not be read just now counts as having nothing to keep, and the copy would empty it.
   if (keepsOldData && fate.kind !== 'kept') return { kind: 'obstacle', reason: 'the old data cannot be set aside' }
@@ -85,7 +85,7 @@ export async function replaceSuspectData(
   because: string,
 ): Promise<CycleResult | null> {
   const { memory, clock, log } = c
-  const leader = await askSource(c, source)
+  const leader = await askLeaderHistory(c, source)
   const own = await c.dataDirectory.systemIdentifier(c.signal)
   if (leader.kind !== 'primary' || (leader.systemIdentifier ?? own) !== own) return null
   log.warning(`${because}. This member gets a new copy, and its old data are kept`)
@@ -94,11 +94,11 @@ export async function replaceSuspectData(
     const outcome = await replaceData(c, source, signal, { keepsOldData: true })
     if ('reason' in outcome) {
       reportDataKept(c, outcome.reason)
-      noteFailedRepair(memory, outcome.reason, clock.now())
+      recordFailedRepair(memory, outcome.reason, clock.now())
     } else if (outcome.kind === 'copied' && (await c.recovery.suspectFile(signal)) !== null)
       // Even the new copy has a file that looks left over from a crash, so a replica method has delivered a cold backup. Repeating that would
       // fill the disk with kept data.
-      noteFailedRepair(memory, 'the new copy has a suspect file too', later(clock.now(), DAY_MS))
+      recordFailedRepair(memory, 'the new copy has a suspect file too', later(clock.now(), DAY_MS))
     return outcome.kind === 'copied'
   })
 }
@@ -113,22 +113,22 @@ export async function discardData(
   const fate = await fateOfOldData(c, source, {}, signal)
   const refuse = (reason: string): void => {
     reportDataKept(c, reason)
-    noteFailedRepair(c.memory, reason, c.clock.now())
+    recordFailedRepair(c.memory, reason, c.clock.now())
   }
   if (fate.kind === 'refused') return refuse(fate.reason)
   await saveDivergedWal(c, source, permittedBy, signal)
   const obstacle = fate.kind === 'overwritten' ? await obstacleToCopy(c, source, { destroysData: true }, signal) : null
   if (obstacle !== null) return refuse(obstacle)
   c.log.warning(`${permittedBy} is set, so these data make way for a new copy`)
-  noteLoss(c, permittedBy)
+  journalDiscardedWal(c, permittedBy)
   await (fate.kind === 'overwritten' ? c.dataDirectory.remove() : c.copies.setOldDataAside(fate.kind, source, signal))
   forgetDivergence(c.memory)
 }
 
 function reportDataKept(ha: Pick<Ha, 'memory' | 'journal' | 'log'>, because: string): void {
   ha.log.error(`Keeping the data directory: ${because}`)
-  did(ha, 'keep the data', { because })
-  noteObstacle(ha.memory, because)
+  journalAction(ha, 'keep the data', { because })
+  recordRepairObstacle(ha.memory, because)
 }
 
 /**
@@ -143,14 +143,14 @@ export async function reinitializeFrom(
 ): Promise<boolean> {
   const outcome = await replaceData(ha, source, signal, { basebackupOnly })
   if ('reason' in outcome) reportDataKept(ha, outcome.reason)
-  if (outcome.kind === 'refused') noteRefusedCopy(ha.memory, outcome.reason, ha.clock.now())
-  return outcome.kind === 'copied' || isReplaced(ha, source)
+  if (outcome.kind === 'refused') recordRefusedCopy(ha.memory, outcome.reason, ha.clock.now())
+  return outcome.kind === 'copied' || isSourceReplaced(ha, source)
 }
 
 /** Journals which WAL is about to be discarded, and by which step. */
-export function noteLoss(c: Pick<Ha, 'memory' | 'journal'>, by: string): void {
+export function journalDiscardedWal(c: Pick<Ha, 'memory' | 'journal'>, by: string): void {
   const loss = c.memory.divergence.finding?.loss
-  if (loss) did(c, 'throw away WAL', { ...loss, by })
+  if (loss) journalAction(c, 'throw away WAL', { ...loss, by })
 }
 
 /**
@@ -173,7 +173,7 @@ export async function saveDivergedWal(
     signal,
   )
   if (!report) return
-  did(ha, 'save diverged WAL', report)
+  journalAction(ha, 'save diverged WAL', report)
   const level = report.save_error === null ? 'warning' : 'error'
   ha.log[level](`Diverged WAL: ${divergedCommitsText(report)}. ${savedWalText(report)}`)
 }

@@ -11,11 +11,11 @@ import { type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { WalOnDisk } from '../../ports/control.ts'
 import type { LaunchRequest } from '../../ports/postgres.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
-import { noteStartAfterRepair } from '../data/divergence.ts'
+import { recordStartAfterRepair } from '../data/divergence.ts'
 import { guardLease, isLeader } from '../lease/lease.ts'
 import type { Memory } from '../memory.ts'
 import type { CrashRecovery, ServerStart } from '../state/server-start.ts'
-import { noteAwaited } from '../sync/readiness.ts'
+import { setAwaitingStandbysSince } from '../sync/readiness.ts'
 import { type Cycle, type Ha, holdsLock } from '../world.ts'
 
 export const NO_START: ServerStart = {
@@ -33,7 +33,7 @@ function change(memory: StartMemory, changes: Partial<ServerStart>): void {
 }
 
 /** @param grantedMs the time limit of a requested restart */
-export function noteStartOrdered(memory: StartMemory, grantedMs: number | null = null): void {
+export function recordStartRequested(memory: StartMemory, grantedMs: number | null = null): void {
   change(memory, { order: { grantedMs } })
 }
 
@@ -41,19 +41,19 @@ export function noteStartOrdered(memory: StartMemory, grantedMs: number | null =
  * Forgets that the agent has asked for a start. If the server has come up, its last rewind counts as complete, and a later crash may get a
  * single-user recovery again.
  */
-export function endStartOrder({ memory, postgres }: Pick<Ha, 'memory' | 'postgres'>): void {
+export function clearStartRequest({ memory, postgres }: Pick<Ha, 'memory' | 'postgres'>): void {
   if (memory.start.order === null) return
   change(memory, { order: null })
   if (!postgres.isAlive()) return
   noteCrashRecovery(memory, 'untried')
-  noteStartAfterRepair(memory)
+  recordStartAfterRepair(memory)
 }
 
 /**
  * Records how the start of a standby went. After a failure, a single-user recovery that the agent had decided against is considered again.
  * @param againAt the earliest time for the next attempt
  */
-export function noteStandbyStart(memory: StartMemory, failed: boolean, againAt: Instant): void {
+export function recordStandbyStart(memory: StartMemory, failed: boolean, againAt: Instant): void {
   change(memory, { failed, againAt })
   if (failed && memory.start.crashRecovery === 'declined') noteCrashRecovery(memory, 'untried')
 }
@@ -66,7 +66,7 @@ export function noteCrashRecovery(memory: StartMemory, crashRecovery: CrashRecov
  * Reads the control file before the server starts. Other members may ask for this member's WAL position before the server is up, and
  * without an answer they would take over with less WAL.
  */
-export async function learnWalOnDisk(
+export async function readWalEndBeforeStart(
   c: Pick<Cycle, 'memory' | 'settings' | 'postgres' | 'dataDirectory' | 'view' | 'name' | 'signal'>,
 ): Promise<void> {
   const { memory, settings, postgres, dataDirectory } = c
@@ -75,22 +75,22 @@ export async function learnWalOnDisk(
   change(memory, { walOnDisk: control && endOfWal(control) })
   // Only while the lock is free does this member announce that it is about to read its WAL to the end. If there is a leader, a long rewind may
   // come first, and no election should wait for that.
-  if (!isLocked(c.view)) noteMeasuringOnDisk(memory, true)
+  if (!isLocked(c.view)) setMeasuringWalEnd(memory, true)
 }
 
 /** Tells the candidates of an election whether the position from the control file is about to be replaced by the real end of the WAL. */
-export function noteMeasuringOnDisk(memory: StartMemory, isMeasuring: boolean): void {
+export function setMeasuringWalEnd(memory: StartMemory, isMeasuring: boolean): void {
   const { walOnDisk } = memory.start
   if (walOnDisk !== null && walOnDisk !== 'unread') change(memory, { walOnDisk: { ...walOnDisk, isMeasuring } })
 }
 
 /** Replaces the WAL position from the control file with the end that was found by reading the WAL. */
-export function noteWalOnDisk(memory: StartMemory, { lsn, timeline }: WalOnDisk): void {
+export function recordWalEndOnDisk(memory: StartMemory, { lsn, timeline }: WalOnDisk): void {
   if (memory.start.walOnDisk !== null) change(memory, { walOnDisk: { lsn, timeline } })
 }
 
 /** A cycle has ended without a start. Whatever keeps this server down, the other members must not wait for it. */
-export function settleWalOnDisk(memory: StartMemory): void {
+export function clearUnreadWalEnd(memory: StartMemory): void {
   if (memory.start.walOnDisk === 'unread') change(memory, { walOnDisk: null })
 }
 
@@ -127,7 +127,7 @@ export async function permissionToLaunch(
   if (isDemotedBySwap(memory.settings) && (await comesUpAsPrimary(c))) return null
   if (memory.settings.paused || !(await comesUpAsPrimary(c))) return {}
   if (!isLeader(c) || !(await fence.activate(memory.lease.until, memory.lease.termMs))) return null
-  noteAwaited(memory, c.clock.now())
+  setAwaitingStandbysSince(memory, c.clock.now())
   const guarded = fence.isRunning
   return {
     mayLaunch: () => isLeader(c) && (!guarded || fence.isRunning),

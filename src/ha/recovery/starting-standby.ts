@@ -2,7 +2,7 @@
 
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
-import { noteStartChecked } from '../data/divergence.ts'
+import { setStartCheckedAt } from '../data/divergence.ts'
 import { chooseUpstream } from '../upstream.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 
@@ -16,7 +16,7 @@ const CHECK_EVERY_MS = 5000
  * If a starting standby needs another upstream, or is on another timeline than its leader, this ends the long action
  * that waits for the start. The next cycle can then make the standby follow.
  */
-export async function endWaitToFollow(
+export async function endStartWaitIfUpstreamMoved(
   c: StartScope & Pick<Cycle, 'name' | 'settings' | 'identity' | 'actions' | 'alarm' | 'configuration' | 'lifecycle'>,
 ): Promise<void> {
   const { postgres, lifecycle } = c
@@ -43,7 +43,7 @@ export async function startsOnAnotherTimeline(c: StartScope): Promise<boolean> {
   const now = c.clock.now()
   if ([postgres.stateSince, memory.divergence.startCheckedAt].some((at) => elapsedMs(at, now) < CHECK_EVERY_MS))
     return false
-  noteStartChecked(memory, now)
+  setStartCheckedAt(memory, now)
   const local = await c.recovery.localPosition(c.signal)
   return local !== null && local.timeline !== leaderTimeline
 }

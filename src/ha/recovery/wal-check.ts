@@ -6,14 +6,14 @@ import { isLocked } from '../../cluster/keys/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
 import { hasCrashed } from '../data/recovery-plan.ts'
-import { checkWal, isReliedOn, type PlannedStart } from '../data/wal-check-plan.ts'
-import { type DoubtScope, NEW_COPY, setDoubt } from '../data/wal-doubt.ts'
+import { checkWal, isCountedBySyncKey, type PlannedStart } from '../data/wal-check-plan.ts'
+import { type IncompleteWalScope, NEW_COPY, setIncompleteWalMarker } from '../data/wal-doubt.ts'
 import { otherMembers } from '../leadership/facts/known-members.ts'
 import { askMembers } from '../leadership/gathering/ask-members.ts'
 import { type Cycle, holdsLock } from '../world.ts'
-import { noteMeasuringOnDisk, noteWalOnDisk } from './start.ts'
+import { recordWalEndOnDisk, setMeasuringWalEnd } from './start.ts'
 
-export type WalCheckScope = DoubtScope &
+export type WalCheckScope = IncompleteWalScope &
   Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'journal' | 'peers' | 'dataDirectory'>
 
 /**
@@ -24,7 +24,7 @@ const MEASURE_LIMIT_MS = 60_000
 
 /**
  * Measures the WAL of the stopped server and compares it with what the DCS and the other members know of it. If WAL may be missing, it writes the
- * incomplete-WAL marker (`setDoubt`), which keeps this member from voting and leading. It runs as part of a long action.
+ * incomplete-WAL marker (`setIncompleteWalMarker`), which keeps this member from voting and leading. It runs as part of a long action.
  * @returns whether the server may recover as a primary, and its WAL if that could be measured
  */
 export async function checkWalBeforeStart(
@@ -36,17 +36,19 @@ export async function checkWalBeforeStart(
   // A `backup_label` marks a backup that was restored by hand, or a copy whose agent was killed before it wrote the marker that the copy may
   // lack WAL. pg_rewind leaves a `backup_label` too.
   const isCopy =
-    memory.divergence.lastRepair !== 'rewound' && isReliedOn(c, name) && (await c.dataDirectory.hasBackupLabel())
-  noteMeasuringOnDisk(memory, !isCopy)
+    memory.divergence.lastRepair !== 'rewound' &&
+    isCountedBySyncKey(c, name) &&
+    (await c.dataDirectory.hasBackupLabel())
+  setMeasuringWalEnd(memory, !isCopy)
   if (isCopy) {
-    await setDoubt(c, NEW_COPY)
+    await setIncompleteWalMarker(c, NEW_COPY)
     return { mayRecover: false, wal: null }
   }
   const wal = await withBudget(clock, MEASURE_LIMIT_MS, signal, (budget) =>
     recovery.measureWal(null, budget.signal),
-  ).finally(() => noteMeasuringOnDisk(memory, false))
+  ).finally(() => setMeasuringWalEnd(memory, false))
   if (wal === null) return { mayRecover: true, wal }
-  noteWalOnDisk(memory, wal)
+  recordWalEndOnDisk(memory, wal)
   const others = otherMembers({ view, settings, name, lockedView: memory.store.lockedView })
   // The other members are asked for their positions if a reboot may have lost WAL. If this agent took the lock itself and still has it, the host
   // has not rebooted.
@@ -58,10 +60,11 @@ export async function checkWalBeforeStart(
   const markerKind = memory.wal.doubt?.kind
   // A marker for a crashed primary's unreadable WAL always stays, because its tables may hold changes from beyond the damage. One for other
   // unreadable WAL is cleared if the WAL can be read now.
-  if (markerKind !== 'unreadable primary' && (doubt !== null || markerKind === 'unreadable')) await setDoubt(c, doubt)
+  if (markerKind !== 'unreadable primary' && (doubt !== null || markerKind === 'unreadable'))
+    await setIncompleteWalMarker(c, doubt)
   if (objection === null || start === 'standby') return { mayRecover: true, wal }
   log.warning(`PostgreSQL recovers as a standby, because ${objection}`)
-  await saveBacklogIfReplaced(c, signal)
+  await archiveIfAnotherLeads(c, signal)
   return { mayRecover: false, wal }
 }
 
@@ -69,7 +72,7 @@ export async function checkWalBeforeStart(
  * Saves the unarchived WAL segments before the start if another member leads, because a standby may recycle them. Without such a leader the
  * cluster may be waiting for this member, so the start copies the segments in the background.
  */
-export async function saveBacklogIfReplaced(
+export async function archiveIfAnotherLeads(
   c: Pick<Cycle, 'name' | 'view' | 'memory' | 'recovery'>,
   signal: AbortSignal,
 ): Promise<void> {

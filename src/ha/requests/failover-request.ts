@@ -4,7 +4,7 @@
  * successor has all WAL after the stop, the old primary starts again. A manual failover releases the lock even if the server has to be killed.
  */
 import { isStarting } from '../../cluster/instance.ts'
-import { actionName, type FailoverRequest, pending } from '../../cluster/keys/failover-request.ts'
+import { actionName, type FailoverRequest, pendingRequest } from '../../cluster/keys/failover-request.ts'
 import { type LongAction, longAction } from '../../cluster/reports/long-action.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
@@ -13,14 +13,14 @@ import { type DemotionTerms, demote, endLongAction } from '../demotion/demotion.
 import { objectionToStop } from '../demotion/gentle-stop.ts'
 import { objectionBeforeStop } from '../demotion/handover.ts'
 import { handOverSlots } from '../demotion/slot-handover.ts'
-import { cleanRequest } from '../leadership/gathering/operator-request.ts'
+import { clearFailoverRequest } from '../leadership/gathering/operator-request.ts'
 import { handoverObstacle } from '../leadership/succession/successors.ts'
 import { isLeader } from '../lease/lease.ts'
-import { isPrimary, observation, type ServerScope } from '../local-server.ts'
+import { isPrimary, observeServer, type ServerScope } from '../local-server.ts'
 import { beginOrBusy } from '../long-action.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { comesUpAsPrimary, noteStartOrdered, permissionToLaunch } from '../recovery/start.ts'
-import { type Cycle, did, inStore } from '../world.ts'
+import { comesUpAsPrimary, permissionToLaunch, recordStartRequested } from '../recovery/start.ts'
+import { type Cycle, journalAction, withDcsBudget } from '../world.ts'
 import { handoverOrder } from './orders.ts'
 import { awaitReplay } from './replay-wait.ts'
 import { scheduleOrder } from './schedule.ts'
@@ -31,7 +31,7 @@ const HURRIED_QUERY_MS = 700
 /** The lock owner checks for a switchover or failover request, and begins it if it is due. `null`: there is none, or it does not run now. */
 export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | null> {
   const { view, settings, name } = c
-  const request = pending(view.failover)
+  const request = pendingRequest(view.failover)
   if (!request || (settings.paused && !(await isPrimary(c)))) return null
   const order = handoverOrder(request, name, settings.paused)
   const verdict = scheduleOrder(c, order)
@@ -45,12 +45,12 @@ export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | nul
     const refusal = `${actionName(request)}: no healthy members found, ${order.what} is not possible`
     return dismissRequest(c, refusal, `${refusal}: ${obstacle}`)
   }
-  return beginDemotion(c, request, await observation(c))
+  return beginDemotion(c, request, await observeServer(c))
 }
 
 /** The pending request, if it is an immediate manual failover away from this member. Unlike a switchover, it names no leader. */
 export function manualFailover({ view, name }: Pick<Cycle, 'view' | 'name'>): FailoverRequest | null {
-  const request = pending(view.failover)
+  const request = pendingRequest(view.failover)
   return request?.leader === null && request.scheduledAt === null && request.candidate !== name ? request : null
 }
 
@@ -58,9 +58,9 @@ export function manualFailover({ view, name }: Pick<Cycle, 'view' | 'name'>): Fa
  * While a manual failover is pending, makes this cycle's query of the local server early and with a short time limit, because PostgreSQL may
  * hang.
  */
-export async function hurryForFailover(c: ServerScope & Pick<Cycle, 'view' | 'name' | 'clock'>): Promise<void> {
+export async function observeEarlyForFailover(c: ServerScope & Pick<Cycle, 'view' | 'name' | 'clock'>): Promise<void> {
   if (!manualFailover(c)) return
-  await withBudget(c.clock, HURRIED_QUERY_MS, c.signal, ({ signal }) => observation({ ...c, signal }))
+  await withBudget(c.clock, HURRIED_QUERY_MS, c.signal, ({ signal }) => observeServer({ ...c, signal }))
 }
 
 /**
@@ -87,7 +87,7 @@ export async function interruptForFailover(c: Cycle, action: LongAction): Promis
 function beginDemotion(c: Cycle, request: FailoverRequest, seen: Observation | null): CycleResult {
   const action = actionName(request)
   c.log.debug(`${action} accepted`)
-  did(c, 'accept request', { action, candidate: request.candidate })
+  journalAction(c, 'accept request', { action, candidate: request.candidate })
   const work = async (signal: AbortSignal): Promise<boolean> => {
     const scope = { ...c, signal }
     try {
@@ -162,7 +162,8 @@ async function nameCandidate(
   const named = { ...request, candidate, scheduledAt: null }
   let isWritten = false
   await c.mutex.runUnlessAborted(async () => {
-    isWritten = (await inStore(c, (budget) => c.dcs.writeFailover(named, request.version, budget))).kind === 'done'
+    isWritten =
+      (await withDcsBudget(c, (budget) => c.dcs.writeFailover(named, request.version, budget))).kind === 'done'
   }, c.signal)
   return isWritten
 }
@@ -184,7 +185,7 @@ async function resume(
   if (c.postgres.hasKilledProcesses || !(await comesUpAsPrimary(c))) return
   const permission = await permissionToLaunch(c)
   if (!permission || !isLeader(c) || c.signal.aborted) return
-  noteStartOrdered(c.memory)
+  recordStartRequested(c.memory)
   const timeoutMs = c.settings.primaryStartTimeoutMs || null
   await c.lifecycle.startAsPrimary({ timeoutMs, ...permission }, c.signal)
 }
@@ -197,7 +198,7 @@ async function dismissRequest(
 ): Promise<null> {
   if (why !== null) c.log.warning(why)
   c.log.info('The request is dismissed, and removed from the failover key')
-  did(c, 'dismiss request', { because: why })
-  await cleanRequest(c, refusal)
+  journalAction(c, 'dismiss request', { because: why })
+  await clearFailoverRequest(c, refusal)
   return null
 }

@@ -4,7 +4,7 @@
  * the cycle's mutex, on a fresh view of the DCS.
  */
 import { isLocked, leaderMember } from '../../cluster/keys/view.ts'
-import { lastSlotsWords } from '../../cluster/last-slots.ts'
+import { lastSlotCopiesText } from '../../cluster/last-slots.ts'
 import { longAction } from '../../cluster/reports/long-action.ts'
 import type { RequestAnswer } from '../../ports/request-answer.ts'
 import type { Upstream } from '../../ports/upstream.ts'
@@ -70,7 +70,7 @@ async function planCopy(
   if (!c || !isLocked(c.view)) return refused('Cluster has no leader, can not reinitialize')
   if (holdsLock(c)) return refused('I am the leader, can not reinitialize')
   if (isPromotionAhead(c)) return refused('Can not reinitialize: the leader is not promoted yet; try again')
-  const lastSlots = lastSlotsWords(c, c.name, usableSlots(ha))
+  const lastSlots = lastSlotCopiesText(c, c.name, usableSlots(ha))
   if (lastSlots !== null && !allowSlotLoss)
     return refused(`Can not reinitialize: ${lastSlots}; use allow_slot_loss to go on`)
   const leader = leaderMember(c.view)

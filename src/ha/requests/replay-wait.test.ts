@@ -21,7 +21,7 @@ async function stoppedAfter(lagMb: Readonly<Record<string, (ms: number) => numbe
   s.server.lsn = END
   const since = s.nowMs
   const { sql } = s.ha
-  const look = sql.look.bind(sql)
+  const look = sql.observeNow.bind(sql)
   const withSenders = async (signal: AbortSignal): Promise<ObservationOutcome> => {
     const seen = await look(signal)
     const walSenders = Object.entries(lagMb).map(
@@ -30,7 +30,7 @@ async function stoppedAfter(lagMb: Readonly<Record<string, (ms: number) => numbe
     )
     return seen.kind === 'observed' ? { ...seen, observation: { ...seen.observation, walSenders } } : seen
   }
-  Object.assign(sql, { look: withSenders, observe: withSenders })
+  Object.assign(sql, { observeNow: withSenders, observe: withSenders })
   let stoppedAt = Number.NaN
   s.coordinator.hold = async () => void (stoppedAt = s.nowMs)
   await s.cycle()

@@ -38,7 +38,7 @@ export async function awaitReplay(
   ) {
     await clock.sleep(POLL_MS, signal)
     if (signal.aborted) return
-    const seen = await c.sql.look(signal)
+    const seen = await c.sql.observeNow(signal)
     if (seen.kind !== 'observed') return
     const lag = replayLag(seen.observation, candidates)
     if (lag < lowestLag) [lowestLag, lagShrankAt] = [lag, clock.now()]

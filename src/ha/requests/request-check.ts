@@ -10,7 +10,7 @@ import type { PeerStatus } from '../../ports/peers.ts'
 import { missingRouters } from '../demotion/gentle-stop.ts'
 import { addressesOf } from '../leadership/facts/known-members.ts'
 import { askMembers } from '../leadership/gathering/ask-members.ts'
-import { consideredAs, inability, isUnproven } from '../leadership/rules/member-rules.ts'
+import { consideredAs, isUnproven, whyCannotTakeOver } from '../leadership/rules/member-rules.ts'
 import type { ServerScope } from '../local-server.ts'
 import { newCycle } from '../view-loading.ts'
 import { type Cycle, considered, type Ha } from '../world.ts'
@@ -40,10 +40,10 @@ export async function switchoverObstacle(
   const own = others.length < possible.members.length ? [await ownStatus(c)] : []
   // A request that names no leader is a manual failover. It may also go to a standby that has not yet proven where its WAL ends.
   const isAble = (answer: PeerStatus): boolean =>
-    inability(answer) === null || (request.leader === null && isUnproven(answer))
+    whyCannotTakeOver(answer) === null || (request.leader === null && isUnproven(answer))
   const answers = own.some(isAble) ? own : [...own, ...(await askMembers(c, addressesOf(others)))]
   for (const answer of answers) {
-    const { member, verdict } = consideredAs(answer, inability(answer))
+    const { member, verdict } = consideredAs(answer, whyCannotTakeOver(answer))
     considered(ha, member, verdict)
   }
   return answers.some(isAble) ? null : noGoodCandidates(action).text
@@ -52,7 +52,7 @@ export async function switchoverObstacle(
 /** What this member would answer if another one asked it. */
 async function ownStatus(c: ServerScope & Pick<Cycle, 'name' | 'fence' | 'identity'>): Promise<PeerStatus> {
   const { memory, signal, name, sql, postgres, fence, identity } = c
-  const outcome = await sql.look(signal)
+  const outcome = await sql.observeNow(signal)
   if (outcome.kind !== 'observed') return { kind: 'unreachable', name }
   const { observation } = outcome
   const { inRecovery } = observation

@@ -1,17 +1,17 @@
 /**
- * Restarts PostgreSQL in its present role. A standby first waits (`awaitRelease`) for the primary to stop counting on it as a synchronous standby. A
+ * Restarts PostgreSQL in its present role. A standby first waits (`awaitSyncStandbyRelease`) for the primary to stop counting on it as a synchronous standby. A
  * primary keeps the lock, and routers hold its clients meanwhile.
  */
 import { longAction } from '../../cluster/reports/long-action.ts'
 import type { StartOutcome } from '../../ports/postgres.ts'
-import { type AbsenceScope, awaitRelease } from '../demotion/absence.ts'
+import { type AbsenceScope, awaitSyncStandbyRelease } from '../demotion/absence.ts'
 import { missingRouters, objectionToStop } from '../demotion/gentle-stop.ts'
 import { stopStallLimitMs } from '../demotion/handover.ts'
 import { whileClientsWait } from '../demotion/waiting-clients.ts'
 import type { Begun } from '../long-action.ts'
-import { noteStartOrdered, permissionToLaunch } from '../recovery/start.ts'
+import { permissionToLaunch, recordStartRequested } from '../recovery/start.ts'
 import type { RestartConditions } from '../state/scheduled-restart.ts'
-import { did, type Ha } from '../world.ts'
+import { type Ha, journalAction } from '../world.ts'
 import { unmetConditions } from './orders.ts'
 
 /** @returns the reasons to refuse a restart (`unmet`), and the REST API's `answer` for that refusal; `answer` is `null` if there is no reason */
@@ -34,8 +34,8 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
   const { memory, lifecycle, log } = ha
   const limitMs = timeoutMs ?? memory.settings.primaryStartTimeoutMs
   const begun = ha.actions.begin(longAction('restart'), async (signal) => {
-    did(ha, 'restart')
-    await awaitRelease(ha, signal)
+    journalAction(ha, 'restart')
+    await awaitSyncStandbyRelease(ha, signal)
     const permission = await permissionToLaunch(ha)
     if (!permission) return 'failed'
     const objection = await objectionToStop(ha, { because: 'restart', isGentle: false }, signal)
@@ -52,11 +52,11 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
         ),
       )
     log.warning(`restart: PostgreSQL goes on as it is: ${objection}`)
-    did(ha, 'dismiss request', { because: objection })
+    journalAction(ha, 'dismiss request', { because: objection })
     return 'failed'
   })
   if (begun.kind === 'begun') {
-    noteStartOrdered(memory, limitMs)
+    recordStartRequested(memory, limitMs)
   }
   return begun
 }

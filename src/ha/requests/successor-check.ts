@@ -8,7 +8,7 @@ import { type Member, mayBePromoted } from '../../cluster/keys/member.ts'
 import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { failoverPriority } from '../../cluster/keys/tags.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
-import { barsStream, type RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
+import { preventsStreaming, type RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
 import { requiresStandby } from '../../cluster/settings/settings.ts'
 import type { SuccessorCheck } from '../../cluster/switchover-check.ts'
 import { namesText } from '../../cluster/text/quantities.ts'
@@ -60,7 +60,7 @@ async function whyNoStandby(c: CheckScope, successor: string): Promise<string | 
   // One login that is not refused is enough. This member's own comes first, so that a healthy cluster asks no other agent.
   for (const group of [standbys.filter(isOwn), standbys.filter((one) => !isOwn(one))]) {
     for (const login of await Promise.all(group.map((standby) => tryReplicationLogin(c, standby, successor)))) {
-      if (!login || !barsStream(login)) return null
+      if (!login || !preventsStreaming(login)) return null
       refusals.push(login)
     }
   }

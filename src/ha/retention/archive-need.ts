@@ -3,7 +3,7 @@
  * tells the archive watch (ports/archive-watch.ts), which weighs the two, what this member needs from the archive, and which timelines there belong
  * to the cluster.
  */
-import { pending } from '../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import { clusterTimeline, parentTimeline } from '../../cluster/keys/history.ts'
 import { isNostream } from '../../cluster/keys/tags.ts'
 import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
@@ -28,7 +28,7 @@ function lacksPrimaryRecord({ name, memory, view }: ViewFacts): boolean {
 }
 
 /** Remembers whether the DCS had a record of the last primary. The owner of the lock calls this before it overwrites that record. */
-export function notePrimaryRecord(c: ViewFacts, isPrimary: boolean): void {
+export function rememberPrimaryRecord(c: ViewFacts, isPrimary: boolean): void {
   c.memory.primaryRecord = { wasMissing: !isPrimary && lacksPrimaryRecord(c) }
 }
 
@@ -64,7 +64,8 @@ export function archiveNeed({ name, memory, identity, postgres }: AgentFacts): A
   if (lacksPrimaryRecord({ name, memory, view })) return 'missing WAL'
   // An operator may order the promotion of any member, by a failover request that names no leader (the win is then `order`). In that case no election
   // has shown which commits the member has.
-  const isElected = owner === name ? (freeLock.win ?? 'order') !== 'order' : pending(view.failover)?.leader !== null
+  const isElected =
+    owner === name ? (freeLock.win ?? 'order') !== 'order' : pendingRequest(view.failover)?.leader !== null
   // The election has proven by the `sync` key that the winner has every commit. The key is not read again, because the winner rewrites it.
   if (owner === name && isElected && isSyncActive({ view, settings }) && !settings.checkUnconfirmedLag) return 'nothing'
   const needed = isElected ? acknowledgedEnd({ view, settings }) : view.status.lastLsn

@@ -30,8 +30,8 @@ function isLostOrOlder(now: Version | null, earlier: Version | null): boolean {
 }
 
 /** Begins `ttl` of distrust, and remembers the slots that the leader retained before it. */
-export function doubtFrom(before: LastRead, now: Instant, ttlMs: number): ReadDoubt {
-  const retainSlots = new Set([...retainedBeforeDoubt(before), ...(before.lockedView?.status.retainSlots ?? [])])
+export function beginDcsDistrust(before: LastRead, now: Instant, ttlMs: number): ReadDoubt {
+  const retainSlots = new Set([...retainedBeforeStaleRead(before), ...(before.lockedView?.status.retainSlots ?? [])])
   return { until: later(now, ttlMs), retainSlots: [...retainSlots] }
 }
 
@@ -44,7 +44,7 @@ function isDistrusted({ doubt, trust }: LastRead): boolean {
 }
 
 /** The slots that the leader retained before the DCS lost keys. The list is empty once the DCS is trusted again. */
-export function retainedBeforeDoubt(store: LastRead): readonly string[] {
+export function retainedBeforeStaleRead(store: LastRead): readonly string[] {
   return isDistrusted(store) ? store.doubt.retainSlots : []
 }
 

@@ -4,12 +4,12 @@
  * were last seen are kept in this agent's memory.
  */
 import { slotName } from '../../cluster/connections/slot-name.ts'
-import { streams } from '../../cluster/keys/member.ts'
+import { mayStream } from '../../cluster/keys/member.ts'
 import { isNostream } from '../../cluster/keys/tags.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Cycle } from '../world.ts'
-import { retainedBeforeDoubt } from './doubtful-read.ts'
+import { retainedBeforeStaleRead } from './doubtful-read.ts'
 
 /** The slots for `status.retain_slots`. The call also updates when each was last seen. */
 export function retainedSlots(
@@ -20,11 +20,11 @@ export function retainedSlots(
   const now = c.clock.now()
   const ttlMs = c.settings.memberSlotsTtlMs
   const own = isNostream(c.identity().tags) ? [] : [c.name]
-  const present = [...own, ...view.members.filter(streams).map(({ name }) => name)].map((name) => slotName(name))
+  const present = [...own, ...view.members.filter(mayStream).map(({ name }) => name)].map((name) => slotName(name))
   const slotsInUse = present.filter((name) => existing.includes(name) && !isPermanentPhysical(c, name))
   const asOfNow = (names: readonly string[]): [string, Instant][] => names.map((name) => [name, now])
   // After a read of the DCS that may be outdated, the slots that were listed before it are retained too.
-  const listed = [...view.status.retainSlots, ...retainedBeforeDoubt(memory.store)]
+  const listed = [...view.status.retainSlots, ...retainedBeforeStaleRead(memory.store)]
   // Later entries win: a slot in use counts as seen now, and a listed slot only if this agent has no time for it yet.
   const lastSeen = [...new Map([...asOfNow(listed), ...memory.slotsSeen, ...asOfNow(slotsInUse)])]
   const removed = removedSlots(c).filter((name) => !present.includes(name))

@@ -16,20 +16,33 @@ import { type Asker, askMembersUntil } from '../leadership/gathering/ask-members
 import type { Finding, Inquiry, Partner } from '../state/partner.ts'
 import { type Cycle, holdsLock } from '../world.ts'
 import { addressOf, askPartner, PARTNER_ANSWER_MS, type PartnerScope } from './ask-partner.ts'
-import { latestOf } from './partner-finding.ts'
-import { changePartner, type Known } from './partner-memory.ts'
-import { isAwaited, isCleared, judgeReturn, newsIn, ordinaryFailoverMs, type ReturnVerdict } from './partner-verdict.ts'
-import { endWatch, offeredRecord, siteTimeline, watchPartner } from './watch.ts'
+import { mergeFindings } from './partner-finding.ts'
+import { changePartner, type PartnerMemory } from './partner-memory.ts'
+import {
+  isCleared,
+  isSlowOrFailing,
+  judgeSiteStart,
+  newPartnerFindings,
+  ordinaryFailoverMs,
+  type SiteStartVerdict,
+} from './partner-verdict.ts'
+import { endPartnerWatch, offeredPartnerRecord, siteTimeline, watchPartner } from './watch.ts'
 
 /** The problem `partner_in_doubt` is shown only for this long. What the primary finds later, `status` reports by itself. */
 const DOUBT_SHOWN_MS = 3_600_000
 /** A cycle waits this long for the partner. Later answers wake the loop, so a slow partner holds up no cycle. */
 const PROMPT_ANSWER_MS = 250
 
-const NO_INQUIRY: Inquiry = { hearsay: null, findings: [], round: null, hasAsked: false, patientUntil: null }
+const NO_INQUIRY: Inquiry = {
+  reportedPromotion: null,
+  findings: [],
+  round: null,
+  hasAsked: false,
+  slowPartnerDeadline: null,
+}
 export const PARTNER_NOT_ASKED: Partner = {
   inServiceUntil: LONG_AGO,
-  clearedUntil: null,
+  mayLeadUntil: null,
   wasDown: false,
   doubtUntil: LONG_AGO,
   inquiry: NO_INQUIRY,
@@ -43,9 +56,9 @@ type Scope = PartnerScope & Asker & Pick<Cycle, 'name' | 'memory' | 'postgres' |
 const clearanceMs = ({ loopWaitMs }: Scope['settings']): number => loopWaitMs + 2 * PARTNER_ANSWER_MS
 
 /** Why a member must neither start nor lead. */
-export type Closure = Extract<ReturnVerdict, { readonly reason: string }>
+export type SiteClosure = Extract<SiteStartVerdict, { readonly reason: string }>
 
-function updateInquiry(memory: Known, inquiry: Partial<Inquiry>, rest: Partial<Partner> = {}): void {
+function updateInquiry(memory: PartnerMemory, inquiry: Partial<Inquiry>, rest: Partial<Partner> = {}): void {
   changePartner(memory, { ...rest, inquiry: { ...memory.partner.inquiry, ...inquiry } })
 }
 
@@ -53,7 +66,7 @@ function updateInquiry(memory: Known, inquiry: Partial<Inquiry>, rest: Partial<P
  * Discards the current round of questions to the partner. An answer that permits a start must not be kept for later, because the partner may be
  * promoted in the meantime.
  */
-export function endRound({ memory }: { readonly memory: Known }): void {
+export function endPartnerQuestions({ memory }: { readonly memory: PartnerMemory }): void {
   if (memory.partner.inquiry.round) updateInquiry(memory, { round: null })
 }
 
@@ -61,10 +74,10 @@ export function endRound({ memory }: { readonly memory: Known }): void {
  * In an ordinary failover, which lasts until `inServiceUntil`, a member leads without waiting for the partner. But
  * without the DCS it cannot see whether its site has a primary, so that period is cut to the end of the clearance.
  */
-export function endOrdinaryFailover({ memory }: { readonly memory: Known }): void {
-  const { inServiceUntil, clearedUntil } = memory.partner
-  if (clearedUntil !== null && clearedUntil < inServiceUntil)
-    updateInquiry(memory, {}, { inServiceUntil: clearedUntil })
+export function endOrdinaryFailover({ memory }: { readonly memory: PartnerMemory }): void {
+  const { inServiceUntil, mayLeadUntil } = memory.partner
+  if (mayLeadUntil !== null && mayLeadUntil < inServiceUntil)
+    updateInquiry(memory, {}, { inServiceUntil: mayLeadUntil })
 }
 
 /**
@@ -77,17 +90,17 @@ export function endInquiry({ memory, problems }: Pick<Cycle, 'memory' | 'problem
 }
 
 /** @returns why this member must neither start PostgreSQL nor lead, or `null` if it may */
-export async function examineReturn(c: Scope): Promise<Closure | null> {
+export async function checkSiteMayStart(c: Scope): Promise<SiteClosure | null> {
   const { memory, settings, view, clock } = c
   if (clock.now() > memory.partner.doubtUntil) c.problems.report('partner_in_doubt', null)
   // If the agent was frozen during a round, its answers and timeouts are outdated, so the round is discarded.
-  if (clock.now() > (memory.partner.inquiry.round?.outdatedAt ?? Infinity)) endRound(c)
+  if (clock.now() > (memory.partner.inquiry.round?.outdatedAt ?? Infinity)) endPartnerQuestions(c)
   // Only the configuration in the DCS counts. The copy cached in the data directory does not, because a clone made for testing inherits it.
   const document = view.config?.document ?? {}
   const partner = settings.standbyCluster || isKeptOpen(document) ? null : parsePartnerSite(document['partner_site'])
   const servers = partner ? serversOf(partner) : []
-  const judge = (isSiteOpen: boolean | null): ReturnVerdict =>
-    judgeReturn({
+  const judge = (isSiteOpen: boolean | null): SiteStartVerdict =>
+    judgeSiteStart({
       ...memory.partner,
       hasPartner: partner !== null,
       isPaused: settings.paused,
@@ -106,7 +119,7 @@ export async function examineReturn(c: Scope): Promise<Closure | null> {
   if (partner && isOpen && runsPrimary(c) && holdsLock(c)) watchPartner(c, servers)
   // The record of the partner is kept only by the primary. It ends when another member is the primary, or in a pause,
   // where the DBA may have stopped this server in order to promote the partner.
-  else if (!partner || ((isOpen || settings.paused) && !runsPrimary(c))) endWatch(c)
+  else if (!partner || ((isOpen || settings.paused) && !runsPrimary(c))) endPartnerWatch(c)
   return 'reason' in verdict ? verdict : null
 }
 
@@ -132,9 +145,10 @@ function othersReporting(c: Pick<Scope, 'name' | 'view'>, wanted: ProblemCode): 
 async function askMembersAndPartner(c: Scope, servers: readonly ServerAddress[]): Promise<boolean> {
   const { memory } = c
   const [reporter] = othersReporting(c, 'site_replaced')
-  if (reporter !== undefined && memory.partner.inquiry.hearsay === null)
-    updateInquiry(memory, { hearsay: `${reporter} has seen that the partner site was promoted` })
-  const isDue = (): boolean => newsIn(memory.partner).proof === null && memory.partner.inquiry.round === null
+  if (reporter !== undefined && memory.partner.inquiry.reportedPromotion === null)
+    updateInquiry(memory, { reportedPromotion: `${reporter} has seen that the partner site was promoted` })
+  const isDue = (): boolean =>
+    newPartnerFindings(memory.partner).proof === null && memory.partner.inquiry.round === null
   let answered = isDue() ? beginRound(c, servers) : null
   if (await askOwnSite(c)) return true
   // The last primary's record, which has just arrived, may show that it already knew of this promotion while it took writes. The promotion then does
@@ -160,7 +174,7 @@ async function askOwnSite(c: Scope): Promise<boolean> {
   // A member with a clearance may be in an election, which must not wait for lost members in each cycle. So it asks
   // only the primary that the DCS lists, unless it has to confirm a record that it fetched earlier.
   const hasClearance = isCleared(memory.partner, c.clock.now())
-  const own = offeredRecord(memory)
+  const own = offeredPartnerRecord(memory)
   const needsRecord = !isCurrent(own) && (!hasClearance || isCurrent(memory.partner.record))
   const listed = view.members.flatMap(({ name, data: { apiUrl } }) => (apiUrl ? [{ name, apiUrl }] : []))
   // The key of the last primary may have expired during the outage.
@@ -196,7 +210,7 @@ async function beginRound(c: Scope, servers: readonly ServerAddress[]): Promise<
   // An agent that is shutting down has aborted its questions, and the missing answers must not look like an absent partner.
   if (inquiry.round !== round || c.signal.aborted) return
   const before = ({ address }: Finding): Finding | undefined => inquiry.findings.find((one) => one.address === address)
-  const findings = found.map((one) => latestOf(before(one), one))
+  const findings = found.map((one) => mergeFindings(before(one), one))
   updateInquiry(memory, { round: { ...round, isDone: true }, findings })
 }
 
@@ -206,30 +220,30 @@ async function beginRound(c: Scope, servers: readonly ServerAddress[]): Promise<
  */
 function rememberVerdict(
   { memory, clock, settings, postgres }: Scope,
-  verdict: ReturnVerdict,
+  verdict: SiteStartVerdict,
   hasPartner: boolean,
 ): void {
-  const { round, hasAsked, findings, patientUntil } = memory.partner.inquiry
+  const { round, hasAsked, findings, slowPartnerDeadline } = memory.partner.inquiry
   if (verdict.kind === 'still cleared') return
   if ('reason' in verdict) {
     const roundReset = round?.isDone ? { round: null } : {}
-    const until = verdict.kind === 'slow' ? verdict.until : verdict.kind === 'held' ? null : patientUntil
-    const withoutClearance = { clearedUntil: null, wasDown: memory.partner.wasDown || !postgres.isAlive() }
+    const until = verdict.kind === 'slow' ? verdict.until : verdict.kind === 'held' ? null : slowPartnerDeadline
+    const withoutClearance = { mayLeadUntil: null, wasDown: memory.partner.wasDown || !postgres.isAlive() }
     return updateInquiry(
       memory,
-      { ...roundReset, patientUntil: until, hasAsked: hasAsked || verdict.kind === 'closed' },
+      { ...roundReset, slowPartnerDeadline: until, hasAsked: hasAsked || verdict.kind === 'closed' },
       withoutClearance,
     )
   }
   const now = clock.now()
   // A partner that stays slow is awaited only once, or a member whose start outlasts its clearance would never lead.
-  const keptSlowDeadline = verdict.kind === 'cleared' && findings.some(isAwaited) ? { patientUntil } : {}
+  const keptSlowDeadline = verdict.kind === 'cleared' && findings.some(isSlowOrFailing) ? { slowPartnerDeadline } : {}
   updateInquiry(
     memory,
     { ...NO_INQUIRY, ...keptSlowDeadline, hasAsked: hasPartner && verdict.kind === 'open for now' },
     {
       wasDown: false,
-      clearedUntil: verdict.kind === 'open for now' ? null : later(now, clearanceMs(settings)),
+      mayLeadUntil: verdict.kind === 'open for now' ? null : later(now, clearanceMs(settings)),
       ...(verdict.kind === 'open' && { inServiceUntil: later(now, ordinaryFailoverMs(settings)), record: null }),
       ...('doubt' in verdict && { doubtUntil: later(now, DOUBT_SHOWN_MS) }),
     },
@@ -240,7 +254,7 @@ function rememberVerdict(
  * Reports the verdict as a problem, unless the member only waits for an answer. Only a proven promotion is reported as `site_replaced`, because
  * the other members take that problem as proof.
  */
-function reportVerdict({ problems, log, memory }: Scope, verdict: ReturnVerdict): void {
+function reportVerdict({ problems, log, memory }: Scope, verdict: SiteStartVerdict): void {
   const { record } = memory.partner
   const why =
     record === null

@@ -7,9 +7,9 @@
  * - `primary`, `standby`, or `any role` if its role is unknown: it shows no takeover.
  * - `failing` (an error), `slow` (only a TCP connection) or `absent`: it has given no usable answer.
  */
-import { clusterTimeline, isPassedOver } from '../../cluster/keys/history.ts'
-import { movedOn } from '../../cluster/partner-moved-on.ts'
-import { hasLeftFirst, type OwnHistory, takeoverBy } from '../../cluster/partner-site.ts'
+import { clusterTimeline, isSkippedTimeline } from '../../cluster/keys/history.ts'
+import { partnerTakeoverProof } from '../../cluster/partner-moved-on.ts'
+import { hasPartnerForkedEarlier, type OwnHistory, takeoverBy } from '../../cluster/partner-site.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
 import type { RewindSource, ServerHistory } from '../../ports/postgres-recovery.ts'
 import type { Finding } from '../state/partner.ts'
@@ -81,7 +81,7 @@ function classify(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
     // there can be no proof.
     if (own.otherSystems.includes(source.systemIdentifier ?? ''))
       return { kind: 'suspect', text: 'is a primary of this database under another major version' }
-    return hasLeftFirst(source, own)
+    return hasPartnerForkedEarlier(source, own)
       ? { kind: 'suspect', text: "is a primary of this database, on a timeline that began before this site's" }
       : { kind: 'primary', text: 'is a primary' }
   }
@@ -92,7 +92,8 @@ function classify(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
       : { kind: 'standby', text: 'is a standby', isHarmless: history !== null }
   }
   if (needsHistory(answer)) {
-    const isHarmless = history !== null && takeoverProof(history, own) === null && !hasLeftFirst(history, own)
+    const isHarmless =
+      history !== null && takeoverProof(history, own) === null && !hasPartnerForkedEarlier(history, own)
     const isPrimary = source.answered === 'as a primary'
     const what = isPrimary
       ? 'is a primary, but does not tell its timeline'
@@ -114,15 +115,15 @@ function signOfPromotion(standby: ServerHistory, own: OwnSite): string | null {
   const fork = isLater ? takeoverBy(standby, own) : null
   if (fork) return `has left timeline ${fork.timeline} of this site`
   const isNumberUsed =
-    standby.timeline <= clusterTimeline(own.recorded) && !isPassedOver(own.recorded, standby.timeline)
-  const isForeign = (isLater || isNumberUsed) && hasLeftFirst(standby, own)
+    standby.timeline <= clusterTimeline(own.recorded) && !isSkippedTimeline(own.recorded, standby.timeline)
+  const isForeign = (isLater || isNumberUsed) && hasPartnerForkedEarlier(standby, own)
   return isForeign ? "is on a timeline that began before this site's" : null
 }
 
 /** Returns, in words, the proof that this server has taken over from this site, or `null` if there is none. */
 function takeoverProof(server: Parameters<typeof takeoverBy>[0], own: OwnSite): string | null {
   const fork = takeoverBy(server, own)
-  return fork ? `was promoted from timeline ${fork.timeline}` : movedOn(server, own, own.checkpointMs)
+  return fork ? `was promoted from timeline ${fork.timeline}` : partnerTakeoverProof(server, own, own.checkpointMs)
 }
 
 export const isAnswer = ({ kind }: Finding): boolean => !['failing', 'slow', 'absent'].includes(kind)
@@ -131,7 +132,7 @@ export const isAnswer = ({ kind }: Finding): boolean => !['failing', 'slow', 'ab
  * A server's last finding stays until the server answers again. So one failed connection neither erases an answer nor ends the wait for a slow
  * server. A server that falls silent after a mere error, such as "shutting down", may be gone for good, so it is awaited like a slow one.
  */
-export function latestOf(before: Finding | undefined, now: Finding): Finding {
+export function mergeFindings(before: Finding | undefined, now: Finding): Finding {
   if (now.kind === 'failing') return before?.kind === 'suspect' ? before : now
   if (before?.kind === 'failing' && !isAnswer(now)) return { ...before, kind: 'slow' }
   return before && !isAnswer(now) && before.kind !== 'absent' ? before : now

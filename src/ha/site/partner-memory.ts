@@ -5,8 +5,8 @@
 import type { Memory } from '../memory.ts'
 import type { Partner } from '../state/partner.ts'
 
-export type Known = Pick<Memory, 'partner'>
+export type PartnerMemory = Pick<Memory, 'partner'>
 
-export function changePartner(memory: Known, changes: Partial<Partner>): void {
+export function changePartner(memory: PartnerMemory, changes: Partial<Partner>): void {
   memory.partner = { ...memory.partner, ...changes }
 }

@@ -17,8 +17,8 @@ import { isAnswer } from './partner-finding.ts'
  * (`forks`), and the servers' `errors`. A mark is the text that identifies one timeline switch. A finding's `lineage`
  * has the marks of that server's history, oldest first.
  */
-export type Signs = Omit<PartnerRecord, 'timeline'>
-export const NO_SIGNS: Signs = { promotions: [], forks: [], errors: [] }
+export type KnownPartnerSigns = Omit<PartnerRecord, 'timeline'>
+export const NO_SIGNS: KnownPartnerSigns = { promotions: [], forks: [], errors: [] }
 
 const isError = ({ kind, lineage }: Finding): boolean => kind === 'failing' || (kind === 'suspect' && !lineage)
 
@@ -27,7 +27,7 @@ const errorFingerprint = ({ address, text }: Finding): string =>
   `${address} ${text.replace(/"[^"]*"|\d+/g, '')}`.slice(0, RECORD_TEXT_MAX)
 
 /** Adds one round of answers. Silence erases nothing, because a server that fails is often silent in between. */
-export function signsAfter(before: Signs, found: readonly Finding[]): Signs {
+export function signsAfter(before: KnownPartnerSigns, found: readonly Finding[]): KnownPartnerSigns {
   const answers = found.filter((one) => isAnswer(one) && !isError(one))
   const stillHolds = (mark: string): boolean =>
     answers.length === 0 || answers.some(({ lineage }) => lineage?.marks.includes(mark))
@@ -43,7 +43,7 @@ export function signsAfter(before: Signs, found: readonly Finding[]): Signs {
   }
 }
 
-function isAlreadyKnown(finding: Finding, { promotions, forks, errors }: Signs): boolean {
+function isAlreadyKnown(finding: Finding, { promotions, forks, errors }: KnownPartnerSigns): boolean {
   const { kind, lineage } = finding
   if (lineage)
     return (
@@ -58,7 +58,7 @@ function isAlreadyKnown(finding: Finding, { promotions, forks, errors }: Signs):
  * Returns all findings, with each that was already known downgraded to the kind `primary` or `any role`. Those kinds
  * let the site open, with the problem `partner_in_doubt`.
  */
-export function newsAmong(findings: readonly Finding[], known: Signs): readonly Finding[] {
+export function downgradeKnownFindings(findings: readonly Finding[], known: KnownPartnerSigns): readonly Finding[] {
   return findings.map((one) => {
     if (!isAlreadyKnown(one, known)) return one
     const kind = one.lineage?.isPrimary ? 'primary' : 'any role'

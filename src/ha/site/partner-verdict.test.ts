@@ -6,7 +6,7 @@ import { lsn } from '../../cluster/wal/lsn.ts'
 import { parseTimelineHistory, timeline } from '../../cluster/wal/timeline.ts'
 import type { RewindSource } from '../../ports/postgres-recovery.ts'
 import { Scene, SYSTEM_ID } from '../testing/scene.ts'
-import { closureAhead, notePartnerChange, offeredRecord } from './watch.ts'
+import { askPartnerAgainNow, offeredPartnerRecord, whySiteWouldClose } from './watch.ts'
 
 const PARTNER = { partner_site: { host: 'west1' } }
 
@@ -99,7 +99,7 @@ function toldBy(s: Scene, record: Json | undefined): Scene {
 }
 
 function recordOf(primary: Scene): Json | undefined {
-  const record = offeredRecord(primary.ha.memory)
+  const record = offeredPartnerRecord(primary.ha.memory)
   return record ? printPartnerRecord(record) : undefined
 }
 
@@ -250,8 +250,8 @@ test('the record forgets an error or a drill once the partner answers as a stand
 
 test('the primary tells beforehand why a restart would keep its site closed, once that has lasted for 10 s', async () => {
   const s = await inService('standby')
-  const ahead = (): string | null => closureAhead(s.ha.memory, s.ha.clock.now())
-  notePartnerChange(beside(s, 'starting').ha)
+  const ahead = (): string | null => whySiteWouldClose(s.ha.memory, s.ha.clock.now())
+  askPartnerAgainNow(beside(s, 'starting').ha)
   await s.cycle()
   await new Promise(setImmediate)
   assert.equal(ahead(), null)

@@ -16,7 +16,7 @@ import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import type { Finding, Partner } from '../state/partner.ts'
 import { isAnswer } from './partner-finding.ts'
-import { NO_SIGNS, newsAmong } from './partner-news.ts'
+import { downgradeKnownFindings, NO_SIGNS } from './partner-news.ts'
 
 /** A slow partner is awaited for this long, because logins are slow while hosts boot. The limit keeps a hung partner from causing an outage. */
 const [SLOW_PARTNER_MS] = WAITS['slow partner'].limit
@@ -25,11 +25,11 @@ const [SLOW_PARTNER_MS] = WAITS['slow partner'].limit
 export const ordinaryFailoverMs = ({ ttlMs, loopWaitMs }: ClusterSettings): number => ttlMs + loopWaitMs
 
 /**
- * `inServiceUntil`: until then the site counts as in service, because this member has seen its primary. `clearedUntil`:
+ * `inServiceUntil`: until then the site counts as in service, because this member has seen its primary. `mayLeadUntil`:
  * until then the partner's last answers let this member lead. `inquiry`: the questions to the partner's servers, with
  * one `Finding` for each. `record`: what the site's last primary knew of the partner.
  */
-export interface ReturnFacts extends Pick<Partner, 'inServiceUntil' | 'clearedUntil' | 'inquiry' | 'record'> {
+export interface SiteStartFacts extends Pick<Partner, 'inServiceUntil' | 'mayLeadUntil' | 'inquiry' | 'record'> {
   readonly hasPartner: boolean
   readonly isPaused: boolean
   readonly isAlive: boolean
@@ -44,7 +44,7 @@ export interface ReturnFacts extends Pick<Partner, 'inServiceUntil' | 'clearedUn
   readonly now: Instant
 }
 
-export type ReturnVerdict =
+export type SiteStartVerdict =
   /** The verdict needs the answers of the other members and of the partner. */
   | { readonly kind: 'ask' }
   /**
@@ -92,32 +92,32 @@ interface News {
   readonly suspicion: string | null
 }
 
-export function newsIn({ inquiry, record }: Pick<Partner, 'inquiry' | 'record'>): News {
+export function newPartnerFindings({ inquiry, record }: Pick<Partner, 'inquiry' | 'record'>): News {
   const known = record === null || record === 'damaged' ? NO_SIGNS : record
-  const findings = newsAmong(inquiry.findings, known)
+  const findings = downgradeKnownFindings(inquiry.findings, known)
   // `hearsay` is another member's report of a promotion. A member that has not got the record, or runs an older release, takes a known promotion for
   // a new one.
-  const hearsay = known.promotions.length > 0 ? null : inquiry.hearsay
+  const hearsay = known.promotions.length > 0 ? null : inquiry.reportedPromotion
   return { findings, proof: proofAmong(findings) ?? hearsay, suspicion: suspicionIn(findings) }
 }
 
-export function isCleared({ clearedUntil }: Pick<Partner, 'clearedUntil'>, now: Instant): boolean {
-  return clearedUntil !== null && now < clearedUntil
+export function isCleared({ mayLeadUntil }: Pick<Partner, 'mayLeadUntil'>, now: Instant): boolean {
+  return mayLeadUntil !== null && now < mayLeadUntil
 }
 
-export function judgeReturn(f: ReturnFacts): ReturnVerdict {
-  const news = newsIn(f)
+export function judgeSiteStart(f: SiteStartFacts): SiteStartVerdict {
+  const news = newPartnerFindings(f)
   const isSuspected = (news.proof ?? news.suspicion) !== null
   // A running primary goes on, unless it was never cleared to lead and the partner may have been promoted. Such a
   // primary was started by hand, which the agent respects only in a pause.
-  if (f.isPrimary && (f.isPaused || f.clearedUntil !== null || !isSuspected)) return { kind: 'open' }
+  if (f.isPrimary && (f.isPaused || f.mayLeadUntil !== null || !isSuspected)) return { kind: 'open' }
   if (f.isAlive && !f.hasPartner) return { kind: 'open' }
   if (f.now < f.inServiceUntil) return { kind: f.isPrimaryListed ? 'open' : 'cleared' }
   if (!f.hasPartner || (f.isAlive && f.isPaused)) return { kind: 'open for now' }
   return judgeAnswers(f, news)
 }
 
-function judgeAnswers(f: ReturnFacts, { findings, proof, suspicion }: News): ReturnVerdict {
+function judgeAnswers(f: SiteStartFacts, { findings, proof, suspicion }: News): SiteStartVerdict {
   const { round, hasAsked } = f.inquiry
   const openKind = f.isPaused ? 'open for now' : 'cleared'
   // A pause can last for days, and the agent starts nothing in it. So the partner is asked only once, and again when the cluster is resumed.
@@ -144,11 +144,11 @@ function judgeAnswers(f: ReturnFacts, { findings, proof, suspicion }: News): Ret
 /** With these findings the site opens, but reports `partner_in_doubt`. The gravest comes first. */
 const DOUBTFUL_KINDS: readonly Finding['kind'][] = ['primary', 'any role']
 
-export const isAwaited = ({ kind }: Finding): boolean => kind === 'slow' || kind === 'failing'
+export const isSlowOrFailing = ({ kind }: Finding): boolean => kind === 'slow' || kind === 'failing'
 
-function waitForSlowServer({ inquiry, now }: ReturnFacts, findings: readonly Finding[]): ReturnVerdict | null {
-  const slow = findings.find(isAwaited)
-  const until = inquiry.patientUntil ?? later(now, SLOW_PARTNER_MS)
+function waitForSlowServer({ inquiry, now }: SiteStartFacts, findings: readonly Finding[]): SiteStartVerdict | null {
+  const slow = findings.find(isSlowOrFailing)
+  const until = inquiry.slowPartnerDeadline ?? later(now, SLOW_PARTNER_MS)
   const leftMs = elapsedMs(now, until)
   if (!slow || leftMs <= 0) return null
   const reason = `its partner ${findingText(slow)}; the agent asks again for ${Math.ceil(leftMs / 1000)} s`

@@ -17,7 +17,7 @@ export interface SiteRecords {
 }
 
 /** @returns the members that have rejoined, if this one has still to do so; otherwise `null` */
-export function rejoinedBefore({ name, view: { config }, settings }: SiteRecords): readonly string[] | null {
+export function rejoinedIfStillPending({ name, view: { config }, settings }: SiteRecords): readonly string[] | null {
   const rejoined = config && settings.standbyCluster && !settings.paused ? rejoinedMembers(config.document) : null
   return rejoined?.includes(name) ? null : rejoined
 }
@@ -48,7 +48,7 @@ export function rejoinSteps(f: {
 }
 
 /** Returns why a copy of this partner cannot replace the member's data, or `null` if it can. */
-export function objectionTo(partner: RewindSource, systemIdentifier: string | null): string | null {
+export function whyPartnerCannotBeCopied(partner: RewindSource, systemIdentifier: string | null): string | null {
   if (partner.kind === 'unreachable') return `the partner has no primary that answers: ${partner.reason}`
   if (partner.kind !== 'primary') return 'the partner is not a primary'
   return partner.systemIdentifier === systemIdentifier

@@ -9,14 +9,20 @@ import { expectedSystem } from '../../cluster/partner-site.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { later } from '../../cluster/time.ts'
 import { forgetDivergence } from '../data/divergence.ts'
-import { askSource } from '../data/examine.ts'
+import { askLeaderHistory } from '../data/examine.ts'
 import { resetRecords } from '../lock/reset-records.ts'
 import type { Memory } from '../memory.ts'
 import { fateOfOldData } from '../recovery/clone.ts'
 import { remoteMember } from '../upstream.ts'
-import { forgetDatabase } from '../view-loading.ts'
-import { type Ha, inStore, type OneCycle } from '../world.ts'
-import { fateOfData, objectionTo, type RejoinStep, rejoinedBefore, rejoinSteps } from './rejoin-plan.ts'
+import { forgetTimelinesAndLeader } from '../view-loading.ts'
+import { type Ha, type OneCycle, withDcsBudget } from '../world.ts'
+import {
+  fateOfData,
+  type RejoinStep,
+  rejoinedIfStillPending,
+  rejoinSteps,
+  whyPartnerCannotBeCopied,
+} from './rejoin-plan.ts'
 
 /** The reason why the data cannot be set aside is cached for this long, because the check for free space reads the whole data directory. */
 const REFUSAL_LASTS_MS = 30_000
@@ -37,9 +43,9 @@ const STEPS: Readonly<Record<RejoinStep, (c: Scope, rejoined: readonly string[])
  * @returns why the server is not started in this cycle
  */
 export async function takeRejoinSteps(c: Scope): Promise<string> {
-  const rejoined = rejoinedBefore(c)
+  const rejoined = rejoinedIfStillPending(c)
   if (rejoined === null) return UNDER_WAY
-  const hasData = (await c.dataDirectory.look()).kind !== 'empty'
+  const hasData = (await c.dataDirectory.inspect()).kind !== 'empty'
   if (!hasData) reportWait(c, null)
   for (const step of rejoinSteps({ hasData, rejoined })) {
     const obstacle = await STEPS[step](c, rejoined)
@@ -64,7 +70,7 @@ async function setDataAside(c: Scope): Promise<string | null> {
   if (obstacle !== null) return obstacle
   await c.copies.setOldDataAside(fateOfData(c))
   forgetDivergence(c.memory)
-  return (await c.dataDirectory.look()).kind === 'empty' ? null : UNDER_WAY
+  return (await c.dataDirectory.inspect()).kind === 'empty' ? null : UNDER_WAY
 }
 
 async function obstacleToNewCopy(c: Scope): Promise<string | null> {
@@ -72,7 +78,7 @@ async function obstacleToNewCopy(c: Scope): Promise<string | null> {
   const source = remoteMember(c)
   if (!source) return 'standby_cluster names no source'
   if (memory.rejoinRefusal && clock.now() < memory.rejoinRefusal.until) return memory.rejoinRefusal.reason
-  const objection = objectionTo(await askSource(c, source), expectedSystem(c.view))
+  const objection = whyPartnerCannotBeCopied(await askLeaderHistory(c, source), expectedSystem(c.view))
   if (objection !== null) return objection
   const fate = await fateOfOldData(c, source, { basebackupOnly: true, keepsOldData: true }, c.signal)
   if (fate.kind !== 'refused') return null
@@ -91,7 +97,7 @@ async function resetPositions(c: Scope): Promise<string | null> {
   if (isLocked(c.view) || (await resetRecords(c, status)) !== 'done') return UNDER_WAY
   const system = expectedSystem(c.view)
   if (system === null || system === c.view.initialize) return null
-  const written = await inStore(c, (budget) => c.dcs.writeInitialize(system, { createOnly: false }, budget))
+  const written = await withDcsBudget(c, (budget) => c.dcs.writeInitialize(system, { createOnly: false }, budget))
   return written.kind === 'done' ? null : UNDER_WAY
 }
 
@@ -99,9 +105,9 @@ async function recordName(c: Scope, rejoined: readonly string[]): Promise<string
   const { config } = c.view
   const section = config?.document['standby_cluster']
   if (!config || !isObject(section)) return UNDER_WAY
-  forgetDatabase(c.memory)
+  forgetTimelinesAndLeader(c.memory)
   const document = { ...config.document, standby_cluster: { ...section, rejoined: [...rejoined, c.name] } }
-  const written = await inStore(c, (budget) => c.dcs.writeConfig(document, config.version, budget))
+  const written = await withDcsBudget(c, (budget) => c.dcs.writeConfig(document, config.version, budget))
   if (written.kind === 'done') c.wake()
   else c.log.info(`This member is not in standby_cluster.rejoined yet: ${written.reason}`)
   return written.kind === 'done' ? null : UNDER_WAY

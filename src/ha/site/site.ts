@@ -4,12 +4,12 @@
  */
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { standDown } from '../bootstrap/directory.ts'
-import { noteWait } from '../current-wait.ts'
+import { reportWait } from '../current-wait.ts'
 import { isPrimary } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
-import { type Cycle, holdsLock, saw } from '../world.ts'
-import { type Closure, examineReturn } from './inquiry.ts'
-import { rejoinedBefore } from './rejoin-plan.ts'
+import { type Cycle, holdsLock, journalSeen } from '../world.ts'
+import { checkSiteMayStart, type SiteClosure } from './inquiry.ts'
+import { rejoinedIfStillPending } from './rejoin-plan.ts'
 import { takeRejoinSteps } from './rejoining.ts'
 
 /** What `stayClosed` and `rejoinPartner` need to know besides the cycle's usual facts. */
@@ -18,22 +18,22 @@ export interface SiteDetails {
    * Why the site is closed. Its kind is `closed` if a promotion is proven, `held` until one is ruled out, and `asking` or `slow` while the partner's
    * answer is awaited.
    */
-  readonly closure?: Closure
+  readonly closure?: SiteClosure
   /** The data directory is empty. */
   readonly isEmpty?: boolean
 }
 
 /** @returns `null` if the partner site gives no reason to keep this member's server down */
 export async function examineSite(
-  c: Parameters<typeof examineReturn>[0],
+  c: Parameters<typeof checkSiteMayStart>[0],
 ): Promise<({ readonly server: 'closed' | 'rejoining' } & SiteDetails) | null> {
-  const closure = await examineReturn(c)
+  const closure = await checkSiteMayStart(c)
   if (closure) return { server: 'closed', closure }
-  return rejoinedBefore(c) && { server: 'rejoining' }
+  return rejoinedIfStillPending(c) && { server: 'rejoining' }
 }
 
 /** A standby that ran throughout the outage goes on serving reads until the promotion is proven, because the partner may only be busy. */
-async function mayKeepRunning(c: Cycle, closure: Closure | undefined): Promise<boolean> {
+async function mayKeepRunning(c: Cycle, closure: SiteClosure | undefined): Promise<boolean> {
   return closure !== undefined && closure.kind !== 'closed' && !c.memory.partner.wasDown && !(await isPrimary(c))
 }
 
@@ -48,14 +48,14 @@ async function keepDown(c: Cycle, { isEmpty = false, closure }: SiteDetails): Pr
 export async function stayClosed(c: Cycle, facts: SiteDetails): Promise<CycleResult> {
   const { closure } = facts
   // A site that is closed or held reports that as a problem, with its own advice.
-  if (closure?.kind === 'slow') noteWait(c, { name: 'slow partner', until: closure.until, because: closure.reason })
+  if (closure?.kind === 'slow') reportWait(c, { name: 'slow partner', until: closure.until, because: closure.reason })
   return (await keepDown(c, facts)) ? result('site-closed', closure?.reason ?? '') : result('stop-failed')
 }
 
 export async function rejoinPartner(c: Cycle, facts: SiteDetails): Promise<CycleResult> {
-  const rejoined = rejoinedBefore(c) ?? []
+  const rejoined = rejoinedIfStillPending(c) ?? []
   const hasNewLeader = rejoined.some((name) => name === lockOwner(c.view))
-  saw(c, 'rejoin of the site', { isFirst: rejoined.length === 0, hasNewLeader })
+  journalSeen(c, 'rejoin of the site', { isFirst: rejoined.length === 0, hasNewLeader })
   const isDown = (await keepDown(c, facts)) && !c.postgres.isAlive()
   return isDown ? result('site-closed', await takeRejoinSteps(c)) : result('stop-failed')
 }

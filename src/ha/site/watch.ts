@@ -16,22 +16,22 @@ import { type Timeline, timeline } from '../../cluster/wal/timeline.ts'
 import type { PartnerWatch } from '../state/partner.ts'
 import type { Cycle, Ha } from '../world.ts'
 import { askPartner, type PartnerScope } from './ask-partner.ts'
-import { changePartner, type Known } from './partner-memory.ts'
+import { changePartner, type PartnerMemory } from './partner-memory.ts'
 import { NO_SIGNS, signsAfter } from './partner-news.ts'
 import { ordinaryFailoverMs, whyClosedBy } from './partner-verdict.ts'
 
-/** Each round logs in to every server of the partner, so rounds are rare. `notePartnerChange` brings the next one forward. */
+/** Each round logs in to every server of the partner, so rounds are rare. `askPartnerAgainNow` brings the next one forward. */
 const QUIET_PAUSE_MS = 60_000
 /** A reason to close the site is checked again after this time, and is reported only then, so that a restart in the partner site raises no alarm. */
 const CONFIRMED_MS = 10_000
 
 type Scope = PartnerScope & Pick<Cycle, 'memory' | 'postgres'>
 
-function setWatch(memory: Known, watch: PartnerWatch | null): void {
+function setWatch(memory: PartnerMemory, watch: PartnerWatch | null): void {
   changePartner(memory, { watch })
 }
 
-function changeWatch(memory: Known, changes: Partial<PartnerWatch>): void {
+function changeWatch(memory: PartnerMemory, changes: Partial<PartnerWatch>): void {
   if (memory.partner.watch) setWatch(memory, { ...memory.partner.watch, ...changes })
 }
 
@@ -73,29 +73,29 @@ async function askRound(c: Scope, servers: readonly ServerAddress[], round: Inst
 }
 
 /** A server of the partner answers differently than before, so the primary asks again at once. */
-export function notePartnerChange({ memory, wake }: { readonly memory: Known } & Pick<Ha, 'wake'>): void {
+export function askPartnerAgainNow({ memory, wake }: { readonly memory: PartnerMemory } & Pick<Ha, 'wake'>): void {
   if (!memory.partner.watch) return
   changeWatch(memory, { dueAt: LONG_AGO })
   wake()
 }
 
 /** Runs in each cycle without the DCS. It records the outage only if that began while this member was the primary, or shortly after. */
-export function noteOutage({ memory, clock, settings }: Pick<Cycle, 'memory' | 'clock' | 'settings'>): void {
+export function recordDcsOutage({ memory, clock, settings }: Pick<Cycle, 'memory' | 'clock' | 'settings'>): void {
   const [watch, now] = [memory.partner.watch, clock.now()]
   if (watch && (watch.outageAt !== null || elapsedMs(watch.primaryAt, now) < ordinaryFailoverMs(settings)))
     changeWatch(memory, { outageAt: now })
 }
 
-export function endWatch({ memory }: { readonly memory: Known }): void {
+export function endPartnerWatch({ memory }: { readonly memory: PartnerMemory }): void {
   if (memory.partner.watch) setWatch(memory, null)
 }
 
 /** @returns `null`: this agent has not lost the DCS while its server was the primary */
-export function offeredRecord({ partner: { watch } }: Known): PartnerRecord | null {
+export function offeredPartnerRecord({ partner: { watch } }: PartnerMemory): PartnerRecord | null {
   return watch?.signs && watch.outageAt !== null ? { ...watch.signs, timeline: watch.timeline } : null
 }
 
 /** Why this site would stay closed after a restart of its members, or `null` if it would not. */
-export function closureAhead({ partner: { watch } }: Known, now: Instant): string | null {
+export function whySiteWouldClose({ partner: { watch } }: PartnerMemory, now: Instant): string | null {
   return watch?.closure && elapsedMs(watch.closure.since, now) >= CONFIRMED_MS ? watch.closure.reason : null
 }

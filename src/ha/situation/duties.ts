@@ -5,11 +5,11 @@ import { leaderMember } from '../../cluster/keys/view.ts'
 import { later } from '../../cluster/time.ts'
 import { continueBootstrap } from '../bootstrap/bootstrap.ts'
 import { handleUnusableData } from '../bootstrap/directory.ts'
-import { demoteToStandbyLeader, endWrites, toleratePrimary } from '../demotion/deposed.ts'
+import { demoteToStandbyLeader, stopDeposedPrimary, toleratePrimary } from '../demotion/deposed.ts'
 import { failOverIfFaster } from '../failures/crash-failover.ts'
 import { waitForKilledProcesses } from '../failures/killed-server.ts'
 import { resignAfterFailedStart, waitOrFailOver } from '../failures/starting.ts'
-import { awaitRoom, startInPlace, yieldToSuccessor } from '../failures/stopped-leader.ts'
+import { awaitDiskSpace, failOverAtOnce, startInPlace } from '../failures/stopped-leader.ts'
 import {
   awaitDcs,
   endStallWithoutDcs,
@@ -17,7 +17,7 @@ import {
   leadByConsent,
   leadWithinLease,
 } from '../failures/store-outage.ts'
-import { giveUpIdleLock, handOverIfDue, keepFenced, serveAsPrimary, watchLongAction } from '../leader.ts'
+import { armFenceOrStepDown, handOverIfDue, releaseLockInPause, serveAsPrimary, watchLongAction } from '../leader.ts'
 import { waitForNextCycle } from '../leadership/election.ts'
 import { armFence } from '../lease/lease.ts'
 import { type CycleResult, result } from '../messages.ts'
@@ -48,7 +48,7 @@ interface Duty {
 export const DUTIES: Readonly<Record<Situation, Duty>> = {
   primary: {
     says: 'The member has the lock and its server takes writes. The agent reconciles synchronous replication and the `history` key.',
-    unless: [handOverIfDue, keepFenced],
+    unless: [handOverIfDue, armFenceOrStepDown],
     does: serveAsPrimary,
   },
   following: {
@@ -62,12 +62,12 @@ export const DUTIES: Readonly<Record<Situation, Duty>> = {
   },
   promoting: {
     says: 'The server was told to promote and still replays WAL. The agent ends the sessions that block the replay.',
-    unless: [handOverIfDue, keepFenced],
+    unless: [handOverIfDue, armFenceOrStepDown],
     does: watchPromotion,
   },
   deposed: {
     says: 'The server takes writes, or is about to, without the lock. The agent stops it, which prevents split-brain.',
-    does: endWrites,
+    does: stopDeposedPrimary,
   },
   'primary cut off': {
     says: 'The DCS does not answer, and the server takes writes. The agent demotes it before its lease ends, unless failsafe mode keeps it. That mode keeps no stalled primary that the others can replace.',
@@ -107,7 +107,7 @@ export const DUTIES: Readonly<Record<Situation, Duty>> = {
   },
   'stopped leader': {
     says: 'The member has the lock and its server is down. The agent fails over, starts it on its timeline, or starts it as a standby to promote it again.',
-    unless: [(c) => failOverIfFaster(c, null), yieldToSuccessor, awaitRoom, startInPlace],
+    unless: [(c) => failOverIfFaster(c, null), failOverAtOnce, awaitDiskSpace, startInPlace],
     does: rejoin,
   },
   stopped: {
@@ -166,7 +166,7 @@ export const DUTIES: Readonly<Record<Situation, Duty>> = {
   },
   'idle lock': {
     says: 'The member has the lock in a pause, but its server is a standby. The agent releases the lock, unless a request names this member.',
-    does: giveUpIdleLock,
+    does: releaseLockInPause,
   },
   'unlocked primary': {
     says: 'The server takes writes without the lock in a pause. The agent leaves it running, and warns if the leader is a primary too.',

@@ -8,17 +8,17 @@ import { endCatchUp } from '../admission/catch-up.ts'
 import { endComparison, forgetDivergence } from '../data/divergence.ts'
 import { endIdleness } from '../failures/idle-primary.ts'
 import { restartSuspectWait } from '../leadership/facts/free-lock.ts'
-import { endVacancy } from '../leadership/take-lock.ts'
-import { endOutage } from '../lease/failsafe.ts'
-import { endAttempt, endPromotionInPause } from '../promotion/attempt.ts'
-import { endCheckpoint } from '../promotion/first-checkpoint.ts'
-import { endStartOrder } from '../recovery/start.ts'
-import { endInquiry, endOrdinaryFailover, endRound } from '../site/inquiry.ts'
+import { endElection } from '../leadership/take-lock.ts'
+import { endFailsafeOutage } from '../lease/failsafe.ts'
+import { endPromotionAttempt, endPromotionInPause } from '../promotion/attempt.ts'
+import { forgetFirstCheckpoint } from '../promotion/first-checkpoint.ts'
+import { clearStartRequest } from '../recovery/start.ts'
+import { endInquiry, endOrdinaryFailover, endPartnerQuestions } from '../site/inquiry.ts'
 import { endRejoinWait } from '../site/rejoining.ts'
-import { endWatch, noteOutage } from '../site/watch.ts'
-import { takeResumed } from '../view-loading.ts'
+import { endPartnerWatch, recordDcsOutage } from '../site/watch.ts'
+import { consumeResumeFlag } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
-import { type Facts, leads, type Situation } from './situation.ts'
+import { type Facts, isLockConfirmed, type Situation } from './situation.ts'
 
 type Scope = Pick<Cycle, 'view' | 'memory' | 'problems' | 'postgres' | 'clock' | 'settings'>
 
@@ -38,29 +38,35 @@ const isSameTerm = ({ lock }: CycleFacts): boolean => lock === 'renewed' || lock
 const LIFETIMES: readonly Lifetime[] = [
   // What was noted during an election is still kept in the cycle that wins the lock. The winner may have to release the lock at once, and the
   // election's waits must then continue instead of beginning anew.
-  { lastsWhile: (now) => !now.hasLeader || now.lock === 'won', ends: [endVacancy] },
+  { lastsWhile: (now) => !now.hasLeader || now.lock === 'won', ends: [endElection] },
   // The promotion attempt, and the time for which the lock was held without a primary, belong to one term.
-  { lastsWhile: isSameTerm, ends: [endAttempt, endIdleness] },
+  { lastsWhile: isSameTerm, ends: [endPromotionAttempt, endIdleness] },
   // The winner waits for its standbys to catch up only until it is promoted.
   { lastsWhile: (now) => isSameTerm(now) && ['elected', 'cut off'].includes(now.situation), ends: [endCatchUp] },
   // The record that this member was promoted during a pause holds only for that term and that pause.
   { lastsWhile: (now) => now.lock === 'unknown' || (isSameTerm(now) && now.isPaused), ends: [endPromotionInPause] },
   // The members' consent stands in for the DCS only until the DCS confirms the lock again.
-  { lastsWhile: (now) => !leads(now), ends: [endOutage] },
+  { lastsWhile: (now) => !isLockConfirmed(now), ends: [endFailsafeOutage] },
   // A start that the agent has ordered is remembered until a cycle has found the server up, or down again.
   {
     lastsWhile: (now) => now.lock === 'unknown' || ['busy', 'opening', 'unkillable'].includes(now.server),
-    ends: [endStartOrder],
+    ends: [clearStartRequest],
   },
   // A primary writes WAL that no check for divergence has seen, so earlier results are dropped. They are kept for a crashed primary, which can
   // still have that role while its repair runs.
-  { lastsWhile: (now) => now.role !== 'primary' || (now.server === 'busy' && !leads(now)), ends: [endComparison] },
+  {
+    lastsWhile: (now) => now.role !== 'primary' || (now.server === 'busy' && !isLockConfirmed(now)),
+    ends: [endComparison],
+  },
   // A primary's first checkpoint on its timeline no longer counts once the server is a standby.
-  { lastsWhile: (now) => !['following', 'elected', 'standby leader'].includes(now.situation), ends: [endCheckpoint] },
+  {
+    lastsWhile: (now) => !['following', 'elected', 'standby leader'].includes(now.situation),
+    ends: [forgetFirstCheckpoint],
+  },
   // A silent DCS ends the present round of questions to the partner site, which may be promoted unnoticed during the outage.
-  { lastsWhile: (now) => now.lock !== 'unknown', ends: [endRound, endOrdinaryFailover, noteOutage] },
+  { lastsWhile: (now) => now.lock !== 'unknown', ends: [endPartnerQuestions, endOrdinaryFailover, recordDcsOutage] },
   // A standby cluster need not watch whether its partner was promoted.
-  { lastsWhile: (now) => !now.isStandbyCluster, ends: [endInquiry, endWatch] },
+  { lastsWhile: (now) => !now.isStandbyCluster, ends: [endInquiry, endPartnerWatch] },
   // A member of a rejoining site reports that it waits, so that the other members go on without it. The report must last while its disk hangs
   // or the DCS is silent.
   {
@@ -79,11 +85,11 @@ export function endExpiredState(c: Scope, facts: Facts, situation: Situation): v
  * In a pause the DBA controls the host and may stop the agent, so the fence is switched off. The DBA may also replace the data, so when the
  * pause ends the agent forgets what it knows about them. This runs before the cycle gathers its facts, which would otherwise be outdated.
  */
-export async function leaveToDba(
+export async function handlePauseAndResume(
   c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'fence' | 'slots' | 'dataDirectory'>,
 ): Promise<void> {
   if (c.settings.paused) return c.fence.disable()
-  if (!takeResumed(c.memory)) return
+  if (!consumeResumeFlag(c.memory)) return
   restartSuspectWait(c.memory, c.clock.now())
   forgetDivergence(c.memory)
   c.dataDirectory.forgetSystemIdentifier()

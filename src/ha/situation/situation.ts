@@ -90,7 +90,7 @@ export interface Facts {
   readonly isStandbyCluster: boolean
 }
 
-export function leads({ lock }: Pick<Facts, 'lock'>): boolean {
+export function isLockConfirmed({ lock }: Pick<Facts, 'lock'>): boolean {
   return lock === 'renewed' || lock === 'won'
 }
 
@@ -102,7 +102,7 @@ function mayWrite({ server, role }: Facts): boolean {
 const RULES = [
   ['primary cut off', (f) => f.lock === 'unknown' && mayWrite(f) && !f.isPaused],
   ['cut off', (f) => f.lock === 'unknown'],
-  ['suspended', (f) => f.server === 'suspended' && leads(f)],
+  ['suspended', (f) => f.server === 'suspended' && isLockConfirmed(f)],
   ['unkillable', (f) => f.server === 'unkillable'],
   ['bootstrapping', (f) => f.server === 'bootstrapping'],
   ['without data', (f) => f.server === 'unusable'],
@@ -112,16 +112,16 @@ const RULES = [
   ['failed to start', (f) => f.server === 'failed to start'],
   ['manual recovery', (f) => f.server === 'restoring'],
   ['stopped in a pause', (f) => f.server === 'stopped' && f.isPaused],
-  ['stopped leader', (f) => f.server === 'stopped' && leads(f)],
+  ['stopped leader', (f) => f.server === 'stopped' && isLockConfirmed(f)],
   ['stopped', (f) => f.server === 'stopped'],
-  ['deposed', (f) => mayWrite(f) && !leads(f) && f.lock !== 'unconfirmed' && !f.isPaused],
-  ['busy leader', (f) => f.server === 'busy' && leads(f)],
+  ['deposed', (f) => mayWrite(f) && !isLockConfirmed(f) && f.lock !== 'unconfirmed' && !f.isPaused],
+  ['busy leader', (f) => f.server === 'busy' && isLockConfirmed(f)],
   ['busy', (f) => f.server === 'busy'],
-  ['starting leader', (f) => f.server === 'opening' && leads(f)],
+  ['starting leader', (f) => f.server === 'opening' && isLockConfirmed(f)],
   ['idle lock', (f) => f.lock === 'idle'],
   ['undecided', (f) => f.lock === 'deferred' || f.lock === 'unconfirmed' || f.lock === 'lost'],
-  ['unlocked primary', (f) => mayWrite(f) && !leads(f)],
-  ['following', (f) => !leads(f)],
+  ['unlocked primary', (f) => mayWrite(f) && !isLockConfirmed(f)],
+  ['following', (f) => !isLockConfirmed(f)],
   ['misplaced primary', (f) => f.isStandbyCluster && mayWrite(f)],
   ['standby leader', (f) => f.isStandbyCluster],
   ['elected', (f) => f.role === 'standby'],

@@ -7,27 +7,27 @@
  * The order protects the lease. The condition says whether this member has any use for the lock, and only the role needs a query, which can hang.
  */
 import { isStarting, roleClass } from '../../cluster/instance.ts'
-import { pending } from '../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import { isLocked } from '../../cluster/keys/view.ts'
 import type { LongAction } from '../../cluster/reports/long-action.ts'
 import { mustYieldBootstrap } from '../bootstrap/bootstrap.ts'
 import { admitData, examineDirectory } from '../bootstrap/directory.ts'
 import type { Obstacle } from '../bootstrap/standing.ts'
 import { mayNeedRepair } from '../data/divergence.ts'
-import { settleDoubt } from '../data/wal-doubt.ts'
+import { recheckIncompleteWalMarker } from '../data/wal-doubt.ts'
 import { reportOutage } from '../failures/store-outage.ts'
 import { runForLock } from '../leadership/election.ts'
 import { isPrimary, isPrimaryOrPromoting, type ServerScope } from '../local-server.ts'
 import { renewLock, renewLockWithStatus } from '../lock/lock.ts'
-import { isLeftToRecover } from '../recovery/manual-recovery.ts'
-import { comesUpAsPrimary, learnWalOnDisk } from '../recovery/start.ts'
-import { endWaitToFollow } from '../recovery/starting-standby.ts'
-import { hurryForFailover } from '../requests/failover-request.ts'
+import { leavesManualRecoveryAlone } from '../recovery/manual-recovery.ts'
+import { comesUpAsPrimary, readWalEndBeforeStart } from '../recovery/start.ts'
+import { endStartWaitIfUpstreamMoved } from '../recovery/starting-standby.ts'
+import { observeEarlyForFailover } from '../requests/failover-request.ts'
 import { examineSite, type SiteDetails } from '../site/site.ts'
-import { doubtRead } from '../view-loading.ts'
-import { type Cycle, holdsLock, logLockOwner, saw } from '../world.ts'
-import { leaveToDba } from './lifetimes.ts'
-import { conditionOfProcess, type Facts, leads } from './situation.ts'
+import { recordLostKeys } from '../view-loading.ts'
+import { type Cycle, holdsLock, journalSeen, logLockOwner } from '../world.ts'
+import { handlePauseAndResume } from './lifetimes.ts'
+import { conditionOfProcess, type Facts, isLockConfirmed } from './situation.ts'
 
 /** The facts, and the details that some duties need. */
 export interface Survey extends Facts, SiteDetails {
@@ -41,7 +41,7 @@ const RENEWALS = { done: 'renewed', refused: 'lost', unknown: 'unknown' } as con
 
 export async function survey(c: Cycle): Promise<Survey> {
   const { settings, postgres } = c
-  await leaveToDba(c)
+  await handlePauseAndResume(c)
   // Fast failover may have suspended the primary's server. A query would then only run into its time limit, while the lease ends.
   const isSuspended = (): boolean => holdsLock(c) && !!c.fastFailover?.awaitedBeforeResuming()
   const condition: ServerCondition = isSuspended()
@@ -88,11 +88,11 @@ type ServerCondition = Pick<Survey, 'server' | 'action' | 'obstacle'> & SiteDeta
 async function examineProcess(c: Cycle): Promise<ServerCondition | null> {
   const { postgres, actions, memory } = c
   const isStuck = postgres.hasKilledProcesses === true
-  if (!isStuck && actions.running) await endWaitToFollow(c)
+  if (!isStuck && actions.running) await endStartWaitIfUpstreamMoved(c)
   const action = actions.running
   // A long action keeps the server's state up to date itself. In a pause a start is the DBA's, and the agent does not wait for it.
   const isFree = !isStuck && !action
-  if (isFree && c.settings.paused) postgres.settle('stopped')
+  if (isFree && c.settings.paused) postgres.syncStateWithProcess('stopped')
   else if (isFree && isStarting(postgres.state)) await c.lifecycle.resolveStarting(c.signal)
   const server = conditionOfProcess({
     isStuck,
@@ -116,16 +116,16 @@ async function examineFiles(c: Cycle): Promise<ServerCondition> {
   if (site) return { ...site, isEmpty }
   const obstacle = await admitData(c, standing)
   if (obstacle) return { server: 'unusable', obstacle }
-  if (await isLeftToRecover(c)) return { server: 'restoring' }
+  if (await leavesManualRecoveryAlone(c)) return { server: 'restoring' }
   // Without `initialize` the DCS has lost keys. A new agent has no earlier read to compare with, but its data show that the cluster had keys.
-  if (lacksInitializeKey && !beginsStandbyCluster(c)) doubtRead(c)
-  await learnWalOnDisk(c)
+  if (lacksInitializeKey && !beginsStandbyCluster(c)) recordLostKeys(c)
+  await readWalEndBeforeStart(c)
   // The marker that this member may lack WAL is read here, before any election.
-  await settleDoubt(c)
+  await recheckIncompleteWalMarker(c)
   if (postgres.isAlive()) return { server: 'running' }
   c.log.warning('Postgresql is not running.')
-  saw(c, 'PostgreSQL is not running', { role: postgres.role, state: postgres.state, holdsLock: holdsLock(c) })
-  postgres.settle(c.settings.paused ? 'stopped' : 'crashed')
+  journalSeen(c, 'PostgreSQL is not running', { role: postgres.role, state: postgres.state, holdsLock: holdsLock(c) })
+  postgres.syncStateWithProcess(c.settings.paused ? 'stopped' : 'crashed')
   return { server: 'stopped' }
 }
 
@@ -150,7 +150,7 @@ async function renewOrRunForLock(c: Cycle, server: Facts['server']): Promise<Fac
   }
   logLockOwner(c)
   if (!holdsLock(c)) return isLocked(c.view) ? 'held by another' : 'free'
-  if (isRunning) await hurryForFailover(c)
+  if (isRunning) await observeEarlyForFailover(c)
   if (!(await hasUseForLock(c, server))) return 'idle'
   const answer = await (isRunning ? renewLockWithStatus(c) : renewLock(c))
   if (answer === 'refused') c.log.error('failed to update leader lock')
@@ -172,7 +172,7 @@ async function hasUseForLock(
   if (isRequestedInPause && prePromote !== 'failed') return true
   // A winner that waits for its standbys goes on. Without the lock, no member would be promoted until the cluster is resumed.
   if (c.memory.sync.catchUp !== null || (await isPrimary(c))) return true
-  return settings.standbyCluster !== null && pending(c.view.failover)?.candidate !== c.name
+  return settings.standbyCluster !== null && pendingRequest(c.view.failover)?.candidate !== c.name
 }
 
 async function roleOf(
@@ -188,6 +188,6 @@ async function roleOf(
   if (known.server !== 'running') return 'standby'
   if (await isPrimary(c)) return 'primary'
   // The control file shows the end of a promotion a moment before sessions do.
-  const isAlmostPrimary = postgres.role === 'primary' && leads(known) && !c.settings.standbyCluster
+  const isAlmostPrimary = postgres.role === 'primary' && isLockConfirmed(known) && !c.settings.standbyCluster
   return postgres.role === 'promoted' || isAlmostPrimary ? 'promoting' : 'standby'
 }

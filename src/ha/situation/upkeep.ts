@@ -3,11 +3,11 @@
  * without the DCS leaves them out. A server that the DBA restores, or that fast failover has suspended, gets none of them.
  */
 import { isStarting } from '../../cluster/instance.ts'
-import { describeCluster, isDescribed } from '../bootstrap/cluster-keys.ts'
+import { hasClusterKeys, writeClusterKeys } from '../bootstrap/cluster-keys.ts'
 import { restartForLostMemory } from '../failures/lost-memory.ts'
 import { connectForElection } from '../leadership/gathering/ask-members.ts'
 import { isLeader } from '../lease/lease.ts'
-import { observation, type ServerScope } from '../local-server.ts'
+import { observeServer, type ServerScope } from '../local-server.ts'
 import { type CycleResult, result } from '../messages.ts'
 import { freeReplayForCommits } from '../promotion/blocked-replay.ts'
 import { restartOutdatedStandby } from '../rebuild/outdated-server.ts'
@@ -17,7 +17,7 @@ import { copyMissingSlots, syncSlots } from '../retention/slots.ts'
 import { reportUnenforcedWait } from '../sync/placeholder.ts'
 import { reloadView, type StoreReader } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
-import { type Facts, leads } from './situation.ts'
+import { type Facts, isLockConfirmed } from './situation.ts'
 
 interface Chore {
   /** Whether the chore is due. This is checked just before the chore, because the duty or an earlier chore may have begun to stop the server. */
@@ -40,18 +40,20 @@ function staysUp({ actions, postgres }: Pick<Cycle, 'actions' | 'postgres'>): bo
 }
 
 function isFollowing(c: Pick<Cycle, 'actions' | 'postgres'>, facts: Facts): boolean {
-  return facts.server === 'running' && !facts.isPaused && (facts.isStandbyCluster || !leads(facts)) && staysUp(c)
+  return (
+    facts.server === 'running' && !facts.isPaused && (facts.isStandbyCluster || !isLockConfirmed(facts)) && staysUp(c)
+  )
 }
 
 /** From PostgreSQL 14 on, a standby pauses its replay when a parameter was raised on the primary. */
 async function resumeReplay(c: ServerScope): Promise<null> {
-  if (c.sql.serverVersion >= 140000 && (await observation(c))?.replayPaused) await c.sql.resumeReplay(c.signal)
+  if (c.sql.serverVersion >= 140000 && (await observeServer(c))?.replayPaused) await c.sql.resumeReplay(c.signal)
   return null
 }
 
 /** Writes the cluster's missing keys. The DCS is read again first, because a DBA may have written the `config` key while the cycle's duty ran. */
 async function writeMissingKeys(c: StoreReader & Pick<Cycle, 'view' | 'signal'>): Promise<null> {
-  if ((await reloadView(c)) && (await describeCluster(c, 'missing')) === 'done') await reloadView(c)
+  if ((await reloadView(c)) && (await writeClusterKeys(c, 'missing')) === 'done') await reloadView(c)
   return null
 }
 
@@ -63,7 +65,7 @@ const CHORES: readonly Chore[] = [
       return null
     },
   },
-  { needs: (c) => isLeader(c) && !isDescribed(c.view), does: writeMissingKeys },
+  { needs: (c) => isLeader(c) && !hasClusterKeys(c.view), does: writeMissingKeys },
   // For a server that the agent found running, no `on_start` callback has told the DBA's scripts its role yet.
   {
     needs: (c) => staysUp(c) && !c.callbacks.attempted,

@@ -5,17 +5,17 @@
 import type { Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
-import type { Loss } from '../data/compare-histories.ts'
+import type { DiscardedWal } from '../data/compare-histories.ts'
 import type { DataVerdict } from '../data/data-verdict.ts'
 
 /** A leader and its timeline. The result of a comparison is valid only for this pair. */
-export interface Term {
+export interface LeaderTimeline {
   readonly name: string
   readonly timeline: Timeline
 }
 
 /** A divergence that a comparison has found: the local WAL is not all in the history of the named leader. */
-export interface Finding extends Term {
+export interface DivergenceFinding extends LeaderTimeline {
   /** Where the leader left the local timeline. */
   readonly fork: Lsn | null
   /** The histories differ although their timelines have the same number. */
@@ -23,7 +23,7 @@ export interface Finding extends Term {
   /** pg_rewind would leave changes behind, so only a new copy repairs the data. */
   readonly misleadsRewind?: boolean
   /** The local WAL that a repair would discard, if that is known. */
-  readonly loss: Loss | null
+  readonly loss: DiscardedWal | null
 }
 
 /** A sign that the number of the local timeline is used for another history too (data/reused-timeline.ts). */
@@ -36,8 +36,8 @@ export interface Reuse {
 /** What this member knows about how its history compares with its leader's. Written only by data/divergence.ts. */
 export interface Divergence {
   /** The leader for which no repair is due, because the data match its history or no setting would allow a repair. */
-  readonly clearedFor: Term | null
-  readonly finding: Finding | null
+  readonly clearedFor: LeaderTimeline | null
+  readonly finding: DivergenceFinding | null
   /** This lasts until a comparison shows that the leader has the local WAL, or the data are replaced. */
   readonly reuse: Reuse | null
   /** A comparison was due, and the leader has not answered yet. */

@@ -14,7 +14,7 @@ export interface Partner {
    * Until this time the last check counts, and the member may start or lead without waiting for the partner's next answer. It is `null` while the
    * member is kept from leading.
    */
-  readonly clearedUntil: Instant | null
+  readonly mayLeadUntil: Instant | null
   /** The member's server was down while the site was closed, so a server that runs now was started by hand. */
   readonly wasDown: boolean
   /** Until this time the member reports the problem `partner_in_doubt`: its site has begun to take writes although the partner may be a primary. */
@@ -45,7 +45,7 @@ export interface PartnerWatch {
 /** The state of the check by which a member finds out, before it starts or leads, whether the partner was promoted. */
 export interface Inquiry {
   /** Another member's report that the partner was promoted. It does not expire, because the partner is also silent during its own failovers. */
-  readonly hearsay: string | null
+  readonly reportedPromotion: string | null
   /** The last finding about each server. Silence does not replace an answer, because the partner is also silent during its own failovers. */
   readonly findings: readonly Finding[]
   /** The round of questions to the partner's servers that runs beside the cycle, or whose answers no cycle has judged yet. */
@@ -53,7 +53,7 @@ export interface Inquiry {
   /** A cycle has judged the answers of at least one round of questions. */
   readonly hasAsked: boolean
   /** The end of the wait for a partner server that accepts connections but has not answered. */
-  readonly patientUntil: Instant | null
+  readonly slowPartnerDeadline: Instant | null
 }
 
 /**

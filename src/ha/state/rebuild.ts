@@ -1,4 +1,4 @@
-import type { Reasoned } from '../../cluster/reports/member-problem.ts'
+import type { ProblemWithReasons } from '../../cluster/reports/member-problem.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { WalSearch } from '../../cluster/wal/missing-wal.ts'
@@ -12,7 +12,7 @@ import type { DataVerdict } from '../data/data-verdict.ts'
  * - `inconsistent`: the local data can never be opened or promoted.
  * - `superseded`: the leader is on a later timeline, and its history left the local timeline only after the local position.
  */
-export type Proof = DataVerdict | 'inconsistent' | 'superseded'
+export type ReplacementProof = DataVerdict | 'inconsistent' | 'superseded'
 
 /**
  * What a standby knows about why it gets no WAL, and about its rebuild (the automatic replacement of its data by a new copy). Written only by
@@ -28,7 +28,7 @@ export interface Rebuild {
   /** A search for the missing WAL runs beside the cycle. */
   readonly isSearching: boolean
   /** The result of the last search since the standby got stuck. `data` is `null` until the data are compared with the leader's. */
-  readonly found: { readonly wal: WalSearch; readonly at: Instant; readonly data: Proof | null } | null
+  readonly found: { readonly wal: WalSearch; readonly at: Instant; readonly data: ReplacementProof | null } | null
   /**
    * The end of the standby's WAL when it was last stuck for another reason than removed WAL: a source offered WAL that the standby did not take, or
    * the standby had more WAL than the leader.
@@ -41,7 +41,7 @@ export interface Rebuild {
   readonly claim: number | null
   readonly backoff: Backoff | null
   /** The reason that `status` shows; `null`: none was found. */
-  readonly problem: Reasoned | null
+  readonly problem: ProblemWithReasons | null
 }
 
 export interface Stuck {

@@ -1,7 +1,7 @@
 import type { Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { Key } from '../sync/plan.ts'
-import type { NameUse } from '../sync/sender-identity.ts'
+import type { SenderNameState } from '../sync/sender-identity.ts'
 import type { ReplicationProgress } from '../sync/standby-progress.ts'
 
 /** What this member keeps of synchronous replication from cycle to cycle. Written only by sync/readiness.ts. */
@@ -28,7 +28,7 @@ export interface SyncReadiness {
   /** The last sample of the standbys' positions, and which of them have stalled. */
   readonly progress: ReplicationProgress | null
   /** The WAL senders that use each member's name, by that name in lower case. */
-  readonly nameUses: ReadonlyMap<string, NameUse>
+  readonly nameUses: ReadonlyMap<string, SenderNameState>
   /** When this member last began a promotion, or saw it unfinished. */
   readonly promotingAt: Instant | null
   /** The wait of this leader, which is not promoted yet, for its standbys to receive its WAL. */

@@ -4,8 +4,8 @@ import { NameSet } from '../../cluster/name-set.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { Scene } from '../testing/scene.ts'
 import { freshCycle } from '../view-loading.ts'
-import { isStored, revokeVoters, writeSync } from './key.ts'
-import { isEnforcing } from './names.ts'
+import { isSyncKeyStored, revokeVoters, writeSync } from './key.ts'
+import { willCommitsWait } from './names.ts'
 import { NO_VOTERS } from './plan.ts'
 
 test('the sync key does not count as written while an earlier write with an unknown outcome can still arrive', async () => {
@@ -16,9 +16,9 @@ test('the sync key does not count as written while an earlier write with an unkn
   const silent = { ...c, dcs: { ...c.dcs, writeSync: async () => ({ kind: 'unknown', reason: 'timeout' }) as const } }
   await writeSync(silent, 'a', new NameSet(['b']), 0)
   await writeSync(silent, 'a', new NameSet(), 0)
-  assert.equal(isStored(c, NO_VOTERS), false)
+  assert.equal(isSyncKeyStored(c, NO_VOTERS), false)
   await writeSync(c, 'a', new NameSet(), 0)
-  assert.equal(isStored(c, NO_VOTERS), true)
+  assert.equal(isSyncKeyStored(c, NO_VOTERS), true)
 })
 
 test('the voters do not count as removed from the sync key while an earlier write that names them can still arrive', async () => {
@@ -37,6 +37,6 @@ test('a synchronous_standby_names value that was set before the agent started do
   const { ha } = new Scene().remembers('lease', { taken: true })
   const found = (checkpointerPid: number | null) =>
     ({ synchronousStandbyNames: 'b', syncDoubt: 'unproven', activity: { checkpointerPid } }) as Observation
-  assert.equal(isEnforcing(ha, found(7)), false)
-  assert.equal(isEnforcing(ha, found(null)), true, 'a server that hides its checkpointer could never be promoted')
+  assert.equal(willCommitsWait(ha, found(7)), false)
+  assert.equal(willCommitsWait(ha, found(null)), true, 'a server that hides its checkpointer could never be promoted')
 })

@@ -70,7 +70,7 @@ test('a standby that has left the sync key and reconnects from a new address doe
 test('a standby that streams without a slot stays in the sync key of a new primary', async () => {
   const s = new Streaming().primary()
   s.server.inRecovery = true
-  s.ha.postgres.becomes('replica')
+  s.ha.postgres.setRole('replica')
   s.keys.set('sync', printJson({ leader: 'a', sync_standby: 'b', quorum: 0 }))
   s.connections = [{ slotName: null }]
   await s.step()

@@ -10,13 +10,20 @@ import { NameSet } from '../../cluster/name-set.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
-import { observation, walPosition } from '../local-server.ts'
+import { observeServer, walPosition } from '../local-server.ts'
 import type { Cycle, Ha } from '../world.ts'
 import { revokeVoters } from './key.ts'
 import { memberNames } from './names.ts'
-import { noteAwaited, notePromoting, noteSync } from './readiness.ts'
+import { recordPromotionTime, setAwaitingStandbysSince, updateSyncMemory } from './readiness.ts'
 import type { SyncScope } from './scope.ts'
-import { canConfirm, foreignSenderText, holdsSlotOf, isRefuted, judgeName, type NameUse } from './sender-identity.ts'
+import {
+  canConfirm,
+  foreignSenderText,
+  holdsSlotOf,
+  judgeSenderIdentity,
+  mayHaveForeignSender,
+  type SenderNameState,
+} from './sender-identity.ts'
 
 /**
  * Finds the member names that a foreign standby uses, which are then dropped from `synchronous_standby_names`. Ending the foreign standby's WAL
@@ -25,8 +32,8 @@ import { canConfirm, foreignSenderText, holdsSlotOf, isRefuted, judgeName, type 
  * @returns false: the key could not be written, and the next cycle tries again
  */
 export async function excludeForeignSenders(c: SyncScope & Pick<Cycle, 'problems'>): Promise<boolean> {
-  const seen = await observation(c)
-  if (seen?.inRecovery) notePromoting(c.memory, c.clock.now())
+  const seen = await observeServer(c)
+  if (seen?.inRecovery) recordPromotionTime(c.memory, c.clock.now())
   if (!seen || seen.inRecovery) return true
   const live = parseStandbyNames(seen.synchronousStandbyNames)
   const listed = new NameSet(live?.members.map(memberNames(c)))
@@ -34,31 +41,31 @@ export async function excludeForeignSenders(c: SyncScope & Pick<Cycle, 'problems
   const syncNames = listed.with(c.view.sync.voters)
   const others = c.view.members.map(({ name }) => name).filter((name) => name !== c.name)
   const uses = judgeNames(c, seen, syncNames.with(others))
-  noteSync(c.memory, { nameUses: uses })
+  updateSyncMemory(c.memory, { nameUses: uses })
   // A client that sees the `sync` key change may ask the REST API why, so the problem is reported now and not at the end of the cycle.
   reportForeignSenders(c)
   // WAL is written because on an idle primary only new WAL shows whether a member really streams from a sender, and which of two senders is
   // stale.
   if ([...uses.values()].some(({ verdict }) => verdict !== null && verdict !== 'proven')) await c.sql.nudgeWal(c.signal)
-  const foreign = syncNames.names().filter((name) => isRefuted(uses.get(name.toLowerCase())))
+  const foreign = syncNames.names().filter((name) => mayHaveForeignSender(uses.get(name.toLowerCase())))
   if (foreign.length === 0) return true
   c.log.warning(`A foreign WAL sender may have confirmed commits as ${foreign.join(', ')}: emptying the sync key`)
   // A new primary would otherwise keep the misused name in `synchronous_standby_names` while it waits for its standbys.
-  noteAwaited(c.memory, null)
+  setAwaitingStandbysSince(c.memory, null)
   return (await revokeVoters(c)) === 'done'
 }
 
-/** Judges for each name whether the WAL senders that use it serve that member (`proven`) or a foreign client (`isRefuted`). */
-function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMap<string, NameUse> {
+/** Judges for each name whether the WAL senders that use it serve that member (`proven`) or a foreign client (`mayHaveForeignSender`). */
+function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMap<string, SenderNameState> {
   const { view, settings, memory, clock } = c
   const nameOf = memberNames(c)
   const senders = seen.walSenders.filter(canConfirm)
   const { promotingAt } = memory.sync
-  const uses = names.names().map((name): [string, NameUse] => {
+  const uses = names.names().map((name): [string, SenderNameState] => {
     const key = name.toLowerCase()
     const member = view.members.find((one) => one.name.toLowerCase() === key) ?? null
     const upstream = member && replicatefrom(member.data.tags)
-    const use = judgeName(memory.sync.nameUses.get(key), {
+    const use = judgeSenderIdentity(memory.sync.nameUses.get(key), {
       name,
       member,
       cascades: upstream !== null && upstream !== c.name && memberNamed(view, upstream)?.data.state === 'running',
@@ -79,14 +86,14 @@ function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMa
  * synchronous, but cannot make a member synchronous. A sender that has connected during this cycle is judged in the next. Until then it
  * counts if it holds the member's slot, but from a new address it cannot make the member synchronous either.
  */
-export function speaksFor(
+export function senderCountsAsMember(
   { memory, settings, view }: Pick<Cycle, 'memory' | 'settings' | 'view'>,
   name: string,
   sender: WalSender,
 ): boolean {
   const use = memory.sync.nameUses.get(name.toLowerCase())
   const judged = use?.senders.find(({ pid }) => pid === sender.pid)
-  if (isRefuted(use) || judged?.isStale) return false
+  if (mayHaveForeignSender(use) || judged?.isStale) return false
   if (judged && use?.verdict === 'proven') return true
   const isVoter = new NameSet(view.sync.voters).has(name)
   if (judged || !settings.useSlots) return isVoter

@@ -1,9 +1,9 @@
 import { NameSet } from '../../cluster/name-set.ts'
 import type { WalEnd } from '../../cluster/wal/wal-end.ts'
 import { isQuorumMode } from '../leadership/facts/sync-mode.ts'
-import { observation, walPosition } from '../local-server.ts'
-import { isStored, writeSync } from './key.ts'
-import { isEnforcing, readNames } from './names.ts'
+import { observeServer, walPosition } from '../local-server.ts'
+import { isSyncKeyStored, writeSync } from './key.ts'
+import { readNames, willCommitsWait } from './names.ts'
 import { standbySamples } from './observe.ts'
 import { planHandover } from './plan.ts'
 import type { SyncScope } from './scope.ts'
@@ -15,8 +15,8 @@ import type { SyncScope } from './scope.ts'
  * @param end the end of this server's WAL, which after a restart may lie beyond what it has replayed
  */
 export async function nameCaughtUpStandbys(c: SyncScope, end: WalEnd): Promise<void> {
-  const seen = await observation(c)
-  if (!seen?.inRecovery || !isEnforcing(c, seen)) return
+  const seen = await observeServer(c)
+  if (!seen?.inRecovery || !willCommitsWait(c, seen)) return
   const required = Math.max(end, walPosition(seen))
   const caughtUp = standbySamples(c, seen).flatMap(({ name, lsn }) => (lsn >= required ? name : []))
   const key = planHandover(
@@ -24,5 +24,5 @@ export async function nameCaughtUpStandbys(c: SyncScope, end: WalEnd): Promise<v
     readNames(c, seen.synchronousStandbyNames),
     new NameSet(caughtUp),
   )
-  if (key && !isStored(c, key)) await writeSync(c, c.name, key.voters, key.quorum)
+  if (key && !isSyncKeyStored(c, key)) await writeSync(c, c.name, key.voters, key.quorum)
 }

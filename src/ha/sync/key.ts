@@ -6,9 +6,9 @@
 import { isSyncLeader, NO_SYNC } from '../../cluster/keys/sync-state.ts'
 import { NameSet } from '../../cluster/name-set.ts'
 import type { SyncWrite } from '../../ports/dcs.ts'
-import { type Cycle, did, inStore } from '../world.ts'
+import { type Cycle, journalAction, withDcsBudget } from '../world.ts'
 import { isSameKey, type Key, NO_VOTERS } from './plan.ts'
-import { noteSync } from './readiness.ts'
+import { updateSyncMemory } from './readiness.ts'
 
 type KeyReader = Pick<Cycle, 'name' | 'view' | 'memory'>
 export type KeyWriter = KeyReader & Pick<Cycle, 'clock' | 'signal' | 'dcs' | 'journal'>
@@ -19,7 +19,7 @@ function storedKey({ view: { sync } }: Pick<Cycle, 'view'>): Key {
 }
 
 /** Whether the DCS is known to hold exactly this key, with this member as its leader. */
-export function isStored(c: KeyReader, key: Key): boolean {
+export function isSyncKeyStored(c: KeyReader, key: Key): boolean {
   return !c.memory.sync.isWriteOpen && isSyncLeader(c.view.sync, c.name) && isSameKey(key, storedKey(c))
 }
 
@@ -37,9 +37,9 @@ export function trustedKey(c: KeyReader): Key {
  */
 export async function revokeVoters(c: KeyWriter): Promise<'done' | 'failed'> {
   // Every standby has to show again that it has all commits.
-  noteSync(c.memory, { names: null })
+  updateSyncMemory(c.memory, { names: null })
   const isAbsent = c.view.sync.leader === null && !c.memory.sync.isWriteOpen
-  const isRevoked = isAbsent || (isStored(c, NO_VOTERS) && isStored(c, trustedKey(c)))
+  const isRevoked = isAbsent || (isSyncKeyStored(c, NO_VOTERS) && isSyncKeyStored(c, trustedKey(c)))
   return isRevoked ? 'done' : writeSync(c, c.name, new NameSet(), 0)
 }
 
@@ -50,18 +50,18 @@ export async function writeSync(
   voters: NameSet,
   quorum: number,
 ): Promise<'done' | 'failed'> {
-  noteSync(c.memory, { key: { voters, quorum } })
+  updateSyncMemory(c.memory, { key: { voters, quorum } })
   const state: SyncWrite = { leader, voters: voters.names(), quorum }
-  const outcome = await inStore(c, (budget) => c.dcs.writeSync(state, c.view.sync.version, budget))
-  noteSync(c.memory, { isWriteOpen: outcome.kind === 'unknown' })
-  did(c, 'write sync key', { leader, voters: state.voters, quorum, outcome: outcome.kind })
+  const outcome = await withDcsBudget(c, (budget) => c.dcs.writeSync(state, c.view.sync.version, budget))
+  updateSyncMemory(c.memory, { isWriteOpen: outcome.kind === 'unknown' })
+  journalAction(c, 'write sync key', { leader, voters: state.voters, quorum, outcome: outcome.kind })
   if (outcome.kind !== 'done') return 'failed'
   c.view = { ...c.view, sync: { version: outcome.value, ...state } }
   return 'done'
 }
 
 export async function deleteSync(c: KeyWriter): Promise<'done' | 'failed'> {
-  const outcome = await inStore(c, (budget) => c.dcs.deleteSync(c.view.sync.version, budget))
+  const outcome = await withDcsBudget(c, (budget) => c.dcs.deleteSync(c.view.sync.version, budget))
   if (outcome.kind !== 'done') return 'failed'
   c.view = { ...c.view, sync: NO_SYNC }
   return 'done'

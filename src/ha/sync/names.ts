@@ -14,11 +14,11 @@ import { IDLE_CHECKPOINTER_WAITS } from '../../cluster/wal/checkpointer-waits.ts
 import { pollUntil } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { isQuorumMode } from '../leadership/facts/sync-mode.ts'
-import { observation, type ServerScope, walPosition } from '../local-server.ts'
-import { insideCycleMs } from '../waiting.ts'
-import { type Cycle, did } from '../world.ts'
+import { observeServer, type ServerScope, walPosition } from '../local-server.ts'
+import { cappedCycleWaitMs } from '../waiting.ts'
+import { type Cycle, journalAction } from '../world.ts'
 import type { Setting } from './plan.ts'
-import { noteSync } from './readiness.ts'
+import { updateSyncMemory } from './readiness.ts'
 import type { SyncScope } from './scope.ts'
 
 /** How long the server may take to read a changed parameter. */
@@ -38,14 +38,14 @@ type ResetScope = Pick<Cycle, 'signal' | 'configuration' | 'memory'>
  * or upgraded cluster, a standby, or a primary without that key. The planner forgets what it knew about the server.
  */
 export async function resetNames(c: ResetScope, commits: 'hold commits' | 'release commits'): Promise<void> {
-  noteSync(c.memory, { key: null, requested: null, ignoredSince: null, names: null })
+  updateSyncMemory(c.memory, { key: null, requested: null, ignoredSince: null, names: null })
   await c.configuration.setSynchronousStandbyNames(commits === 'hold commits' ? STRICT_PLACEHOLDER : null, c.signal)
 }
 
 /** Writes the planner's setting and requests a reload. */
 export async function requestNames(c: SyncScope, setting: Setting): Promise<void> {
   const text = printNames(c, setting)
-  noteSync(c.memory, { requested: text ?? '', names: null })
+  updateSyncMemory(c.memory, { requested: text ?? '', names: null })
   await c.configuration.setSynchronousStandbyNames(text, c.signal)
 }
 
@@ -74,11 +74,11 @@ export function printNames(c: Pick<Cycle, 'view' | 'settings' | 'sql'>, { names,
 export async function assignNames(c: SyncScope, setting: Setting): Promise<void> {
   const { sql, clock } = c
   const text = printNames(c, setting)
-  did(c, 'set synchronous_standby_names', { text })
+  journalAction(c, 'set synchronous_standby_names', { text })
   await requestNames(c, setting)
   await pollUntil(clock, { everyMs: POLL_MS, limitMs: RELOAD_MS, signal: c.signal }, async () => {
     sql.forgetObservation()
-    const seen = await observation(c)
+    const seen = await observeServer(c)
     return !seen || seen.inRecovery || seen.synchronousStandbyNames === (text ?? '')
   })
 }
@@ -87,7 +87,7 @@ export async function assignNames(c: SyncScope, setting: Setting): Promise<void>
  * Whether this standby's commits will wait from the moment of its promotion. A set `synchronous_standby_names` is not enough, because an
  * earlier agent may have set it during the running restartpoint, and the checkpointer may not have read it.
  */
-export function isEnforcing({ memory }: Pick<Cycle, 'memory'>, seen: Observation | null): boolean {
+export function willCommitsWait({ memory }: Pick<Cycle, 'memory'>, seen: Observation | null): boolean {
   if (!seen?.synchronousStandbyNames) return false
   // A server that does not show its checkpointer's activity cannot prove that the setting is in force, so a setting from before the election is
   // accepted.
@@ -96,7 +96,7 @@ export function isEnforcing({ memory }: Pick<Cycle, 'memory'>, seen: Observation
 }
 
 /** Whether the checkpointer is at a wait from which it reads a reloaded configuration at once. */
-export function readsReloads(seen: Observation | null): boolean {
+export function isCheckpointerIdle(seen: Observation | null): boolean {
   return IDLE_CHECKPOINTER_WAITS.includes(seen?.activity?.checkpointerWait ?? '')
 }
 
@@ -114,16 +114,16 @@ function hurryCheckpoint({ sql, signal }: ServerScope, seen: Observation | null)
  * @param isRequired false: the promotion goes ahead without the proof, so a busy checkpointer is not waited for
  */
 export async function awaitEnforcement(c: ServerScope & Pick<Cycle, 'clock'>, isRequired: boolean): Promise<boolean> {
-  const polling = { everyMs: PROOF_POLL_MS, limitMs: insideCycleMs(c, RELOAD_MS), signal: c.signal }
+  const polling = { everyMs: PROOF_POLL_MS, limitMs: cappedCycleWaitMs(c, RELOAD_MS), signal: c.signal }
   const since = c.clock.now()
   await pollUntil(c.clock, polling, async () => {
     c.sql.forgetObservation()
-    const sample = await observation(c)
-    const isBusy = !readsReloads(sample) && elapsedMs(since, c.clock.now()) >= BUSY_MS
-    return isEnforcing(c, sample) || (isBusy && !isRequired)
+    const sample = await observeServer(c)
+    const isBusy = !isCheckpointerIdle(sample) && elapsedMs(since, c.clock.now()) >= BUSY_MS
+    return willCommitsWait(c, sample) || (isBusy && !isRequired)
   })
-  const seen = await observation(c)
-  if (isEnforcing(c, seen)) return true
+  const seen = await observeServer(c)
+  if (willCommitsWait(c, seen)) return true
   if (isRequired) hurryCheckpoint(c, seen)
   return false
 }
@@ -132,15 +132,15 @@ export async function awaitEnforcement(c: ServerScope & Pick<Cycle, 'clock'>, is
  * Notes the WAL position from which commits wait under a new `synchronous_standby_names`, and writes WAL so that standbys report that they
  * have passed it.
  */
-export async function noteNamesChanged(c: ServerScope): Promise<void> {
-  const seen = await observation(c)
+export async function recordSyncNamesChange(c: ServerScope): Promise<void> {
+  const seen = await observeServer(c)
   if (!seen || seen.inRecovery) return
   const text = seen.synchronousStandbyNames
   // The moment at which the setting is first proven to be in force counts as a change, because commits up to then may be on no standby.
   const state = seen.syncDoubt ? `${text} (${seen.syncDoubt})` : text
   if (state === c.memory.sync.names) return
   hurryCheckpoint(c, seen)
-  noteSync(c.memory, { names: state, changedAtLsn: walPosition(seen) })
+  updateSyncMemory(c.memory, { names: state, changedAtLsn: walPosition(seen) })
   await c.sql.nudgeWal(c.signal)
   c.sql.forgetObservation()
 }

@@ -11,12 +11,12 @@ import { wantedSync } from '../../cluster/settings/settings.ts'
 import { type Lsn, maxLsn } from '../../cluster/wal/lsn.ts'
 import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
 import { isQuorumMode } from '../leadership/facts/sync-mode.ts'
-import { observation, type ServerScope, walPosition } from '../local-server.ts'
+import { observeServer, type ServerScope, walPosition } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 import { isSiteExcluded, orderBySite, type SitedStandby, votersBySite } from './by-site.ts'
 import { compareBySlots, type SlottedStandby } from './by-slots.ts'
-import { speaksFor } from './foreign-senders.ts'
-import { memberNames, noteNamesChanged, printNames, readNames } from './names.ts'
+import { senderCountsAsMember } from './foreign-senders.ts'
+import { memberNames, printNames, readNames, recordSyncNamesChange } from './names.ts'
 import type { SyncFacts } from './plan.ts'
 import { conditionOf, isStalled, type StandbyCondition, type StandbySample } from './standby-progress.ts'
 
@@ -39,8 +39,8 @@ type SyncReader = Pick<Cycle, 'name' | 'view' | 'settings' | 'sql' | 'memory'>
 export async function observeSync(
   c: SyncReader & ServerScope & Pick<Cycle, 'identity'>,
 ): Promise<SyncObservation | null> {
-  await noteNamesChanged(c)
-  const seen = await observation(c)
+  await recordSyncNamesChange(c)
+  const seen = await observeServer(c)
   if (!seen) return null
   const text = seen.synchronousStandbyNames
   const setting = readNames(c, text)
@@ -113,7 +113,7 @@ function eligibleStandbys(c: SyncReader, seen: Observation): readonly Candidate[
     const lsn = sender.mayLackFork ? null : confirmedLsn(seen, sender)
     // While the old connection of a standby lingers beside its new one, commits wait for only one of the two. That one stands for the member.
     if (member && found.get(member.name)?.sender.syncState === 'sync') continue
-    if (sender.state === 'streaming' && member && lsn !== null && speaksFor(c, member.name, sender))
+    if (sender.state === 'streaming' && member && lsn !== null && senderCountsAsMember(c, member.name, sender))
       found.set(member.name, candidate(member, sender, lsn, conditionOf(c.memory.sync.progress, member.name)))
   }
   const streaming = new NameSet(senders.map(({ name }) => name))

@@ -1,4 +1,4 @@
-import { did } from '../world.ts'
+import { journalAction } from '../world.ts'
 import { revokeVoters } from './key.ts'
 import type { SyncScope } from './scope.ts'
 
@@ -13,7 +13,7 @@ export async function revokeAfterOverride(c: SyncScope): Promise<boolean> {
   if ((await revokeVoters(c)) !== 'done') return false
   c.configuration.forgetSyncOverride()
   if (c.configuration.syncOverride !== null) return false
-  did(c, 'undo ALTER SYSTEM', { parameter: 'synchronous_standby_names', value })
+  journalAction(c, 'undo ALTER SYSTEM', { parameter: 'synchronous_standby_names', value })
   c.sql.forgetObservation()
   return true
 }

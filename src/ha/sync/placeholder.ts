@@ -12,10 +12,10 @@ import { elapsedMs } from '../../cluster/time.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { possibleStandbys } from '../admission/ask-standbys.ts'
 import type { Leader } from '../admission/rule.ts'
-import { observation, type ServerScope } from '../local-server.ts'
+import { observeServer, type ServerScope } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
-import { isEnforcing, readsReloads } from './names.ts'
-import { noteSync } from './readiness.ts'
+import { isCheckpointerIdle, willCommitsWait } from './names.ts'
+import { updateSyncMemory } from './readiness.ts'
 
 type Scope = ServerScope & Leader & Pick<Cycle, 'clock' | 'identity' | 'problems'>
 
@@ -43,7 +43,7 @@ function otherStandbys(c: Leader): readonly string[] {
 export function expectsStandbys(c: Leader & Pick<Cycle, 'memory' | 'clock'>): boolean {
   const { memory, settings, view } = c
   const [names, now] = [otherStandbys(c), c.clock.now()]
-  if (names.length > 0) noteSync(memory, { otherStandbys: { names, seenAt: now } })
+  if (names.length > 0) updateSyncMemory(memory, { otherStandbys: { names, seenAt: now } })
   const last = memory.sync.otherStandbys
   // The last sight may be one cycle old when the key vanishes, and its member needs up to another cycle.
   const isRecent = last !== null && elapsedMs(last.seenAt, now) < 2 * settings.loopWaitMs + settings.retryTimeoutMs
@@ -62,7 +62,7 @@ export async function reportUnenforcedWait(c: Scope): Promise<null> {
   const text = await whyUnenforced(c)
   const now = c.clock.now()
   const since = text === null ? null : (c.memory.sync.unenforcedSince ?? now)
-  noteSync(c.memory, { unenforcedSince: since })
+  updateSyncMemory(c.memory, { unenforcedSince: since })
   const isLasting = elapsedMs(since ?? now, now) >= REPORT_AFTER_CYCLES * c.settings.loopWaitMs
   c.problems.report('sync_not_enforced', isLasting ? text : null)
   return null
@@ -70,13 +70,13 @@ export async function reportUnenforcedWait(c: Scope): Promise<null> {
 
 async function whyUnenforced(c: Scope): Promise<string | null> {
   const { postgres, settings } = c
-  const seen = syncMode(settings) === 'off' || postgres.state !== 'running' ? null : await observation(c)
-  if (!seen?.activity?.checkpointerPid || isEnforcing(c, seen)) return null
+  const seen = syncMode(settings) === 'off' || postgres.state !== 'running' ? null : await observeServer(c)
+  if (!seen?.activity?.checkpointerPid || willCommitsWait(c, seen)) return null
   const busy = "PostgreSQL's checkpointer has not been seen to read synchronous_standby_names"
   if (!seen.inRecovery) return seen.synchronousStandbyNames ? `commits may have only one copy: ${busy}` : null
   if (isNofailover(c.identity().tags) || !needsProofToPromote(c, seen)) return null
   const waits = 'a promotion would wait until the running restartpoint ends'
-  if (settings.paused) return readsReloads(seen) ? null : `${waits}, because the cluster is paused`
+  if (settings.paused) return isCheckpointerIdle(seen) ? null : `${waits}, because the cluster is paused`
   return seen.synchronousStandbyNames
     ? `${waits}: ${busy}`
     : `a promotion would wait for a running restartpoint: PostgreSQL has not read the placeholder in synchronous_standby_names. Correct any error in its configuration files, and run matriarchctl restart for ${c.name}`

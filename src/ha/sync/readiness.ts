@@ -31,30 +31,30 @@ type SyncMemory = Pick<Memory, 'sync'>
  * Changes the remembered state of synchronous replication. Only the files of this folder may call it. Other parts of the cycle use the named
  * functions below.
  */
-export function noteSync(memory: SyncMemory, changes: Partial<SyncReadiness>): void {
+export function updateSyncMemory(memory: SyncMemory, changes: Partial<SyncReadiness>): void {
   memory.sync = { ...memory.sync, ...changes }
 }
 
 /** The agent is shutting down and will stop this standby, which should therefore not be synchronous any more. */
-export function noteFinalStop(memory: SyncMemory): void {
-  noteSync(memory, { isFinalStop: true })
+export function recordAgentStopping(memory: SyncMemory): void {
+  updateSyncMemory(memory, { isFinalStop: true })
 }
 
-export function notePromoting(memory: SyncMemory, promotingAt: Instant): void {
-  noteSync(memory, { promotingAt })
+export function recordPromotionTime(memory: SyncMemory, promotingAt: Instant): void {
+  updateSyncMemory(memory, { promotingAt })
 }
 
 /** Begins, updates or ends the wait of a leader, before its promotion, for its standbys to receive its WAL. */
-export function noteCatchUp(memory: SyncMemory, catchUp: CatchUp | null): void {
-  noteSync(memory, { catchUp })
+export function setStandbyCatchUp(memory: SyncMemory, catchUp: CatchUp | null): void {
+  updateSyncMemory(memory, { catchUp })
 }
 
 /** Begins or ends the time in which a new or restarted primary makes commits wait for standbys that have not connected yet. */
-export function noteAwaited(memory: SyncMemory, awaitedSince: Instant | null): void {
-  noteSync(memory, awaitedSince === null ? { awaitedSince, crashedLeader: null } : { awaitedSince })
+export function setAwaitingStandbysSince(memory: SyncMemory, awaitedSince: Instant | null): void {
+  updateSyncMemory(memory, awaitedSince === null ? { awaitedSince, crashedLeader: null } : { awaitedSince })
 }
 
 /** Records the primary that this member replaces, if that one did not shut down cleanly. */
-export function noteCrashedLeader(memory: SyncMemory, crashedLeader: string | null): void {
-  noteSync(memory, { crashedLeader })
+export function setCrashedLeader(memory: SyncMemory, crashedLeader: string | null): void {
+  updateSyncMemory(memory, { crashedLeader })
 }

@@ -4,12 +4,12 @@
  */
 
 import { pollUntil } from '../../ports/clock.ts'
-import { insideCycleMs } from '../waiting.ts'
-import { isStored, trustedKey, writeSync } from './key.ts'
+import { cappedCycleWaitMs } from '../waiting.ts'
+import { isSyncKeyStored, trustedKey, writeSync } from './key.ts'
 import { assignNames, POLL_MS } from './names.ts'
 import { observeSync } from './observe.ts'
 import { type Key, nextStep, type Policy, type Setting } from './plan.ts'
-import { noteSync } from './readiness.ts'
+import { updateSyncMemory } from './readiness.ts'
 import type { SyncScope } from './scope.ts'
 
 /** How long to wait for a newly listed standby. It usually catches up within a moment, and it cannot be elected until the key says so. */
@@ -31,8 +31,8 @@ export async function reconcile(c: SyncScope, policy: Policy, goal: Setting): Pr
       const { leader } = c.view.sync
       const isKeyExpected = leader !== null || Boolean(c.memory.sync.key?.voters.size)
       const key = trustedKey(c)
-      noteSync(c.memory, { key })
-      const isKeyStored = isStored(c, key)
+      updateSyncMemory(c.memory, { key })
+      const isKeyStored = isSyncKeyStored(c, key)
       const step = nextStep({ ...policy, ...observed, goal, key, isKeyStored })
       if (step.kind === 'revoke')
         c.log.warning(
@@ -54,7 +54,7 @@ export async function reconcile(c: SyncScope, policy: Policy, goal: Setting): Pr
     }
     return true
   }
-  const polling = { everyMs: POLL_MS, limitMs: insideCycleMs(c, CATCH_UP_MS), signal: c.signal }
+  const polling = { everyMs: POLL_MS, limitMs: cappedCycleWaitMs(c, CATCH_UP_MS), signal: c.signal }
   if (await pollUntil(c.clock, polling, runSteps)) return false
   c.log.info(`The sync key waits for proof that (${goal.names.print()}) have all acknowledged commits`)
   return hasChangedSetting

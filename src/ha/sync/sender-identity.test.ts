@@ -6,7 +6,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import type { WalSender } from '../../ports/postgres-sql.ts'
-import { judgeName, type NameFacts, type NameUse } from './sender-identity.ts'
+import { judgeSenderIdentity, type NameFacts, type SenderNameState } from './sender-identity.ts'
 
 const sender = (pid: number, slotName: string | null, clientAddr = 'nat', at = 100) =>
   ({ pid, slotName, clientAddr, state: 'streaming', flushLsn: at, writeLsn: at }) as WalSender
@@ -20,10 +20,10 @@ const member = (more: JsonObject = {}) => ({
 
 /** Runs one cycle for each argument, 10 s apart, and returns each cycle's verdict on whether the WAL senders named `b` belong to the member `b`. */
 function verdicts(usesSlots: boolean, ...cycles: Partial<NameFacts>[]) {
-  let use: NameUse | undefined
+  let use: SenderNameState | undefined
   return cycles.map((cycle, i) => {
     const usual = { name: 'b', member: member(), cascades: false, senders: [], walEnd: lsn(100), patienceMs: 20_000 }
-    use = judgeName(use, { ...usual, usesSlots, isNewPrimary: false, now: (i * 10_000) as Instant, ...cycle })
+    use = judgeSenderIdentity(use, { ...usual, usesSlots, isNewPrimary: false, now: (i * 10_000) as Instant, ...cycle })
     return use.verdict
   })
 }

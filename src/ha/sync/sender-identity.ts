@@ -18,7 +18,7 @@ import type { WalSender } from '../../ports/postgres-sql.ts'
 export type SenderVerdict = 'proven' | 'pending' | 'unproven' | 'duplicate'
 
 /** What is known of the WAL senders that use one member's name. */
-export interface NameUse {
+export interface SenderNameState {
   /** `null`: no WAL sender uses the name now. */
   readonly verdict: SenderVerdict | null
   readonly senders: readonly SeenSender[]
@@ -72,7 +72,7 @@ export function holdsSlotOf(name: string, sender: WalSender): boolean {
 }
 
 /** A sender that is not the member may be confirming commits under this name, so the member must not count as synchronous. */
-export function isRefuted(use: NameUse | undefined): boolean {
+export function mayHaveForeignSender(use: SenderNameState | undefined): boolean {
   return use?.verdict === 'duplicate' || use?.verdict === 'unproven'
 }
 
@@ -80,12 +80,12 @@ export function isRefuted(use: NameUse | undefined): boolean {
  * Judges whether the WAL senders that use a member's name are that member.
  * @param before the result of the previous cycle
  */
-export function judgeName(before: NameUse | undefined, facts: NameFacts): NameUse {
+export function judgeSenderIdentity(before: SenderNameState | undefined, facts: NameFacts): SenderNameState {
   const senders = facts.senders.map((sender) => seenSender(sender, before, facts))
   const [only, another] = facts.senders.filter((_, i) => !senders[i]?.isStale)
   const proof = before?.proof ?? null
   if (!only) return { verdict: null, senders, proof, trial: null }
-  const mayStayPending = facts.member !== null && !isRefuted(before)
+  const mayStayPending = facts.member !== null && !mayHaveForeignSender(before)
   if (another) {
     const isPending = mayStayPending && mayHaveReconnected(senders, proof, facts)
     return { verdict: isPending ? 'pending' : 'duplicate', senders, proof, trial: null }
@@ -110,7 +110,11 @@ export function judgeName(before: NameUse | undefined, facts: NameFacts): NameUs
  * Whether two senders may be the old and the new connection of one standby. That is possible only without slots, because a slot serves one
  * connection at a time. The old connection must not have replied since the new one appeared.
  */
-function mayHaveReconnected(senders: readonly SeenSender[], proof: NameUse['proof'], facts: NameFacts): boolean {
+function mayHaveReconnected(
+  senders: readonly SeenSender[],
+  proof: SenderNameState['proof'],
+  facts: NameFacts,
+): boolean {
   const old = senders.find(({ pid }) => pid === proof?.pid)
   const [next, third] = senders.filter((one) => one !== old && !one.isStale)
   if (facts.usesSlots || !old || !next || third) return false
@@ -123,7 +127,7 @@ function hasReceivedBeyond({ member, cascades }: NameFacts, position: Lsn): bool
   return member.data.role === 'replica' && (member.data.xlogLocation ?? 0) > position
 }
 
-function seenSender(sender: WalSender, before: NameUse | undefined, { senders, now }: NameFacts): SeenSender {
+function seenSender(sender: WalSender, before: SenderNameState | undefined, { senders, now }: NameFacts): SeenSender {
   const { pid, clientAddr: address, flushLsn } = sender
   const reply = `${sender.repliedAt} ${sender.writeLsn} ${flushLsn}`
   const earlier = before?.senders.find((one) => one.pid === pid)
@@ -134,8 +138,8 @@ function seenSender(sender: WalSender, before: NameUse | undefined, { senders, n
 }
 
 /** The text of the problem `foreign_sender` that the leader reports; `null`: no WAL sender with this name is suspected of being foreign. */
-export function foreignSenderText(name: string, use: NameUse): string | null {
-  if (!isRefuted(use)) return null
+export function foreignSenderText(name: string, use: SenderNameState): string | null {
+  if (!mayHaveForeignSender(use)) return null
   const live = use.senders.filter(({ isStale }) => !isStale)
   const from = [...new Set(live.map(({ address }) => address ?? 'a local socket'))].sort().join(' and ')
   const found =

@@ -4,10 +4,10 @@
  * the samples.
  */
 import { elapsedMs, later } from '../../cluster/time.ts'
-import { observation } from '../local-server.ts'
-import { type Cycle, saw } from '../world.ts'
+import { observeServer } from '../local-server.ts'
+import { type Cycle, journalSeen } from '../world.ts'
 import { standbySamples } from './observe.ts'
-import { noteSync } from './readiness.ts'
+import { updateSyncMemory } from './readiness.ts'
 import type { SyncScope } from './scope.ts'
 import { conditionOf, isStalled, judgeStandbys, type ReplicationProgress } from './standby-progress.ts'
 
@@ -20,7 +20,7 @@ const RESAMPLE_MS = 800
 /** Samples the standbys' positions once per cycle. The choice of synchronous standbys reads the verdict from memory. */
 export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm' | 'fastFailover'>): Promise<void> {
   const { memory, settings, clock } = c
-  const observed = await observation(c)
+  const observed = await observeServer(c)
   if (!observed || observed.inRecovery) return
   const before = memory.sync.progress
   const standbys = standbySamples(c, observed)
@@ -34,7 +34,7 @@ export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm' | 'fastFa
     replaceAfterMs: settings.retryTimeoutMs,
     removeAfterMs: settings.ttlMs,
   })
-  noteSync(memory, { progress })
+  updateSyncMemory(memory, { progress })
   reportChanges(c, before, progress)
   // A standby is suspect if `synchronous_standby_names` lists it, and it has confirmed nothing for more than one
   // sample.
@@ -70,10 +70,10 @@ function reportChanges(
       const lagBytes = progress.primaryLsn - lsn
       const seconds = Math.round(stalledMs / 1000)
       c.log.warning(`Synchronous standby ${member} has confirmed no WAL for ${seconds} s (${lagBytes} bytes behind)`)
-      saw(c, 'synchronous standby stalled', { member, stalledMs, lagBytes })
+      journalSeen(c, 'synchronous standby stalled', { member, stalledMs, lagBytes })
     } else {
       c.log.info(`Standby ${member} has caught up after a stall`)
-      saw(c, 'standby caught up', { member })
+      journalSeen(c, 'standby caught up', { member })
     }
   }
 }

@@ -9,7 +9,7 @@ import type { WalSender } from '../../ports/postgres-sql.ts'
 import { Scene } from '../testing/scene.ts'
 import { freshCycle, newCycle } from '../view-loading.ts'
 import { nameCaughtUpStandbys } from './handover.ts'
-import { noteAwaited } from './readiness.ts'
+import { setAwaitingStandbysSince } from './readiness.ts'
 import { prepareSyncForPromotion } from './step.ts'
 
 /**
@@ -282,7 +282,7 @@ test('without strict mode a new primary keeps standbys that have not connected i
     const s = new Synchronous({ synchronous_mode: mode }).key('a', 'b', quorum)
     Object.assign(s, { live: names, streaming: {} })
     Object.assign(s.ha.postgres, { stateSince: s.nowMs })
-    noteAwaited(s.ha.memory, s.ha.clock.now())
+    setAwaitingStandbysSince(s.ha.memory, s.ha.clock.now())
     await s.step()
     assert.equal(s.live, names)
     s.nowMs += 10_000
@@ -371,7 +371,7 @@ async function callsBeforePromotion(s: Synchronous, hasGivenUp = false): Promise
   s.calls.length = 0
   const { view } = s.ha.memory.store
   assert.ok(view)
-  noteAwaited(s.ha.memory, hasGivenUp ? null : s.ha.clock.now())
+  setAwaitingStandbysSince(s.ha.memory, hasGivenUp ? null : s.ha.clock.now())
   assert.equal(await prepareSyncForPromotion(newCycle(s.ha, view, NEVER)), 'ready')
   return s.calls
 }

@@ -8,19 +8,19 @@ import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import { NameSet } from '../../cluster/name-set.ts'
 import { minimumSync, syncMode } from '../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
-import { waitOf } from '../admission/catch-up.ts'
-import { keepsStandbys } from '../admission/rule.ts'
+import { catchUpWaitOf } from '../admission/catch-up.ts'
+import { keepsSyncStandbys } from '../admission/rule.ts'
 import { isQuorumMode } from '../leadership/facts/sync-mode.ts'
-import { observation } from '../local-server.ts'
+import { observeServer } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
 import { excludeForeignSenders } from './foreign-senders.ts'
-import { deleteSync, isStored, type KeyWriter, trustedKey, writeSync } from './key.ts'
-import { awaitEnforcement, isEnforcing, requestNames, resetNames } from './names.ts'
+import { deleteSync, isSyncKeyStored, type KeyWriter, trustedKey, writeSync } from './key.ts'
+import { awaitEnforcement, requestNames, resetNames, willCommitsWait } from './names.ts'
 import { observeSync } from './observe.ts'
 import { revokeAfterOverride } from './override.ts'
 import { needsProofToPromote } from './placeholder.ts'
 import { NO_STANDBYS, type Policy, planPromotion } from './plan.ts'
-import { noteAwaited, noteCatchUp, noteSync } from './readiness.ts'
+import { setAwaitingStandbysSince, setStandbyCatchUp, updateSyncMemory } from './readiness.ts'
 import { CATCH_UP_MS, reconcile } from './reconcile.ts'
 import type { SyncScope } from './scope.ts'
 import { watchStandbys } from './stalled-standbys.ts'
@@ -47,11 +47,12 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
   const wantsNoStandby = seen.goal.count === 0
   const waitedMs = awaitedMs(c)
   // A new primary makes commits wait for standbys that have not connected yet. That ends when it has a standby, or after `retry_timeout`.
-  if (!seen.inRecovery && (!wantsNoStandby || waitedMs >= c.settings.retryTimeoutMs)) noteAwaited(c.memory, null)
+  if (!seen.inRecovery && (!wantsNoStandby || waitedMs >= c.settings.retryTimeoutMs))
+    setAwaitingStandbysSince(c.memory, null)
   const policy = policyOf(c)
   const hasReloadTimedOut = c.clock.now() >= (reloadDeadline(c, seen.text) ?? Number.POSITIVE_INFINITY)
   const isCatchingUp = await reconcile(c, policy, hasReloadTimedOut ? NO_STANDBYS : seen.goal)
-  const after = hasPlaceholder && !hasReloadTimedOut ? await observation(c) : null
+  const after = hasPlaceholder && !hasReloadTimedOut ? await observeServer(c) : null
   const givesUpAt = after && reloadDeadline(c, after.synchronousStandbyNames)
   if (givesUpAt !== null) c.alarm.set(givesUpAt)
   await reportDelayedCommits(c, policy.isStrict && wantsNoStandby)
@@ -71,7 +72,7 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
 function reloadDeadline({ memory, settings, clock, view }: SyncScope, liveNames: string): Instant | null {
   const isIgnored = liveNames === STRICT_PLACEHOLDER && (memory.sync.requested ?? liveNames) !== liveNames
   const ignoredSince = isIgnored ? (memory.sync.ignoredSince ?? clock.now()) : null
-  noteSync(memory, { ignoredSince })
+  updateSyncMemory(memory, { ignoredSince })
   if (ignoredSince === null || minimumSync(settings) > 0) return null
   return later(ignoredSince, view.sync.voters.length > 0 ? settings.retryTimeoutMs : 0)
 }
@@ -85,7 +86,7 @@ function policyOf(c: SyncScope): Policy {
   return {
     isQuorum: isQuorumMode(c),
     isStrict: minimumSync(c.settings) > 0,
-    awaitsStandbys: awaitedSince !== null && keepsStandbys(c, crashedLeader),
+    awaitsStandbys: awaitedSince !== null && keepsSyncStandbys(c, crashedLeader),
   }
 }
 
@@ -98,9 +99,9 @@ function awaitedMs({ memory, postgres, clock }: SyncScope): number {
 /** Warns once that strict mode blocks commits. Outside tools match the warning, so its wording must stay. */
 async function reportDelayedCommits(c: SyncScope, areDelayed: boolean): Promise<void> {
   const isFirstTime = areDelayed && !c.memory.sync.strictWarned
-  noteSync(c.memory, { strictWarned: areDelayed })
+  updateSyncMemory(c.memory, { strictWarned: areDelayed })
   if (!isFirstTime) return
-  const text = (await observation(c))?.synchronousStandbyNames
+  const text = (await observeServer(c))?.synchronousStandbyNames
   const kept = text && !text.includes(STRICT_PLACEHOLDER) ? `synchronous_standby_names stays "${text}". ` : ''
   c.log.warning(
     `No active replication connections from Patroni members and synchronous_mode_strict is requested. ${kept}Commits will be delayed.`,
@@ -130,21 +131,21 @@ export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation
   const before = isSyncLeader(sync, c.name) ? { ...sync, voters: trusted.voters.names(), quorum: trusted.quorum } : sync
   const { key, setting } = planPromotion(policy, before, c.name)
   // This is the leader's wait for its standbys (admission/catch-up.ts). The wait for the checkpointer below counts from its start.
-  const wait = waitOf(c)
+  const wait = catchUpWaitOf(c)
   // Without strict mode a promotion waits at most `primary_start_timeout` for the checkpointer. Its commits then have one copy until the checkpointer
   // has read `synchronous_standby_names`.
   const isPatient = isStrict || elapsedMs(wait.since, c.clock.now()) < c.settings.primaryStartTimeoutMs
-  const isProofRequired = isPatient && needsProofToPromote(c, await observation(c))
-  const isWritten = isQuorum && isStored(c, trusted) && isStored(c, key)
+  const isProofRequired = isPatient && needsProofToPromote(c, await observeServer(c))
+  const isWritten = isQuorum && isSyncKeyStored(c, trusted) && isSyncKeyStored(c, key)
   if (!isWritten && (await writeSync(c, c.name, key.voters, key.quorum)) !== 'done') return 'refused'
   const isTorn = setting.count > 0 && (await mayEndInTornRecord(c))
-  const isNotEnforcedYet = setting.count > 0 && !isEnforcing(c, await observation(c))
+  const isNotEnforcedYet = setting.count > 0 && !willCommitsWait(c, await observeServer(c))
   c.configuration.expectStandbys(setting.count > 0)
   // If the WAL may end in an incomplete record, the placeholder makes every commit wait until the fork of the new timeline is known.
   await requestNames(c, isTorn ? { names: new NameSet(), count: 1 } : setting)
   if (!isNotEnforcedYet || (await awaitEnforcement(c, isProofRequired))) return 'ready'
   if (isProofRequired) {
-    noteCatchUp(c.memory, wait)
+    setStandbyCatchUp(c.memory, wait)
     return 'not enforced'
   }
   c.log.warning(
@@ -157,7 +158,7 @@ export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation
  * Deletes the `sync` key in a standby cluster. Its leader follows the remote primary, so the key no longer says which members have all commits. If
  * the key stayed, only the members that it names could be promoted later.
  */
-export async function forgetPromises(c: KeyWriter & Pick<Cycle, 'log'>): Promise<void> {
+export async function deleteStandbySyncKey(c: KeyWriter & Pick<Cycle, 'log'>): Promise<void> {
   if (c.view.sync.leader === null || (await deleteSync(c)) !== 'done') return
   c.log.info('Deleted the sync key of the time before this was a standby cluster')
 }

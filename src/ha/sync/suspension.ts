@@ -1,6 +1,6 @@
 import { isSyncLeader } from '../../cluster/keys/sync-state.ts'
 import { isLeader } from '../lease/lease.ts'
-import { type Cycle, inStore } from '../world.ts'
+import { type Cycle, withDcsBudget } from '../world.ts'
 
 const SUSPENDED =
   'commits have only one copy: a restore, an upgrade or a recovery has suspended synchronous_mode_strict until a standby streams. Replace lost hosts with matriarchctl member replace'
@@ -19,6 +19,6 @@ export async function resumeStrictMode(
   problems.report('strict_mode_suspended', isSuspended ? SUSPENDED : null)
   if (!isSuspended || !config?.valid || !isSyncLeader(sync, name) || sync.voters.length === 0) return
   const { strict_mode_suspended: _suspended, ...resumed } = config.document
-  const written = await inStore(c, (budget) => dcs.writeConfig(resumed, config.version, budget))
+  const written = await withDcsBudget(c, (budget) => dcs.writeConfig(resumed, config.version, budget))
   if (written.kind === 'done') log.info(`synchronous_mode_strict is in force again, with ${sync.voters.join(', ')}`)
 }

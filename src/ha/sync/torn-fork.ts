@@ -9,8 +9,8 @@
 
 import { LEAST_SEGMENT_BYTES } from '../../cluster/wal/wal-segment.ts'
 import { withBudget } from '../../ports/clock.ts'
-import { observation } from '../local-server.ts'
-import { insideCycleMs } from '../waiting.ts'
+import { observeServer } from '../local-server.ts'
+import { cappedCycleWaitMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import type { SyncScope } from './scope.ts'
 
@@ -21,7 +21,7 @@ const MEASURE_MS = 500
  * delays the first commits by one cycle.
  */
 export async function mayEndInTornRecord(c: SyncScope & Pick<Cycle, 'recovery'>): Promise<boolean> {
-  const seen = await observation(c)
+  const seen = await observeServer(c)
   // A clean shutdown of the old primary rules out a torn record only if this standby has all of its WAL. The standby may lack some, as when
   // `wal_sender_shutdown_timeout` has expired.
   const { shutdownLsn = Number.POSITIVE_INFINITY } = c.view.status
@@ -30,7 +30,7 @@ export async function mayEndInTornRecord(c: SyncScope & Pick<Cycle, 'recovery'>)
     Math.floor(position / (seen.archiver?.segmentBytes ?? LEAST_SEGMENT_BYTES))
   if (seen.receivedLsn > 0) return segmentOf(seen.receivedLsn) > segmentOf(seen.replayedLsn)
   // The standby has not streamed since its start, so the WAL on disk is read. `pagesEnd` is where its pages end, and `lsn` its last whole record.
-  const wal = await withBudget(c.clock, insideCycleMs(c, MEASURE_MS), c.signal, ({ signal }) =>
+  const wal = await withBudget(c.clock, cappedCycleWaitMs(c, MEASURE_MS), c.signal, ({ signal }) =>
     c.recovery.measureWal(seen.replayedLsn, signal),
   )
   return wal === null || segmentOf(wal.pagesEnd) > segmentOf(wal.lsn - 1)

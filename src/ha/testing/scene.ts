@@ -11,9 +11,9 @@ import type { ArchiverFacts } from '../../cluster/wal/archiving.ts'
 import { type Lsn, lsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import type { WalSearch } from '../../cluster/wal/missing-wal.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
-import { type WalDoubt, walEnd } from '../../cluster/wal/wal-end.ts'
+import { type IncompleteWalMarker, walEnd } from '../../cluster/wal/wal-end.ts'
 import type { Clock } from '../../ports/clock.ts'
-import { type Dcs, keysAsRead, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
+import { type Dcs, expectedKeyVersions, type Lease, type StoreOutcome } from '../../ports/dcs.ts'
 import type { Fence } from '../../ports/fence.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { PostgresPorts } from '../../ports/postgres.ts'
@@ -66,7 +66,7 @@ export interface ServerFacts {
   replaysAt: number | null
   /** What reading the server's `pg_wal` finds; `null`: the end of its WAL cannot be measured. */
   wal: { readonly damage: string | null } | null
-  doubt: WalDoubt | null
+  doubt: IncompleteWalMarker | null
 }
 
 /** What the DCS answers to reads and writes. */
@@ -355,7 +355,7 @@ export class Scene {
       load: async () => this.#outcome(this.answers.load, viewFromKeys(this.#stored())),
       acquire: async (_budget, basis = {}) => {
         const stored = this.#stored()
-        const isAsRead = keysAsRead(basis).every(([key, seen]) => (stored.get(key)?.version ?? null) === seen)
+        const isAsRead = expectedKeyVersions(basis).every(([key, seen]) => (stored.get(key)?.version ?? null) === seen)
         return lock('acquire', this.keys.has('leader') || !isAsRead ? 'refused' : this.answers.acquire)
       },
       renew: async () => lock('renew', this.answers.renew),
@@ -494,10 +494,10 @@ export class Scene {
           return server.state
         },
         stateSince: 0 as Instant,
-        becomes: (role) => {
+        setRole: (role) => {
           server.role = role
         },
-        settle: (ended) => {
+        syncStateWithProcess: (ended) => {
           server.state = server.alive ? 'running' : ended
         },
         isAlive: () => server.alive,
@@ -542,7 +542,7 @@ export class Scene {
         },
         observe: look,
         forgetObservation: () => {},
-        look,
+        observeNow: look,
         identifyTimeline: async () => timeline(server.timeline),
         checkpoint: async () => act('checkpoint', 'done'),
         openTransactions: async () => this.openTransactions,
@@ -566,7 +566,7 @@ export class Scene {
         fire: (name, role) => act(`${name} ${role}`, undefined),
       },
       dataDirectory: {
-        look: async () => server.directory,
+        inspect: async () => server.directory,
         controlData: async () => scene.#control(),
         systemIdentifier: async () => server.systemIdentifier,
         forgetSystemIdentifier: () => {},
@@ -585,7 +585,7 @@ export class Scene {
         abandon: async () => act('abandon bootstrap', undefined),
       },
       copies: {
-        areMadeWithoutSource: () => false,
+        needNoSource: () => false,
         searchWal: async () => server.walSearch,
         make: async () => act('clone', true),
         obstacle: async () => server.copyObstacle,
@@ -610,8 +610,8 @@ export class Scene {
             timeline: timeline(server.timeline),
           },
         suspectFile: async () => null,
-        readDoubt: async () => server.doubt,
-        writeDoubt: async (doubt) => {
+        readIncompleteWalMarker: async () => server.doubt,
+        writeIncompleteWalMarker: async (doubt) => {
           server.doubt = doubt
         },
         shutdownCheckpointEnd: async (): Promise<Lsn> => lsn(server.lsn),
@@ -623,7 +623,7 @@ export class Scene {
         roleOf: async () => server.remoteRole,
         roleAfterPause: async () => server.remoteRole,
         rewind: async () => act('rewind', { kind: 'done' }),
-        recoverAlone: async () => act('single user recovery', 'done'),
+        recoverSingleUser: async () => act('single user recovery', 'done'),
         countUnarchived: async () => 0,
         archiveBacklog: async () => act('archive backlog', undefined),
         isArchiving: async () => false,
@@ -634,7 +634,7 @@ export class Scene {
         copyLogical: async () => true,
         scheduleReload: () => {},
         states: null,
-        records: (known) => known,
+        recordsToPublish: (known) => known,
       },
       configuration: {
         pendingRestart: {},

@@ -20,7 +20,8 @@ function chosenTool(variables: Variables, { prefix, facts }: ArchiveRequest): Ba
     return facts.hasWalG && !hasOptions ? 'wal-g' : 'pgbackrest'
   }
   const tool = parseBackupTool(text)
-  if (tool === null) variables.refuse(name, BACKUP_TOOLS.join(' or '))
-  if (tool === 'wal-g' && !facts.hasWalG) variables.refuse(name, 'pgbackrest, as this image was built without WAL-G')
+  if (tool === null) variables.reportInvalid(name, BACKUP_TOOLS.join(' or '))
+  if (tool === 'wal-g' && !facts.hasWalG)
+    variables.reportInvalid(name, 'pgbackrest, as this image was built without WAL-G')
   return tool ?? 'pgbackrest'
 }

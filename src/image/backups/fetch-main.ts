@@ -7,12 +7,12 @@ import { positionPoint, type RecoveryPoint } from '../../backup/core/recovery-po
 import { backupFor } from '../../backup/core/restorable.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
 import { parseBackupTool } from '../../cluster/settings/backup-plan.ts'
-import { roomObstacle } from '../../pg-tools/copy.ts'
+import { whyNotEnoughSpace } from '../../pg-tools/copy.ts'
 import { readArchived } from '../../pg-tools/read-archived.ts'
 import { strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
-import { fillAtOnce } from './fill-at-once.ts'
-import { backupAlong, whyAmbiguous } from './forks.ts'
-import { beginCopy } from './new-copy.ts'
+import { fillAtomically } from './fill-at-once.ts'
+import { backupOnTargetTimeline, whyTimelineIsAmbiguous } from './forks.ts'
+import { markRestoredAsClone } from './new-copy.ts'
 
 const TEXT = { type: 'string', default: '' } as const
 
@@ -47,13 +47,13 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
   if (typeof histories === 'string') return `the timelines of the archive cannot be read: ${histories}`
   const backup =
     point && histories
-      ? backupAlong({ histories, backups: named, live: null }, point, values.timeline)
+      ? backupOnTargetTimeline({ histories, backups: named, live: null }, point, values.timeline)
       : name === ''
         ? backupFor(listing.repository, before === '' ? null : Date.parse(before), scope)
         : (named[0] ?? '')
   if (typeof backup === 'string') return backup
-  return fillAtOnce(into, async (folder) => {
-    const obstacle = await roomObstacle(backup, folder)
+  return fillAtomically(into, async (folder) => {
+    const obstacle = await whyNotEnoughSpace(backup, folder)
     if (obstacle !== null) return obstacle
     process.stderr.write(`matriarch image: restoring the backup ${backup.label} of ${scope}\n`)
     const outcome = await tool.fetch(backup, folder, signal)
@@ -61,12 +61,12 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
     // A clone gets the marker that keeps it from writing to another cluster's repository. In a standby cluster the agent writes that marker instead,
     // because this program also runs for members that join later, and they must not mark the cluster anew.
     if (values.clone !== '')
-      await beginCopy(folder, { source: tool, repository: listing.repository, backup }, cloneTool, signal)
+      await markRestoredAsClone(folder, { source: tool, repository: listing.repository, backup }, cloneTool, signal)
     if (before === '' || values.timeline !== '' || backup.timeline === null) return null
     // The timelines are checked after the restore, because pgBackRest reads its archive only if it has a data directory.
     const toolCommand = tool.name === 'pgbackrest' ? [...command, `--pg1-path=${folder}`] : command
     const restore = strictRestoreCommand(tool.name, toolCommand, scope)
-    return whyAmbiguous(backup.timeline, Date.parse(before), async (file) => {
+    return whyTimelineIsAmbiguous(backup.timeline, Date.parse(before), async (file) => {
       const fetched = await readArchived(restore, file, folder, signal)
       if (fetched.kind === 'failed') throw new Error(`${file} cannot be read: ${fetched.reason}`)
       return fetched.output || null

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { fillAtOnce } from './fill-at-once.ts'
+import { fillAtomically } from './fill-at-once.ts'
 
 test('fetching a backup leaves the data directory either complete or empty, and removes what an earlier attempt left behind', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'matriarch-fill-'))
@@ -11,7 +11,7 @@ test('fetching a backup leaves the data directory either complete or empty, and 
   const data = join(root, 'data')
   for (const failure of ['no room', null]) {
     await mkdir(`${data}.fetching/rest`, { recursive: true })
-    const told = await fillAtOnce(data, async (folder) => {
+    const told = await fillAtomically(data, async (folder) => {
       await writeFile(join(folder, 'PG_VERSION'), '17')
       assert.deepEqual(await readdir(data), [])
       return failure

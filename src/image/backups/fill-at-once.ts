@@ -6,7 +6,7 @@ import { resolve } from 'node:path'
  * the next agent would not touch and on which it would wait for ever. A link or a mount point cannot be replaced, so it is filled directly.
  * @returns why `fill` has failed, or `null` on success
  */
-export async function fillAtOnce(
+export async function fillAtomically(
   dataDir: string,
   fill: (folder: string) => Promise<string | null>,
 ): Promise<string | null> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { whyAmbiguous } from './forks.ts'
+import { whyTimelineIsAmbiguous } from './forks.ts'
 
 const FAILOVER = '9\t0/3000000\tno recovery target specified\n'
 
@@ -13,7 +13,7 @@ function judged(reason: string, first = 9): Promise<string | null> {
     ['0000000A.history', FAILOVER],
     ['0000000B.history', `${FAILOVER}\n10\t0/5000000\t${reason}\n\n`],
   ])
-  return whyAmbiguous(first, Date.parse('2026-12-17T12:00:00Z'), async (name) => files.get(name) ?? null)
+  return whyTimelineIsAmbiguous(first, Date.parse('2026-12-17T12:00:00Z'), async (name) => files.get(name) ?? null)
 }
 
 test('a clone to a time after the target of an earlier PITR is ambiguous, and the error asks for CLONE_TARGET_TIMELINE', async () => {

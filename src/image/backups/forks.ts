@@ -1,6 +1,11 @@
 // Chooses the backup and the timeline for a clone, if the source's archive has several histories because of a point-in-time recovery (PITR).
 
-import { backupForPoint, pointText, type RecoveryPoint, timelineLeftBefore } from '../../backup/core/recovery-point.ts'
+import {
+  backupForPoint,
+  pointText,
+  type RecoveryPoint,
+  timelineAbandonedBefore,
+} from '../../backup/core/recovery-point.ts'
 import type { Backup } from '../../backup/core/repository.ts'
 import { backupsLeadingTo, knownTimelines, type TimelineFacts } from '../../backup/core/timelines.ts'
 import { readPitr } from '../../cluster/wal/pitr-reason.ts'
@@ -15,7 +20,7 @@ const TIMELINES_MAX = 1000
  * @param read returns a file of the archive, or `null` if there is no such file
  * @returns why the user has to choose the timeline, or `null` if there is only one history until `atMs`
  */
-export async function whyAmbiguous(
+export async function whyTimelineIsAmbiguous(
   first: number,
   atMs: number,
   read: (name: string) => Promise<string | null>,
@@ -36,10 +41,10 @@ export async function whyAmbiguous(
  * @param given `CLONE_TARGET_TIMELINE`, which is empty if the user has not chosen
  * @returns the backup from which PostgreSQL can recover to `point`, or why there is none
  */
-export function backupAlong(facts: TimelineFacts, point: RecoveryPoint, given: string): Backup | string {
+export function backupOnTargetTimeline(facts: TimelineFacts, point: RecoveryPoint, given: string): Backup | string {
   const targetTimeline = given === 'current' ? null : (parseTimeline(Number(given)) ?? knownTimelines(facts)[0] ?? null)
   if (targetTimeline === null) return backupForPoint(facts.backups, point)
-  const abandonedTimeline = given === '' ? timelineLeftBefore(facts, targetTimeline, point) : null
+  const abandonedTimeline = given === '' ? timelineAbandonedBefore(facts, targetTimeline, point) : null
   return abandonedTimeline === null
     ? backupForPoint(backupsLeadingTo(facts, targetTimeline), point)
     : `${pointText(point)} may be in two histories. Set CLONE_TARGET_TIMELINE to ${abandonedTimeline} for the data that a recovery has left behind, or to latest for those after it`

@@ -5,15 +5,21 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { tryArchive } from '../../pg-tools/archive-trial.ts'
-import { markAsCopy, markNewCluster, markUpgraded, noteRefusal, readCopyMark } from '../../pg-tools/copy-mark.ts'
-import { guarded } from './guard.ts'
+import {
+  carryMarkToUpgradedData,
+  markAsCopy,
+  markNewCluster,
+  readCopyMark,
+  recordRepositoryRefusal,
+} from '../../pg-tools/copy-mark.ts'
+import { withArchiveGuard } from './guard.ts'
 
 test('the archive guard lets a copied database use the archive only if the repository lists it as a writer, and caches that permission per container and major version', async (t) => {
   const run = mkdtempSync(join(tmpdir(), 'guard-'))
   t.after(() => rmSync(run, { recursive: true }))
   const [data, listing] = [join(run, 'data'), join(run, 'listing')]
   const command = ['sh', '-c', `cat ${listing}`]
-  const archive = guarded(
+  const archive = withArchiveGuard(
     { tool: 'wal-g', command, files: [], folder: null, archiveCommand: 'echo pushed', restoreCommand: 'echo got' },
     'orders',
     { home: run, root: run, data, run },
@@ -49,10 +55,10 @@ test('the archive guard lets a copied database use the archive only if the repos
   writeFileSync(join(data, 'PG_VERSION'), '16\n')
   startContainer()
   assert.equal(results(), '1,1', 'so may another container')
-  await markUpgraded(data, run)
+  await carryMarkToUpgradedData(data, run)
   assert.deepEqual(await readCopyMark(run), { id, forkedAbove: 0 })
-  await noteRefusal(data, true)
-  await markUpgraded(data, run)
+  await recordRepositoryRefusal(data, true)
+  await carryMarkToUpgradedData(data, run)
   assert.ok((await readCopyMark(run))?.upgradedRefusedMs)
 })
 

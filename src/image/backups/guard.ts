@@ -10,7 +10,7 @@ const quoted = (word: string): string => `'${word.replaceAll("'", `'"'"'`)}'`
  * that copy as a writer (src/backup/core/writers.ts); PostgreSQL keeps the WAL meanwhile. Until then the copy does not restore from the archive
  * either, because another cluster may have archived different WAL there under the copy's timeline ID.
  */
-export function guarded(archive: Archive, scope: string, { data, run }: Places): Archive {
+export function withArchiveGuard(archive: Archive, scope: string, { data, run }: Places): Archive {
   const [path, admitted] = [`${run}/archive-guard`, `${run}/archive-admitted`]
   // Once the repository lists the copy as a writer, the script caches that answer together with the major version, because WAL-G has a separate
   // archive for each version. The script fails if the data directory is empty: the agent may have kept WAL outside that directory, and the script

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { Backup, Repository } from '../../backup/core/repository.ts'
 import { knownTimelines } from '../../backup/core/timelines.ts'
 import type { BackupTool } from '../../backup/tools/port.ts'
-import { MARK, MOST_PASSED_OVER, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import { MAX_SKIPPED_TIMELINES, PLACEHOLDER_HISTORY, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { writeFile } from '../../files/write.ts'
 import { markAsCopy } from '../../pg-tools/copy-mark.ts'
 
@@ -26,7 +26,7 @@ export const PASS_TIMELINES = `case %f in *.history) ;; *) if [ -d ${STAGING_FOL
  * and in its own, because it may later write to either.
  * @param own the repository that the clone is configured to write to
  */
-export async function beginCopy(
+export async function markRestoredAsClone(
   dataDir: string,
   { source, repository, backup }: { source: BackupTool; repository: Repository; backup: Backup },
   own: BackupTool | null,
@@ -36,10 +36,12 @@ export async function beginCopy(
   const ofSource = await timelinesOf(source, repository, signal)
   const read = await own?.list(signal)
   const ofOwn = own && read?.kind === 'read' ? await timelinesOf(own, read.repository, signal) : []
-  const highestSkipped = Math.min(Math.max(first, ...ofSource, ...ofOwn), first + MOST_PASSED_OVER)
+  const highestSkipped = Math.min(Math.max(first, ...ofSource, ...ofOwn), first + MAX_SKIPPED_TIMELINES)
   for (let id = first + 1; id <= highestSkipped; id++) {
     await mkdir(join(dataDir, STAGING_FOLDER), { recursive: true, mode: 0o700 })
-    await writeFile(join(dataDir, STAGING_FOLDER, `${timelineHex(timeline(id))}.history`), MARK, { mode: 0o600 })
+    await writeFile(join(dataDir, STAGING_FOLDER, `${timelineHex(timeline(id))}.history`), PLACEHOLDER_HISTORY, {
+      mode: 0o600,
+    })
   }
   await markAsCopy(dataDir, highestSkipped)
 }

@@ -18,7 +18,7 @@ export function pgBackRestArchive(variables: Variables, request: ArchiveRequest)
   const repository = readRepository(variables, request)
   if (repository === null) return null
   if (!isStanza(scope))
-    variables.refuse(`${prefix}SCOPE`, 'letters, digits, `.`, `_` and `-`, as pgBackRest wants it for backups')
+    variables.reportInvalid(`${prefix}SCOPE`, 'letters, digits, `.`, `_` and `-`, as pgBackRest wants it for backups')
   const options = {
     ...(kept ? { 'repo1-retention-full': String(kept) } : {}),
     'compress-type': 'zst',

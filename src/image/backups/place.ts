@@ -63,7 +63,7 @@ export function readBucket(variables: Variables, request: ArchiveRequest): Bucke
       if (text === null) continue
       const [, name, path = ''] = /^\w+:\/\/([\w.-]+)((?:\/.*[^/])?)\/*$/.exec(text) ?? []
       if (name) return { kind, name, path, isDerived: false }
-      variables.refuse(variable, `${kind}://BUCKET/PATH`)
+      variables.reportInvalid(variable, `${kind}://BUCKET/PATH`)
     }
     for (const variable of buckets) {
       const text = variables.matching(prefix + variable, /^[\w.-]+(\/[\w.-]+)*$/, 'the name of a bucket')
@@ -78,7 +78,7 @@ function derivedPath(variables: Variables, { prefix, scope }: ArchiveRequest): s
   const ofPod = variables.text('DCS_ENABLE_KUBERNETES_API') && variables.text('POD_NAMESPACE')
   const namespace = variables.text('NAMESPACE') ?? ofPod ?? 'default'
   const before =
-    variables.evenEmpty(`${prefix}WAL_BUCKET_SCOPE_PREFIX`) ?? (namespace === 'default' ? '' : `${namespace}-`)
+    variables.textEvenIfEmpty(`${prefix}WAL_BUCKET_SCOPE_PREFIX`) ?? (namespace === 'default' ? '' : `${namespace}-`)
   return `/spilo/${before}${scope}${variables.text(`${prefix}WAL_BUCKET_SCOPE_SUFFIX`) ?? ''}`
 }
 

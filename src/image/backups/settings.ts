@@ -7,7 +7,7 @@ import { parseSchedule, parseTakeOver, SCHEDULE_FORMS, TAKE_OVER_FORM } from '..
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Variables } from '../variables.ts'
 import { readArchive } from './archive.ts'
-import { guarded } from './guard.ts'
+import { withArchiveGuard } from './guard.ts'
 import type { Archive, Container } from './place.ts'
 
 export interface BackupSettings extends Archive {
@@ -21,7 +21,7 @@ export function backupSettings(variables: Variables, container: Container, scope
   const found = readArchive(variables, { ...container, prefix: '', scope, kept })
   const full = readSchedule(variables)
   const takeOver = variables.text('BACKUP_TAKE_OVER')
-  if (takeOver !== null && parseTakeOver(takeOver) === null) variables.refuse('BACKUP_TAKE_OVER', TAKE_OVER_FORM)
+  if (takeOver !== null && parseTakeOver(takeOver) === null) variables.reportInvalid('BACKUP_TAKE_OVER', TAKE_OVER_FORM)
   // Only one cluster may write to a repository. With this variable the operator names a former writer that it knows has ended, so that this cluster
   // takes the repository over sooner.
   const endedWriterFile = {
@@ -30,7 +30,7 @@ export function backupSettings(variables: Variables, container: Container, scope
   }
   if (found === null) return null
   // The guard keeps a clone or a standby cluster from archiving into the repository of its source.
-  const archive = guarded(found, scope, container.places)
+  const archive = withArchiveGuard(found, scope, container.places)
   const { tool, command } = archive
   // As in Spilo, at least two backups are kept, and the same number is also the retention in days.
   const retention = Math.max(2, kept)
@@ -60,7 +60,7 @@ const WEEKDAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'frida
 function readSchedule(variables: Variables): string {
   const text = variables.text('BACKUP_SCHEDULE') ?? '0 1 * * *'
   if (parseSchedule(text)) return cronAsWords(text.trim()) ?? text
-  variables.refuse('BACKUP_SCHEDULE', SCHEDULE_FORMS)
+  variables.reportInvalid('BACKUP_SCHEDULE', SCHEDULE_FORMS)
   return 'daily 01:00'
 }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { pollUntil } from '../../ports/clock.ts'
 import { systemClock } from '../../system/clock.ts'
-import { keepSchedules, runJob } from './runner.ts'
+import { runJob, runSchedules } from './runner.ts'
 import { type CronJob, parseCrontab } from './table.ts'
 
 const MINUTE = 60_000
@@ -58,7 +58,7 @@ async function started(lines: string[], stepsMs: readonly number[]): Promise<rea
   }
   const start = ({ command }: CronJob): void =>
     void runs.push(`${command} ${new Date(nowMs).toISOString().slice(11, 16)}`)
-  await keepSchedules(tableOf(...lines).jobs, { wallMs: () => nowMs, sleep }, start, end.signal)
+  await runSchedules(tableOf(...lines).jobs, { wallMs: () => nowMs, sleep }, start, end.signal)
   return runs
 }
 

@@ -11,7 +11,7 @@ const MINUTE_MS = 60_000
 const SET_BACK_MS = 3 * 3_600_000
 
 /** Starts each job when it is due, until the signal aborts. If the clock jumps over several of its times, the job runs once. */
-export async function keepSchedules(
+export async function runSchedules(
   jobs: readonly CronJob[],
   clock: Pick<Clock, 'wallMs' | 'sleep'>,
   start: (job: CronJob) => void,

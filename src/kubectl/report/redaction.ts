@@ -38,9 +38,9 @@ const DROPPED = ['kubectl.kubernetes.io/last-applied-configuration', 'managedFie
  * appears.
  */
 export class KubernetesRedaction extends Redaction {
-  override learn(object: JsonObject): void {
-    for (const key of ['name', 'namespace']) this.known.addOpen(textAt(object, 'metadata', key))
-    super.learn(object)
+  override collectSecrets(object: JsonObject): void {
+    for (const key of ['name', 'namespace']) this.known.addPublicName(textAt(object, 'metadata', key))
+    super.collectSecrets(object)
   }
 
   /** Remembers the values of a ConfigMap from which pods take variables, so that they can be masked in the rest of the report. */

@@ -253,7 +253,7 @@ test("the operator's and the agents' own annotations cause no parameter name or 
     'matriarch/managed-configuration': '[["postgresql","parameters","max_connections"]]',
   }
   const redaction = new KubernetesRedaction()
-  redaction.learn(named('shop-config', {}, { annotations }))
+  redaction.collectSecrets(named('shop-config', {}, { annotations }))
   const line = '2026-01-02T03:04:05.678000+00:00 max_connections has changed'
   assert.equal(redaction.text(line), line)
 })
@@ -261,7 +261,7 @@ test("the operator's and the agents' own annotations cause no parameter name or 
 test("the host, port and database in a user's Secret stay readable in the logs, and its URI does not", () => {
   const redaction = new KubernetesRedaction()
   const place = { host: 'shop.a.svc', port: '5432', database: 'orders' }
-  redaction.learn(secret('app', { ...place, uri: 'postgresql://app:LEAK@shop.a.svc:5432/orders' }))
+  redaction.collectSecrets(secret('app', { ...place, uri: 'postgresql://app:LEAK@shop.a.svc:5432/orders' }))
   assert.equal(redaction.text('shop.a.svc:5432 has orders'), 'shop.a.svc:5432 has orders')
   assert.doesNotMatch(redaction.text('postgresql://app:LEAK@shop.a.svc:5432/orders'), /LEAK/)
 })

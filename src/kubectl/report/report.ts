@@ -19,7 +19,7 @@ export async function report({ kubectl, name, nowMs, say }: Reporting, request: 
   const { objects, texts, variables, gaps } = await new Collector(kubectl, name, request).collect()
   const redaction = new KubernetesRedaction()
   for (const map of variables) redaction.learnVariables(map)
-  for (const object of [...objects.values()].flat()) redaction.learn(object)
+  for (const object of [...objects.values()].flat()) redaction.collectSecrets(object)
   const files: (readonly [string, string])[] = [
     ...[...objects]
       .filter(([, some]) => some.length > 0)

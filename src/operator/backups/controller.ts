@@ -11,7 +11,7 @@ import { API_VERSION } from '../core/manifest/manifest.ts'
 import type { Settings } from '../core/settings.ts'
 import { readObject } from '../origin/variables.ts'
 import { type Lane, WorkQueue } from '../work-queue.ts'
-import { lookAtBackups } from './reconciler.ts'
+import { reconcileBackups } from './reconciler.ts'
 
 interface Deps {
   readonly api: KubernetesApi
@@ -59,7 +59,7 @@ export class BackupController {
   }
 
   /** Handles a watch event of a `postgresql` object. The cluster is queued only if a part of its status that matters for backups has changed. */
-  noticeCluster(object: JsonObject, isGone: boolean): void {
+  onClusterEvent(object: JsonObject, isGone: boolean): void {
     const cluster = referenceOf(object)
     const { currentPrimary, observedGeneration, PostgresClusterStatus } = mapAt(object, 'status')
     // These conditions are the first part of the status to change when an agent begins or stops reporting a backup problem.
@@ -75,7 +75,7 @@ export class BackupController {
   }
 
   /** Handles a watch event of a Backup or a ScheduledBackup. An object without a status is new, so it is queued as urgent. */
-  notice(object: JsonObject, isGone: boolean): void {
+  onBackupEvent(object: JsonObject, isGone: boolean): void {
     const cluster = {
       namespace: textAt(object, 'metadata', 'namespace'),
       name: textAt(object, 'spec', 'cluster', 'name'),
@@ -116,7 +116,7 @@ export class BackupController {
     const objects = [...(this.#objects.get(keyOf(named))?.values() ?? [])]
     const backups = oldestFirst(objects.filter(({ kind }) => kind === BACKUP.kind))
     const schedules = objects.filter(({ kind }) => kind === SCHEDULED_BACKUP.kind)
-    return lookAtBackups(scope, { cluster, backups, schedules }, settings, clock.wallMs())
+    return reconcileBackups(scope, { cluster, backups, schedules }, settings, clock.wallMs())
   }
 }
 

@@ -5,13 +5,13 @@
 import { type MatriarchClient, RefusedError } from '../../client/client.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { parseReport, type ReportOutcome } from '../core/backups/report.ts'
-import { isObserved, mapAt, textAt, valueAt } from '../core/fields.ts'
+import { isGenerationObserved, mapAt, textAt, valueAt } from '../core/fields.ts'
 import { agentsSecret } from '../core/names.ts'
 import { hasRestTls } from '../core/objects/connections.ts'
 import { hasAddress } from '../core/origin/place.ts'
 import type { Settings } from '../core/settings.ts'
 import { agentAt, restTrust } from '../observation.ts'
-import { readData, readObject, readPlace, type Scope } from '../origin/variables.ts'
+import { readData, readObject, readRepositoryVariables, type Scope } from '../origin/variables.ts'
 
 export interface Leader {
   readonly pod: JsonObject
@@ -57,7 +57,8 @@ export async function askForReport(scope: Scope, cluster: JsonObject, leader: Le
     { apiVersion: 'apps/v1', kind: 'StatefulSet' },
     textAt(cluster, 'metadata', 'name'),
   )
-  return isObserved(cluster) && !hasAddress(await readPlace(scope, mapAt(statefulSet, 'spec', 'template')))
+  return isGenerationObserved(cluster) &&
+    !hasAddress(await readRepositoryVariables(scope, mapAt(statefulSet, 'spec', 'template')))
     ? { kind: 'refused', reason: NO_REPOSITORY }
     : { kind: 'unknown', reason: 'the leader makes no backups yet' }
 }

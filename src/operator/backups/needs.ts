@@ -1,10 +1,10 @@
 import { errorText } from '../../cluster/text/error-text.ts'
-import { whyUnusable } from '../core/backups/section.ts'
+import { whySecretValueIsUnusable } from '../core/backups/section.ts'
 import { textAt } from '../core/fields.ts'
 import type { SecretKey } from '../core/manifest/manifest.ts'
 import { environmentSources } from '../core/objects/stateful-set.ts'
-import { namesPlace } from '../core/origin/place.ts'
-import { readObject, readPlace, type Scope } from '../origin/variables.ts'
+import { isRepositoryAddressVariable } from '../core/origin/place.ts'
+import { readObject, readRepositoryVariables, type Scope } from '../origin/variables.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 
 /**
@@ -12,7 +12,7 @@ import type { ReconcileScope } from '../parts/reconcile-scope.ts'
  * then the old pod is gone.
  * @returns why the pods cannot get this `spec.backup`, or `null` if they can
  */
-export async function whyNoBackupSection({
+export async function whyBackupSpecUnusable({
   api,
   budget,
   manifest,
@@ -25,8 +25,10 @@ export async function whyNoBackupSection({
   const problems = await Promise.all([
     ...backup.secrets.map((one) => secretProblem(scope, one)),
     backup.claim === null ? null : claimProblem(scope, backup.claim),
-    readPlace(scope, sources).then((repositoryVariables) => {
-      const name = Object.keys(repositoryVariables).find((one) => namesPlace(one) && repositoryVariables[one] !== '')
+    readRepositoryVariables(scope, sources).then((repositoryVariables) => {
+      const name = Object.keys(repositoryVariables).find(
+        (one) => isRepositoryAddressVariable(one) && repositoryVariables[one] !== '',
+      )
       return name === undefined
         ? null
         : `spec.envFrom, pod_environment_configmap or pod_environment_secret has ${name} beside spec.backup: configure backups in one of the two ways`
@@ -38,7 +40,7 @@ export async function whyNoBackupSection({
 async function secretProblem(scope: Scope, wanted: SecretKey): Promise<string | null> {
   const secret = await readObject(scope, { apiVersion: 'v1', kind: 'Secret' }, wanted.name)
   if (!secret) return `${wanted.field}: the Secret ${wanted.name} is missing in the namespace ${scope.namespace}`
-  return whyUnusable(wanted, Buffer.from(textAt(secret, 'data', wanted.key), 'base64').toString())
+  return whySecretValueIsUnusable(wanted, Buffer.from(textAt(secret, 'data', wanted.key), 'base64').toString())
 }
 
 async function claimProblem(scope: Scope, name: string): Promise<string | null> {

@@ -5,13 +5,13 @@ import { createHash } from 'node:crypto'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { type ApiOutcome, referenceOf } from '../api.ts'
 import { BACKUP, placeSecretOf } from '../core/backups/kinds.ts'
-import { hasExpired, isOpen, nextBackupStep, phaseOf } from '../core/backups/progress.ts'
+import { hasExpired, isBackupUnfinished, nextBackupStep, phaseOf } from '../core/backups/progress.ts'
 import { backupSummary, type Report, type ReportOutcome } from '../core/backups/report.ts'
 import { judgeSchedule } from '../core/backups/schedule.ts'
 import { textAt, valueAt } from '../core/fields.ts'
 import { addressOf, type Variables } from '../core/origin/place.ts'
 import type { Settings } from '../core/settings.ts'
-import { readObject, readPlace, type Scope, writeSecret } from '../origin/variables.ts'
+import { readObject, readRepositoryVariables, type Scope, writeSecret } from '../origin/variables.ts'
 import { askForReport, findLeader, type Leader } from './leader.ts'
 
 /** A cluster with the Backups and ScheduledBackups that refer to it. */
@@ -49,7 +49,7 @@ const REPORT_EVERY_MS = 300_000
  * @returns the milliseconds until the next reconcile, or `null` to wait for a change
  * @throws when the API server or the leader stops answering half way
  */
-export async function lookAtBackups(
+export async function reconcileBackups(
   scope: Scope,
   objects: ClusterBackups,
   settings: Settings,
@@ -71,7 +71,7 @@ export async function lookAtBackups(
     : { kind: 'unknown', reason: NO_CLUSTER }
   if (cluster) await writeStatus(scope, cluster, { backup: backupSummary(report) })
   if (backups.length > 0) await advanceOneBackup(scope, backups, { leader, report }, nowMs)
-  if (backups.some(isOpen)) waitsMs.push(leader ? RUNNING_POLL_MS : UNSETTLED_POLL_MS)
+  if (backups.some(isBackupUnfinished)) waitsMs.push(leader ? RUNNING_POLL_MS : UNSETTLED_POLL_MS)
   if (leader && report.kind !== 'refused') waitsMs.push(nextReportMs(report))
   return waitsMs.length === 0 ? null : Math.min(...waitsMs)
 }
@@ -91,17 +91,18 @@ async function advanceOneBackup(
   nowMs: number,
 ): Promise<void> {
   const repository = leader && report.kind === 'report' ? await readRepository(scope, leader, report) : null
-  const active = backups.find((one) => phaseOf(one) === 'Running') ?? backups.find(isOpen)
+  const active = backups.find((one) => phaseOf(one) === 'Running') ?? backups.find(isBackupUnfinished)
   const name = textAt(active, 'metadata', 'name')
   for (const other of backups) {
-    if (other !== active && isOpen(other))
+    if (other !== active && isBackupUnfinished(other))
       await writeStatus(scope, other, { phase: phaseOf(other), reason: 'waits for an earlier Backup' })
     if (repository && report.kind === 'report' && hasExpired(other, report, repository.series))
       await writeStatus(scope, other, { phase: 'Expired', reason: 'the repository keeps only newer backups' })
   }
   // The Backup is read again, because the watch may not have delivered the operator's last write yet.
   const backup = active && (await readObject(scope, BACKUP, name))
-  if (!backup || !isOpen(backup) || textAt(backup, 'metadata', 'uid') !== textAt(active, 'metadata', 'uid')) return
+  if (!backup || !isBackupUnfinished(backup) || textAt(backup, 'metadata', 'uid') !== textAt(active, 'metadata', 'uid'))
+    return
   const step = nextBackupStep(backup, report, nowMs)
   if (step.kind === 'complete' && repository) {
     const { place, ...facts } = repository
@@ -115,7 +116,7 @@ async function advanceOneBackup(
 }
 
 async function readRepository(scope: Scope, { pod }: Leader, { series: { id, version } }: Report): Promise<Repository> {
-  const place = await readPlace(scope, pod)
+  const place = await readRepositoryVariables(scope, pod)
   const series = createHash('sha256')
     .update(`${id}\n${addressOf(place)}`)
     .digest('hex')

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { newAuthority, newServerCertificate } from '../../system/x509.ts'
 import type { SecretData } from '../secrets.ts'
-import { isFit, renewal } from './renewal.ts'
+import { isCertificateUsable, nextCertificateFiles } from './renewal.ts'
 
 const until = (day: string) => ({ fromMs: Date.parse('2030-01-01'), untilMs: Date.parse(day) })
 const authority = newAuthority('orders CA', until('2060-01-01'))
@@ -18,11 +18,16 @@ test('the CA certificate is marked as a CA and the server certificate is not, an
 
 test('a certificate is renewed near its expiry, for a new host name, for a new CA, and when it cannot be parsed', () => {
   const wanted = { authority: authority.certificate, hosts, nowMs: Date.parse('2030-08-01') }
-  assert(isFit(certificate, wanted))
-  assert(!isFit(certificate, { ...wanted, nowMs: Date.parse('2030-10-01') }))
-  assert(!isFit(certificate, { ...wanted, hosts: [...hosts, 'orders-repl'] }))
-  assert(!isFit(certificate, { ...wanted, authority: newAuthority('orders CA', until('2060-01-01')).certificate }))
-  assert(!isFit('rubbish', wanted))
+  assert(isCertificateUsable(certificate, wanted))
+  assert(!isCertificateUsable(certificate, { ...wanted, nowMs: Date.parse('2030-10-01') }))
+  assert(!isCertificateUsable(certificate, { ...wanted, hosts: [...hosts, 'orders-repl'] }))
+  assert(
+    !isCertificateUsable(certificate, {
+      ...wanted,
+      authority: newAuthority('orders CA', until('2060-01-01')).certificate,
+    }),
+  )
+  assert(!isCertificateUsable('rubbish', wanted))
 })
 
 const issuedBy = (issuer: typeof authority) => (): SecretData => ({
@@ -32,10 +37,10 @@ const issuedBy = (issuer: typeof authority) => (): SecretData => ({
 test('a certificate near its expiry is renewed at once, by the CA that clients trust', () => {
   const files = { 'tls.crt': certificate, 'ca.crt': authority.certificate }
   const wanted = { authority: authority.certificate, hosts, nowMs: Date.parse('2030-10-01') }
-  const renewed = { ...files, ...renewal(files, wanted, issuedBy(authority)) }
-  assert(isFit(renewed['tls.crt'], wanted))
+  const renewed = { ...files, ...nextCertificateFiles(files, wanted, issuedBy(authority)) }
+  assert(isCertificateUsable(renewed['tls.crt'], wanted))
   assert.equal(renewed['ca.crt'], authority.certificate)
-  assert.equal(renewal(renewed, wanted, issuedBy(authority)), null)
+  assert.equal(nextCertificateFiles(renewed, wanted, issuedBy(authority)), null)
 })
 
 test('a new CA is trusted for 15 minutes before it signs the certificate, and the old CA for 15 minutes after that', () => {
@@ -44,9 +49,9 @@ test('a new CA is trusted for 15 minutes before it signs the certificate, and th
   const names = { old: authority.certificate, new: next.certificate }
   const states = [0, 14, 15, 29, 30, 60].map((minute) => {
     const wanted = { authority: next.certificate, hosts, nowMs: Date.parse('2030-02-01') + minute * 60_000 }
-    files = { ...files, ...renewal(files, wanted, issuedBy(next)) }
+    files = { ...files, ...nextCertificateFiles(files, wanted, issuedBy(next)) }
     const trusted = Object.entries(names).flatMap(([name, pem]) => (files['ca.crt']?.includes(pem) ? [name] : []))
-    return `${isFit(files['tls.crt'] ?? '', wanted) ? 'new' : 'old'} of ${trusted.join('+')}`
+    return `${isCertificateUsable(files['tls.crt'] ?? '', wanted) ? 'new' : 'old'} of ${trusted.join('+')}`
   })
   const [before, after] = ['old of old+new', 'new of old+new']
   assert.deepEqual(states, [before, before, after, after, 'new of new', 'new of new'])

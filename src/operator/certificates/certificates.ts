@@ -4,13 +4,13 @@
  */
 import { errorText } from '../../cluster/text/error-text.ts'
 import { type KeyPair, newAuthority, newServerCertificate, type Validity } from '../../system/x509.ts'
-import { troubleOf } from '../api.ts'
+import { apiFailureText } from '../api.ts'
 import type { TlsSpec } from '../core/manifest/manifest.ts'
 import { authoritySecret, certificateSecret, hostNames, podsService, restSecret } from '../core/names.ts'
-import { obstacleAt } from '../parts/objects.ts'
+import { whyObjectIsUnusable } from '../parts/objects.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import { ensureSecret, type SecretData, secretData, secretReference, updateSecret } from '../secrets.ts'
-import { DAY_MS, renewal } from './renewal.ts'
+import { DAY_MS, nextCertificateFiles } from './renewal.ts'
 
 /** Clients keep a copy of the CA certificate, so it has to outlast the cluster. */
 const AUTHORITY_DAYS = 30 * 365
@@ -22,7 +22,7 @@ const REST_DAYS = 10 * 365
  * Makes sure that the pods have a certificate to mount.
  * @returns the reason for a failure, or `null`
  */
-export function keepCertificates(scope: ReconcileScope): Promise<string | null> {
+export function ensureCertificates(scope: ReconcileScope): Promise<string | null> {
   const { manifest, settings, recent } = scope
   const { tls } = manifest.spec.pod
   const own = { name: certificateSecret(manifest.name), hosts: hostNames(manifest, settings), days: SERVER_DAYS }
@@ -35,14 +35,14 @@ export function keepCertificates(scope: ReconcileScope): Promise<string | null> 
  * Makes sure that the pods have a certificate for the REST API.
  * @returns the reason for a failure, or `null`
  */
-export function keepRestCertificate(scope: ReconcileScope): Promise<string | null> {
+export function ensureRestCertificate(scope: ReconcileScope): Promise<string | null> {
   const { manifest, recent } = scope
   const own = { name: restSecret(manifest.name), hosts: [podsService(manifest.name)], days: REST_DAYS }
   return recent.unlessDone(
     `${manifest.uid} REST certificate`,
     null,
     async () =>
-      (await obstacleAt(scope, secretReference(manifest, own.name))) ??
+      (await whyObjectIsUnusable(scope, secretReference(manifest, own.name))) ??
       issueOrRenew(scope, own).catch(troubleWith(own.name)),
   )
 }
@@ -62,7 +62,7 @@ async function checkUserSecrets({ api, manifest, budget }: ReconcileScope, tls: 
     const reference = secretReference(manifest, name)
     const found = await api.get(reference, budget)
     if (found.kind === 'absent') return `spec.tls names the Secret ${name}, which is not there`
-    if (found.kind !== 'done') return troubleOf(reference, found)
+    if (found.kind !== 'done') return apiFailureText(reference, found)
     if (file !== null && !file.startsWith('/') && !secretData(found.object)[file])
       return `spec.tls names the Secret ${name}, which has no ${file}`
   }
@@ -85,7 +85,7 @@ async function issueOrRenew(
   const issue = (): SecretData => filesOf(newServerCertificate(authority, hosts, validFor(days)))
   const server = await ensureSecret(scope, name, () => ({ ...issue(), 'ca.crt': authority.certificate }))
   if (typeof server === 'string') return server
-  const changes = renewal(server, { authority: authority.certificate, hosts, nowMs }, issue)
+  const changes = nextCertificateFiles(server, { authority: authority.certificate, hosts, nowMs }, issue)
   if (changes === null) return null
   log.info(`${manifest.namespace}/${manifest.name}: Secret ${name} is renewed: ${Object.keys(changes).join(', ')}`)
   return updateSecret(scope, name, changes)

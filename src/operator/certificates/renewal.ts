@@ -22,22 +22,23 @@ interface Wanted {
  * @param issue makes `tls.crt` and `tls.key`
  * @returns `null` if nothing has to change yet
  */
-export function renewal(files: SecretData, wanted: Wanted, issue: () => SecretData): SecretData | null {
+export function nextCertificateFiles(files: SecretData, wanted: Wanted, issue: () => SecretData): SecretData | null {
   const { 'tls.crt': certificate = '', 'ca.crt': bundle = '', [ROLLOVER]: since = '' } = files
   const { authority, nowMs } = wanted
   const hasPropagated = !(nowMs - Date.parse(since) < PROPAGATION_MS)
   const onlyNewCa = { 'ca.crt': authority, ...(since === '' ? {} : { [ROLLOVER]: '' }) }
   const stepTime = { [ROLLOVER]: new Date(nowMs).toISOString() }
-  if (isFit(certificate, wanted)) return since !== '' && hasPropagated ? onlyNewCa : null
+  if (isCertificateUsable(certificate, wanted)) return since !== '' && hasPropagated ? onlyNewCa : null
   const trusted = bundle.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
   // A certificate that is missing, expires soon or lacks a host is replaced at once. Only a good one of an old CA goes through the three steps.
-  if (!trusted.some((one) => isFit(certificate, { ...wanted, authority: one }))) return { ...issue(), ...onlyNewCa }
+  if (!trusted.some((one) => isCertificateUsable(certificate, { ...wanted, authority: one })))
+    return { ...issue(), ...onlyNewCa }
   if (!bundle.includes(authority.trim())) return { 'ca.crt': `${bundle.trim()}\n${authority}`, ...stepTime }
   return hasPropagated ? { ...issue(), ...stepTime } : null
 }
 
 /** A certificate can stay if the wanted CA has signed it, it names all hosts, and it does not expire soon. */
-export function isFit(pem: string, wanted: Wanted): boolean {
+export function isCertificateUsable(pem: string, wanted: Wanted): boolean {
   try {
     const certificate = new X509Certificate(pem)
     return (

@@ -4,7 +4,7 @@
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { textAt } from './fields.ts'
-import { REFUSAL_MS, START_MS, type Wait } from './steps/rollout.ts'
+import { POD_FAILURE_MS, START_MS, type Wait } from './steps/rollout.ts'
 
 export const CLUSTER_WORDS = [
   'Creating',
@@ -64,7 +64,7 @@ const SWITCHOVER_SETTLE_MS = 20_000
 export function judgeWord(facts: WordFacts, nowIso: string): JudgedWord {
   const { previous, hasFailed, activity, isDown } = facts
   const wait = activity === 'step' ? null : activity
-  if (isNew(previous)) return creationWord(facts, nowIso)
+  if (hasNeverRun(previous)) return creationWord(facts, nowIso)
   // The timer of an outage has run since the old server stopped. So an outage gets the limit `START_MS`, even if what the operator now waits
   // for has a shorter limit, unless the new pod has crashed.
   const limitMs = isDown && !wait?.hasCrashed ? START_MS : (wait?.patienceMs ?? null)
@@ -91,7 +91,7 @@ function creationWord(facts: WordFacts, nowIso: string): JudgedWord {
   const isDone = activity === null && !isDown
   const before = previous['observedGeneration'] === generation ? textAt(previous, 'stalledSince') : ''
   const stalledSince = isCrashing && !isDone && activity !== 'step' ? before || nowIso : null
-  const isOverdue = Date.parse(nowIso) - Date.parse(stalledSince ?? nowIso) >= REFUSAL_MS
+  const isOverdue = Date.parse(nowIso) - Date.parse(stalledSince ?? nowIso) >= POD_FAILURE_MS
   const word = hasFailed || isOverdue ? 'CreateFailed' : isDone ? 'Running' : 'Creating'
   return { word, stalledSince, disruptedSince: null, isOverdue }
 }
@@ -121,13 +121,13 @@ function followsChange({ previous, generation, isDisrupted, isHandingOver }: Wor
 }
 
 /** Tells whether the cluster has not been `Running` yet. */
-export function isNew(previous: JsonObject): boolean {
+export function hasNeverRun(previous: JsonObject): boolean {
   const word = textAt(previous, 'PostgresClusterStatus')
   return ['', 'Creating', 'CreateFailed'].includes(word) || (word === 'Invalid' && !previous['majorVersion'])
 }
 
 /** Returns `PostgresClusterStatus` for a reconcile that has ended before it checked the members. */
 export function earlyWord(hasFailed: boolean, previous: JsonObject): ClusterWord {
-  if (hasFailed) return isNew(previous) ? 'CreateFailed' : 'UpdateFailed'
-  return isNew(previous) ? 'Creating' : 'Updating'
+  if (hasFailed) return hasNeverRun(previous) ? 'CreateFailed' : 'UpdateFailed'
+  return hasNeverRun(previous) ? 'Creating' : 'Updating'
 }

@@ -66,11 +66,11 @@ test('one cluster gets a new default image first, and several follow only after 
   const going = (nowMs: number, ...uids: string[]): string =>
     uids.filter((uid) => turns.take(uid, nowMs) === 0).join('')
   assert.equal(going(0, 'a', 'b', 'c', 'd'), 'a')
-  turns.note('a', FAILED, HOUR_MS)
+  turns.recordStatus('a', FAILED, HOUR_MS)
   assert.equal(going(HOUR_MS, 'b', 'c', 'd'), '')
-  turns.note('a', RUNNING, HOUR_MS)
+  turns.recordStatus('a', RUNNING, HOUR_MS)
   assert.equal(going(HOUR_MS, 'b', 'c', 'd'), 'bc')
   // `b` and `c` have not finished updating after an hour, for reasons other than the image. They stop blocking `d`, which may now update too.
-  turns.note('b', { ...FAILED, phase: 'Healthy' }, 2 * HOUR_MS)
+  turns.recordStatus('b', { ...FAILED, phase: 'Healthy' }, 2 * HOUR_MS)
   assert.equal(going(2 * HOUR_MS, 'b', 'c', 'd'), 'bcd')
 })

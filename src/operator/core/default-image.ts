@@ -42,7 +42,7 @@ export class ImageTurns {
   }
 
   /** Ends a cluster's turn when it is `Running`. A turn does not expire while the cluster's new pods fail, so a bad image spreads no further. */
-  note(uid: string, status: JsonObject, nowMs: number): void {
+  recordStatus(uid: string, status: JsonObject, nowMs: number): void {
     if (!this.#turns.has(uid)) return
     const clusterStatus = textAt(status, 'PostgresClusterStatus')
     if (clusterStatus === 'UpdateFailed' && lacksMembers(status)) this.#turns.set(uid, nowMs)

@@ -10,7 +10,7 @@ import type { Settings } from './settings.ts'
  * The conditions that must still be met before the cluster of a deleted object is removed. A date annotation is compared with the day of the
  * deletion, not with today, so a removal that has begun goes on after midnight.
  */
-export function deletionAwaits(object: JsonObject, settings: Settings): readonly string[] {
+export function unmetDeletionConditions(object: JsonObject, settings: Settings): readonly string[] {
   const annotation = (key: string, expected: string): readonly string[] =>
     key === '' || textAt(object, 'metadata', 'annotations', key) === expected
       ? []

@@ -6,7 +6,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { CAPACITY_WARNINGS } from './capacity-conditions.ts'
 import type { ClusterWord } from './cluster-word.ts'
 import { listAt, textAt } from './fields.ts'
-import { healthNews } from './health.ts'
+import { changedHealthConditions } from './health.ts'
 import { labelsOf } from './names.ts'
 import { NODE_WARNINGS, NODES_HEALTHY } from './nodes-condition.ts'
 import type { Settings } from './settings.ts'
@@ -52,7 +52,7 @@ export function statusEvents(before: JsonObject, now: JsonObject, step: ClusterE
         message,
       },
     isNew('PostgresClusterStatus') && clusterStatus === 'Running' && { type: 'Normal', reason: clusterStatus, message },
-    ...healthNews(before, now).map(
+    ...changedHealthConditions(before, now).map(
       ({ status, reason, message }): ClusterEvent => ({
         type: status === 'True' ? 'Normal' : 'Warning',
         reason,

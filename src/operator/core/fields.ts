@@ -24,6 +24,6 @@ export function listAt(object: Json | undefined, ...path: readonly string[]): re
 }
 
 /** Tells whether the object's controller has seen its current generation, so that its status is up to date. */
-export function isObserved(object: Json): boolean {
+export function isGenerationObserved(object: Json): boolean {
   return valueAt(object, 'status', 'observedGeneration') === valueAt(object, 'metadata', 'generation')
 }

@@ -4,7 +4,7 @@ import { type MemberProblem, PROBLEMS } from '../../cluster/reports/member-probl
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { backupSummary, parseReport } from './backups/report.ts'
 import { statusEvents } from './events.ts'
-import { firstComplaint, type HealthFacts, healthConditions, healthNews } from './health.ts'
+import { changedHealthConditions, firstFailureMessage, type HealthFacts, healthConditions } from './health.ts'
 
 const AT = '2026-12-17T01:00:00Z'
 
@@ -99,11 +99,11 @@ test('when a backup failure ends, no Event announces a backup that is older than
   const now = { backup, conditions: healthConditions(facts(), { backup }).map((one) => ({ ...one })) }
   const announces = (lastTransitionTime: string): boolean => {
     const conditions = [{ type: 'LastBackupSucceeded', status: 'False', reason: 'BackupFailed', lastTransitionTime }]
-    return healthNews({ conditions }, now).some(({ reason }) => reason === 'BackupCompleted')
+    return changedHealthConditions({ conditions }, now).some(({ reason }) => reason === 'BackupCompleted')
   }
   assert.deepEqual([announces('2026-12-17T02:00:00Z'), announces('2026-12-17T00:00:00Z')], [false, true])
   const after = (...conditions: readonly JsonObject[]): boolean =>
-    healthNews({ conditions }, now).some(({ reason }) => reason === 'BackupCompleted')
+    changedHealthConditions({ conditions }, now).some(({ reason }) => reason === 'BackupCompleted')
   const [type, later] = ['LastBackupSucceeded', '2026-12-18T00:00:00Z']
   assert.equal(after(), false, 'an operator that had no such condition')
   assert.equal(after({ type, status: 'Unknown', lastTransitionTime: later }), false)
@@ -126,7 +126,7 @@ test('a clone that waits to take over the repository gives that wait as its reas
       { code: 'backup_fails', text },
     ] as const
     const pods = [{ name: 'shop-0', isCurrent: true, isEnding: false, problems }]
-    return String(firstComplaint(healthConditions({ pods }, {})))
+    return String(firstFailureMessage(healthConditions({ pods }, {})))
   }
   assert.equal(reasonWith(wait), `shop-0: ${wait}`)
   assert.equal(reasonWith('a full backup has failed'), 'shop-0: archive_command fails')

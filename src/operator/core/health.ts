@@ -207,13 +207,13 @@ export function backupEvidence(status: JsonObject): JsonObject | null {
 const REFUSED_COPY = "the repository is another cluster's"
 
 /** Returns the message for the status's one-line summary: that of the first false condition, unless one of them contains `REFUSED_COPY`. */
-export function firstComplaint(conditions: readonly Condition[]): string | null {
+export function firstFailureMessage(conditions: readonly Condition[]): string | null {
   const messages = conditions.filter(({ status }) => status === 'False').map(({ message }) => message)
   return messages.find((message) => message.includes(REFUSED_COPY)) ?? messages[0] ?? null
 }
 
 /** Lists the health conditions whose change deserves an Event. */
-export function healthNews(before: JsonObject, now: JsonObject): readonly Condition[] {
+export function changedHealthConditions(before: JsonObject, now: JsonObject): readonly Condition[] {
   const conditionIn = (status: JsonObject, type: string): Json | undefined =>
     listAt(status, 'conditions').find((one) => textAt(one, 'type') === type)
   const read = (status: JsonObject, type: string): Condition | null => {

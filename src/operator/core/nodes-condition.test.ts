@@ -6,7 +6,7 @@ import type { Member, Pod } from './steps/rollout.ts'
 /** `db-0` leads, `db-1` is its synchronous standby, and each member has its own node. */
 function said(changes: readonly Partial<Pod>[], more: Partial<NodesFacts> = {}): string {
   const pods = changes.map((change, i): Pod => {
-    const state = { isCurrent: true, isReady: true, isEnding: false, mustMove: false, trouble: null }
+    const state = { isCurrent: true, isReady: true, isEnding: false, isOnDrainedNode: false, trouble: null }
     return { name: `db-${i}`, uid: String(i), ordinal: i, nodeName: `node${i}`, ...state, ...change }
   })
   const members = pods.map(
@@ -29,7 +29,7 @@ function said(changes: readonly Partial<Pod>[], more: Partial<NodesFacts> = {}):
   return `${status} ${reason}: ${message}`
 }
 
-const DRAINED = { mustMove: true }
+const DRAINED = { isOnDrainedNode: true }
 
 test('NodesHealthy reports a drain that the disruption budget of the last standby blocks', () => {
   const pods = [{}, DRAINED, { isReady: false }]

@@ -1,6 +1,6 @@
 /**
  * Builds `NodesHealthy`, a condition in the status of a cluster's Kubernetes object. It reports problems with the members' nodes, and a node drain
- * that the cluster's disruption budgets block. It changes neither `Ready` nor `phase`. Of a pod, `mustMove` says that its node is being drained,
+ * that the cluster's disruption budgets block. It changes neither `Ready` nor `phase`. Of a pod, `isOnDrainedNode` says that its node is being drained,
  * `isEnding` that it is being deleted, and `heldAs` which budget selects it.
  */
 import { namesText } from '../../cluster/text/quantities.ts'
@@ -52,7 +52,7 @@ function drainBlockedByLeader(facts: NodesFacts): string | null {
   const { pods, members, protects, isPaused, isInWindow } = facts
   const leader = members?.find(({ isLeader }) => isLeader)
   const pod = pods.find(({ name }) => name === leader?.name)
-  if (protects === 'nothing' || !pod?.mustMove || pod.isEnding || isEvictable(facts)) return null
+  if (protects === 'nothing' || !pod?.isOnDrainedNode || pod.isEnding || isEvictable(facts)) return null
   const drain = `a drain of node ${pod.nodeName} waits for the leader ${pod.name}`
   if (isPaused) return `${drain}: the cluster is paused`
   if (!isInWindow) return `${drain}, which moves in the next of spec.maintenanceWindows`
@@ -65,8 +65,8 @@ function drainBlockedByLeader(facts: NodesFacts): string | null {
 function drainsBlockedByLabels(facts: NodesFacts): readonly string[] {
   const { pods, members, protects } = facts
   const isLeaderless = !members?.some(({ isLeader }) => isLeader) && !isEvictable(facts)
-  return pods.flatMap(({ name, nodeName, mustMove, isEnding, heldAs }) => {
-    if (protects === 'nothing' || !mustMove || isEnding) return []
+  return pods.flatMap(({ name, nodeName, isOnDrainedNode, isEnding, heldAs }) => {
+    if (protects === 'nothing' || !isOnDrainedNode || isEnding) return []
     const drain = `a drain of node ${nodeName} waits`
     if (heldAs === 'critical') return `${drain} until the data of ${name} are created, copied or upgraded`
     return heldAs === 'leader' && isLeaderless
@@ -79,7 +79,7 @@ function drainBlockedByStandby({ pods, members, protects }: NodesFacts): string 
   const [last, ...others] = pods.filter(
     ({ name, isReady, isEnding }) => isReady && !isEnding && members?.some((one) => one.name === name && !one.isLeader),
   )
-  if (protects !== 'leader and standby' || !last?.mustMove || others.length > 0) return null
+  if (protects !== 'leader and standby' || !last?.isOnDrainedNode || others.length > 0) return null
   return `a drain of node ${last.nodeName} waits until another replica is ready: commits need ${last.name}, the last standby`
 }
 

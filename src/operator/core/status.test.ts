@@ -18,7 +18,7 @@ const POD = {
   isCurrent: true,
   isReady: true,
   isEnding: false,
-  mustMove: false,
+  isOnDrainedNode: false,
   trouble: null,
   problems: [],
 }

@@ -5,9 +5,9 @@
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
 import { expansionCondition, resourcesCondition } from './capacity-conditions.ts'
-import { earlyWord, isNew, type JudgedWord, judgeWord } from './cluster-word.ts'
+import { earlyWord, hasNeverRun, type JudgedWord, judgeWord } from './cluster-word.ts'
 import { listAt, textAt } from './fields.ts'
-import { type Condition, firstComplaint, type HealthFacts, healthConditions, type ReportingPod } from './health.ts'
+import { type Condition, firstFailureMessage, type HealthFacts, healthConditions, type ReportingPod } from './health.ts'
 import type { Manifest } from './manifest/manifest.ts'
 import type { FieldProblem } from './manifest/reader.ts'
 import { isNotReady } from './nodes.ts'
@@ -67,7 +67,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   const wanted = manifest.spec.instances
   const waiting = activityText(facts)
   // The crash is quoted instead of the wait, whose text changes between two crashes.
-  const crash = isNew(previous) ? crashLoop(facts) : null
+  const crash = hasNeverRun(previous) ? crashLoop(facts) : null
   const { word, stalledSince, disruptedSince, isOverdue } = judgeStatusWord(facts, nowIso)
   // An outage gets a fixed text. The agents' own sentence may say how long it has lasted, and each new text would cause an Event.
   const failures = isOverdue
@@ -83,7 +83,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
     `${healthy} of ${wanted} members run`,
     wanted === 0 && HIBERNATED,
     refusal,
-    firstComplaint(health),
+    firstFailureMessage(health),
     facts.unexpanded?.[0],
     facts.imageDelay,
   ]
@@ -132,7 +132,8 @@ function judgeStatusWord(facts: StatusFacts, nowIso: string): JudgedWord {
   const leaderPod = pods.find((pod) =>
     members?.some((one) => one.name === pod.name && one.isLeader && one.isHealthy && !one.isOutOfReach),
   )
-  const leavesNode = activity?.kind === 'switchover' && pods.some((pod) => pod.name === activity.from && pod.mustMove)
+  const leavesNode =
+    activity?.kind === 'switchover' && pods.some((pod) => pod.name === activity.from && pod.isOnDrainedNode)
   return judgeWord(
     {
       previous,
@@ -144,7 +145,8 @@ function judgeStatusWord(facts: StatusFacts, nowIso: string): JudgedWord {
       hasLeader: leaderPod?.isEnding === false,
       reportsSyncFailed: facts.reportsSyncFailed,
       isDisrupted:
-        leavesNode || pods.some(({ node, mustMove, isEnding }) => isNotReady(node) || (mustMove && isEnding)),
+        leavesNode ||
+        pods.some(({ node, isOnDrainedNode, isEnding }) => isNotReady(node) || (isOnDrainedNode && isEnding)),
       isHandingOver,
     },
     nowIso,
@@ -195,7 +197,11 @@ function writable({ verdict }: Pick<MemberFacts, 'verdict'>, otherwise: string):
 }
 
 /** Returns a patch of the status that updates only `Writable`, and only if that condition was true and no longer is. */
-export function endOfWrites(facts: Pick<MemberFacts, 'verdict'>, previous: JsonObject, nowIso: string): JsonObject {
+export function writesEndedPatch(
+  facts: Pick<MemberFacts, 'verdict'>,
+  previous: JsonObject,
+  nowIso: string,
+): JsonObject {
   const now = writable(facts, 'no member is known to be the leader')
   const wasTrue = listAt(previous, 'conditions').some(
     (one) => textAt(one, 'type') === now.type && textAt(one, 'status') === 'True',

@@ -6,7 +6,7 @@ import { referenceOf } from '../api.ts'
 import { DATABASE } from '../core/database-objects/kind.ts'
 import { clusterOf, type ObjectName } from '../core/database-objects/request.ts'
 import { type DatabaseState, refused } from '../core/database-objects/status.ts'
-import { isObserved, mapAt, textAt } from '../core/fields.ts'
+import { isGenerationObserved, mapAt, textAt } from '../core/fields.ts'
 import { API_VERSION } from '../core/manifest/manifest.ts'
 import { durationMs } from '../core/settings.ts'
 import { readObject } from '../origin/variables.ts'
@@ -64,7 +64,7 @@ export class DatabaseController {
     return this.#queue.run(signal)
   }
 
-  noticeCluster(object: JsonObject, isLost: boolean): void {
+  onClusterEvent(object: JsonObject, isLost: boolean): void {
     const key = keyOf(referenceOf(object))
     const { uid, generation } = mapAt(object, 'metadata')
     const rest = JSON.stringify([uid, generation, textAt(object, 'status', 'PostgresClusterStatus')])
@@ -80,7 +80,7 @@ export class DatabaseController {
   }
 
   /** @param object a Database */
-  notice(object: JsonObject, isGone: boolean): void {
+  onDatabaseEvent(object: JsonObject, isGone: boolean): void {
     const { namespace, name } = referenceOf(object)
     const key = keyOf({ namespace, name })
     if (isGone) {
@@ -92,7 +92,7 @@ export class DatabaseController {
     if (this.#databases.get(key)?.version === version) return
     const cluster = keyOf(clusterOf(object))
     this.#databases.set(key, { object: { namespace, name }, cluster, version, retryMs: RETRY_MS.first })
-    this.wake({ namespace, name }, isObserved(object) ? 'routine' : 'progress')
+    this.wake({ namespace, name }, isGenerationObserved(object) ? 'routine' : 'progress')
   }
 
   /** Makes this Database due, if it exists. */
@@ -147,7 +147,7 @@ export class DatabaseController {
     const { namespace, name } = named
     if (!this.#deps.namespaces.some((watched) => watched === '' || watched === namespace)) {
       const reason = `the operator does not watch the namespace ${namespace}, which spec.cluster names`
-      return isObserved(object) ? null : refused(reason)
+      return isGenerationObserved(object) ? null : refused(reason)
     }
     const cluster = await readObject({ ...scope, namespace }, { apiVersion: API_VERSION, kind: 'postgresql' }, name)
     return cluster && !this.#clusters.has(keyOf(named)) ? null : reconcileDatabase(scope, object, cluster)

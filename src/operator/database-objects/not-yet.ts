@@ -1,2 +1,2 @@
 /** The cluster or the API server cannot serve a request now, through no fault of the Database. */
-export class NotYet extends Error {}
+export class TemporaryError extends Error {}

@@ -12,13 +12,13 @@ import { parseApplied } from '../core/databases/applied-passwords.ts'
 import { type ClusterEvent, eventObject } from '../core/events.ts'
 import { listAt, mapAt, textAt } from '../core/fields.ts'
 import { parseManifest } from '../core/manifest/parse-manifest.ts'
-import { withinPolicy } from '../core/manifest/policy.ts'
+import { applyOperatorPolicy } from '../core/manifest/policy.ts'
 import { appliedSecret } from '../core/names.ts'
 import { readData, readObject } from '../origin/variables.ts'
 import { hasOwnCertificate, withLeader } from '../parts/leader-access.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
-import { NotYet } from './not-yet.ts'
-import { keepSecret, readSecrets } from './secrets.ts'
+import { TemporaryError } from './not-yet.ts'
+import { readSecrets, reconcileDatabaseSecret } from './secrets.ts'
 import { provideDatabase } from './server.ts'
 
 export type Scope = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'settings' | 'budget'>
@@ -36,7 +36,7 @@ const nowIso = (clock: Scope['clock']): string => new Date(clock.wallMs()).toISO
 
 /**
  * Reconciles one `Database`. It writes only to the primary and to that object's own Secrets. The result is `pending`
- * for a cause that may pass, which a step signals by throwing `NotYet`, and `refused` for any other.
+ * for a cause that may pass, which a step signals by throwing `TemporaryError`, and `refused` for any other.
  * @param cluster the `postgresql` object that it names, or `null` if there is none
  */
 export async function reconcileDatabase(
@@ -51,7 +51,7 @@ export async function reconcileDatabase(
   const about = `the cluster ${namespace}/${name}`
   if (!cluster) return pending(`${about} does not exist`)
   const read = parseManifest(cluster, settings)
-  const parsed = read.kind === 'manifest' ? withinPolicy(read.manifest, settings) : read
+  const parsed = read.kind === 'manifest' ? applyOperatorPolicy(read.manifest, settings) : read
   if (parsed.kind === 'invalid') return pending(`${about} has an invalid manifest`)
   const { manifest } = parsed
   const refusal = whyRefused(request.value, manifest, settings)
@@ -62,7 +62,7 @@ export async function reconcileDatabase(
     return pending(`${about} has not been created yet`)
   const primary = textAt(cluster, 'status', 'currentPrimary')
   return provideOnPrimary({ ...scope, manifest }, request.value, primary, object).catch((error: unknown) =>
-    error instanceof NotYet ? pending(error.message) : refused(errorText(error)),
+    error instanceof TemporaryError ? pending(error.message) : refused(errorText(error)),
   )
 }
 
@@ -79,7 +79,7 @@ async function provideOnPrimary(
     primary === '' ? null : readObject(inCluster, { apiVersion: 'v1', kind: 'Pod' }, primary),
     readData(inCluster, 'Secret', appliedSecret(manifest.name)).then(parseApplied),
   ]).catch((error: unknown) => {
-    throw new NotYet(errorText(error))
+    throw new TemporaryError(errorText(error))
   })
   const ip = textAt(pod, 'status', 'podIP')
   const isMember = textAt(pod, 'metadata', 'labels', settings.cluster_name_label) === manifest.name
@@ -89,7 +89,7 @@ async function provideOnPrimary(
   const superuser = new Map([[settings.super_username, applied?.superuser ?? '']])
   const ensureSecrets = async (): Promise<ReadonlyMap<string, string>> => {
     const passwords = new Map<string, string>()
-    for (const secret of secrets) passwords.set(secret.user, await keepSecret(scope, request, secret))
+    for (const secret of secrets) passwords.set(secret.user, await reconcileDatabaseSecret(scope, request, secret))
     return passwords
   }
   // Warns if the database had to be created a second time. The status lists Secrets only once it has existed.

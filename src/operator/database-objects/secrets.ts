@@ -3,17 +3,17 @@
  * Database's namespace. A Secret without this Database's labels is neither used nor written.
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { type ApiOutcome, type Reference, troubleOf } from '../api.ts'
+import { type ApiOutcome, apiFailureText, type Reference } from '../api.ts'
 import { DATABASE_LABEL, DATABASE_SECRETS } from '../core/database-objects/kind.ts'
 import type { DatabaseRequest } from '../core/database-objects/request.ts'
 import { preparedRoles } from '../core/databases/prepared.ts'
-import { connectionChange } from '../core/databases/user-secrets.ts'
+import { connectionEntriesPatch } from '../core/databases/user-secrets.ts'
 import { textAt } from '../core/fields.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { secretOf } from '../core/names.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import { foreignSecretLabels, newPassword, secretData, secretReference } from '../secrets.ts'
-import { NotYet } from './not-yet.ts'
+import { TemporaryError } from './not-yet.ts'
 
 const CONFLICT = 409
 
@@ -42,10 +42,10 @@ function checkOwn(scope: Scope, request: DatabaseRequest, secret: JsonObject): v
   throw new Error(`the Secret ${name} exists already, and is not this Database's: remove it, or choose another name`)
 }
 
-/** A refusal by the API server is a lasting error. A conflict or a missing answer is temporary (`NotYet`). */
+/** A refusal by the API server is a lasting error. A conflict or a missing answer is temporary (`TemporaryError`). */
 function errorOf(reference: Reference, outcome: Exclude<ApiOutcome, { kind: 'done' }>): Error {
   const isLasting = outcome.kind === 'refused' && outcome.status !== CONFLICT
-  return new (isLasting ? Error : NotYet)(troubleOf(reference, outcome))
+  return new (isLasting ? Error : TemporaryError)(apiFailureText(reference, outcome))
 }
 
 /** @throws if one of them belongs to something else, or cannot be read */
@@ -66,7 +66,7 @@ export async function readSecrets(scope: Scope, request: DatabaseRequest): Promi
  * Creates the Secret if it is missing, and makes its connection entries agree with its password.
  * @returns the password
  */
-export async function keepSecret(
+export async function reconcileDatabaseSecret(
   scope: Scope,
   request: DatabaseRequest,
   { user, reference, found }: UserSecret,
@@ -81,7 +81,7 @@ export async function keepSecret(
     spec: { ...manifest.spec, userSecrets: new Map(), databases: new Map(), prepared: [] },
   }
   const data = { ...(found && secretData(found)), ...login }
-  const change = connectionChange(cluster, user, data, found ?? {}, request.database.name)
+  const change = connectionEntriesPatch(cluster, user, data, found ?? {}, request.database.name)
   if (found && !change) return password
   const { apiVersion, kind, namespace, name } = reference
   const annotations = change?.annotations ?? {}

@@ -4,7 +4,7 @@
  */
 import type { Client } from 'pg'
 import { errorText } from '../../cluster/text/error-text.ts'
-import { collisionOf, whyFull, withoutHeld } from '../core/database-objects/ownership.ts'
+import { collisionOf, whyTooManyRoles, withoutDatabaseOwnedEntries } from '../core/database-objects/ownership.ts'
 import type { DatabaseRequest } from '../core/database-objects/request.ts'
 import {
   accessProvisions,
@@ -15,14 +15,14 @@ import {
 import { poolerLookup } from '../core/databases/pooler-lookup.ts'
 import { extensionProvision, preparedProvisions } from '../core/databases/prepared-provisions.ts'
 import type { ClusterSpec } from '../core/manifest/manifest.ts'
-import { Provisioning, provide, readRoles, serverFacts, setPassword } from '../databases.ts'
-import { type Access, inDatabase } from '../parts/leader-access.ts'
-import { NotYet } from './not-yet.ts'
+import { applyProvisions, Provisioning, readRoles, serverFacts, setPassword } from '../databases.ts'
+import { inDatabase, type LeaderLogin } from '../parts/leader-access.ts'
+import { TemporaryError } from './not-yet.ts'
 
 /** A team's open transaction can hold a lock for days, and must not occupy a worker that other teams need. */
 const LOCK_TIMEOUT = "SET lock_timeout = '3s'"
 
-export interface Order {
+export interface DatabaseOrder {
   readonly request: DatabaseRequest
   readonly spec: ClusterSpec
   /** Creates the Secrets, and returns each user's password. It is called only once the roles are known to be this Database's. */
@@ -37,7 +37,7 @@ export interface Order {
  * @returns the number of changes, and the failures of single steps
  * @throws if nothing more can be done, such as after a collision
  */
-export async function provideDatabase(access: Access, order: Order): Promise<Provisioning> {
+export async function provideDatabase(access: LeaderLogin, order: DatabaseOrder): Promise<Provisioning> {
   const work = new Provisioning()
   const passwords = await onPrimary(access, async (client) => {
     const poolerUser = await createRolesAndDatabase(client, order, work)
@@ -64,9 +64,9 @@ export async function provideDatabase(access: Access, order: Order): Promise<Pro
 
 /**
  * Runs `work` in a session on the primary.
- * @throws `NotYet` if the primary cannot be reached before or after `work`. The failures of `work` then only follow from that, and are not reported
+ * @throws `TemporaryError` if the primary cannot be reached before or after `work`. The failures of `work` then only follow from that, and are not reported
  */
-async function onPrimary<T>(access: Access, work: (client: Client) => Promise<T>): Promise<T> {
+async function onPrimary<T>(access: LeaderLogin, work: (client: Client) => Promise<T>): Promise<T> {
   const outcome = await inDatabase(access, 'postgres', async (client) => {
     if ((await client.query('SELECT WHERE pg_is_in_recovery()')).rows.length > 0) throw new Error('it is in recovery')
     await client.query(LOCK_TIMEOUT)
@@ -74,7 +74,7 @@ async function onPrimary<T>(access: Access, work: (client: Client) => Promise<T>
     await client.query('SELECT')
     return settled
   }).catch((error: unknown) => {
-    throw new NotYet(`the cluster's primary cannot be used: ${errorText(error)}`)
+    throw new TemporaryError(`the cluster's primary cannot be used: ${errorText(error)}`)
   })
   if (outcome.status === 'rejected') throw outcome.reason
   return outcome.value
@@ -86,22 +86,22 @@ async function onPrimary<T>(access: Access, work: (client: Client) => Promise<T>
  */
 async function createRolesAndDatabase(
   client: Client,
-  { request, spec, onCreation }: Order,
+  { request, spec, onCreation }: DatabaseOrder,
   work: Provisioning,
 ): Promise<string | null> {
   const facts = await serverFacts(client, await readRoles(client))
-  const collision = collisionOf(request, spec, facts) ?? whyFull(request, facts)
+  const collision = collisionOf(request, spec, facts) ?? whyTooManyRoles(request, facts)
   if (collision !== null) throw new Error(collision)
-  const poolerUser = withoutHeld(spec, facts).spec.pooler?.user ?? null
+  const poolerUser = withoutDatabaseOwnedEntries(spec, facts).spec.pooler?.user ?? null
   if (poolerUser !== null && !facts.roles.has(poolerUser))
-    throw new NotYet(`the cluster has not created its user ${poolerUser} yet`)
+    throw new TemporaryError(`the cluster has not created its user ${poolerUser} yet`)
   const creation = facts.databases.has(request.database.name) ? '' : createDatabase(request)
   for (const statement of [roleTransaction(request, facts), creation].filter(Boolean)) {
     await client.query(statement)
     work.changes += 1
   }
   if (creation !== '') await onCreation()
-  const granted = await provide(client, accessProvisions(request.database, poolerUser))
+  const granted = await applyProvisions(client, accessProvisions(request.database, poolerUser))
   work.changes += granted
   return poolerUser
 }
@@ -113,7 +113,7 @@ async function createContents(
   work: Provisioning,
 ): Promise<number> {
   await client.query(LOCK_TIMEOUT)
-  const made = await provide(client, [
+  const made = await applyProvisions(client, [
     ...(poolerUser === null ? [] : [poolerLookup({ user: poolerUser })]),
     ...preparedProvisions({ ...database, extensions: {} }),
   ])
@@ -124,7 +124,7 @@ async function createContents(
         throw new Error(
           `the schema ${found.schema} has the ${found.name}, which the extension's script could use as the superuser: use an empty schema`,
         )
-      return provide(client, [extensionProvision(extension, schema)])
+      return applyProvisions(client, [extensionProvision(extension, schema)])
     })
   }
   return made

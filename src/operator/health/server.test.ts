@@ -48,7 +48,7 @@ test('/readyz succeeds while the operator can read its Lease, even if another op
 
 test('/healthz and /readyz fail if the operator has not tried to take or renew its Lease for more than five minutes', async (t) => {
   const { time, vitals, ask } = await serving(t)
-  vitals.noteClaim(null)
+  vitals.recordLeaseAttempt(null)
   time.nowMs = 301_000
   for (const path of ['/healthz', '/readyz']) assert.match(await ask(path), /^503 .* for 301 s/)
 })
@@ -63,15 +63,15 @@ test('the metrics list clusters only while the operator holds the Lease, and dro
     (await ask('/metrics'))
       .split('\n')
       .flatMap((line) => line.split(new RegExp(`^matriarch_operator_${name}`))[1] ?? [])
-  await vitals.whileWorking(async () => {
-    vitals.noteCluster(cluster('a', 'Running', 'True'), false)
-    vitals.noteCluster(cluster('b', 'Invalid', 'False'), false)
-    vitals.noteCluster(cluster('c', '', 'Unknown'), false)
-    for (const namespace of ['d', 'e']) vitals.noteCluster(cluster(namespace, 'Running', 'True'), false)
-    vitals.noteCluster(cluster('d', 'Running', 'True'), true)
+  await vitals.whileHoldingLease(async () => {
+    vitals.recordCluster(cluster('a', 'Running', 'True'), false)
+    vitals.recordCluster(cluster('b', 'Invalid', 'False'), false)
+    vitals.recordCluster(cluster('c', '', 'Unknown'), false)
+    for (const namespace of ['d', 'e']) vitals.recordCluster(cluster(namespace, 'Running', 'True'), false)
+    vitals.recordCluster(cluster('d', 'Running', 'True'), true)
     vitals.forgetClusters('e')
-    vitals.noteReconcile(1500, true)
-    vitals.noteListFailure('Backup')
+    vitals.countReconcile(1500, true)
+    vitals.countListFailure('Backup')
     assert.deepEqual(await samples('leader'), [' 1'])
     assert.deepEqual(
       (await samples('clusters')).filter((one) => !one.endsWith(' 0')),

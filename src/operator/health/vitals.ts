@@ -29,14 +29,14 @@ export class Vitals {
    * Records an attempt to take or renew the Lease.
    * @param trouble why it failed, or `null` if the API server has answered, even if another operator holds the Lease
    */
-  noteClaim(trouble: string | null): void {
+  recordLeaseAttempt(trouble: string | null): void {
     this.#lastLeaseAttempt = { at: this.#clock.now(), trouble }
   }
 
   /**
    * Only the operator with the Lease watches clusters. It forgets them when it loses the Lease, because it would otherwise report stale conditions.
    */
-  async whileWorking(work: () => Promise<void>): Promise<void> {
+  async whileHoldingLease(work: () => Promise<void>): Promise<void> {
     this.#holdsLease = true
     try {
       await work()
@@ -47,7 +47,7 @@ export class Vitals {
   }
 
   /** Keeps a cluster's status for the metrics. `isLost` means that the cluster is deleted, or belongs to another operator. */
-  noteCluster(object: JsonObject, isLost: boolean): void {
+  recordCluster(object: JsonObject, isLost: boolean): void {
     const [namespace, name] = [textAt(object, 'metadata', 'namespace'), textAt(object, 'metadata', 'name')]
     const key = `${namespace}/${name}`
     const conditions = listAt(object, 'status', 'conditions')
@@ -67,13 +67,13 @@ export class Vitals {
       if (namespace === '' || one.namespace === namespace) this.#clusters.delete(key)
   }
 
-  noteReconcile(tookMs: number, hasFailed: boolean): void {
+  countReconcile(tookMs: number, hasFailed: boolean): void {
     this.#work.reconciles += 1
     this.#work.reconcileMs += tookMs
     this.#work.reconcileErrors += Number(hasFailed)
   }
 
-  noteListFailure(kind: string): void {
+  countListFailure(kind: string): void {
     this.#listFailures.set(kind, (this.#listFailures.get(kind) ?? 0) + 1)
   }
 

@@ -11,9 +11,9 @@ import { parseManifest } from '../core/manifest/parse-manifest.ts'
 import { statefulSet } from '../core/objects/stateful-set.ts'
 import { originSecretOf } from '../core/origin/clone.ts'
 import { DEFAULT_SETTINGS as settings } from '../core/settings.ts'
-import type { Store } from '../store.ts'
+import type { DcsConfigObject } from '../store.ts'
 import { prepareOrigin } from './origin.ts'
-import { readData, readPlace, writeSecret } from './variables.ts'
+import { readData, readRepositoryVariables, writeSecret } from './variables.ts'
 
 const NOON = '2030-05-01T12:00:00Z'
 const FROM_BACKUP = { clone: { backup: 'last' } }
@@ -47,14 +47,21 @@ async function afterDeletion(
   const budget = budgetOf(systemClock, 60_000, new AbortController().signal)
   const scope = { api: api as KubernetesApi, namespace: 'a', budget }
   const set = statefulSet(manifestOf('shop', 'own'), settings, { replicas: 2, firstConfiguration: '' })
-  await writeSecret(scope, { name: placeSecretOf('last') }, await readPlace(scope, mapAt(set, 'spec', 'template')))
+  await writeSecret(
+    scope,
+    { name: placeSecretOf('last') },
+    await readRepositoryVariables(scope, mapAt(set, 'spec', 'template')),
+  )
   const [container] = listAt(set, 'spec', 'template', 'spec', 'containers')
   const env = [...listAt(container, 'env'), { name: 'AWS_STS_REGIONAL_ENDPOINTS', value: 'regional' }]
   const pod = { spec: { containers: [{ env }] } }
   return async (manifest, now = NOON, isEndSeen = false) => {
     const ended = isEndSeen ? { backup: 'F', timeline: 3, pod } : null
     const clock = { ...systemClock, wallMs: () => Date.parse(now) }
-    assert.equal(await prepareOrigin({ ...scope, clock, manifest, settings }, { system: '' } as Store, ended), null)
+    assert.equal(
+      await prepareOrigin({ ...scope, clock, manifest, settings }, { system: '' } as DcsConfigObject, ended),
+      null,
+    )
     return (await readData(scope, 'Secret', originSecretOf(manifest.name)))[variable]
   }
 }

@@ -21,9 +21,9 @@ import { type CloneSpec, originSecretOf, restoreVariables, withGiven } from '../
 import { addressOf, hasAddress, unmountedPath, type Variables } from '../core/origin/place.ts'
 import type { Settings } from '../core/settings.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
-import type { Store } from '../store.ts'
+import type { DcsConfigObject } from '../store.ts'
 import type { Predecessor } from './predecessors.ts'
-import { readData, readObject, readPlace, type Scope, writeSecret } from './variables.ts'
+import { readData, readObject, readRepositoryVariables, type Scope, writeSecret } from './variables.ts'
 
 const CLUSTER = { apiVersion: API_VERSION, kind: 'postgresql' }
 const SECRET = { apiVersion: 'v1', kind: 'Secret' }
@@ -48,7 +48,7 @@ export async function prepareOrigin(
     manifest,
     settings,
   }: Pick<ReconcileScope, 'api' | 'budget' | 'clock' | 'manifest' | 'settings'>,
-  { system }: Store,
+  { system }: DcsConfigObject,
   ended: Predecessor | null = null,
 ): Promise<string | null> {
   const scope = { api, budget, namespace: manifest.namespace }
@@ -109,12 +109,12 @@ async function replacesBackedUpCluster(cluster: NewCluster, clone: CloneSpec): P
 async function endedWriter(cluster: NewCluster, ended: Predecessor | null): Promise<string | null> {
   if (!ended) return null
   // EKS adds this variable to a pod but not to its template, so the same repository would seem to have two addresses.
-  const { AWS_STS_REGIONAL_ENDPOINTS: _added, ...place } = await readPlace(cluster.scope, ended.pod)
+  const { AWS_STS_REGIONAL_ENDPOINTS: _added, ...place } = await readRepositoryVariables(cluster.scope, ended.pod)
   return (await isOwnRepository(cluster, place)) ? `${ended.timeline} ${ended.backup}` : null
 }
 
 async function isOwnRepository({ scope, manifest, settings }: NewCluster, former: Variables): Promise<boolean> {
-  const own = await readPlace(scope, mapAt(wantedStatefulSet(manifest, settings), 'spec', 'template'))
+  const own = await readRepositoryVariables(scope, mapAt(wantedStatefulSet(manifest, settings), 'spec', 'template'))
   return addressOf(own) === addressOf(former)
 }
 
@@ -188,7 +188,7 @@ async function fromArchive(
   const set =
     (source && (await readObject(scope, { apiVersion: 'apps/v1', kind: 'StatefulSet' }, cluster))) ??
     wantedStatefulSet({ ...manifest, name: cluster }, settings)
-  const place = withGiven(await readPlace(scope, mapAt(set, 'spec', 'template')), given)
+  const place = withGiven(await readRepositoryVariables(scope, mapAt(set, 'spec', 'template')), given)
   const isInEnvironment = manifest.spec.pod.env.some((entry) => textAt(entry, 'name').startsWith('CLONE_'))
   if (!hasAddress(place) && !isInEnvironment)
     return `spec.clone.cluster is ${cluster}, and no place of its backups is known: set spec.clone.backup or spec.clone.s3_wal_path`

@@ -22,8 +22,8 @@ const ENDED = [pod('p', 'Succeeded', 3), pod('r', 'Succeeded')]
 function after(...events: readonly JsonObject[]): Predecessors {
   const seen = new Predecessors()
   for (const event of events)
-    if ('spec' in event) seen.noticePod(SHOP, event)
-    else seen.noticeDeletion(SHOP, event, 0)
+    if ('spec' in event) seen.onPodEvent(SHOP, event)
+    else seen.onClusterDeleted(SHOP, event, 0)
   return seen
 }
 
@@ -62,6 +62,6 @@ for (const [what, events] of Object.entries(UNPROVEN))
 
 test('the record of a cluster that was deleted two days ago is dropped when another cluster is deleted', () => {
   const seen = after(...RUNNING, ...ENDED, DELETED)
-  seen.noticeDeletion('a/other', DELETED, 2 * 86_400_000)
+  seen.onClusterDeleted('a/other', DELETED, 2 * 86_400_000)
   assert.equal(seen.ended(SHOP), null)
 })

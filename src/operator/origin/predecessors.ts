@@ -33,7 +33,7 @@ const KEPT_MS = 86_400_000
 export class Predecessors {
   readonly #clusters = new Map<string, ClusterPods>()
 
-  noticePod(cluster: string, pod: JsonObject): void {
+  onPodEvent(cluster: string, pod: JsonObject): void {
     if (textAt(pod, 'spec', 'nodeName') === '') return
     const uid = textAt(pod, 'metadata', 'uid')
     const watched = this.#clusters.get(cluster) ?? { unended: new Map<string, number>(), primary: null, deleted: null }
@@ -60,7 +60,7 @@ export class Predecessors {
   }
 
   /** @param object the last state of the cluster's object */
-  noticeDeletion(cluster: string, object: JsonObject, nowMs: number): void {
+  onClusterDeleted(cluster: string, object: JsonObject, nowMs: number): void {
     for (const [name, { deleted }] of this.#clusters)
       if (deleted && nowMs - deleted.atMs > KEPT_MS) this.#clusters.delete(name)
     const watched = this.#clusters.get(cluster)

@@ -65,7 +65,7 @@ export async function writeSecret(
  * @param pod a pod or a pod template
  * @throws as `readObject`
  */
-export async function readPlace(scope: Scope, pod: Json): Promise<Variables> {
+export async function readRepositoryVariables(scope: Scope, pod: Json): Promise<Variables> {
   return placeOf(await readEnvironment(scope, pod))
 }
 

@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto'
 import { type Client, DatabaseError } from 'pg'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
-import { troubleOf } from '../api.ts'
+import { apiFailureText } from '../api.ts'
 import {
   bootstrapRecord,
   failureText,
@@ -20,7 +20,7 @@ import { mapAt, textAt, valueAt } from '../core/fields.ts'
 import type { BootstrapScript } from '../core/manifest/manifest.ts'
 import type { Observation } from '../observation.ts'
 import { secretData } from '../secrets.ts'
-import { type Access, inDatabase, withLeader } from './leader-access.ts'
+import { inDatabase, type LeaderLogin, withLeader } from './leader-access.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 import type { Report } from './report.ts'
 
@@ -34,7 +34,7 @@ export async function planBootstrapSql(
   hasData: boolean,
   report: Report,
 ): Promise<string | null> {
-  const isWritten = await report.tell((status, now) => ({
+  const isWritten = await report.writeStatus((status, now) => ({
     bootstrapSQL: bootstrapRecord(manifest.spec, { status, hasData }, now),
   }))
   return isWritten ? null : 'spec.bootstrapSQL: the status cannot be written'
@@ -72,7 +72,7 @@ export async function runBootstrapSql(
   try {
     const outcome = await withLeader(scope, leader, passwords, (access) => runAll(access, scripts, since))
     const hasFailed = outcome.phase === 'Failed'
-    await report.tell(() => ({ bootstrapSQL: { ...outcome, since, attempt: hasFailed ? attempt : null } }))
+    await report.writeStatus(() => ({ bootstrapSQL: { ...outcome, since, attempt: hasFailed ? attempt : null } }))
     return hasFailed ? outcome.message : null
   } catch (error) {
     return `spec.bootstrapSQL: ${errorText(error)}`
@@ -86,7 +86,7 @@ async function load(
   const { kind, name, key } = script
   const reference = { apiVersion: 'v1', kind, namespace: manifest.namespace, name }
   const found = await api.get(reference, budget)
-  if (found.kind !== 'done') return troubleOf(reference, found)
+  if (found.kind !== 'done') return apiFailureText(reference, found)
   const sql = kind === 'Secret' ? secretData(found.object)[key] : valueAt(found.object, 'data', key)
   if (typeof sql !== 'string') return `${kind} ${name} has no key ${key}`
   return { ...script, sql, version: textAt(found.object, 'metadata', 'resourceVersion') }
@@ -94,7 +94,7 @@ async function load(
 
 /** @throws for a transient failure */
 async function runAll(
-  access: Access,
+  access: LeaderLogin,
   scripts: readonly LoadedScript[],
   sinceIso: string,
 ): Promise<{ readonly phase: string; readonly message: string }> {

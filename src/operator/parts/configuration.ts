@@ -5,7 +5,7 @@
 import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
-import { troubleOf } from '../api.ts'
+import { apiFailureText } from '../api.ts'
 import { listAt, mapAt, textAt } from '../core/fields.ts'
 import { podsService } from '../core/names.ts'
 import { dynamicConfiguration } from '../core/objects/pod-environment.ts'
@@ -34,28 +34,28 @@ const NO_DEMOTION =
 
 export interface Configured {
   /** Not every agent has had a cycle since the last change, so it is not known yet which members have to restart. */
-  readonly isSpreading: boolean
+  readonly isConfigPropagating: boolean
   /** The members' problems, without those that may only be left over from before the last change. */
   readonly problems: readonly MemberProblem[]
 }
 
 /** Makes the dynamic configuration follow the manifest. */
-export async function configure(
+export async function reconcileDynamicConfig(
   { api, clock, log, manifest, settings, budget }: Omit<ReconcileScope, 'recent'>,
   { agent, configuration, problems, pods }: Pick<Observation, 'agent' | 'configuration' | 'problems' | 'pods'>,
 ): Promise<Outcome<Configured>> {
-  if (!agent || !configuration) return done({ isSpreading: agent !== null, problems: [] })
+  if (!agent || !configuration) return done({ isConfigPropagating: agent !== null, problems: [] })
   if (manifest.spec.standby && takesWrites(configuration)) return failed(NO_DEMOTION)
   const { namespace, name } = manifest
   const reference = { apiVersion: 'v1', kind: 'Service', namespace, name: podsService(name) }
   const found = await api.get(reference, budget)
-  if (found.kind !== 'done') return failed(troubleOf(reference, found))
+  if (found.kind !== 'done') return failed(apiFailureText(reference, found))
   const recorded = mapAt(found.object, 'metadata', 'annotations')
   const managed = listAt(parseJson(textAt(recorded, MANAGED_ANNOTATION))).filter((path) => typeof path === 'string')
   const recordManaged = async (paths: ManagedPaths, more: JsonObject = {}): Promise<string | null> => {
     const annotations = { [MANAGED_ANNOTATION]: JSON.stringify(paths), ...more }
     const outcome = await api.merge(reference, { metadata: { annotations } }, budget)
-    return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
+    return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
   }
   const wanted = dynamicConfiguration(manifest, settings)
   const paths = managedPaths(wanted)
@@ -69,7 +69,7 @@ export async function configure(
     if (failure !== null) return failed(failure)
     log.info(`${namespace}/${name}: the configuration changes: ${Object.keys(patch).join(', ')}`)
     return agent.configure(patch, { signal: budget.signal }).then(
-      () => done({ isSpreading: true, problems: [] }),
+      () => done({ isConfigPropagating: true, problems: [] }),
       (error: unknown) => failed(`configuration: ${errorText(error)}`),
     )
   }
@@ -84,10 +84,10 @@ export async function configure(
   const failure = JSON.stringify(paths) === JSON.stringify(managed) ? null : await recordManaged(paths)
   const loopWait = configuration['loop_wait']
   const cycleMs = 1000 * (typeof loopWait === 'number' ? loopWait : LOOP_WAIT_S)
-  const isSpreading = Math.abs(clock.wallMs() - changedMs) < cycleMs + PUBLISH_MS
-  const earlier = isSpreading ? listAt(parseJson(textAt(recorded, EARLIER_PROBLEMS_ANNOTATION))) : []
+  const isConfigPropagating = Math.abs(clock.wallMs() - changedMs) < cycleMs + PUBLISH_MS
+  const earlier = isConfigPropagating ? listAt(parseJson(textAt(recorded, EARLIER_PROBLEMS_ANNOTATION))) : []
   if (failure !== null) return failed(failure)
-  return done({ isSpreading, problems: problems.filter(({ text }) => !earlier.includes(text)) })
+  return done({ isConfigPropagating, problems: problems.filter(({ text }) => !earlier.includes(text)) })
 }
 
 /** Tells whether this is the configuration of a primary cluster, not of a standby cluster. It is false for a new cluster, which has none yet. */

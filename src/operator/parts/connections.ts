@@ -4,15 +4,15 @@
  * members' rolling update while a pooler could not work with the updated members.
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { troubleOf } from '../api.ts'
-import { keepRestCertificate } from '../certificates/certificates.ts'
+import { apiFailureText } from '../api.ts'
+import { ensureRestCertificate } from '../certificates/certificates.ts'
 import { type AppliedPasswords, lacksNextRouter } from '../core/databases/applied-passwords.ts'
 import { textAt } from '../core/fields.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { restSecret } from '../core/names.ts'
-import { changesCertificate, hasRestTls, poolerVerifies, withConnections } from '../core/objects/connections.ts'
+import { changesCertificate, hasRestTls, poolerVerifies, withTlsDefaults } from '../core/objects/connections.ts'
 import { done, failed, type Outcome } from '../core/outcome.ts'
-import { waitForEnd } from '../core/steps/pooler-rollout.ts'
+import { waitForPoolerPodEnd } from '../core/steps/pooler-rollout.ts'
 import type { Wait } from '../core/steps/rollout.ts'
 import { secretReference } from '../secrets.ts'
 import { poolerPods } from './poolers.ts'
@@ -30,7 +30,7 @@ export interface Connections {
 }
 
 /** Decides how the cluster's connections are secured, and provides the REST certificate. `before` is the current template, or a pod. */
-export async function keepConnections(
+export async function reconcileConnections(
   scope: ReconcileScope,
   facts: {
     readonly before: JsonObject | undefined
@@ -44,11 +44,11 @@ export async function keepConnections(
   const reference = secretReference(scope.manifest, restSecret(scope.manifest.name))
   // If the cluster has data but neither a template nor a pod, only the certificate's Secret shows whether it has used TLS for the REST API.
   const restCertificate = !before && hasData ? await scope.api.get(reference, scope.budget) : null
-  if (restCertificate && 'reason' in restCertificate) return failed(troubleOf(reference, restCertificate))
+  if (restCertificate && 'reason' in restCertificate) return failed(apiFailureText(reference, restCertificate))
   const hadRestTls = restCertificate && restCertificate.kind === 'done'
-  const manifest = withConnections(scope.manifest, scope.settings, { before, pods, hadRestTls })
+  const manifest = withTlsDefaults(scope.manifest, scope.settings, { before, pods, hadRestTls })
   const usesRestTls = manifest.spec.pod.secureConnections === true || pods.some(hasRestTls)
-  const certificateError = usesRestTls ? await keepRestCertificate(scope) : null
+  const certificateError = usesRestTls ? await ensureRestCertificate(scope) : null
   const isRotating = applied !== null && applied.nextRouters.length > 0
   let hold: Wait | null = null
   if (changesCertificate(manifest, pods))
@@ -80,7 +80,7 @@ async function waitForUnfitPooler(
     const pods = await poolerPods(scope, role)
     if (typeof pods === 'string') return { kind: 'wait', reason: pods }
     const pod = pods.find((one) => isUnfit(one) && !/Failed|Succeeded/.test(textAt(one, 'status', 'phase')))
-    if (pod) return waitForEnd(pod, why, scope.clock.wallMs())
+    if (pod) return waitForPoolerPodEnd(pod, why, scope.clock.wallMs())
   }
   return null
 }

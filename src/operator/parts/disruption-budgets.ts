@@ -1,7 +1,7 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { referenceOf } from '../api.ts'
 import {
-  budgets,
+  disruptionBudgets,
   hasOtherBudget,
   type Protection,
   protection,
@@ -22,13 +22,13 @@ const OTHER_BUDGET = 'another budget may select the replicas'
  * this reconcile.)
  * @param pods the member pods as the API server has returned them
  */
-export async function keepBudgets(
+export async function ensureDisruptionBudgets(
   scope: ReconcileScope,
   pods: readonly JsonObject[],
   members: DrainFacts,
 ): Promise<{ readonly protects: Protection; readonly failures: readonly string[] }> {
   const { manifest, settings } = scope
-  const failures = await applyObjects(scope, budgets(manifest, settings, isEvictable(members)))
+  const failures = await applyObjects(scope, disruptionBudgets(manifest, settings, isEvictable(members)))
   const wanted = protection(manifest, settings)
   const obstacle = wanted === 'leader and standby' ? await whyNoStandbyBudget(scope, pods, members) : null
   // If the namespace's budgets could not be listed, the standby's budget stays as it is. One failed request must not remove it in the middle of a
@@ -52,7 +52,7 @@ function whyNoStandbyBudget(
   members: DrainFacts,
 ): Promise<string | null> {
   const replicas = replicaLabels(manifest, settings, pods)
-  const drained = members.pods.map(({ mustMove }) => mustMove)
+  const drained = members.pods.map(({ isOnDrainedNode }) => isOnDrainedNode)
   return recent.unlessDone(`${manifest.uid} other budgets`, [replicas, drained], async () => {
     const kind = { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' }
     const found = await api.listOrFailure(kind, manifest.namespace, {}, budget)

@@ -12,7 +12,7 @@ import { guardedClient } from './connection.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
 /** How the operator logs in to the leader of a cluster. */
-export interface Access {
+export interface LeaderLogin {
   readonly login: Pick<ClientConfig, 'host' | 'port' | 'user' | 'password'>
   /**
    * The CA and the host name of the server's certificate, or `null` if they are not known: with `spec.tls`, with the parameter `ssl` or
@@ -41,7 +41,7 @@ export async function withLeader<T>(
   { api, clock, manifest, settings, budget }: Omit<ReconcileScope, 'recent'>,
   leader: { readonly ip: string; readonly hasOwnCertificate: boolean },
   passwords: ReadonlyMap<string, string>,
-  work: (access: Access) => Promise<T>,
+  work: (access: LeaderLogin) => Promise<T>,
 ): Promise<T> {
   const { namespace, name, spec } = manifest
   const user = settings.super_username
@@ -54,7 +54,7 @@ export async function withLeader<T>(
 }
 
 export async function inDatabase<T>(
-  access: Access,
+  access: LeaderLogin,
   database: string,
   work: (client: Client) => Promise<T>,
 ): Promise<T> {
@@ -71,7 +71,7 @@ const SESSION = sessionOptions({ major: 0, isSuperuser: true }, { synchronous_co
 const NO_TLS = 'The server does not support SSL connections'
 
 /** If the certificate is not known, the connection uses TLS without verification, or none if the server has none. */
-async function connect({ login, expected, signal }: Access, database: string): Promise<Client> {
+async function connect({ login, expected, signal }: LeaderLogin, database: string): Promise<Client> {
   const attempt = async (ssl: ClientOptions['ssl']): Promise<Client> => {
     const client = guardedClient(signal, {
       ...login,

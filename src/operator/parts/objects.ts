@@ -3,7 +3,7 @@
  * skips a request that has just succeeded with the same input.
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { type Reference, referenceOf, troubleOf } from '../api.ts'
+import { apiFailureText, type Reference, referenceOf } from '../api.ts'
 import { textAt } from '../core/fields.ts'
 import { certificateSecret } from '../core/names.ts'
 import { changeableNames } from '../core/objects/access.ts'
@@ -26,12 +26,12 @@ export async function applyObjects(scope: Scope, objects: readonly JsonObject[])
     const object = isOwn(scope, bare) ? withInheritance(bare, scope.manifest, scope.settings) : bare
     const reference = referenceOf(object)
     const failure = await recent.unlessDone(keyOf(scope, reference), object, async () => {
-      const obstacle = isOwn(scope, object) ? await obstacleAt(scope, reference) : null
+      const obstacle = isOwn(scope, object) ? await whyObjectIsUnusable(scope, reference) : null
       if (obstacle !== null) return obstacle
       const outcome = await api.apply(object, budget)
       if (outcome.kind === 'absent')
         return `${reference.kind} ${reference.name}: Kubernetes has no such kind; install its CRD`
-      return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
+      return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
     })
     if (failure !== null) failures.push(failure)
   }
@@ -47,7 +47,7 @@ export async function deleteObjects(scope: Scope, references: readonly Reference
       // An installation without RBAC for an optional kind has made no such object.
       if (found.kind === 'refused' && found.status === FORBIDDEN) return null
       const outcome = found.kind === 'done' && isOwn(scope, found.object) ? await api.delete(reference, budget) : found
-      return 'reason' in outcome ? troubleOf(reference, outcome) : null
+      return 'reason' in outcome ? apiFailureText(reference, outcome) : null
     }),
   )
   return (await Promise.all(failures)).filter((failure) => failure !== null)
@@ -58,7 +58,7 @@ export async function deleteObjects(scope: Scope, references: readonly Reference
  * The agents of a cluster `shop` would take that over, and it would be deleted with the cluster.
  * @returns which object is in the way
  */
-export function takenName(scope: Scope): Promise<string | null> {
+export function findNameConflict(scope: Scope): Promise<string | null> {
   const { recent, manifest, settings } = scope
   const { namespace, name, spec } = manifest
   const { keys, members } = changeableNames(name, settings, spec.instances)
@@ -69,15 +69,15 @@ export function takenName(scope: Scope): Promise<string | null> {
     ...(spec.pod.tls ? [] : [{ kind: 'Secret', name: certificateSecret(name) }]),
   ].map((one) => ({ apiVersion: 'v1', namespace, ...one }))
   return recent.unlessDone(`${manifest.uid} names`, references, async () => {
-    const obstacles = await Promise.all(references.map((reference) => obstacleAt(scope, reference)))
+    const obstacles = await Promise.all(references.map((reference) => whyObjectIsUnusable(scope, reference)))
     return obstacles.find((one) => one !== null) ?? null
   })
 }
 
-export async function obstacleAt(scope: Scope, reference: Reference): Promise<string | null> {
+export async function whyObjectIsUnusable(scope: Scope, reference: Reference): Promise<string | null> {
   const found = await scope.api.get(reference, scope.budget)
-  if ('reason' in found) return troubleOf(reference, found)
-  return found.kind === 'done' && !isOwn(scope, found.object) ? foreign(scope, reference) : null
+  if ('reason' in found) return apiFailureText(reference, found)
+  return found.kind === 'done' && !isOwn(scope, found.object) ? foreignObjectText(scope, reference) : null
 }
 
 export function isOwn(
@@ -88,7 +88,7 @@ export function isOwn(
 }
 
 /** Explains that an object of this name belongs to something else. */
-export function foreign(
+export function foreignObjectText(
   { manifest, settings }: Pick<ReconcileScope, 'manifest' | 'settings'>,
   { kind, name }: Reference,
 ): string {

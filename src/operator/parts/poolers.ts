@@ -1,5 +1,5 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { referenceOf, troubleOf } from '../api.ts'
+import { apiFailureText, referenceOf } from '../api.ts'
 import type { AppliedPasswords } from '../core/databases/applied-passwords.ts'
 import { listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
 import { poolerName, type Role } from '../core/names.ts'
@@ -49,7 +49,7 @@ export async function keepPoolers(
 async function rolloutOf(scope: ScopeByName, role: Role): Promise<Wait | null> {
   const reference = poolerReferences(scope.manifest, role).deployment
   const found = await scope.api.get(reference, scope.budget)
-  if ('reason' in found) return { kind: 'wait', reason: troubleOf(reference, found) }
+  if ('reason' in found) return { kind: 'wait', reason: apiFailureText(reference, found) }
   if (found.kind !== 'done' || !isRolling(found.object)) return null
   const pods = await poolerPods(scope, role)
   return typeof pods === 'string' ? { kind: 'wait', reason: pods } : poolerRollout(found.object, pods)
@@ -87,5 +87,5 @@ async function takeOver(
   const pod = { containers: [{ name, image, readinessProbe }], serviceAccountName: null, serviceAccount: null }
   const changes = { metadata: { labels: mapAt(wanted, 'metadata', 'labels') }, spec: { template: { spec: pod } } }
   const outcome = await api.merge(reference, changes, budget)
-  return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
+  return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
 }

@@ -1,4 +1,4 @@
-import { troubleOf } from '../api.ts'
+import { apiFailureText } from '../api.ts'
 import { secretReference } from '../secrets.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
@@ -17,7 +17,7 @@ export async function missingPullSecrets({
     const found = await api.get(reference, budget)
     if (found.kind === 'absent')
       return [`the image pull Secret ${name} is missing in the namespace ${manifest.namespace}`]
-    return found.kind === 'done' ? [] : [troubleOf(reference, found)]
+    return found.kind === 'done' ? [] : [apiFailureText(reference, found)]
   })
   return (await Promise.all(troubles)).flat()
 }

@@ -23,7 +23,7 @@ export class Report {
     this.#status = mapAt(object, 'status')
   }
 
-  /** Returns the status as it was read, with the changes of every `tell` since, including those whose write failed. */
+  /** Returns the status as it was read, with the changes of every `writeStatus` since, including those whose write failed. */
   get status(): JsonObject {
     return this.#status
   }
@@ -34,7 +34,7 @@ export class Report {
    * @returns `false` if this call's write failed. A status whose write failed is remembered all the same, so a repeated call with that status writes
    * nothing and returns `true`
    */
-  async tell(
+  async writeStatus(
     make: (previous: JsonObject, nowIso: string) => JsonObject,
     step: ClusterEvent | null = null,
   ): Promise<boolean> {
@@ -47,12 +47,12 @@ export class Report {
     const outcome = await api.merge(this.#about, { status }, budget, 'status')
     if ('reason' in outcome) log.warning(`${namespace}/${name}: the status cannot be written: ${outcome.reason}`)
     this.#status = { ...previous, ...status }
-    for (const event of statusEvents(previous, this.#status, step)) await this.note(event, budget)
+    for (const event of statusEvents(previous, this.#status, step)) await this.createEvent(event, budget)
     return !('reason' in outcome)
   }
 
   /** Creates an Event and logs it. */
-  async note(event: ClusterEvent, budget: Budget): Promise<void> {
+  async createEvent(event: ClusterEvent, budget: Budget): Promise<void> {
     const { api, log } = this.#scope
     const { namespace, name } = this.#about
     log[event.type === 'Warning' ? 'warning' : 'info'](`${namespace}/${name}: ${event.message}`)

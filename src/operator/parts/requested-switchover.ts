@@ -44,7 +44,7 @@ export async function answerSwitchover(
  * not do after a failover from a lost leader.
  * @param store the object with the dynamic configuration
  */
-export async function isHandingOver(
+export async function isUserSwitchoverUnderWay(
   { api, manifest, budget }: ScopeByName,
   store: Reference,
   { leader, pods, members }: Observation,

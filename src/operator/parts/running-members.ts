@@ -3,7 +3,7 @@
 
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
-import { inPlaceRecordOf, isOver } from '../../upgrade/core/in-place/record.ts'
+import { inPlaceRecordOf, isInPlaceUpgradeOver } from '../../upgrade/core/in-place/record.ts'
 import { referenceOf } from '../api.ts'
 import { stepEvent } from '../core/events.ts'
 import { mapAt } from '../core/fields.ts'
@@ -12,20 +12,20 @@ import { isInWindow, readWindows } from '../core/manifest/windows.ts'
 import { agentsSecret, appliedSecret, labelsOf } from '../core/names.ts'
 import { isNotReady } from '../core/nodes.ts'
 import { nodesCondition } from '../core/nodes-condition.ts'
-import { leaderBudget, type Protection, standbyBudgetName } from '../core/objects/budgets.ts'
+import { leaderBudgetName, type Protection, standbyBudgetName } from '../core/objects/budgets.ts'
 import { listOf } from '../core/settings.ts'
 import { membersStatus } from '../core/status.ts'
 import { drainStep, isEvictable, type RolloutStep } from '../core/steps/rollout.ts'
-import { mayGoOn } from '../core/upgrade/verdict.ts'
+import { isStepSafeInUpgrade } from '../core/upgrade/verdict.ts'
 import { writesRecheckMs } from '../core/writable.ts'
 import { type Observation, observe } from '../observation.ts'
 import { secretData, secretReference } from '../secrets.ts'
-import { growAsNeeded } from '../storage/volumes.ts'
+import { growDespiteInvalidSpec } from '../storage/volumes.ts'
 import { isOwn } from './objects.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 import type { Report } from './report.ts'
 import { answerSwitchover } from './requested-switchover.ts'
-import { perform } from './step.ts'
+import { performRolloutStep } from './step.ts'
 
 const DISRUPTION_BUDGET = { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' } as const
 
@@ -64,7 +64,7 @@ export async function serveRunningMembers(
   // The only pod has no successor, so its PodDisruptionBudget must be opened for a drain to evict it.
   if (observed.pods.length === 1 && settings.enable_pod_disruption_budget) {
     const minAvailable = isEvictable({ ...observed, isInWindow: isWindowOpen }) ? 0 : 1
-    const reference = { ...DISRUPTION_BUDGET, namespace, name: leaderBudget(name, settings) }
+    const reference = { ...DISRUPTION_BUDGET, namespace, name: leaderBudgetName(name, settings) }
     const found = await api.get(reference, budget)
     const isOurs = found.kind === 'done' && isOwn({ manifest, settings }, found.object)
     if (isOurs) await api.merge(reference, { spec: { minAvailable } }, budget)
@@ -79,17 +79,22 @@ export async function serveRunningMembers(
     isInWindow: isWindowOpen,
     protects,
   })
-  await report.tell(
+  await report.writeStatus(
     (previous, now) => membersStatus({ ...observed, step, nodes }, observed.pods.length, previous, now),
     stepEvent(step),
   )
-  const failure = await perform({ api, clock, manifest, budget }, step, observed)
+  const failure = await performRolloutStep({ api, clock, manifest, budget }, step, observed)
   if (failure !== null) log.warning(`${namespace}/${name}: ${failure}`)
-  const hasAutoGrowingVolume = await growAsNeeded({ api, manifest, settings, recent, budget }, object, observed, report)
+  const hasAutoGrowingVolume = await growDespiteInvalidSpec(
+    { api, manifest, settings, recent, budget },
+    object,
+    observed,
+    report,
+  )
   if (hasAutoGrowingVolume || writesRecheckMs(observed.verdict) !== null) return false
   return (
     observed.members?.every(({ isHealthy }) => isHealthy) === true &&
-    !observed.pods.some(({ mustMove, node }) => mustMove || isNotReady(node))
+    !observed.pods.some(({ isOnDrainedNode, node }) => isOnDrainedNode || isNotReady(node))
   )
 }
 
@@ -99,7 +104,9 @@ function stepOf(observed: Observation, isInWindow: boolean, protects: Protection
   if (!configuration) return { kind: 'nothing' }
   const step = drainStep({ ...observed, isSynchronous: isSynchronous(observed), isInWindow, protects })
   const record = inPlaceRecordOf(configuration)
-  return !record || isOver(record) || mayGoOn(step, record, pods.length) ? step : { kind: 'nothing' }
+  return !record || isInPlaceUpgradeOver(record) || isStepSafeInUpgrade(step, record, pods.length)
+    ? step
+    : { kind: 'nothing' }
 }
 
 function isSynchronous({ configuration }: Observation): boolean {

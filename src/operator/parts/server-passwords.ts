@@ -12,7 +12,7 @@ import { lockoutText, passwordsRestoredEvent } from '../core/databases/refused-p
 import { appliedSecret, EXPORTER_USER, secretOf } from '../core/names.ts'
 import { setPassword } from '../databases.ts'
 import type { ReachablePod } from '../observation.ts'
-import { type Access, inDatabase, withLeader } from './leader-access.ts'
+import { inDatabase, type LeaderLogin, withLeader } from './leader-access.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 import type { Report } from './report.ts'
 
@@ -48,10 +48,10 @@ const STILL_REFUSED_HINT = "the role's VALID UNTIL may have expired, or the pod 
  * Logs in to the leader and sets the passwords that differ. If the login is refused and `mayRepair` is set, it asks the agent to set the
  * superuser's password, and tries once more.
  */
-export async function keepServerPasswords(
+export async function ensureServerPasswords(
   scope: ReconcileScope,
   task: PasswordTask,
-  report: Pick<Report, 'note'>,
+  report: Pick<Report, 'createEvent'>,
 ): Promise<PasswordCheck> {
   const { manifest, settings, recent, log, budget } = scope
   const { leader, wanted, isEdited, mayRepair, areRefused } = task
@@ -75,7 +75,7 @@ export async function keepServerPasswords(
       isChecked = true
       // An event names the users whose password had to be restored. A change that the user has asked for by editing a Secret is not one.
       const restored = first.kind === 'refused' ? [superuser, ...last.users] : isEdited ? [] : last.users
-      if (restored.length > 0) await report.note(passwordsRestoredEvent([...new Set(restored)]), budget)
+      if (restored.length > 0) await report.createEvent(passwordsRestoredEvent([...new Set(restored)]), budget)
       return null
     } catch (error) {
       if (isEdited) return cannotSet(errorText(error))
@@ -126,7 +126,7 @@ async function setChangedPasswords(
     [settings.replication_username, wanted.replication],
     [settings.super_username, wanted.superuser],
   ])
-  // `keepDatabases` sets these two as well, but an edit needs them in the server before any pod is replaced.
+  // `ensureUsersAndDatabases` sets these two as well, but an edit needs them in the server before any pod is replaced.
   if (isEdited && manifest.spec.pooler) passwords.set(manifest.spec.pooler.user, wanted.pooler)
   if (isEdited) passwords.set(EXPORTER_USER, wanted.exporter)
   const { rows } = await client.query<{ rolname: string; stored: string }>(
@@ -147,7 +147,7 @@ async function setChangedPasswords(
 
 /** Logs in with the first of the passwords that the server accepts. */
 async function withFirstValidPassword(
-  access: Access,
+  access: LeaderLogin,
   candidates: readonly string[],
   work: (client: Client) => Promise<readonly string[]>,
 ): Promise<LoginAttempt> {

@@ -4,24 +4,24 @@
  */
 import { createHash } from 'node:crypto'
 import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
-import { type Reference, troubleOf } from '../api.ts'
+import { apiFailureText, type Reference } from '../api.ts'
 import { DEFAULT_IMAGE } from '../core/default-image.ts'
 import { skippedChecksEvent } from '../core/events.ts'
-import { isObserved, listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
+import { isGenerationObserved, listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
 import { DATA_MOUNT } from '../core/manifest/manifest.ts'
 import { podCount } from '../core/names.ts'
 import { withNewestDefaults } from '../core/objects/defaults.ts'
 import { withInheritance } from '../core/objects/metadata.ts'
-import { applianceConfiguration } from '../core/objects/pod-environment.ts'
+import { spiloConfiguration } from '../core/objects/pod-environment.ts'
 import { statefulSet } from '../core/objects/stateful-set.ts'
 import { done, failed, type Outcome } from '../core/outcome.ts'
-import { IMAGE_REVISIONS, sameButForImages, withoutImages } from '../core/steps/lazy-image.ts'
+import { IMAGE_REVISIONS, revisionsWithOnlyOldImages, withoutImages } from '../core/steps/lazy-image.ts'
 import type { Wait } from '../core/steps/rollout.ts'
 import { type Claim, whyWalVolumeStays, withSizesInForce } from '../core/storage/claims.ts'
 import { withoutOldPods } from '../core/storage/stalled-set.ts'
 import { containersOf } from '../core/successor/quota.ts'
 import { helpStalledSet, readClaims } from '../storage/claims.ts'
-import { foreign, isOwn } from './objects.ts'
+import { foreignObjectText, isOwn } from './objects.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 import type { Report } from './report.ts'
 import {
@@ -30,10 +30,10 @@ import {
   checkOnNodes,
   checkReferences,
   combined,
-  endTrials,
-  type Finding,
-  keepTrials,
+  deleteTrialPods,
   NOTHING_FOUND,
+  type PodCheckResult,
+  pruneTrialPods,
 } from './successor.ts'
 
 type Scope = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'recent' | 'manifest' | 'settings' | 'budget'>
@@ -67,9 +67,9 @@ const UNPROCESSABLE = 422
 export async function findStatefulSet(scope: Scope): Promise<Outcome<JsonObject | null>> {
   const reference = statefulSetOf(scope.manifest)
   const existing = await scope.api.get(reference, scope.budget)
-  if ('reason' in existing) return failed(troubleOf(reference, existing))
+  if ('reason' in existing) return failed(apiFailureText(reference, existing))
   if (existing.kind !== 'done') return done(null)
-  return isOwn(scope, existing.object) ? done(existing.object) : failed(foreign(scope, reference))
+  return isOwn(scope, existing.object) ? done(existing.object) : failed(foreignObjectText(scope, reference))
 }
 
 /** If the StatefulSet is gone, one of its pods stands in for its template. */
@@ -83,12 +83,12 @@ export function templateOf(set: JsonObject | null, pods: readonly JsonObject[]):
  * @param before the result of `findStatefulSet`
  * @returns its state, or the wait for a trial pod
  */
-export async function keepStatefulSet(
+export async function reconcileStatefulSet(
   scope: Scope,
   before: JsonObject | null,
   pods: readonly JsonObject[],
   { size, passwordChanges, isCorrectable }: TemplateFacts,
-  report: Pick<Report, 'note'>,
+  report: Pick<Report, 'createEvent'>,
 ): Promise<Outcome<StatefulSetState> | Wait> {
   const { api, log, settings, budget } = scope
   const claims = await readClaims(scope)
@@ -102,7 +102,7 @@ export async function keepStatefulSet(
     replicas,
     firstConfiguration: firstConfiguration(
       isCorrectable ? undefined : template,
-      applianceConfiguration(manifest, settings),
+      spiloConfiguration(manifest, settings),
     ),
     before: template,
     passwordChanges,
@@ -112,7 +112,7 @@ export async function keepStatefulSet(
   const digest = createHash('sha256')
     .update(JSON.stringify(withoutImages(mapAt(unannotated, 'spec', 'template'))))
     .digest('hex')
-  const olderImages = sameButForImages(before, digest, pods)
+  const olderImages = revisionsWithOnlyOldImages(before, digest, pods)
   const folder = manifest.spec.volume.subPath ?? ''
   if (template && dataFolder(template) !== folder)
     return failed(
@@ -139,27 +139,27 @@ export async function keepStatefulSet(
     settings,
   )
   const warnOfSkippedChecks = async (): Promise<void> => {
-    if (isChange && unchecked !== '') await report.note(skippedChecksEvent(unchecked), budget)
+    if (isChange && unchecked !== '') await report.createEvent(skippedChecksEvent(unchecked), budget)
   }
   const applied = await api.apply(wanted, budget)
   if (applied.kind === 'refused' && applied.status === UNPROCESSABLE && before) {
     // Either an immutable field has changed, or the template is invalid, as with a misspelt pod field. A dry run tells which, and for an invalid one
     // the old object stays.
-    const dryRun = await api.rehearse(wanted, budget)
-    if (dryRun.kind !== 'done') return failed(troubleOf(reference, dryRun))
+    const dryRun = await api.dryRunCreate(wanted, budget)
+    if (dryRun.kind !== 'done') return failed(apiFailureText(reference, dryRun))
     log.info(`StatefulSet ${manifest.name} is recreated, its pods stay: ${applied.reason}`)
     await warnOfSkippedChecks()
     const deleted = await api.delete(reference, budget, { orphan: true })
-    return 'reason' in deleted ? failed(troubleOf(reference, deleted)) : done({ replicas, revision: null })
+    return 'reason' in deleted ? failed(apiFailureText(reference, deleted)) : done({ replicas, revision: null })
   }
-  if (applied.kind !== 'done') return failed(troubleOf(reference, applied))
+  if (applied.kind !== 'done') return failed(apiFailureText(reference, applied))
   await warnOfSkippedChecks()
-  await endTrials(scope)
+  await deleteTrialPods(scope)
   const { object } = applied
   // While a WAL volume is being added, the StatefulSet controller stalls, so the operator creates and removes the pods for it.
-  const stalled = isObserved(object) ? await helpStalledSet(scope, object, pods) : null
+  const stalled = isGenerationObserved(object) ? await helpStalledSet(scope, object, pods) : null
   if (stalled !== null) return failed(stalled)
-  const revision = isObserved(object) ? textAt(object, 'status', 'updateRevision') : null
+  const revision = isGenerationObserved(object) ? textAt(object, 'status', 'updateRevision') : null
   return done({ replicas, revision, olderImages, wanted, unchecked })
 }
 
@@ -185,9 +185,9 @@ async function checkChange(
   wanted: JsonObject,
   pods: readonly JsonObject[],
   claims: readonly Claim[],
-): Promise<Finding> {
+): Promise<PodCheckResult> {
   const templates = { template: mapAt(wanted, 'spec', 'template'), before: mapAt(before, 'spec', 'template') }
-  const trials = await keepTrials(scope, templates.template)
+  const trials = await pruneTrialPods(scope, templates.template)
   if (typeof trials === 'string') return { ...NOTHING_FOUND, obstacle: trials }
   const successors = Math.min(replicasOf(before), scope.manifest.spec.instances)
   // The quota is not checked again while trial pods exist, because they use part of it themselves, and it had room when they were created.
@@ -212,7 +212,7 @@ async function checkChange(
 }
 
 /** Checks in a dry run that Kubernetes admits a pod of the template. This also covers a new or stopped cluster, and a changed admission policy. */
-async function checkAdmissionOnly(scope: Scope, wanted: JsonObject): Promise<Finding> {
+async function checkAdmissionOnly(scope: Scope, wanted: JsonObject): Promise<PodCheckResult> {
   const obstacle = await scope.recent.unlessDone(
     `${scope.manifest.uid} trial`,
     mapAt(wanted, 'spec', 'template'),

@@ -2,7 +2,7 @@ import { RefusedError } from '../../client/client.ts'
 import { isStatusUnknown } from '../../cluster/switchover-check.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { pollUntil } from '../../ports/clock.ts'
-import { troubleOf } from '../api.ts'
+import { apiFailureText } from '../api.ts'
 import type { RolloutStep } from '../core/steps/rollout.ts'
 import { leads, type Observation } from '../observation.ts'
 import type { ReconcileScope, ScopeByName } from './reconcile-scope.ts'
@@ -16,7 +16,7 @@ const LATE_SWITCHOVER_MS = 60_000
  * @param onRestart called if PostgreSQL was really restarted
  * @returns what went wrong, or `null`
  */
-export async function perform(
+export async function performRolloutStep(
   { api, clock, manifest, budget }: ScopeByName & Pick<ReconcileScope, 'clock'>,
   step: RolloutStep,
   { agents }: Pick<Observation, 'agents'>,
@@ -30,12 +30,12 @@ export async function perform(
     case 'scale': {
       const statefulSet = statefulSetOf(manifest)
       const outcome = await api.merge(statefulSet, { spec: { replicas: step.to } }, budget)
-      return outcome.kind === 'done' ? null : troubleOf(statefulSet, outcome)
+      return outcome.kind === 'done' ? null : apiFailureText(statefulSet, outcome)
     }
     case 'replace': {
       const pod = { apiVersion: 'v1', kind: 'Pod', namespace: manifest.namespace, name: step.pod.name }
       const outcome = await api.delete(pod, budget, { uid: step.pod.uid })
-      return 'reason' in outcome ? troubleOf(pod, outcome) : null
+      return 'reason' in outcome ? apiFailureText(pod, outcome) : null
     }
     case 'restart':
       return attempt(`restart of ${step.member}`, async () => {

@@ -1,19 +1,24 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Pod, RolloutStep } from '../core/steps/rollout.ts'
-import { checkedStep } from './successor.ts'
+import { withReplacementCheck } from './successor.ts'
 
 const REFUSAL = 'serviceaccount "gone" not found'
 const scope = {
   manifest: { namespace: 'a' },
-  api: { rehearse: async () => ({ kind: 'refused', reason: REFUSAL }) },
-} as unknown as Parameters<typeof checkedStep>[0]
+  api: { dryRunCreate: async () => ({ kind: 'refused', reason: REFUSAL }) },
+} as unknown as Parameters<typeof withReplacementCheck>[0]
 
 /** Asks to replace a pod in a namespace that would refuse its replacement. */
 function replace(readiness: Pick<Pod, 'isReady' | 'isServerReady'>): Promise<RolloutStep> {
   const identity = { name: 'db-0', uid: 'u', ordinal: 0 }
-  const pod = { ...identity, isCurrent: false, isEnding: false, mustMove: false, trouble: null, ...readiness }
-  return checkedStep(scope, { kind: 'replace', pod, reason: 'it is outdated' }, { wanted: {}, replicas: 1 }, [])
+  const pod = { ...identity, isCurrent: false, isEnding: false, isOnDrainedNode: false, trouble: null, ...readiness }
+  return withReplacementCheck(
+    scope,
+    { kind: 'replace', pod, reason: 'it is outdated' },
+    { wanted: {}, replicas: 1 },
+    [],
+  )
 }
 
 test('the operator keeps a pod whose PostgreSQL container is ready if Kubernetes would refuse the new pod, even while a sidecar crashes', async () => {

@@ -6,17 +6,17 @@
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { type ApiFailure, troubleOf } from '../api.ts'
+import { type ApiFailure, apiFailureText } from '../api.ts'
 import { listAt, mapAt, textAt } from '../core/fields.ts'
 import { API_VERSION } from '../core/manifest/manifest.ts'
 import { labelsOf } from '../core/names.ts'
-import { REFUSAL_MS, type RolloutStep, type Wait } from '../core/steps/rollout.ts'
+import { POD_FAILURE_MS, type RolloutStep, type Wait } from '../core/steps/rollout.ts'
 import { exceedsQuota, isAboutQuota } from '../core/successor/quota.ts'
-import { mayComeWithPod, needsOf, whyUnmet } from '../core/successor/references.ts'
+import { mayComeWithPod, requiredObjectsOf, whyUnmet } from '../core/successor/references.ts'
 import {
   judgeTrials,
-  type Place,
   type TrialPlan,
+  type TrialPodKind,
   type Trials,
   trialSpecs,
   trialSubject,
@@ -25,19 +25,19 @@ import type { ReconcileScope } from './reconcile-scope.ts'
 
 type Scope = Pick<ReconcileScope, 'api' | 'clock' | 'recent' | 'manifest' | 'settings' | 'budget'>
 
-export interface Finding {
+export interface PodCheckResult {
   /** Why the pods must stay as they are. A string means a failure, and a `Wait` that the answer is still pending. */
   readonly obstacle: string | Wait | null
   /** The checks that could not be made. They hold nothing back. */
   readonly unchecked: readonly string[]
 }
 
-export const NOTHING_FOUND: Finding = { obstacle: null, unchecked: [] }
-const blockedBy = (obstacle: Finding['obstacle']): Finding => ({ obstacle, unchecked: [] })
-const unchecked = (what: string): Finding => ({ obstacle: null, unchecked: [what] })
+export const NOTHING_FOUND: PodCheckResult = { obstacle: null, unchecked: [] }
+const blockedBy = (obstacle: PodCheckResult['obstacle']): PodCheckResult => ({ obstacle, unchecked: [] })
+const unchecked = (what: string): PodCheckResult => ({ obstacle: null, unchecked: [what] })
 
 /** Returns the first obstacle, and all checks that could not be made. */
-export function combined(findings: readonly Finding[]): Finding {
+export function combined(findings: readonly PodCheckResult[]): PodCheckResult {
   const obstacle = findings.find((one) => one.obstacle !== null)?.obstacle ?? null
   return { obstacle, unchecked: findings.flatMap((one) => one.unchecked) }
 }
@@ -51,7 +51,7 @@ const NOT_STARTED = 'Kubernetes would not start the pods'
 const lacksPermission = ({ reason }: ApiFailure): boolean => /cannot \w+ resource "/.test(reason)
 
 /** Says which old pods free their share of a ResourceQuota, and how many new pods replace them. */
-export interface Exchange {
+export interface PodExchange {
   readonly old: readonly JsonObject[]
   readonly successors: number
 }
@@ -61,13 +61,17 @@ export interface Exchange {
  * policies, and whether its service account and priority class exist.
  * @param exchange with `null`, a full quota is no obstacle
  */
-export async function checkAdmission(scope: Scope, set: JsonObject, exchange: Exchange | null): Promise<Finding> {
+export async function checkAdmission(
+  scope: Scope,
+  set: JsonObject,
+  exchange: PodExchange | null,
+): Promise<PodCheckResult> {
   const template = mapAt(set, 'spec', 'template')
   const claimed = listAt(set, 'spec', 'volumeClaimTemplates').map((one) => textAt(one, 'metadata', 'name'))
   const volumes = [...listAt(template, 'spec', 'volumes'), ...claimed.map((name) => ({ name, emptyDir: {} }))]
   const metadata = { ...mapAt(template, 'metadata'), namespace: scope.manifest.namespace }
   const pod = { ...POD, metadata, spec: { ...mapAt(template, 'spec'), volumes } }
-  const outcome = await scope.api.rehearse(pod, scope.budget)
+  const outcome = await scope.api.dryRunCreate(pod, scope.budget)
   if (!('reason' in outcome)) return NOTHING_FOUND
   const { reason } = outcome
   if (lacksPermission(outcome)) return unchecked(`admission and quotas: ${reason}`)
@@ -76,20 +80,21 @@ export async function checkAdmission(scope: Scope, set: JsonObject, exchange: Ex
 }
 
 /** Creates a claim in a dry run. The StatefulSet makes a new claim only after the old pod has gone. */
-export async function checkClaim({ api, manifest, budget }: Scope, template: JsonObject): Promise<Finding> {
-  const outcome = await api.rehearse({ ...template, metadata: { namespace: manifest.namespace } }, budget)
+export async function checkClaim({ api, manifest, budget }: Scope, template: JsonObject): Promise<PodCheckResult> {
+  const outcome = await api.dryRunCreate({ ...template, metadata: { namespace: manifest.namespace } }, budget)
   if (!('reason' in outcome)) return NOTHING_FOUND
   return lacksPermission(outcome)
     ? unchecked(`the new claims: ${outcome.reason}`)
     : blockedBy(`${NOT_CREATED}: ${outcome.reason}`)
 }
 
-export async function checkReferences({ api, manifest, budget }: Scope, set: JsonObject): Promise<Finding> {
+export async function checkReferences({ api, manifest, budget }: Scope, set: JsonObject): Promise<PodCheckResult> {
   const template = mapAt(set, 'spec', 'template')
-  const findings = needsOf(template).map(async (need): Promise<Finding> => {
+  const findings = requiredObjectsOf(template).map(async (need): Promise<PodCheckResult> => {
     const reference = { apiVersion: 'v1', kind: need.kind, namespace: manifest.namespace, name: need.name }
     const outcome = await api.get(reference, budget)
-    if ('reason' in outcome) return (outcome.kind === 'refused' ? unchecked : blockedBy)(troubleOf(reference, outcome))
+    if ('reason' in outcome)
+      return (outcome.kind === 'refused' ? unchecked : blockedBy)(apiFailureText(reference, outcome))
     const object = outcome.kind === 'done' ? outcome.object : null
     const unmet = whyUnmet(need, object)
     if (unmet === null) return NOTHING_FOUND
@@ -107,7 +112,7 @@ const QUOTA_LAG_MS = 15_000
  * Turns the deletion of a working pod into a wait if its replacement could not run, and adds Kubernetes' reason to the wait for a missing pod.
  * @param set the StatefulSet as it was applied
  */
-export async function checkedStep(
+export async function withReplacementCheck(
   scope: Scope,
   step: RolloutStep,
   { wanted: set, replicas }: { readonly wanted?: JsonObject; readonly replicas: number },
@@ -123,12 +128,12 @@ export async function checkedStep(
   if (!set || step.kind !== 'wait' || !step.isForPods || pods.length >= replicas) return step
   const { obstacle } = await checkAdmission(scope, set, { old: [], successors: 1 })
   return typeof obstacle === 'string'
-    ? { ...step, reason: `${step.reason}. ${obstacle}`, patienceMs: REFUSAL_MS }
+    ? { ...step, reason: `${step.reason}. ${obstacle}`, patienceMs: POD_FAILURE_MS }
     : step
 }
 
 /** A trial pod's name depends on what it tests, so the answer of an earlier trial never counts for another change. */
-function trialName({ manifest }: Scope, template: JsonObject, place: Place): string {
+function trialName({ manifest }: Scope, template: JsonObject, place: TrialPodKind): string {
   const digest = createHash('sha256').update(JSON.stringify(trialSubject(template)))
   return `${manifest.name}-trial-${digest.digest('hex').slice(0, 6)}-${place}`
 }
@@ -137,17 +142,17 @@ function trialName({ manifest }: Scope, template: JsonObject, place: Place): str
  * Deletes the cluster's trial pods, except those for this template.
  * @returns the remaining ones, or a text that says what went wrong
  */
-export async function keepTrials(scope: Scope, template: JsonObject | null): Promise<Trials | string> {
+export async function pruneTrialPods(scope: Scope, template: JsonObject | null): Promise<Trials | string> {
   const { api, manifest, budget } = scope
   const listed = await api.list(POD, manifest.namespace, { [TRIAL_OF]: manifest.name }, budget)
   if (typeof listed === 'string') return listed
-  const trials: Partial<Record<Place, JsonObject>> = {}
+  const trials: Partial<Record<TrialPodKind, JsonObject>> = {}
   for (const pod of listed.items.filter((one) => textAt(one, 'metadata', 'labels', TRIAL_OF) === manifest.name)) {
     const reference = { ...POD, namespace: manifest.namespace, name: textAt(pod, 'metadata', 'name') }
     const place = PLACES.find((one) => template && trialName(scope, template, one) === reference.name)
     if (place) trials[place] = pod
     const outcome = place ? null : await api.delete(reference, budget)
-    if (outcome && 'reason' in outcome) return troubleOf(reference, outcome)
+    if (outcome && 'reason' in outcome) return apiFailureText(reference, outcome)
   }
   return trials
 }
@@ -156,9 +161,9 @@ export async function keepTrials(scope: Scope, template: JsonObject | null): Pro
 const PLACES = ['here', 'anywhere', 'elsewhere'] as const
 
 /** Deletes the trial pods of a change that has been applied or reverted. A failure is tried again by the next reconcile. */
-export async function endTrials(scope: Scope): Promise<void> {
+export async function deleteTrialPods(scope: Scope): Promise<void> {
   await scope.recent.unlessDone(`${scope.manifest.uid} trial pods`, null, async () => {
-    const left = await keepTrials(scope, null)
+    const left = await pruneTrialPods(scope, null)
     return typeof left === 'string' ? left : null
   })
 }
@@ -173,7 +178,7 @@ export async function checkOnNodes(
   { template, before }: Pick<TrialPlan, 'template' | 'before'>,
   members: readonly JsonObject[],
   begun: Trials,
-): Promise<Finding> {
+): Promise<PodCheckResult> {
   scope.recent.forget(`${scope.manifest.uid} trial pods`)
   const isUseful = members.length > 0 && !isDeepStrictEqual(trialSubject(template), trialSubject(before))
   if (!isUseful && Object.keys(begun).length === 0) return NOTHING_FOUND
@@ -202,7 +207,7 @@ export async function checkOnNodes(
  * @returns the pod, or why Kubernetes has refused it
  * @throws if the API server does not answer
  */
-async function startTrial(scope: Scope, place: Place, plan: TrialPlan): Promise<JsonObject | string> {
+async function startTrial(scope: Scope, place: TrialPodKind, plan: TrialPlan): Promise<JsonObject | string> {
   const { api, manifest, settings, budget } = scope
   const reference = { ...POD, namespace: manifest.namespace, name: trialName(scope, plan.template, place) }
   // The trial pod keeps the template's labels, which an admission policy may demand. Only the labels that select the cluster's pods are dropped,
@@ -224,7 +229,7 @@ async function startTrial(scope: Scope, place: Place, plan: TrialPlan): Promise<
   for (const spec of trialSpecs(place, plan)) {
     const outcome = await api.create({ ...POD, metadata, spec }, budget)
     if (outcome.kind === 'done') return outcome.object
-    if (outcome.kind !== 'refused') throw new Error(troubleOf(reference, outcome))
+    if (outcome.kind !== 'refused') throw new Error(apiFailureText(reference, outcome))
     refusal = outcome.reason
   }
   return refusal

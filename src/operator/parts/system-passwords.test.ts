@@ -68,7 +68,7 @@ async function cluster(t: TestContext, { data, iterations, spec: more = {}, pods
     const seen = { leader, members, pods: members, agents, isPaused } as unknown as Observation
     const state = { applied: await readApplied(scope), system }
     const fresh = { ...scope, recent: new RecentWork(clock) }
-    const outcome = await applySystemPasswords(fresh, seen, state, true, { note: async () => {} })
+    const outcome = await applySystemPasswords(fresh, seen, state, true, { createEvent: async () => {} })
     assert.deepEqual(outcome, { kind: 'done', value: { isChanged: false, lockout: null } })
     return [...changed]
   }

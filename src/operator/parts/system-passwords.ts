@@ -21,7 +21,7 @@ import { readData, readEnvironment } from '../origin/variables.ts'
 import { ensureSecret, updateSecret } from '../secrets.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 import type { Report } from './report.ts'
-import { keepServerPasswords } from './server-passwords.ts'
+import { ensureServerPasswords } from './server-passwords.ts'
 
 /**
  * @returns `null` if no passwords are recorded yet
@@ -79,7 +79,7 @@ export async function applySystemPasswords(
   { leader, members, pods, agents, isPaused }: Pick<Observation, 'leader' | 'members' | 'pods' | 'agents' | 'isPaused'>,
   { applied: before, system: wanted }: { readonly applied: AppliedPasswords | null; readonly system: SystemPasswords },
   areMembersCurrent: boolean,
-  report: Pick<Report, 'note'>,
+  report: Pick<Report, 'createEvent'>,
 ): Promise<Outcome<PasswordState>> {
   const { manifest, log } = scope
   const after = appliedAfter(before, wanted, areMembersCurrent)
@@ -99,7 +99,7 @@ export async function applySystemPasswords(
   const task = { before, wanted, isEdited, mayRepair, areRefused }
   const { failure, isChecked } =
     isReachable && (isEdited || mayRepair)
-      ? await keepServerPasswords(scope, { ...task, leader, agent: agents.get(leader.name) }, report)
+      ? await ensureServerPasswords(scope, { ...task, leader, agent: agents.get(leader.name) }, report)
       : { failure: null, isChecked: mayDifferOnServer }
   if (failure !== null && (isNewEdit || !mayRepair)) return failed(failure)
   const name = appliedSecret(manifest.name)

@@ -3,17 +3,24 @@
  * this user's is neither read for a password nor written.
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { type Reference, troubleOf } from '../api.ts'
+import { apiFailureText, type Reference } from '../api.ts'
 import { DATABASE_LABEL } from '../core/database-objects/kind.ts'
 import type { AppliedPasswords } from '../core/databases/applied-passwords.ts'
 import { rightsOf, usersOf } from '../core/databases/roles.ts'
 import { isLoginOf } from '../core/databases/rotation.ts'
-import { connectionChange, USER_ANNOTATION, withoutConnection } from '../core/databases/user-secrets.ts'
+import { connectionEntriesPatch, USER_ANNOTATION, withoutConnection } from '../core/databases/user-secrets.ts'
 import { newPasswordEvent } from '../core/events.ts'
 import { mapAt, textAt } from '../core/fields.ts'
 import { EXPORTER_USER, labelsOf, secretNamespaceOf, secretOf } from '../core/names.ts'
 import { done, failed, type Outcome } from '../core/outcome.ts'
-import { foreignSecretLabels, inherit, newPassword, type SecretData, secretData, secretReference } from '../secrets.ts'
+import {
+  applyInheritedMetadata,
+  foreignSecretLabels,
+  newPassword,
+  type SecretData,
+  secretData,
+  secretReference,
+} from '../secrets.ts'
 import { isOwn } from './objects.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 import type { Report } from './report.ts'
@@ -36,10 +43,10 @@ export interface UserSecrets {
  * created with known passwords. A deleted Secret of a system user (superuser or replication) is recreated with the password in `applied`, the last
  * that the operator has set. If that is unknown and the cluster has data, no password is generated, because a restore may still bring the Secret.
  */
-export async function keepUserSecrets(
+export async function reconcileUserSecrets(
   scope: Scope,
   { applied, hasData }: { readonly applied: AppliedPasswords | null; readonly hasData: boolean },
-  report: Pick<Report, 'note'>,
+  report: Pick<Report, 'createEvent'>,
 ): Promise<Outcome<UserSecrets>> {
   const { manifest, settings } = scope
   const appliedPasswords = new Map([
@@ -78,9 +85,12 @@ export async function keepUserSecrets(
     const { username = '', password } = secretData(secret)
     if (!password) return failed(`Secret ${reference.name} has no password`)
     const trouble =
-      namespace === manifest.namespace && isOwn(scope, secret) ? await inherit(scope, reference, secret) : null
+      namespace === manifest.namespace && isOwn(scope, secret)
+        ? await applyInheritedMetadata(scope, reference, secret)
+        : null
     if (trouble !== null) return failed(trouble)
-    if (hasData && password === generated) await report.note(newPasswordEvent(user, reference.name), scope.budget)
+    if (hasData && password === generated)
+      await report.createEvent(newPasswordEvent(user, reference.name), scope.budget)
     const updateFailure = await updateUserSecret(scope, user, { reference, secret })
     failures.push(...[found.failure, updateFailure].filter((one) => typeof one === 'string'))
     passwords.set(loginOf(scope, user, username), password)
@@ -114,7 +124,7 @@ export async function updateUserSecret(
   const data = { ...secretData(secret), ...changes }
   const username = loginOf(scope, user, data['username'])
   const connection = hasLabels(scope, reference, secret)
-    ? connectionChange(scope.manifest, user, { ...data, username }, secret)
+    ? connectionEntriesPatch(scope.manifest, user, { ...data, username }, secret)
     : null
   if (!connection && Object.keys(changes).length === 0) return null
   const patch = {
@@ -122,7 +132,7 @@ export async function updateUserSecret(
     stringData: { ...connection?.data, ...changes },
   }
   const outcome = await scope.api.merge(reference, patch, scope.budget)
-  return outcome.kind === 'done' ? null : troubleOf(reference, outcome)
+  return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
 }
 
 type Owner = Pick<Scope, 'manifest' | 'settings'>
@@ -161,7 +171,7 @@ async function findOrCreate(scope: Scope, wanted: WantedSecret): Promise<FoundSe
   const reference = { ...usual, name: manifest.spec.userSecrets.get(user)?.name ?? usual.name }
   const hasCustomName = reference.name !== usual.name
   const found = await api.get(reference, budget)
-  if ('reason' in found) return troubleOf(reference, found)
+  if ('reason' in found) return apiFailureText(reference, found)
   if (found.kind === 'done' && (!hasCustomName || belongsToUser(scope, user, reference, found.object)))
     return { reference, secret: found.object }
   const before = hasCustomName || wanted.mayHaveMoved ? await findEarlier(scope, wanted) : null
@@ -196,7 +206,7 @@ async function findEarlier(scope: Scope, { user, usual }: WantedSecret): Promise
   const named = 'items' in listed ? listed.items.find((one) => userOf(one) === user) : undefined
   if (named) return { reference: { ...usual, name: textAt(named, 'metadata', 'name') }, secret: named }
   const found = await api.get(usual, budget)
-  if ('reason' in found) return troubleOf(usual, found)
+  if ('reason' in found) return apiFailureText(usual, found)
   return found.kind === 'done' && databaseOf(found.object) === '' ? { reference: usual, secret: found.object } : null
 }
 
@@ -213,17 +223,17 @@ async function create(
   const data = before ? secretData(before.secret) : wanted.make()
   if (typeof data === 'string') return data
   const bare = { ...withoutConnection(data), username: loginOf(scope, user, data['username']) }
-  const connection = connectionChange(manifest, user, bare, {}, data['database'])
+  const connection = connectionEntriesPatch(manifest, user, bare, {}, data['database'])
   const hasCustomName = name !== usual.name
   const annotations = { ...connection?.annotations, ...(hasCustomName ? { [USER_ANNOTATION]: user } : {}) }
   const metadata = { name, namespace, labels: labelsAt(scope, reference), annotations }
   const made = await api.create({ apiVersion, kind, metadata, stringData: { ...bare, ...connection?.data } }, budget)
   if (made.kind === 'absent') return `Secret ${name}: the namespace ${namespace} does not exist`
-  if (made.kind !== 'done') return troubleOf(reference, made)
+  if (made.kind !== 'done') return apiFailureText(reference, made)
   if (hasCustomName && !belongsToUser(scope, user, reference, made.object))
     return `Secret ${name} has just been created by another`
   const isOurs = before && hasLabels(scope, before.reference, before.secret)
   const deleted = isOurs ? await api.delete(before.reference, budget) : null
-  const failure = before && deleted && 'reason' in deleted ? troubleOf(before.reference, deleted) : null
+  const failure = before && deleted && 'reason' in deleted ? apiFailureText(before.reference, deleted) : null
   return { reference, secret: made.object, failure }
 }

@@ -1,11 +1,11 @@
 // Reads a cluster's PersistentVolumeClaims, and stands in for the StatefulSet controller while a WAL volume is being added.
 
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { type Reference, referenceOf, troubleOf } from '../api.ts'
+import { apiFailureText, type Reference, referenceOf } from '../api.ts'
 import { textAt } from '../core/fields.ts'
 import { labelsOf } from '../core/names.ts'
 import { type Claim, readClaim } from '../core/storage/claims.ts'
-import { workOfStalledSet } from '../core/storage/stalled-set.ts'
+import { manualPodWork } from '../core/storage/stalled-set.ts'
 import type { ReconcileScope, ScopeByName } from '../parts/reconcile-scope.ts'
 
 type Scope = ScopeByName & Pick<ReconcileScope, 'settings'>
@@ -41,15 +41,15 @@ export async function helpStalledSet(
   set: JsonObject,
   pods: readonly JsonObject[],
 ): Promise<string | null> {
-  const { create, remove } = workOfStalledSet(set, pods)
+  const { create, remove } = manualPodWork(set, pods)
   for (const object of create) {
     const outcome = await api.create(object, budget)
-    if ('reason' in outcome) return troubleOf(referenceOf(object), outcome)
+    if ('reason' in outcome) return apiFailureText(referenceOf(object), outcome)
   }
   for (const pod of remove) {
     const reference = { ...referenceOf(pod), apiVersion: 'v1', kind: 'Pod' }
     const outcome = await api.delete(reference, budget, { uid: textAt(pod, 'metadata', 'uid') })
-    if ('reason' in outcome) return troubleOf(reference, outcome)
+    if ('reason' in outcome) return apiFailureText(reference, outcome)
   }
   return null
 }

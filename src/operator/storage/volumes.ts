@@ -9,7 +9,7 @@ import { mapAt, textAt } from '../core/fields.ts'
 import { amountOf } from '../core/manifest/quantity.ts'
 import { FieldReader } from '../core/manifest/reader.ts'
 import { type Claim, GROWN_FROM, largest, unfinishedExpansion } from '../core/storage/claims.ts'
-import { type Disk, growthText, judgeGrowth, nextLookMs, readDisk, warningText } from '../core/storage/growth.ts'
+import { type Disk, growthText, judgeGrowth, nextMeasurementMs, readDisk, warningText } from '../core/storage/growth.ts'
 import {
   type ClaimSpec,
   readClaimSpec,
@@ -27,7 +27,7 @@ import { claimReference, readClaims } from './claims.ts'
 
 type Scope = ScopeByName & Pick<ReconcileScope, 'settings' | 'recent'>
 
-export interface Volumes {
+export interface VolumeGrowthResult {
   /** The largest request of a data claim, or `null` if there is no claim. */
   readonly size: string | null
   /** Describes each volume that is smaller than its claim requests. It is `null` if the claims cannot be read. */
@@ -61,7 +61,7 @@ export async function growVolumes(
   volumes: VolumeSpecs,
   members: Members,
   report: Report,
-): Promise<Volumes> {
+): Promise<VolumeGrowthResult> {
   const names = volumes.flatMap(([kind]) => members.pods.map(({ name }) => `${VOLUMES[kind].name}-${name}`))
   const isAutomatic = members.pods.length > 0 && volumes.some(([, { maxSize }]) => maxSize !== null)
   const [claims, reports] = await Promise.all([
@@ -86,13 +86,13 @@ export async function growVolumes(
     .join('; ')
     .slice(0, WARNING_MAX)
   if (warning !== '' && warning !== textAt(report.status, 'volumeWarning'))
-    await report.note({ type: 'Warning', reason: 'VolumeFilling', message: warning }, scope.budget)
+    await report.createEvent({ type: 'Warning', reason: 'VolumeFilling', message: warning }, scope.budget)
   const hasWal = claims.some(({ kind, capacity }) => kind === 'wal' && capacity !== null)
   const walVolumeSize = hasWal ? (byKind.get('wal')?.size ?? report.status['walVolumeSize'] ?? null) : null
-  await report.tell(() => ({ volumeWarning: warning || null, walVolumeSize }))
+  await report.writeStatus(() => ({ volumeWarning: warning || null, walVolumeSize }))
   const unexpanded = all.flatMap((group) => group.claims).flatMap((claim) => unfinishedExpansion(claim) ?? [])
   const recheckMs = [
-    ...(isAutomatic ? [nextLookMs(all.flatMap(({ disks }) => disks))] : []),
+    ...(isAutomatic ? [nextMeasurementMs(all.flatMap(({ disks }) => disks))] : []),
     ...(unexpanded.length > 0 ? [EXPANSION_POLL_MS] : []),
   ]
   return {
@@ -109,7 +109,7 @@ export async function growVolumes(
  * @param object of the kind `postgresql`
  * @returns whether any volume grows automatically
  */
-export async function growAsNeeded(
+export async function growDespiteInvalidSpec(
   scope: Scope,
   object: JsonObject,
   { pods, agents }: Pick<Observation, 'pods' | 'agents'>,
@@ -176,7 +176,10 @@ async function resize(scope: Scope, group: VolumeGroup, members: Members, report
   const hasGrown = changed.some(({ requested }) => requested === size)
   if (cause && hasGrown) {
     const message = growthText(cause, size, kind === 'data' ? await members.contents() : '')
-    await report.note({ type: cause.disk.retained ? 'Warning' : 'Normal', reason: 'VolumeGrows', message }, budget)
+    await report.createEvent(
+      { type: cause.disk.retained ? 'Warning' : 'Normal', reason: 'VolumeGrows', message },
+      budget,
+    )
   }
   return {
     size: largest(changed.map(({ requested }) => requested)),
@@ -199,7 +202,7 @@ function whyNoGrowth(scope: Scope, { kind, volume: { maxSize }, claims }: Volume
     for (const { name, requested, capacity } of small) {
       const storage = String(Math.ceil(Math.max(amountOf(requested), amountOf(capacity ?? ''))) + 1)
       const changes = { spec: { resources: { requests: { storage } } } }
-      const outcome = await api.rehearseMerge(claimReference(scope, name), changes, budget)
+      const outcome = await api.dryRunMerge(claimReference(scope, name), changes, budget)
       if (outcome.kind === 'refused')
         return `spec.${VOLUMES[kind].field}.maxSize is ${maxSize}, but volume ${name} cannot be expanded: ${outcome.reason}`
     }

@@ -3,7 +3,7 @@
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { withBudget } from '../../ports/clock.ts'
-import { referenceOf, troubleOf } from '../api.ts'
+import { apiFailureText, referenceOf } from '../api.ts'
 import { listAt, mapAt, textAt } from '../core/fields.ts'
 import { labelsOf } from '../core/names.ts'
 import { claimTemplates, GROWN_FROM } from '../core/storage/claims.ts'
@@ -27,7 +27,7 @@ export async function makeRoomForWal(
   scope: ReconcileScope,
   pods: readonly JsonObject[],
   passwords: ReadonlyMap<string, string>,
-  report: Pick<Report, 'note'>,
+  report: Pick<Report, 'createEvent'>,
 ): Promise<string | null> {
   const { api, manifest, settings, budget } = scope
   const { namespace, spec } = manifest
@@ -51,10 +51,10 @@ export async function makeRoomForWal(
   for (const { name } of members) {
     const claim = { ...template, metadata: { ...labelsAndAnnotations, namespace, name: `${VOLUMES.wal.name}-${name}` } }
     const outcome = await api.create(claim, budget)
-    if (outcome.kind !== 'done') return troubleOf(referenceOf(claim), outcome)
+    if (outcome.kind !== 'done') return apiFailureText(referenceOf(claim), outcome)
   }
   const message = `the volumes of spec.walVolume begin with ${size}: the members' WAL does not fit into ${spec.walVolume.size}`
-  await report.note({ type: 'Normal', reason: 'VolumeGrows', message }, budget)
+  await report.createEvent({ type: 'Normal', reason: 'VolumeGrows', message }, budget)
   return null
 }
 

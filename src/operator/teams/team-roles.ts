@@ -2,12 +2,12 @@
 // turns it into SQL, and this file runs that SQL on the leader.
 
 import type { Client } from 'pg'
-import { parameter } from '../core/databases/memberships.ts'
+import { roleParameterProvision } from '../core/databases/memberships.ts'
 import type { TeamsState } from '../core/status.ts'
 import { hasTeams, whyNoLogin } from '../core/teams/login.ts'
 import { type ServerRole, teamPlan } from '../core/teams/role-steps.ts'
 import type { Roster } from '../core/teams/roster.ts'
-import { Provisioning, provide } from '../databases.ts'
+import { applyProvisions, Provisioning } from '../databases.ts'
 import type { Observation } from '../observation.ts'
 import { inDatabase, withLeader } from '../parts/leader-access.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
@@ -20,7 +20,7 @@ const PROBLEMS_MAX = 3
  * Teams API. It shows in `TeamsSynced` and `status.reason`.
  * @returns `null` if the operator manages no team roles in this cluster
  */
-export async function keepTeamRoles(
+export async function reconcileTeamRoles(
   scope: ReconcileScope,
   directory: TeamDirectory,
   { leader, members }: Pick<Observation, 'leader' | 'members'>,
@@ -71,8 +71,8 @@ async function syncTeamRoles(
   for (const { role, sql } of steps) await work.attempt(`role ${role}`, () => client.query(sql).then(() => 1))
   const parameters = Object.entries(scope.settings.team_api_role_configuration)
   for (const role of members) {
-    const provisions = parameters.map(([name, value]) => parameter(role, name, value))
-    await work.attempt(`role ${role}`, () => provide(client, provisions))
+    const provisions = parameters.map(([name, value]) => roleParameterProvision(role, name, value))
+    await work.attempt(`role ${role}`, () => applyProvisions(client, provisions))
   }
   const problem = (await client.query<{ readonly problem: string | null }>(LOGIN_PROBLEM)).rows[0]?.problem
   if (problem) work.failures.push(`team members cannot log in: ${problem}`)

@@ -1,7 +1,7 @@
 import { DatabaseError } from 'pg'
 import { later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
-import { type Access, inDatabase } from '../parts/leader-access.ts'
+import { inDatabase, type LeaderLogin } from '../parts/leader-access.ts'
 
 const DATABASES = 'SELECT datname AS name FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY random()'
 /** The order is random, so that a table which always takes too long does not keep the others waiting. */
@@ -15,7 +15,7 @@ const PORTION_MS = 20_000
  * upgrade in spite of it.
  * @returns why some tables are left, or `null` if none is
  */
-export async function gatherStatistics(access: Access, clock: Clock): Promise<string | null> {
+export async function gatherStatistics(access: LeaderLogin, clock: Clock): Promise<string | null> {
   const end = later(clock.now(), PORTION_MS)
   const databases = await inDatabase(access, 'postgres', (client) => client.query<{ name: string }>(DATABASES))
   const failures: string[] = []

@@ -10,21 +10,26 @@ import {
   generationInForce,
   type InPlaceRecord,
   inPlaceRecordOf,
-  isOver,
+  isInPlaceUpgradeOver,
   withInPlaceRecord,
 } from '../../upgrade/core/in-place/record.ts'
 import { mapAt, textAt } from '../core/fields.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { isInWindow } from '../core/manifest/windows.ts'
-import { whyOneArchive } from '../core/origin/place.ts'
+import { whyVersionsShareArchive } from '../core/origin/place.ts'
 import type { RolloutStep } from '../core/steps/rollout.ts'
-import { CONSENT, judgeUpgrade, mayGoOn, type UpgradeFacts } from '../core/upgrade/verdict.ts'
+import {
+  isStepSafeInUpgrade,
+  judgeUpgrade,
+  UPGRADE_CONSENT_ANNOTATION,
+  type UpgradeFacts,
+} from '../core/upgrade/verdict.ts'
 import type { Observation } from '../observation.ts'
-import { readObject, readPlace } from '../origin/variables.ts'
+import { readObject, readRepositoryVariables } from '../origin/variables.ts'
 import { withLeader } from '../parts/leader-access.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import { statefulSetOf } from '../parts/stateful-set.ts'
-import { type Store, writeConfiguration } from '../store.ts'
+import { type DcsConfigObject, writeConfiguration } from '../store.ts'
 import { gatherStatistics } from './statistics.ts'
 
 /** Says how a major upgrade changes this reconcile's step and status. */
@@ -38,7 +43,7 @@ interface UpgradeOutcome {
 
 interface ClusterState {
   /** The cluster's DCS keys, as the operator has read them from Kubernetes. `system` in it is the system identifier. */
-  readonly store: Store
+  readonly store: DcsConfigObject
   readonly seen: Observation
   /** What the pods would need next without an upgrade. */
   readonly step: RolloutStep
@@ -51,27 +56,27 @@ interface ClusterState {
  * finished.
  * @param statusVersion `status.majorVersion`
  */
-export function withVersionOfData(manifest: Manifest, store: Store, statusVersion: string): Manifest {
+export function withVersionOfData(manifest: Manifest, store: DcsConfigObject, statusVersion: string): Manifest {
   const record = recordOf(store)
   const version = record ? String((record.phase === 'finished' ? record.new : record.old).major) : statusVersion
   return version === '' ? manifest : { ...manifest, spec: { ...manifest.spec, version } }
 }
 
 /** Returns the upgrade record, unless it is left from an upgrade that is over and concerns other data than the cluster has now. */
-function recordOf({ configuration, system }: Store): InPlaceRecord | null {
+function recordOf({ configuration, system }: DcsConfigObject): InPlaceRecord | null {
   const record = inPlaceRecordOf(configuration)
-  return record && (!isOver(record) || generationInForce(record).system === system) ? record : null
+  return record && (!isInPlaceUpgradeOver(record) || generationInForce(record).system === system) ? record : null
 }
 
 /**
  * Begins or advances an upgrade if the data's major version differs from the manifest's, or an upgrade is unfinished. In the result, a `wait`
  * replaces the rollout step unless that step is safe during the upgrade.
  */
-export async function keepVersion(scope: ReconcileScope, situation: ClusterState): Promise<UpgradeOutcome> {
+export async function reconcileMajorVersion(scope: ReconcileScope, situation: ClusterState): Promise<UpgradeOutcome> {
   const { store, seen, step } = situation
   const record = recordOf(store)
   const majorVersion = record ? String(generationInForce(record).major) : seen.majorVersion
-  const previousMajorVersion = record && !isOver(record) ? String(record.old.major) : null
+  const previousMajorVersion = record && !isInPlaceUpgradeOver(record) ? String(record.old.major) : null
   const unchanged = { step, failure: null, majorVersion, previousMajorVersion }
   if (majorVersion === null || (previousMajorVersion === null && majorVersion === scope.manifest.spec.version))
     return unchanged
@@ -83,7 +88,7 @@ export async function keepVersion(scope: ReconcileScope, situation: ClusterState
     ...unchanged,
     step: { kind: 'wait', reason: verdict?.reason ?? 'the leader does not answer' } as const,
   }
-  if (!verdict?.write) return mayGoOn(step, record, seen.pods.length) ? unchanged : waiting
+  if (!verdict?.write) return isStepSafeInUpgrade(step, record, seen.pods.length) ? unchanged : waiting
   scope.log.info(`${scope.manifest.namespace}/${scope.manifest.name}: ${verdict.reason}`)
   return {
     ...waiting,
@@ -109,7 +114,7 @@ async function gatherFacts(
     namespace: manifest.namespace,
     name: manifest.name,
     wanted: Number(manifest.spec.version),
-    consent: manifest.annotations[CONSENT] ?? '',
+    consent: manifest.annotations[UPGRADE_CONSENT_ANNOTATION] ?? '',
     record,
     system: store.system,
     primary,
@@ -144,7 +149,7 @@ async function ensureStatistics(
   )
 }
 
-const isStrict = ({ configuration }: Store): boolean => isTruthy(configuration['synchronous_mode_strict'])
+const isStrict = ({ configuration }: DcsConfigObject): boolean => isTruthy(configuration['synchronous_mode_strict'])
 
 function obstacleOf({ spec }: Manifest, { store, seen }: ClusterState): string | null {
   if (spec.standby)
@@ -165,7 +170,7 @@ function obstacleOf({ spec }: Manifest, { store, seen }: ClusterState): string |
 async function obstacleOfWalG({ api, budget, manifest }: ReconcileScope): Promise<string | null> {
   const scope = { api, budget, namespace: manifest.namespace }
   const set = await readObject(scope, statefulSetOf(manifest), manifest.name)
-  return whyOneArchive(await readPlace(scope, mapAt(set, 'spec', 'template')))
+  return whyVersionsShareArchive(await readRepositoryVariables(scope, mapAt(set, 'spec', 'template')))
 }
 
 function whyConsentIsNeeded({ settings: { major_version_upgrade_mode: mode } }: ReconcileScope): string | null {

@@ -68,7 +68,7 @@ test('4.2 to 4.4 a custom bootstrap restores, recovers, promotes, and ends with 
     return seen.kind === 'observed' && !seen.observation.inRecovery
   }
   await until(recovered, 'the end of recovery')
-  member.postgres.becomes('primary')
+  member.postgres.setRole('primary')
   // As in a running agent, postgresql.conf gets the configured max_connections while the server still runs with the higher value of the backup.
   await member.configuration.apply({ force: false }, never)
   await member.configuration.forceForSlots({ hot_standby_feedback: 'on' }, never)
@@ -104,7 +104,7 @@ test('if the custom bootstrap command cannot be run, the bootstrap fails, and th
 test('4.4 a post_bootstrap script that fails makes the bootstrap fail, and its exit code is logged', async () => {
   const member = await herd.member('node-4', { bootstrap: { postBootstrap: 'false' } })
   assert.ok(await member.bootstrap.create(never))
-  member.postgres.becomes('primary')
+  member.postgres.setRole('primary')
   assert.equal(await member.bootstrap.finish(never), false)
   assert.ok(
     member.log.lines.includes('ERROR The bootstrap fails, because its post_bootstrap script false exited with 1'),

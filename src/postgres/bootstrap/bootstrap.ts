@@ -14,14 +14,14 @@ import type { Context } from '../context.ts'
 import { syncData } from '../data-change/sync-data.ts'
 import { errorText } from '../files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
-import { underMarker } from '../marked-data.ts'
+import { withUnfinishedMarker } from '../marked-data.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import type { StartGuard } from '../rewind/start-guard.ts'
 import { commandWords } from '../tools/shell-words.ts'
 import { customArguments, customBootstrapOf, customMethod } from './custom.ts'
 import { runInitdb } from './initdb.ts'
 import { releasingLocalCommits } from './local-commits.ts'
-import { type RoleStatements, replicaUserStatements, type Secret, superuserStatements } from './roles.ts'
+import { type PasswordEncoder, type RoleStatements, replicaUserStatements, superuserStatements } from './roles.ts'
 import { knownSecret, scramSecret } from './scram.ts'
 
 interface BootstrapParts extends Context {
@@ -132,7 +132,7 @@ export class ClusterBootstrap implements Bootstrap {
   async #createUnderMarker(make: () => Promise<boolean>): Promise<boolean> {
     const { guard, log } = this.#parts
     try {
-      if (!(await underMarker(this.#parts, { kind: 'copy', by: 'bootstrap' }, make))) return false
+      if (!(await withUnfinishedMarker(this.#parts, { kind: 'copy', by: 'bootstrap' }, make))) return false
       await syncData(this.#parts)
       await guard.bootstrap.beginSetup(!this.#isCustom)
       return true
@@ -144,13 +144,13 @@ export class ClusterBootstrap implements Bootstrap {
 
   async #makeByInitdb(config: Config, signal: AbortSignal): Promise<boolean> {
     const { commands, log, problems, server } = this.#parts
-    server.enters('initializing new cluster')
+    server.setState('initializing new cluster')
     const failure = await runInitdb(config, commands, log, signal)
     if (failure === null) {
       await markNewCluster(config.postgresql.dataDir, 'initdb', config.postgresql.parameters)
       return true
     }
-    server.enters('initdb failed')
+    server.setState('initdb failed')
     const remedy = 'Correct bootstrap.initdb or the host, and start the agent again'
     if (!signal.aborted) problems.report('cannot_start', `initdb failed: ${failure}. ${remedy}`)
     return false
@@ -158,7 +158,7 @@ export class ClusterBootstrap implements Bootstrap {
 
   async #makeByScript(method: JsonObject, config: Config, signal: AbortSignal): Promise<boolean> {
     const { commands, files, log, server } = this.#parts
-    server.enters('running custom bootstrap script')
+    server.setState('running custom bootstrap script')
     const words = commandWords('Custom bootstrap script', textForm(method['command']), log)
     const argv = words && [...words, ...customArguments(method, config)]
     log.info(`Creating the cluster with the configured bootstrap command: ${argv?.join(' ') ?? ''}`)
@@ -169,11 +169,11 @@ export class ClusterBootstrap implements Bootstrap {
           ? `${argv?.[0]} cannot be run (${result.stderr}). Check that it is executable and on the agent's PATH`
           : (result?.failure ?? `exit code ${result?.code ?? 'unknown'}`)
       log.error(`Custom bootstrap script failed: ${reason}`)
-      server.enters('custom bootstrap failed')
+      server.setState('custom bootstrap failed')
       return false
     }
-    await files.adoptCopy()
-    await files.recoverAsRestored(customBootstrapOf(method))
+    await files.repairFilesAfterCopy()
+    await files.writeBootstrapRecovery(customBootstrapOf(method))
     return true
   }
 
@@ -194,7 +194,7 @@ export class ClusterBootstrap implements Bootstrap {
   }
 
   /** If the server uses SCRAM, the agent hashes the passwords itself, so that no statement contains them in clear. */
-  async #passwordEncoder(sql: SqlConnection, signal: AbortSignal): Promise<Secret> {
+  async #passwordEncoder(sql: SqlConnection, signal: AbortSignal): Promise<PasswordEncoder> {
     const question = `SELECT pg_catalog.current_setting('password_encryption') AS encryption`
     const outcome = await this.#run(sql, question, signal)
     const isScram = outcome.kind === 'rows' && outcome.rows[0]?.['encryption'] === 'scram-sha-256'
@@ -217,7 +217,7 @@ export class ClusterBootstrap implements Bootstrap {
     if (!words) return false
     const argv = [...words, printConninfo(withoutSecrets, files.majorVersion)]
     const withHost = { ...keywords, host: keywords['host'] || 'localhost' }
-    const script = passwordFile.lend(withHost, (env) =>
+    const script = passwordFile.withTemporaryFile(withHost, (env) =>
       commands.run(argv, { env: { PGOPTIONS: SCRIPT_OPTIONS, ...env }, inheritOutput: true, signal }),
     )
     const { code, failure, stderr } = await releasingLocalCommits(this.#parts, script, signal)

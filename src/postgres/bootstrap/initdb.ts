@@ -3,7 +3,7 @@ import type { Config } from '../../config/types.ts'
 import { withScratchFolder } from '../../files/scratch.ts'
 import type { Log } from '../../ports/log.ts'
 import { passwordPlaces } from '../connection/password-file.ts'
-import { quotable } from '../server-log/records.ts'
+import { redactLogMessage } from '../server-log/records.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { toolArguments } from '../tools/tool-options.ts'
 
@@ -37,7 +37,7 @@ export async function runInitdb(
     const { code, failure, stderr } = await commands.tool('initdb', all, { inheritOutput: true, onErrorLine, signal })
     if (code === 0) return null
     const said = errors[0] ?? (failure === 'not-started' ? stderr : (failure ?? `exit code ${code}`))
-    const reason = quotable(said.replace(/^.*?(?=FATAL: |PANIC: )|^\S*initdb: (error: )?/, ''), REASON_MAX)
+    const reason = redactLogMessage(said.replace(/^.*?(?=FATAL: |PANIC: )|^\S*initdb: (error: )?/, ''), REASON_MAX)
     log.error(`initdb failed: ${reason}`)
     return reason
   }

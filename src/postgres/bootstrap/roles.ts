@@ -29,15 +29,15 @@ export interface RoleStatements {
 }
 
 /** Gives the text that a statement uses for a password: its SCRAM secret if possible, else the password itself. */
-export type Secret = (password: string) => string
+export type PasswordEncoder = (password: string) => string
 
-export function superuserStatements(config: Config, secret: Secret): RoleStatements | null {
+export function superuserStatements(config: Config, secret: PasswordEncoder): RoleStatements | null {
   const { superuser } = config.postgresql
   return superuser.username && superuser.password !== null ? createOrAlter(superuser, ['SUPERUSER'], secret) : null
 }
 
 /** The users that replicas need. */
-export function replicaUserStatements(config: Config, secret: Secret): RoleStatements[] {
+export function replicaUserStatements(config: Config, secret: PasswordEncoder): RoleStatements[] {
   const { replication, rewind, superuser } = config.postgresql
   const wanted: RoleStatements[] = []
   if (replication.username) wanted.push(createOrAlter(replication, ['REPLICATION'], secret))
@@ -55,7 +55,7 @@ export function replicaUserStatements(config: Config, secret: Secret): RoleState
  * Gives a role these attributes and its password, whether it exists or not. The password stays outside the DO block, because PostgreSQL
  * logs a statement that fails inside one. The commit waits for no standby, since the standbys may need this role to connect.
  */
-export function createOrAlter(user: PgUser, attributes: readonly string[], secret: Secret): RoleStatements {
+export function createOrAlter(user: PgUser, attributes: readonly string[], secret: PasswordEncoder): RoleStatements {
   const role = user.username ?? ''
   const name = quoteIdentifier(role)
   const password = user.password === null ? [] : ['PASSWORD', quoteLiteral(secret(user.password))]

@@ -2,7 +2,7 @@ import { parseInteger } from '../../cluster/text/values.ts'
 import type { Config } from '../../config/types.ts'
 import { type Parameters, valueOf } from '../configuration/wanted/parameters.ts'
 import { librariesIn, printLibraries } from '../configuration/wanted/preload-libraries.ts'
-import { listeningBy, localAddress } from '../connection/local-address.ts'
+import { listeningOf, localAddress } from '../connection/local-address.ts'
 
 /** What Citus needs, whatever is configured (spec postgres.md 10.2). */
 export function citusParameters(parameters: Parameters, config: Config): Record<string, string> {
@@ -21,7 +21,7 @@ export function citusParameters(parameters: Parameters, config: Config): Record<
 
 /** The host by which Citus connects to its own server: the one that the agent uses, or the TCP address if no socket directory is configured. */
 function ownHost(parameters: Parameters, config: Config): string {
-  const listening = listeningBy(parameters)
+  const listening = listeningOf(parameters)
   const { superuser, tcp } = localAddress(config, listening, null)
   return listening.unixSocketDirectories === null ? tcp.host : superuser.host
 }

@@ -1,6 +1,6 @@
 import type { Context } from '../context.ts'
 import { runSourceTool, type SourceTool } from '../tools/source-tool.ts'
-import { complaintOf } from '../tools/tool-complaint.ts'
+import { failureLineOf } from '../tools/tool-complaint.ts'
 
 type BaseBackup = Omit<SourceTool, 'name' | 'args'>
 
@@ -21,7 +21,7 @@ export async function baseBackup(
     onErrorLine(line) {
       if (backup.onErrorLine?.(line)) return true
       // After the WAL stream has filled the disk, the last message of pg_basebackup says only that a child has exited.
-      if (!saysDiskIsFull(lastError)) lastError = complaintOf(lastError, line)
+      if (!saysDiskIsFull(lastError)) lastError = failureLineOf(lastError, line)
       return false
     },
   })

@@ -20,37 +20,37 @@ import { successorOf, type Upstream } from '../../ports/upstream.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import { type ConnectionKeywords, printConninfo } from '../connection/conninfo.ts'
 import { upstreamKeywords } from '../connection/credentials.ts'
-import { askOnce, failureText, type SqlOutcome } from '../connection/sql.ts'
+import { failureText, queryOnce, type SqlOutcome } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
 import { peekSystemIdentifier } from '../control-data.ts'
 import { removeDataDirectory } from '../data-change/remove.ts'
 import { syncData } from '../data-change/sync-data.ts'
-import { settleWalLink } from '../data-change/wal-link.ts'
+import { clearWalLinkRecord } from '../data-change/wal-link.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists, inspectDataDirectory } from '../files.ts'
-import { underMarker } from '../marked-data.ts'
+import { withUnfinishedMarker } from '../marked-data.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
-import { UpstreamQuestions } from '../rewind/source.ts'
+import { UpstreamQueries } from '../rewind/source.ts'
 import { commandWords } from '../tools/shell-words.ts'
 import { toolArguments } from '../tools/tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
-import { writeDoubtNote } from '../wal/doubt-note.ts'
+import { writeIncompleteWalFile } from '../wal/doubt-note.ts'
 import { baseBackup, saysDiskIsFull } from './base-backup.ts'
 import { keepsData, methodArguments, methodNames, methodSection, needsNoSource } from './methods.ts'
 import { searchWal } from './missing-wal.ts'
 import { finishSettingAside, isDiskFull, oldDirectories } from './old-data.ts'
 import {
-  emptyPlaces,
-  freePlaces,
+  emptyOutsideDirectories,
   setOldTablespaceAside,
   setOldWalAside,
-  tablespacePlaces,
+  tablespaceDirectories,
+  unusedDirectories,
   walDirectoryOf,
-  walOption,
+  waldirArguments,
 } from './outside-places.ts'
 import { BackupProgress } from './progress.ts'
-import { Replacement } from './replacement.ts'
-import { wrongCopy } from './wrong-copy.ts'
+import { OldDataKeeper } from './replacement.ts'
+import { whyCopyMismatches } from './wrong-copy.ts'
 
 interface CopyParts extends Context {
   readonly server: WatchedServer
@@ -81,7 +81,7 @@ interface Copy {
  * data that the member had before.
  */
 export class ReplicaCopies implements Copies {
-  readonly replacement: Replacement
+  readonly replacement: OldDataKeeper
   readonly #parts: CopyParts
   readonly #progress: BackupProgress
   /** Why the last method did not work. */
@@ -89,7 +89,7 @@ export class ReplicaCopies implements Copies {
 
   constructor(parts: CopyParts) {
     this.#parts = parts
-    this.replacement = new Replacement(parts)
+    this.replacement = new OldDataKeeper(parts)
     this.#progress = new BackupProgress(parts.clock, parts.log)
   }
 
@@ -102,7 +102,7 @@ export class ReplicaCopies implements Copies {
     return this.#progress.running
   }
 
-  areMadeWithoutSource({ standbyCluster }: ClusterSettings): boolean {
+  needNoSource({ standbyCluster }: ClusterSettings): boolean {
     const config = this.#parts.config()
     const names = standbyCluster ? standbyCluster.createReplicaMethods : config.postgresql.createReplicaMethods
     return names.some((name) => needsNoSource(config, name))
@@ -116,7 +116,7 @@ export class ReplicaCopies implements Copies {
     const config = this.#parts.config()
     const methods = methodNames(config, request)
     const wouldDestroyData =
-      request.destroysData === true && (await this.#parts.dataDirectory.look()).kind === 'present'
+      request.destroysData === true && (await this.#parts.dataDirectory.inspect()).kind === 'present'
     if (!wouldDestroyData && methods.some((name) => needsNoSource(config, name))) return null
     const keywords = upstreamKeywords(request.source, config.postgresql.replication, config)
     if (!keywords) return 'the source has no address'
@@ -145,7 +145,7 @@ export class ReplicaCopies implements Copies {
 
   #identify(source: ConnectionKeywords, signal: AbortSignal): Promise<SqlOutcome> {
     const session = { connect_timeout: '3', ...source, replication: 'true' }
-    return askOnce(this.#parts, session, { sql: 'IDENTIFY_SYSTEM', limitMs: ANSWER_LIMIT_MS }, signal)
+    return queryOnce(this.#parts, session, { sql: 'IDENTIFY_SYSTEM', limitMs: ANSWER_LIMIT_MS }, signal)
   }
 
   searchWal(request: WalSearchRequest, signal: AbortSignal): Promise<WalSearch> {
@@ -153,11 +153,11 @@ export class ReplicaCopies implements Copies {
   }
 
   loginRefusal(source: Upstream, signal: AbortSignal): Promise<string | null> {
-    return new UpstreamQuestions(this.#parts).refusalOf(source, 'replication', signal)
+    return new UpstreamQueries(this.#parts).loginRefusalOf(source, 'replication', signal)
   }
 
   fateOfOldData(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {
-    return this.replacement.fate(request, signal)
+    return this.replacement.decideFate(request, signal)
   }
 
   setOldDataAside(kind: 'replaced' | 'kept', leader?: Upstream, signal?: AbortSignal): Promise<void> {
@@ -177,7 +177,7 @@ export class ReplicaCopies implements Copies {
       this.#lastFailure = errorText(error)
       log.error(this.#lastFailure)
     } finally {
-      server.enters('stopped')
+      server.setState('stopped')
     }
     const old = (await oldDirectories(dataDirectory.path)).at(-1)
     const kept = old ? ` (its old data are in ${old.path})` : ''
@@ -193,37 +193,37 @@ export class ReplicaCopies implements Copies {
     dataDirectory.forgetSystemIdentifier()
     const earlier = await note().read()
     // An interrupted copy may have left files in WAL and tablespace directories, which its marker lists as `places`.
-    if (earlier?.kind === 'copy' && request.source) await emptyPlaces(earlier.places ?? [], log)
-    if ((await dataDirectory.look()).kind === 'empty') await finishSettingAside(dataDir)
+    if (earlier?.kind === 'copy' && request.source) await emptyOutsideDirectories(earlier.places ?? [], log)
+    if ((await dataDirectory.inspect()).kind === 'empty') await finishSettingAside(dataDir)
     await note().write(COPY_MARKER)
-    server.enters('creating replica')
+    server.setState('creating replica')
     const keywords = upstreamKeywords(request.source, config.postgresql.replication, config)
     const names = methodNames(config, request)
     if (names.some((name) => name !== 'basebackup')) await this.#parts.agent?.()?.prepareReplicaMethods()
     const methods = keywords ? names : names.filter((name) => needsNoSource(config, name))
     const { source: upstream, systemIdentifier = null } = request
-    const done = await passwordFile.lend(keywords, (env) =>
+    const done = await passwordFile.withTemporaryFile(keywords, (env) =>
       this.#firstThatWorks(methods, { config, keywords, env, upstream, systemIdentifier }, signal),
     )
     if (done) {
-      await files.adoptCopy()
+      await files.repairFilesAfterCopy()
       if (upstream?.kind === 'remote' && systemIdentifier === null)
         await markNewCluster(dataDir, 'standby', config.postgresql.parameters)
       // `doubt` says why the copy may lack WAL that this member has confirmed. The marker `matriarch.incomplete`
       // records that.
-      if (request.doubt) await writeDoubtNote(dataDir, request.doubt)
+      if (request.doubt) await writeIncompleteWalFile(dataDir, request.doubt)
       await syncData(this.#parts)
     }
     // After a failure the marker of the unfinished copy stays if files are left, as they are after a method with `keep_data`.
-    if (done || (await dataDirectory.look()).kind === 'empty') await note().remove()
-    if (done) await settleWalLink(dataDir, log)
+    if (done || (await dataDirectory.inspect()).kind === 'empty') await note().remove()
+    if (done) await clearWalLinkRecord(dataDir, log)
     if (done && (await isDiskFull(dataDir)))
       await this.replacement.deleteOldData('The new copy has no room to stream', signal)
     return done
   }
 
   async #firstThatWorks(methods: readonly string[], copy: Copy, signal: AbortSignal): Promise<boolean> {
-    let hasOldFiles = (await this.#parts.dataDirectory.look()).kind === 'present'
+    let hasOldFiles = (await this.#parts.dataDirectory.inspect()).kind === 'present'
     for (const [i, name] of methods.entries()) {
       if (signal.aborted) return false
       if (i > 0 && hasOldFiles && !(await this.#mayGiveUpOldFiles(name, copy, signal))) continue
@@ -270,7 +270,7 @@ export class ReplicaCopies implements Copies {
     if (label !== null) all.push(`--label=${label}`)
     for (const attempt of [1, 2]) {
       await this.#emptyDataDirectory(copy.config)
-      const wal = walDirectoryOf(args) === null ? await walOption(postgresql, log) : []
+      const wal = walDirectoryOf(args) === null ? await waldirArguments(postgresql, log) : []
       const outsideDirs = await this.#prepareOutsideDirs(copy, [...args, ...wal], signal)
       await this.#parts.note().write({ ...COPY_MARKER, places: outsideDirs, ...(label === null ? {} : { label }) })
       this.#progress.begin('pg_basebackup')
@@ -278,7 +278,7 @@ export class ReplicaCopies implements Copies {
       const backup = { upstream: copy.upstream, source, version: major, env: copy.env, onErrorLine, signal }
       const failure = await baseBackup(this.#parts, [...all, ...wal], backup).finally(() => this.#progress.end())
       if (failure === null) return true
-      await emptyPlaces(outsideDirs, log)
+      await emptyOutsideDirectories(outsideDirs, log)
       this.#lastFailure = failure
       log.error(`The base backup for this replica failed: ${failure}`)
       if (saysDiskIsFull(failure)) await this.#makeRoom(copy, 'basebackup', signal)
@@ -311,14 +311,16 @@ export class ReplicaCopies implements Copies {
     ]
     this.#progress.begin(name)
     const run = (): Promise<RunResult> =>
-      underMarker(this.#parts, COPY_MARKER, () => commands.run(argv, { env: copy.env, inheritOutput: true, signal }))
+      withUnfinishedMarker(this.#parts, COPY_MARKER, () =>
+        commands.run(argv, { env: copy.env, inheritOutput: true, signal }),
+      )
     // A custom method's progress is the size of the data directory, without a total. It is not measured if the method updates old files.
     const measure = async (ended: AbortSignal): Promise<void> =>
-      this.#progress.note({ doneBytes: await directorySize([config.postgresql.dataDir], ended), totalBytes: null })
+      this.#progress.report({ doneBytes: await directorySize([config.postgresql.dataDir], ended), totalBytes: null })
     const running = !isEmpty && keep ? run() : whileMeasuring(this.#parts.clock, measure, run)
     const { code, failure } = await running.finally(() => this.#progress.end())
     const mismatch =
-      code === 0 ? await wrongCopy(config, copy.systemIdentifier, await binaryVersion(commands, signal)) : null
+      code === 0 ? await whyCopyMismatches(config, copy.systemIdentifier, await binaryVersion(commands, signal)) : null
     if (code === 0 && mismatch === null) return true
     const how = mismatch ?? (code === null ? (failure ?? 'failed') : `exited with code=${code}`)
     log.error(`Replica method ${name} made no usable copy: ${command} ${how}`)
@@ -337,7 +339,7 @@ export class ReplicaCopies implements Copies {
 
   async #emptyDataDirectory({ postgresql: { dataDir } }: Config): Promise<void> {
     if ((await inspectDataDirectory(dataDir)).kind === 'empty') return
-    this.#parts.server.becomes('uninitialized')
+    this.#parts.server.setRole('uninitialized')
     await removeDataDirectory(dataDir, this.#parts.log)
   }
 
@@ -348,9 +350,9 @@ export class ReplicaCopies implements Copies {
   async #prepareOutsideDirs(copy: Copy, args: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
     const wal = walDirectoryOf(args)
     if (wal !== null) await setOldWalAside(wal, this.#parts.log)
-    const tablespaces = await tablespacePlaces(this.#parts, copy.upstream, args, signal)
+    const tablespaces = await tablespaceDirectories(this.#parts, copy.upstream, args, signal)
     for (const place of tablespaces) await setOldTablespaceAside(this.#parts, copy.upstream, place, signal)
-    return freePlaces([...tablespaces, ...(wal === null ? [] : [wal])])
+    return unusedDirectories([...tablespaces, ...(wal === null ? [] : [wal])])
   }
 
   /** A replica method may use a libpq of any version, so the connection string omits keywords that an older one would not know. */

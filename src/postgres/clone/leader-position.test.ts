@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { parseTimelineHistory, timeline } from '../../cluster/wal/timeline.ts'
-import { hasWalUpTo, notedLeaderPosition, noteLeaderPosition } from './leader-position.ts'
+import { hasWalUpTo, readLeaderPosition, recordLeaderPosition } from './leader-position.ts'
 
 const NOTED = { timeline: timeline(2), lsn: lsn(0x500) }
 
@@ -28,10 +28,10 @@ test('a later leader has the noted WAL only if it has reached that position, or 
 test('a damaged note differs from a missing one, which old data of earlier releases have', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'matriarch-position-'))
   t.after(() => rm(folder, { recursive: true }))
-  await noteLeaderPosition(folder, NOTED)
-  assert.deepEqual(await notedLeaderPosition(folder), NOTED)
+  await recordLeaderPosition(folder, NOTED)
+  assert.deepEqual(await readLeaderPosition(folder), NOTED)
   await writeFile(join(folder, 'matriarch.leader-position'), '{"timeline": 2')
-  assert.equal(await notedLeaderPosition(folder), 'damaged')
-  await noteLeaderPosition(folder, null)
-  assert.equal(await notedLeaderPosition(folder), null)
+  assert.equal(await readLeaderPosition(folder), 'damaged')
+  await recordLeaderPosition(folder, null)
+  assert.equal(await readLeaderPosition(folder), null)
 })

@@ -21,14 +21,14 @@ export interface LeaderPosition {
 const recordPath = (dataDir: string): string => join(dataDir, 'matriarch.leader-position')
 
 /** Records the position in the data directory. `null` removes an outdated record, which is there if a DBA has put old data back into service. */
-export function noteLeaderPosition(dataDir: string, position: LeaderPosition | null): Promise<void> {
+export function recordLeaderPosition(dataDir: string, position: LeaderPosition | null): Promise<void> {
   return position
     ? putFile(recordPath(dataDir), JSON.stringify(position), 0o600)
     : rm(recordPath(dataDir), { force: true })
 }
 
 /** @returns `null` if no position is recorded, as in data that an earlier release or a rejoin has set aside */
-export async function notedLeaderPosition(oldDir: string): Promise<LeaderPosition | 'damaged' | null> {
+export async function readLeaderPosition(oldDir: string): Promise<LeaderPosition | 'damaged' | null> {
   if (!(await exists(recordPath(oldDir)))) return null
   const note = parseJson((await readText(recordPath(oldDir))) ?? '')
   const [timeline, lsn] = isObject(note) ? [parseTimeline(note['timeline']), parseLsn(note['lsn'])] : [null, null]

@@ -9,14 +9,14 @@ import { configuredValue } from '../configuration/checks/binary-facts.ts'
 import { askUpstream } from '../connection/ask-upstream.ts'
 import { SENDS_WAL } from '../connection/connection.ts'
 import { upstreamKeywords } from '../connection/credentials.ts'
-import { askOnce, failureText, nullableText } from '../connection/sql.ts'
+import { failureText, nullableText, queryOnce } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { spansFrom } from '../diverged/fork.ts'
 import { type LocalWal, readLocalWal } from '../diverged/local-wal.ts'
 import { errorText, exists, readText } from '../files.ts'
 import { fetchFromArchive } from '../restore-command/fetch.ts'
-import { UpstreamQuestions } from '../rewind/source.ts'
+import { UpstreamQueries } from '../rewind/source.ts'
 import { fetchForkSegment } from './fork-segment.ts'
 
 /*
@@ -57,7 +57,7 @@ async function search(
   signal: AbortSignal,
 ): Promise<WalSearch> {
   const { config, commands, dataDirectory } = parts
-  const ancestry = await new UpstreamQuestions(parts).historyOf(leader, signal)
+  const ancestry = await new UpstreamQueries(parts).historyOf(leader, signal)
   if (typeof ancestry === 'string') return { kind: 'unknown', reason: `${upstreamName(leader)}: ${ancestry}` }
   const control = await dataDirectory.controlData(signal)
   const wal = await readLocalWal(dataDirectory, control)
@@ -98,7 +98,14 @@ async function search(
     }
     // The standby cannot even become consistent without this segment.
     const blocksStart = end === null && segment.begin + wal.segmentBytes <= (control.minRecoveryLsn ?? 0)
-    return { kind: 'removed', said: sourceAnswer, archiveDoubt: archive, isDelayed: delay !== '0', blocksStart, bound }
+    return {
+      kind: 'removed',
+      said: sourceAnswer,
+      whyArchiveMayHaveIt: archive,
+      isDelayed: delay !== '0',
+      blocksStart,
+      bound,
+    }
   }
   return { kind: 'archived' }
 }
@@ -143,7 +150,7 @@ async function askSources(
     const keywords = upstreamKeywords(source, config.postgresql.replication, config)
     if (!keywords) return { kind: 'unknown', reason: `${name} has no address` }
     const session = { connect_timeout: '3', ...keywords, replication: 'true' }
-    const answer = await askOnce(parts, session, { sql, limitMs: ANSWER_LIMIT_MS }, signal)
+    const answer = await queryOnce(parts, session, { sql, limitMs: ANSWER_LIMIT_MS }, signal)
     if (answer.kind === 'rows') return { kind: 'unknown', reason: `timeline ${timeline} of ${name} has ended` }
     if (answer.kind === 'unreachable' && answer.reason === SENDS_WAL) return { kind: 'offered', by: name }
     sourceAnswer = `${name}: ${failureText(answer)}`

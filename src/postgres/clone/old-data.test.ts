@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { recordedLog } from '../../../test/support/server.ts'
-import { deleteReplacedData, finishSettingAside, setDataAside, whyNotKept } from './old-data.ts'
+import { deleteReplacedData, finishSettingAside, setDataAside, whyOldDataCannotStay } from './old-data.ts'
 
 const never = new AbortController().signal
 const SUFFIX = '.replaced-19700101T000000000Z'
@@ -81,7 +81,7 @@ test('old data that were set aside are deleted only if the new copy has the same
 
 test('old data cannot be kept if they are a mount point, or if their disk has no room for the new copy', async (t) => {
   const { data } = await layout(t)
-  assert.equal(await whyNotKept(data, 0, never), null)
-  assert.match((await whyNotKept(data, 2 ** 60, never)) ?? '', /free, and a second copy needs/)
-  assert.equal(await whyNotKept('/proc', 0, never), '/proc is a mount point')
+  assert.equal(await whyOldDataCannotStay(data, 0, never), null)
+  assert.match((await whyOldDataCannotStay(data, 2 ** 60, never)) ?? '', /free, and a second copy needs/)
+  assert.equal(await whyOldDataCannotStay('/proc', 0, never), '/proc is a mount point')
 })

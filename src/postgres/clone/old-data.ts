@@ -6,14 +6,14 @@ import type { Log } from '../../ports/log.ts'
 import { peekSystemIdentifier } from '../control-data.ts'
 import {
   directoriesOf,
-  linkedPlaces,
-  moveLinkedPlaces,
+  linkedDirectories,
+  moveLinkedDirectories,
   renameAside,
   resolved,
   whyNotMovable,
 } from '../data-change/move-aside.ts'
 import { removeSynced } from '../data-change/remove.ts'
-import { noteWalLink } from '../data-change/wal-link.ts'
+import { recordWalLinkTarget } from '../data-change/wal-link.ts'
 import { processIds } from '../processes/process-table.ts'
 import { readSpace } from '../wal-space/wal-disk.ts'
 
@@ -53,7 +53,11 @@ export async function oldDirectories(dataDir: string): Promise<readonly OldDirec
  * @param sourceBytes the size of the copy, where it is known
  * @returns why the data cannot stay beside a new copy; `null`: they can
  */
-export async function whyNotKept(dataDir: string, sourceBytes: number, signal: AbortSignal): Promise<string | null> {
+export async function whyOldDataCannotStay(
+  dataDir: string,
+  sourceBytes: number,
+  signal: AbortSignal,
+): Promise<string | null> {
   const obstacle = await whyNotMovable(dataDir)
   if (obstacle !== null) return obstacle
   const disks = new Map<number, { readonly place: string; readonly bytes: number }>()
@@ -88,10 +92,10 @@ export async function setDataAside(
   log: Log,
 ): Promise<string> {
   const suffix = oldDataSuffix(kind, wallMs)
-  await noteWalLink(dataDir, log)
+  await recordWalLinkTarget(dataDir, log)
   // `keep` is unrelated to `kind`: it means that a directory which already has the new name is not overwritten.
   const moved = await renameAside(dataDir, suffix, 'keep')
-  await moveLinkedPlaces(moved, dataDir, suffix, 'keep')
+  await moveLinkedDirectories(moved, dataDir, suffix, 'keep')
   return moved
 }
 
@@ -100,7 +104,7 @@ export async function finishSettingAside(dataDir: string): Promise<void> {
   const newest = (await oldDirectories(dataDir)).at(-1)
   if (!newest) return
   await renameAside(dataDir, newest.suffix, 'keep')
-  await moveLinkedPlaces(newest.path, dataDir, newest.suffix, 'keep')
+  await moveLinkedDirectories(newest.path, dataDir, newest.suffix, 'keep')
 }
 
 /** Limits which old data directories `deleteReplacedData` may delete. */
@@ -124,7 +128,7 @@ export async function deleteReplacedData(
   { system, former, only }: Deletion = {},
 ): Promise<void> {
   const wanted = system ?? (await peekSystemIdentifier(dataDir))
-  const inService = await Promise.all((await linkedPlaces(dataDir)).map(({ target }) => resolved(target)))
+  const inService = await Promise.all((await linkedDirectories(dataDir)).map(({ target }) => resolved(target)))
   for (const { path, suffix } of await oldDirectories(dataDir)) {
     if (!suffix.startsWith('.replaced') || only?.includes(path) === false || (await isCwdOfAnyProcess(path))) continue
     // Old data with another system identifier stay: the cluster may have been created anew while this member looked empty.
@@ -137,7 +141,7 @@ export async function deleteReplacedData(
     }
     log.info(`${because}: removing the old data in ${path}`)
     await removeSynced(join(path, 'global', 'pg_control'))
-    for (const { target } of await linkedPlaces(path))
+    for (const { target } of await linkedDirectories(path))
       if (target.endsWith(suffix) && !inService.includes(target)) await removeSynced(target)
     await removeSynced(path)
   }

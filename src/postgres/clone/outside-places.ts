@@ -8,10 +8,10 @@ import { askUpstream } from '../connection/ask-upstream.ts'
 import type { Context } from '../context.ts'
 import { renameAside } from '../data-change/move-aside.ts'
 import { removeSynced } from '../data-change/remove.ts'
-import { notedTarget } from '../data-change/wal-link.ts'
+import { recordedWalLinkTarget } from '../data-change/wal-link.ts'
 import { entriesOf, errorText } from '../files.ts'
 import { processIds } from '../processes/process-table.ts'
-import { newWalPlace } from '../wal/wal-place.ts'
+import { newWalDirectoryPath } from '../wal/wal-place.ts'
 
 /*
  * A "place" is a tablespace or WAL directory outside the data directory. pg_basebackup writes tablespaces first, to the paths that they have at the
@@ -34,7 +34,7 @@ export function walDirectoryOf(args: readonly string[]): string | null {
 }
 
 /** Where a copy will put the tablespaces of its source. The list is empty if none of the agent's users may query the source for them. */
-export async function tablespacePlaces(
+export async function tablespaceDirectories(
   context: Context,
   upstream: Upstream | null,
   args: readonly string[],
@@ -48,7 +48,7 @@ export async function tablespacePlaces(
 }
 
 /** Returns those of the directories that are empty or missing now. */
-export async function freePlaces(places: readonly string[]): Promise<string[]> {
+export async function unusedDirectories(places: readonly string[]): Promise<string[]> {
   const free: string[] = []
   for (const place of places) {
     const entries = await entriesOf(place).catch(() => null)
@@ -67,7 +67,7 @@ function mappingOf(arg: string): [string, string][] {
 const TABLESPACES = `SELECT pg_catalog.pg_tablespace_location(oid) AS place FROM pg_catalog.pg_tablespace WHERE spcname NOT IN ('pg_default', 'pg_global')`
 
 /** Removes what a copy left in directories that were empty before it. Files of a kind that no copy makes stay. */
-export async function emptyPlaces(places: readonly string[], log: Log): Promise<void> {
+export async function emptyOutsideDirectories(places: readonly string[], log: Log): Promise<void> {
   for (const place of places) {
     const entries = await readdir(place).catch((): string[] => [])
     const copied = entries.filter((name) => VERSION_FOLDER.test(name) || WAL_ENTRY.test(name))
@@ -142,12 +142,14 @@ async function isInUse(place: string): Promise<boolean> {
  * The option of pg_basebackup that puts the WAL into `wal_dir`, or into the directory that held it before; none if the copy would fail with it. In
  * that case it warns, and the copy goes ahead.
  */
-export async function walOption(
+export async function waldirArguments(
   { dataDir, walDir }: Pick<PostgresqlConfig, 'dataDir' | 'walDir'>,
   log: Log,
 ): Promise<readonly string[]> {
   // A `wal_dir` that cannot be used is ignored here, and reported when the copied server starts.
-  const target = await (walDir === null ? notedTarget(dataDir) : newWalPlace(dataDir, walDir, log).catch(() => null))
+  const target = await (walDir === null
+    ? recordedWalLinkTarget(dataDir)
+    : newWalDirectoryPath(dataDir, walDir, log).catch(() => null))
   if (target === null) return []
   try {
     await setOldWalAside(target, log)

@@ -48,11 +48,11 @@ export class BackupProgress {
   /** @returns false if the line is not a progress report */
   read(line: string): boolean {
     const amount = parseBaseBackupLine(line)
-    if (amount) this.note(amount)
+    if (amount) this.report(amount)
     return amount !== null
   }
 
-  note(amount: Amount): void {
+  report(amount: Amount): void {
     const step = this.#meter.current?.step
     if (step === undefined) return
     this.#meter.report(step, amount)

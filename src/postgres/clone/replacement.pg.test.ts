@@ -33,9 +33,9 @@ async function fateWhileFixed(of: TestMember): Promise<string> {
 test('a primary reports old_data_kept as long as a .replaced directory with its old data exists', async () => {
   const old = `${other.dataDir}.replaced-20200101T000000000Z`
   const reported = async (): Promise<string> => {
-    const seen = await other.sql.look(never)
+    const seen = await other.sql.observeNow(never)
     assert.ok(seen.kind === 'observed')
-    await other.copies.replacement.notice(seen.observation, true)
+    await other.copies.replacement.afterCycle(seen.observation, true)
     return other.problems.list.find(({ code }) => code === 'old_data_kept')?.text ?? ''
   }
   await mkdir(old)

@@ -8,20 +8,20 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { askUpstream } from '../connection/ask-upstream.ts'
 import { upstreamKeywords } from '../connection/credentials.ts'
-import { askOnce, type SqlRow } from '../connection/sql.ts'
+import { queryOnce, type SqlRow } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
-import { fateByRoom, worthOf } from '../core/old-data-fate.ts'
+import { fateByFreeSpace, worthOf } from '../core/old-data-fate.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText } from '../files.ts'
 import { examineMarked } from '../marked-data.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
-import { UpstreamQuestions } from '../rewind/source.ts'
+import { UpstreamQueries } from '../rewind/source.ts'
 import { toolArguments } from '../tools/tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
 import { baseBackup } from './base-backup.ts'
-import { hasWalUpTo, type LeaderPosition, notedLeaderPosition, noteLeaderPosition } from './leader-position.ts'
+import { hasWalUpTo, type LeaderPosition, readLeaderPosition, recordLeaderPosition } from './leader-position.ts'
 import { keepsData, methodNames, methodSection } from './methods.ts'
-import { type Deletion, deleteReplacedData, oldDirectories, setDataAside, whyNotKept } from './old-data.ts'
+import { type Deletion, deleteReplacedData, oldDirectories, setDataAside, whyOldDataCannotStay } from './old-data.ts'
 
 type Parts = Context & { readonly server: WatchedServer; readonly dataDirectory: LocalDataDirectory }
 
@@ -44,7 +44,7 @@ export interface FormerData {
  * fails. `replaced` data are deleted once the copy streams, or has filled the disk, but only if the leader has their WAL. `kept` data may be the only
  * copy of some commits, and stay until the DBA deletes them.
  */
-export class Replacement {
+export class OldDataKeeper {
   readonly #parts: Parts
   /**
    * The old data may be deleted only on the evidence of a server query that was made after this time; `null`: no old data are waiting to be deleted.
@@ -60,7 +60,7 @@ export class Replacement {
   }
 
   /** Decides whether the old data are set aside or overwritten, or whether the copy is refused. */
-  async fate(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {
+  async decideFate(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {
     const { clock, log, problems } = this.#parts
     const failures = await this.#queryNumber(request, CHECKSUM_FAILURES, signal)
     if (failures > 0)
@@ -75,7 +75,7 @@ export class Replacement {
 
   async #decideFate(request: ReplacementRequest, signal: AbortSignal): Promise<OldDataFate> {
     const { config, dataDirectory, log, note } = this.#parts
-    if ((await dataDirectory.look()).kind !== 'present') return { kind: 'overwritten' }
+    if ((await dataDirectory.inspect()).kind !== 'present') return { kind: 'overwritten' }
     const own = await dataDirectory.systemIdentifier(signal)
     const theirs = await this.#sourceIdentifier(request, signal)
     const marker = await note().marker()
@@ -90,8 +90,12 @@ export class Replacement {
       isInputOfMethod: keepsData(methodSection(config(), method)),
     })
     if (worth === 'disposable') return { kind: 'overwritten' }
-    const obstacle = await whyNotKept(dataDirectory.path, await this.#queryNumber(request, SIZE, signal), signal)
-    const fate = fateByRoom(worth, obstacle)
+    const obstacle = await whyOldDataCannotStay(
+      dataDirectory.path,
+      await this.#queryNumber(request, SIZE, signal),
+      signal,
+    )
+    const fate = fateByFreeSpace(worth, obstacle)
     if (obstacle === null || fate.kind === 'refused') return fate
     log.warning(`The old data cannot be kept during the copy: ${obstacle}`)
     const failure = method === 'basebackup' ? await this.#trialBackup(request, signal) : null
@@ -108,7 +112,7 @@ export class Replacement {
     const keywords = upstreamKeywords(source, config.postgresql.replication, config)
     if (!keywords) return null
     const session = { connect_timeout: '3', ...keywords, replication: 'true' }
-    const answer = await askOnce(this.#parts, session, { sql: 'IDENTIFY_SYSTEM', limitMs: ANSWER_LIMIT_MS }, signal)
+    const answer = await queryOnce(this.#parts, session, { sql: 'IDENTIFY_SYSTEM', limitMs: ANSWER_LIMIT_MS }, signal)
     return (answer.kind === 'rows' && answer.rows[0]) || null
   }
 
@@ -125,7 +129,7 @@ export class Replacement {
 
   /** Asks the present leader whether it has the WAL that the leader had when the data in `path` were set aside. */
   async #leaderHasWalOf(path: string, signal: AbortSignal): Promise<ReturnType<typeof hasWalUpTo>> {
-    const noted = await notedLeaderPosition(path)
+    const noted = await readLeaderPosition(path)
     if (noted === null) return 'yes'
     if (noted === 'damaged' || this.#aheadOfLeader.has(path)) return 'no'
     const view = this.#parts.agent?.()?.lastView()
@@ -136,7 +140,7 @@ export class Replacement {
     const ancestry =
       position &&
       (await withBudget(this.#parts.clock, ANSWER_LIMIT_MS, signal, (budget) =>
-        new UpstreamQuestions(this.#parts).historyOf(leader, budget.signal),
+        new UpstreamQueries(this.#parts).historyOf(leader, budget.signal),
       ))
     if (!position || !ancestry || typeof ancestry === 'string' || ancestry.timeline !== position.timeline)
       return 'not yet'
@@ -155,7 +159,7 @@ export class Replacement {
     )
     const args = ['--target=blackhole', '-X', 'none', '--no-manifest', ...own]
     log.info('Checking with a trial base backup that the source can be read to its end')
-    const failure = await passwordFile.lend(keywords, (env) =>
+    const failure = await passwordFile.withTemporaryFile(keywords, (env) =>
       baseBackup(this.#parts, args, { upstream: source, source: keywords, version: major, env, signal }),
     )
     return failure && `a trial base backup of the source failed: ${failure}`
@@ -205,7 +209,7 @@ export class Replacement {
   async #recordLeaderPosition(leader: Upstream | null, signal: AbortSignal): Promise<'replaced' | 'kept'> {
     const position = leader && (await this.#positionOf(leader, signal))
     if (leader && !position) return 'kept'
-    return noteLeaderPosition(this.#parts.dataDirectory.path, position).then(
+    return recordLeaderPosition(this.#parts.dataDirectory.path, position).then(
       () => 'replaced',
       () => 'kept',
     )
@@ -223,7 +227,7 @@ export class Replacement {
       throw error
     })
     dataDirectory.forgetSystemIdentifier()
-    server.becomes('uninitialized')
+    server.setRole('uninitialized')
     problems.report('cannot_start', null)
     await note().remove()
     if (kind === 'replaced') log.info(`The old data are in ${moved} until the new copy streams`)
@@ -234,7 +238,7 @@ export class Replacement {
    * Runs after each cycle, and deletes the replaced data once the new copy works.
    * @param streams whether this member should stream; if not, its copy counts as working once the server answers
    */
-  async notice(seen: Observation | null, streams: boolean, former: FormerData | null = null): Promise<void> {
+  async afterCycle(seen: Observation | null, streams: boolean, former: FormerData | null = null): Promise<void> {
     const { clock, problems, server } = this.#parts
     if (this.#refusalShownUntil !== null && clock.now() >= this.#refusalShownUntil) {
       this.#refusalShownUntil = null

@@ -8,7 +8,7 @@ import { dataDirectoryVersion, majorName, majorOf, type ServerVersion } from '..
  * @param expected the cluster's system identifier; `null`: not known
  * @returns why the copy cannot be used; `null`: no mismatch was found
  */
-export async function wrongCopy(
+export async function whyCopyMismatches(
   { postgresql: { dataDir } }: Config,
   expected: string | null,
   binaries: ServerVersion,

@@ -8,12 +8,12 @@ import type { Config } from '../../config/types.ts'
 import { appendFile } from '../../files/write.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import { listeningBy } from '../connection/local-address.ts'
-import { askOnce, textColumn } from '../connection/sql.ts'
+import { listeningOf } from '../connection/local-address.ts'
+import { queryOnce, textColumn } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { type WriteReason, type WriteScope, writeScope } from '../core/hands-off.ts'
-import { planSettings, type Setting, settingsToTry, type Verdict } from '../core/settings-plan.ts'
+import { planSettings, type Setting, type SettingVerdict, settingsToTry } from '../core/settings-plan.ts'
 import { inheritsSyncNames, type SyncNamesFacts } from '../core/sync-names.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists, fileModeFor, readText } from '../files.ts'
@@ -25,7 +25,7 @@ import { dataDirectoryVersion, majorOf, type ServerVersion } from '../version.ts
 import { ANSWER_MS, type BinaryFacts, binaryFacts } from './checks/binary-facts.ts'
 import { InstalledVersion } from './checks/installed-version.ts'
 import { LastGoodParameters } from './checks/last-good.ts'
-import { Trials } from './checks/trials.ts'
+import { SettingTrials } from './checks/trials.ts'
 import { AccessEdits } from './edits/access-edits.ts'
 import { EditWatch } from './edits/edit-watch.ts'
 import { ManualRecovery } from './edits/manual-recovery.ts'
@@ -34,7 +34,7 @@ import {
   acceptedPath,
   accessFilesOf,
   accessPath,
-  isForeign,
+  isAccessFileElsewhere,
   lastAccepted,
   managedLines,
   trustLines,
@@ -43,17 +43,17 @@ import {
 import { backupConfiguration, type ConfigurationFileSet, restoreConfiguration } from './files/backups.ts'
 import { provideDirectories } from './files/directories.ts'
 import { printAccessFile, settingsIn } from './files/layout.ts'
-import { removeLeftoverBlock } from './files/leftover-block.ts'
+import { removeLegacyHbaBlock } from './files/leftover-block.ts'
 import { type CustomBootstrap, mainFilePath, SYNC_NAMES, writeMainFile } from './files/main-file.ts'
 import { ManagedFiles } from './files/managed-files.ts'
 import { signalRecovery } from './files/signal-files.ts'
 import { StandbyNamesFile } from './files/standby-names-file.ts'
 import { type ConfigurationState, newConfigurationState } from './state.ts'
 import { planRecoveryStart } from './wanted/control-file-minima.ts'
-import { type Following, following } from './wanted/following.ts'
+import { type RecoverySettings, recoverySettingsFor } from './wanted/following.ts'
 import { type Parameters, parametersFrom, valueOf, withParameters } from './wanted/parameters.ts'
 import { STANDBY_SLOTS } from './wanted/standby-slots.ts'
-import { type WantedParameters, wantedParameters, withTodaysNames } from './wanted/wanted-parameters.ts'
+import { type WantedParameters, wantedParameters, withModernRecoveryNames } from './wanted/wanted-parameters.ts'
 
 const QUERY_LIMIT_MS = 5000
 /** A start waits this long for the `postgres` program to check the settings (trials.ts), because an unchecked setting could make the start fail. */
@@ -95,7 +95,7 @@ export class ConfigurationFiles implements ServerFiles {
    */
   #hasNewRecoverySettings = false
   /** Has the `postgres` program check settings before they are written. */
-  readonly trials: Trials
+  readonly trials: SettingTrials
   /** The parameters with which the server last ran, for a fallback after a failed start. */
   readonly lastGood: LastGoodParameters
   readonly installed: InstalledVersion
@@ -112,7 +112,10 @@ export class ConfigurationFiles implements ServerFiles {
     this.accessEdits = new AccessEdits(this.managed)
     this.edits = new EditWatch(parts, this.managed)
     this.#manualRecovery = new ManualRecovery(parts)
-    this.trials = new Trials(parts, async (signal) => majorOf(await this.#binary.version(signal)) === this.majorVersion)
+    this.trials = new SettingTrials(
+      parts,
+      async (signal) => majorOf(await this.#binary.version(signal)) === this.majorVersion,
+    )
     this.lastGood = new LastGoodParameters(parts)
     this.installed = new InstalledVersion(parts, this.#binary)
   }
@@ -143,7 +146,7 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   /** The configured parameters for this role, with the last good values in place of those that PostgreSQL has refused or could not start with. */
-  compute(role = this.#parts.server.role): WantedParameters {
+  computeParameters(role = this.#parts.server.role): WantedParameters {
     const computed = this.#configured(role)
     return { ...computed, parameters: this.lastGood.appliedTo(this.#withoutRefused(computed.parameters)) }
   }
@@ -179,7 +182,7 @@ export class ConfigurationFiles implements ServerFiles {
 
   /** Puts the parameters in force that follow from the present configuration and role. */
   recompute(): WantedParameters {
-    const computed = this.compute()
+    const computed = this.computeParameters()
     this.state.putInForce(computed)
     return computed
   }
@@ -198,7 +201,7 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   /** Which of postgresql.conf, postgresql.auto.conf and the access files the agent may write now for this reason. */
-  async scopeOf(reason: WriteReason): Promise<WriteScope> {
+  async writeScopeFor(reason: WriteReason): Promise<WriteScope> {
     const isManualRecovery = await this.isInManualRecovery()
     return writeScope(reason, { isPaused: this.#parts.settings().paused, isManualRecovery })
   }
@@ -211,7 +214,7 @@ export class ConfigurationFiles implements ServerFiles {
 
   /** The parameters in force, with only `synchronous_standby_names` and `synchronized_standby_slots` recomputed from `syncNames`. */
   withSyncNames(): WantedParameters {
-    const { parameters } = this.compute()
+    const { parameters } = this.computeParameters()
     const changes = [SYNC_NAMES, STANDBY_SLOTS].map((name) => [name, valueOf(parameters, name) ?? null] as const)
     return { ...this.inForce, parameters: withParameters(this.inForce.parameters, Object.fromEntries(changes)) }
   }
@@ -234,7 +237,7 @@ export class ConfigurationFiles implements ServerFiles {
     this.state.beginStart()
     this.trials.forget('all')
     await this.recallSyncNames(role)
-    const computed = this.compute(role)
+    const computed = this.computeParameters(role)
     const parameters =
       roleClass(role) === 'primary' ? computed.parameters : await this.#withRaisedLimits(computed.parameters, signal)
     this.state.startWith({ ...computed, parameters })
@@ -246,14 +249,14 @@ export class ConfigurationFiles implements ServerFiles {
     }
     await this.writeServerConfiguration(signal, role, reason)
     await this.writeAccess({ role })
-    await this.removeLeftoverBlock()
+    await this.removeLegacyHbaBlock()
     // The plan uses `parameters`, because a change of the configuration during this start may have replaced `inForce` with values that lack the
     // limits raised for a standby.
     const planned = valuesOf(await this.plan(signal, role, parameters))
     const options = COMMAND_LINE_PARAMETERS.filter((name) => planned.has(name)).map(
       (name) => `--${name}=${valueOf(planned, name)}`,
     )
-    return { options, ...listeningBy(planned) }
+    return { options, ...listeningOf(planned) }
   }
 
   async hasChangedParameters(): Promise<boolean> {
@@ -264,12 +267,12 @@ export class ConfigurationFiles implements ServerFiles {
   async fallBack(role: Role, reason: string, signal: AbortSignal): Promise<boolean> {
     if (this.state.customBootstrap) return false
     const control = await this.#parts.dataDirectory.controlData(signal)
-    const parameters = { configured: this.compute(role).parameters, tried: this.inForce.parameters }
+    const parameters = { configured: this.computeParameters(role).parameters, tried: this.inForce.parameters }
     return this.lastGood.fallBack(parameters, control?.items ?? {}, reason)
   }
 
   endFallback(): void {
-    this.lastGood.end()
+    this.lastGood.endFallback()
   }
 
   /** Reads a primary's `synchronous_standby_names` back from postgresql.conf, so that a new agent keeps the standbys that the previous agent set. */
@@ -284,11 +287,11 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   /** Removes the rules with which release 5.1 kept clients out of a new primary, if pg_hba.conf still has them. */
-  async removeLeftoverBlock(): Promise<void> {
+  async removeLegacyHbaBlock(): Promise<void> {
     const { log, server } = this.#parts
-    const path = valueOf(this.compute().parameters, 'hba_file') ?? accessPath('pg_hba.conf', this.config())
+    const path = valueOf(this.computeParameters().parameters, 'hba_file') ?? accessPath('pg_hba.conf', this.config())
     try {
-      if (await removeLeftoverBlock(this.dataDir, path)) server.reload()
+      if (await removeLegacyHbaBlock(this.dataDir, path)) server.reload()
     } catch (error) {
       log.error(`The block of Matriarch 5.1 could not be removed from ${path}: ${errorText(error)}`)
     }
@@ -319,7 +322,7 @@ export class ConfigurationFiles implements ServerFiles {
     signal: AbortSignal,
     role = this.#parts.server.role,
     parameters = this.inForce.parameters,
-  ): Promise<readonly Verdict[]> {
+  ): Promise<readonly SettingVerdict[]> {
     const version = await this.exactVersion(signal)
     // A custom bootstrap's temporary access rules must apply even if the user's `hba_file` names another file.
     const forced = { ...this.state.forcedForSlots, ...(this.state.customBootstrap && { hba_file: null }) }
@@ -330,7 +333,7 @@ export class ConfigurationFiles implements ServerFiles {
     const isTried = ({ name, value }: Setting): boolean =>
       [SYNC_NAMES, STANDBY_SLOTS].includes(name) ? value === valueOf(configured, name) : !/^data_directory$/i.test(name)
     const waitMs = this.#parts.server.isAlive() ? ANSWER_MS : TRIAL_BEFORE_START_MS
-    const trials = await this.trials.of(settingsToTry(wanted, version).filter(isTried), waitMs, signal)
+    const trials = await this.trials.resultsFor(settingsToTry(wanted, version).filter(isTried), waitMs, signal)
     const earlierWarnings = this.state.verdicts.map(({ warning }) => warning)
     const verdicts = planSettings({ wanted, version, trials, written: this.state.written, live: this.state.live })
     this.state.notePlan(verdicts)
@@ -344,7 +347,7 @@ export class ConfigurationFiles implements ServerFiles {
     role = this.#parts.server.role,
     reason: WriteReason = 'change',
   ): Promise<void> {
-    const scope = await this.scopeOf(this.#consumeWriteReason(reason))
+    const scope = await this.writeScopeFor(this.#consumeWriteReason(reason))
     if (scope === 'nothing') return
     const path = mainFilePath(this.config(role))
     await this.managed.write(path, async () => {
@@ -355,9 +358,9 @@ export class ConfigurationFiles implements ServerFiles {
         server.state === 'running' &&
         this.#isSynchronousPrimary(server.role)
       // If another program has emptied synchronous_standby_names, sync-enforcement.ts must observe that before this write restores the names.
-      if (mayHaveOtherSyncNames) await sql.look(signal)
+      if (mayHaveOtherSyncNames) await sql.observeNow(signal)
       try {
-        return await this.edits.during(this.config(role), () => this.#writeMainFile(role, scope, signal))
+        return await this.edits.trackWrite(this.config(role), () => this.#writeMainFile(role, scope, signal))
       } finally {
         if (mayHaveOtherSyncNames) await this.#recordSyncOverride(names, signal)
       }
@@ -371,9 +374,9 @@ export class ConfigurationFiles implements ServerFiles {
    */
   async #recordSyncOverride(written: string, signal: AbortSignal): Promise<void> {
     const question = { sql: `SHOW ${SYNC_NAMES}`, limitMs: QUERY_LIMIT_MS }
-    const outcome = await askOnce(this.#parts, this.#parts.sql.superuserKeywords, question, signal)
+    const outcome = await queryOnce(this.#parts, this.#parts.sql.superuserKeywords, question, signal)
     const live = outcome.kind === 'rows' && outcome.rows[0] ? textColumn(outcome.rows[0], SYNC_NAMES) : ''
-    if (live !== written) this.state.noteSyncOverride(live)
+    if (live !== written) this.state.setSyncOverride(live)
   }
 
   async #writeMainFile(role: Role, scope: WriteScope, signal: AbortSignal): Promise<string> {
@@ -401,7 +404,7 @@ export class ConfigurationFiles implements ServerFiles {
    * @returns whether the text of any access file has changed
    */
   async writeAccess({ role = this.#parts.server.role, keepsEdits = false } = {}): Promise<boolean> {
-    if ((await this.scopeOf('change')) === 'nothing') return false
+    if ((await this.writeScopeFor('change')) === 'nothing') return false
     const { sql } = this.#parts
     const config = this.config(role)
     let isNew = false
@@ -423,7 +426,7 @@ export class ConfigurationFiles implements ServerFiles {
       const isEdited = !this.state.customBootstrap && (await this.isAccessEdited(file))
       const last = this.managed.textOf(path) ?? (await readText(acceptedPath(file, config)))
       if (isEdited && keepsEdits && text === last) continue
-      await this.accessEdits.replace(path, text)
+      await this.accessEdits.saveEditBeforeWrite(path, text)
       isNew = (await this.putAccessFile(file, config, text)) || isNew
     }
     return isNew
@@ -432,7 +435,7 @@ export class ConfigurationFiles implements ServerFiles {
   async isAccessEdited(file: AccessFile): Promise<boolean> {
     const config = this.config()
     const accepted = await readText(acceptedPath(file, config))
-    return (await this.accessEdits.find(accessPath(file, config), accepted, this.#parts.server.isAlive())) !== null
+    return (await this.accessEdits.findEdit(accessPath(file, config), accepted, this.#parts.server.isAlive())) !== null
   }
 
   /** @returns whether the text of the file has changed */
@@ -445,7 +448,7 @@ export class ConfigurationFiles implements ServerFiles {
 
   /** If `config_dir` lacks the file and no rules are configured, the rules that initdb made are used. */
   async #copyFromDataDirectory(file: AccessFile, config: Config): Promise<void> {
-    if (isForeign(file, config, this.inForce.parameters) || (await exists(accessPath(file, config)))) return
+    if (isAccessFileElsewhere(file, config, this.inForce.parameters) || (await exists(accessPath(file, config)))) return
     const text = await readText(join(config.postgresql.dataDir, file))
     if (text !== null) await writeAccessFile(file, config, text, this.#parts.originalUmask)
   }
@@ -471,10 +474,10 @@ export class ConfigurationFiles implements ServerFiles {
   // -- recovery
 
   /** The connection and the recovery settings with which this member would follow `upstream`. */
-  following(upstream: Upstream | null): Following {
+  following(upstream: Upstream | null): RecoverySettings {
     const { useSlots } = this.#parts.settings()
     const { recoveryConf } = this.inForce
-    return following(upstream, { config: this.config(), recoveryConf, useSlots, version: this.majorVersion })
+    return recoverySettingsFor(upstream, { config: this.config(), recoveryConf, useSlots, version: this.majorVersion })
   }
 
   async putRecoverySettings(upstream: Upstream | null): Promise<void> {
@@ -514,8 +517,8 @@ export class ConfigurationFiles implements ServerFiles {
     const config = this.config()
     return {
       postgresql: config.postgresql,
-      hbaIsForeign: isForeign('pg_hba.conf', config, parameters),
-      identIsForeign: isForeign('pg_ident.conf', config, parameters),
+      hbaIsForeign: isAccessFileElsewhere('pg_hba.conf', config, parameters),
+      identIsForeign: isAccessFileElsewhere('pg_ident.conf', config, parameters),
     }
   }
 
@@ -527,7 +530,7 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   /** After a copy, restores missing configuration files, and removes a promotion trigger file that was copied along (spec 2.1, 4.2). */
-  async adoptCopy(): Promise<void> {
+  async repairFilesAfterCopy(): Promise<void> {
     this.edits.forgetFiles()
     await restoreConfiguration(this.#fileSet, this.#parts.originalUmask)
     this.recompute()
@@ -543,9 +546,9 @@ export class ConfigurationFiles implements ServerFiles {
   }
 
   /** Sets up recovery after a custom bootstrap script, according to `recovery_conf` and `keep_existing_recovery_conf` of the bootstrap method. */
-  async recoverAsRestored({ recoveryConf, keepExistingRecoveryConf }: CustomBootstrap): Promise<void> {
+  async writeBootstrapRecovery({ recoveryConf, keepExistingRecoveryConf }: CustomBootstrap): Promise<void> {
     if (recoveryConf) {
-      this.state.chooseRecovery(withTodaysNames(recoveryConf))
+      this.state.chooseRecovery(withModernRecoveryNames(recoveryConf))
       const isStandby = parseBool(valueOf(recoveryConf, 'standby_mode'))
       await signalRecovery(this.dataDir, isStandby ? 'standby.signal' : 'recovery.signal')
     } else if (!keepExistingRecoveryConf) await this.removeRecoverySettings()
@@ -573,10 +576,10 @@ export class ConfigurationFiles implements ServerFiles {
       await this.putAccessFile('pg_hba.conf', config, restored ?? `${own.join('\n')}\n`)
     }
     await this.writeAccess()
-    await this.removeLeftoverBlock()
+    await this.removeLegacyHbaBlock()
   }
 }
 
-function valuesOf(verdicts: readonly Verdict[]): Parameters {
+function valuesOf(verdicts: readonly SettingVerdict[]): Parameters {
   return withParameters(new Map(), Object.fromEntries(verdicts.map(({ name, value }) => [name, value])))
 }

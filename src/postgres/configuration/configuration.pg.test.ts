@@ -110,7 +110,7 @@ test("2.2 a standby starts with its primary's higher max_connections, and report
 test("a standby keeps its primary's higher max_connections even if the configuration is written again during its start", async (t) => {
   const first = await herd.primary('node-1', { parameters: { max_connections: 130 } })
   const second = await herd.replicaOf(first, 'node-2')
-  t.mock.method(ConfigurationFiles.prototype, 'removeLeftoverBlock', () =>
+  t.mock.method(ConfigurationFiles.prototype, 'removeLegacyHbaBlock', () =>
     second.configuration.apply({ force: false }, never),
   )
   assert.equal(await second.lifecycle.restart({ timeoutMs: null, callback: false }, never), 'running')

@@ -9,13 +9,13 @@ import type { Upstream } from '../../ports/upstream.ts'
 import type { WriteReason } from '../core/hands-off.ts'
 import { isRecoverySetting } from '../core/recovery-names.ts'
 import { humanForm } from '../core/setting-values.ts'
-import { type LiveSetting, strongestAction, type Verdict } from '../core/settings-plan.ts'
+import { type LiveSetting, type SettingVerdict, strongestAction } from '../core/settings-plan.ts'
 import { inheritsSyncNames, mayCommitAlone, type SyncNamesFacts } from '../core/sync-names.ts'
 import { errorText, exists, isSameFile } from '../files.ts'
-import { Refusals } from './checks/refusals.ts'
+import { RefusedConfigCheck } from './checks/refusals.ts'
 import type { ConfigurationFiles, RunningParts } from './configuration-files.ts'
-import { Drift } from './edits/drift.ts'
-import { Overrides } from './edits/overrides.ts'
+import { ConfigurationDrift } from './edits/drift.ts'
+import { AlterSystemOverrides } from './edits/overrides.ts'
 import { accessFilesOf } from './files/access-files.ts'
 import { mainFilePath, SYNC_NAMES } from './files/main-file.ts'
 import type { PostponedStep } from './phase.ts'
@@ -32,26 +32,26 @@ const FAILOVER_RELOAD_WINDOW_MS = 300
  * Applies the configuration to PostgreSQL's files and, if it runs, to the server (spec configuration.md 7.4). It also sets
  * `synchronous_standby_names`, and tracks the settings that wait for a restart.
  * A change can arrive while the server starts, is being restored, or still has the files of an earlier agent. The change is then postponed
- * (phase.ts), and `observed` applies it once the server answers. Two steps can be postponed: `apply` applies a change, and `join` takes over the
+ * (phase.ts), and `afterObservation` applies it once the server answers. Two steps can be postponed: `apply` applies a change, and `join` takes over the
  * settings of a running server that this agent has not started.
- * Each write has a reason, such as a `change` that was asked for or a `repair` of a difference, by which `scopeOf` decides whether a pause allows it.
+ * Each write has a reason, such as a `change` that was asked for or a `repair` of a difference, by which `writeScopeFor` decides whether a pause allows it.
  * `isReadElsewhere` means that the server was started with another `config_file` than the agent's.
  */
 export class Configuration implements ServerConfiguration {
   readonly #parts: RunningParts
   readonly #files: ConfigurationFiles
   readonly #state: ConfigurationState
-  readonly #refusals: Refusals
-  readonly #overrides: Overrides
+  readonly #refusals: RefusedConfigCheck
+  readonly #overrides: AlterSystemOverrides
   readonly #recovery: RecoveryCheck
-  readonly #drift: Drift
+  readonly #drift: ConfigurationDrift
   readonly #commitRelease: CommitRelease
   /** The configuration load time for which the agent last asked the server about pending restarts. */
   #pendingRestartAskedFor: string | null = null
-  /** Whether `adopt` has ended. Its own queries are observations too, and must not start the work of `observed`. */
+  /** Whether `adopt` has ended. Its own queries are observations too, and must not start the work of `afterObservation`. */
   #isAdopted = false
   #lastInRecoveryAt: Instant | null = null
-  /** A cycle passes the same observation to `observed` many times. These are the last ones for which two of its checks have read the disk. */
+  /** A cycle passes the same observation to `afterObservation` many times. These are the last ones for which two of its checks have read the disk. */
   #versionCheckedFor: Observation | null = null
   #placeholderCheckedFor: { readonly seen: Observation; readonly facts: SyncNamesFacts } | null = null
 
@@ -59,9 +59,9 @@ export class Configuration implements ServerConfiguration {
     this.#parts = parts
     this.#files = parts.files
     this.#state = parts.files.state
-    this.#refusals = new Refusals(parts)
-    this.#overrides = new Overrides(parts)
-    this.#drift = new Drift(parts)
+    this.#refusals = new RefusedConfigCheck(parts)
+    this.#overrides = new AlterSystemOverrides(parts)
+    this.#drift = new ConfigurationDrift(parts)
     this.#commitRelease = new CommitRelease(parts)
     this.#recovery = new RecoveryCheck(parts)
   }
@@ -79,7 +79,7 @@ export class Configuration implements ServerConfiguration {
   }
 
   forgetSyncOverride(): void {
-    if (!this.#overrides.isKeptInPause) this.#state.noteSyncOverride(null)
+    if (!this.#overrides.isKeptInPause) this.#state.setSyncOverride(null)
   }
 
   isInManualRecovery(): Promise<boolean> {
@@ -99,7 +99,12 @@ export class Configuration implements ServerConfiguration {
    */
   async #isStartingStandby(): Promise<boolean> {
     const { server, files } = this.#parts
-    if (this.#state.customBootstrap || this.#state.isReadElsewhere || server.isShuttingDown || !server.file()?.status)
+    if (
+      this.#state.customBootstrap ||
+      this.#state.isReadElsewhere ||
+      server.isShuttingDown ||
+      !server.pidFile()?.status
+    )
       return false
     return exists(join(files.dataDir, 'standby.signal'))
   }
@@ -184,20 +189,20 @@ export class Configuration implements ServerConfiguration {
     if (!server.isAlive())
       for (const file of accessFilesOf(this.#files.majorVersion)) await this.#files.isAccessEdited(file)
     if (!(await this.isInManualRecovery())) {
-      await this.#files.removeLeftoverBlock()
+      await this.#files.removeLegacyHbaBlock()
       await this.#resumePostponed(signal)
     }
     this.#isAdopted = true
   }
 
   /** Called with each observation of the cycle. It takes a postponed step, and finds what ALTER SYSTEM or another program has changed. */
-  async observed(seen: Observation, signal: AbortSignal): Promise<void> {
+  async afterObservation(seen: Observation, signal: AbortSignal): Promise<void> {
     if (!this.#isAdopted) return
     const { server } = this.#parts
     const { postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery } = seen
     if (inRecovery) this.#lastInRecoveryAt = seen.at
     if (await this.isInManualRecovery()) return this.#postponeForRecovery()
-    this.#commitRelease.notice(seen)
+    this.#commitRelease.afterObservation(seen)
     if (this.#isInFailover()) return
     this.#checkInstalledVersion(seen)
     // The server has left recovery, but the cycle has yet to record the new role, on which the configuration depends.
@@ -253,8 +258,9 @@ export class Configuration implements ServerConfiguration {
     if (this.#state.customBootstrap || server.state !== 'running') return false
     try {
       const isOutdated = await files.standbyNames.isIncludeOutdated(files.syncFacts())
-      if (isOutdated && (await files.scopeOf('repair')) !== 'nothing') await files.writeServerConfiguration(signal)
-      else if (!(await files.managed.inTurn(() => files.standbyNames.update(files.syncFacts())))) return true
+      if (isOutdated && (await files.writeScopeFor('repair')) !== 'nothing')
+        await files.writeServerConfiguration(signal)
+      else if (!(await files.managed.serialized(() => files.standbyNames.update(files.syncFacts())))) return true
       server.reload()
     } catch (error) {
       log.error(`Failed to update the placeholder in ${SYNC_NAMES}: ${errorText(error)}`)
@@ -300,14 +306,14 @@ export class Configuration implements ServerConfiguration {
     }
     const isReadElsewhere = !(await isSameFile(live.get('config_file')?.setting ?? ownFile, ownFile))
     const written = settingsFrom(live, ({ source }) => source === 'agent' || source === 'command line')
-    this.#state.joinServer(written, isReadElsewhere)
+    this.#state.adoptRunningServer(written, isReadElsewhere)
     files.edits.forgetFiles()
-    await this.#overrides.adopt(signal)
+    await this.#overrides.checkAtAgentStart(signal)
     await this.#updatePlaceholder(signal)
     this.#takeOverSyncNames(valueOf(this.#state.written, SYNC_NAMES))
     // A primary that has no synchronous_standby_names in strict mode has acknowledged commits without a standby, which has to be reported.
     if (this.#mustInheritSyncNames() && this.#parts.settings().synchronousModeStrict)
-      this.#state.noteSyncOverride(this.#state.syncOverride ?? '')
+      this.#state.setSyncOverride(this.#state.syncOverride ?? '')
     files.recompute()
     const rewritten = await files.writeAccess({ keepsEdits: true })
     if (roleClass(server.role) === 'primary') return this.apply({ force: rewritten }, signal)
@@ -330,7 +336,7 @@ export class Configuration implements ServerConfiguration {
     if (!asked) return
     const known = this.#state.pendingRestart
     this.#pendingRestartAskedFor = loadedAt
-    this.#state.notePendingRestart(asked)
+    this.#state.recordPendingRestart(asked)
     this.#logOtherPendingRestarts(known)
     const runsWithOldAccessRules = this.#state.accessRules === 'last accepted'
     this.#state.useConfiguredAccessRules()
@@ -386,13 +392,13 @@ export class Configuration implements ServerConfiguration {
     // If the server does not answer, a needless write and reload is safer than a missed one.
     const differs = !live || strongestAction(verdicts) !== 'nothing'
     const isRepair = verdicts.every(({ name, value }) => value === (valueOf(this.#state.written, name) ?? null))
-    const settingsChanged = differs && (await files.scopeOf(isRepair ? 'repair' : 'change')) !== 'nothing'
+    const settingsChanged = differs && (await files.writeScopeFor(isRepair ? 'repair' : 'change')) !== 'nothing'
     if (settingsChanged || force) await files.writeServerConfiguration(signal)
     const accessChanged = await files.writeAccess({ keepsEdits: !force })
     if (settingsChanged || accessChanged || force) return this.#reloadAndCheckPending(expected, signal)
     log.info('PostgreSQL already has this configuration, and needs no reload.')
     const pending = await this.#askPendingRestart(signal)
-    if (pending) this.#state.notePendingRestart(pending)
+    if (pending) this.#state.recordPendingRestart(pending)
     await this.#refusals.check(signal)
   }
 
@@ -426,12 +432,12 @@ export class Configuration implements ServerConfiguration {
   async #queryLiveSettings(signal: AbortSignal): Promise<LiveSettings | null> {
     const { files, sql } = this.#parts
     const live = await liveSettings(sql, mainFilePath(files.config()), null, signal)
-    if (live) this.#state.noteLive(live)
+    if (live) this.#state.recordLiveSettings(live)
     return live
   }
 
   /** Logs each parameter change. @returns the changes that will wait for a restart */
-  #logChanges(verdicts: readonly Verdict[]): PendingRestart {
+  #logChanges(verdicts: readonly SettingVerdict[]): PendingRestart {
     const expected: Record<string, PendingRestart[string]> = {}
     for (const { action, replaces, value } of verdicts) {
       if (!replaces) continue

@@ -8,7 +8,7 @@ import { Herd, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
 import { systemClock as clock } from '../../system/clock.ts'
 import { sqlConnector } from '../connection/connection.ts'
-import { askOnce, failureText } from '../connection/sql.ts'
+import { failureText, queryOnce } from '../connection/sql.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
@@ -42,7 +42,7 @@ test("from PostgreSQL 19 on the role's pg_hosts chooses the certificate; older v
   const verifying = { ...keywords, sslmode: 'verify-full', sslrootcert: authority.own.certfile }
   await until(async () => {
     const question = { sql: 'SELECT 1', limitMs: 30_000 }
-    const outcome = await askOnce({ connector: sqlConnector(clock), clock }, verifying, question, never)
+    const outcome = await queryOnce({ connector: sqlConnector(clock), clock }, verifying, question, never)
     return outcome.kind === 'rows' ? hasHosts : !hasHosts && failureText(outcome).includes('usual')
   }, 'the expected certificate is presented')
 })

@@ -1,5 +1,5 @@
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
-import type { Verdict } from '../core/settings-plan.ts'
+import type { SettingVerdict } from '../core/settings-plan.ts'
 import type { ManagedSyncNames } from '../core/sync-names.ts'
 import type { AccessFile } from './files/access-files.ts'
 import type { CustomBootstrap } from './files/main-file.ts'
@@ -46,7 +46,7 @@ class State {
   /** What this agent last wrote into postgresql.conf. Before its first write, the settings that the adopted server has from that file. */
   written: Parameters = new Map()
   /** The last plan for postgresql.conf. */
-  verdicts: readonly Verdict[] = []
+  verdicts: readonly SettingVerdict[] = []
   /** The settings that the running server last reported; `null`: it has reported none since its start. */
   live: LiveSettings | null = null
   /** The running server was not started by the agent, and reads another postgresql.conf than the agent's. */
@@ -104,7 +104,7 @@ class State {
 
   // -- postgresql.conf
 
-  notePlan(verdicts: readonly Verdict[]): void {
+  notePlan(verdicts: readonly SettingVerdict[]): void {
     this.verdicts = verdicts
   }
 
@@ -150,21 +150,21 @@ class State {
    * Takes over a server that was running before this agent started.
    * @param written the settings that this server has from the agent's file or from its command line
    */
-  joinServer(written: Parameters, isReadElsewhere: boolean): void {
+  adoptRunningServer(written: Parameters, isReadElsewhere: boolean): void {
     this.written = written
     this.isReadElsewhere = isReadElsewhere
   }
 
-  noteLive(live: LiveSettings): void {
+  recordLiveSettings(live: LiveSettings): void {
     this.live = live
   }
 
-  noteSyncOverride(names: string | null): void {
+  setSyncOverride(names: string | null): void {
     this.syncOverride = names
   }
 
   /** @param reported what the server says, which lacks the raised limits until the agent has reloaded it with the configured ones */
-  notePendingRestart(reported: PendingRestart): void {
+  recordPendingRestart(reported: PendingRestart): void {
     this.pendingRestart = { ...this.#raisedLimits, ...reported }
   }
 

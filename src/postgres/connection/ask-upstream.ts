@@ -1,7 +1,7 @@
 import type { Upstream } from '../../ports/upstream.ts'
 import type { Context } from '../context.ts'
 import { rewindUser, upstreamKeywords } from './credentials.ts'
-import { askOnce, type SqlRow } from './sql.ts'
+import { queryOnce, type SqlRow } from './sql.ts'
 
 const ANSWER_LIMIT_MS = 3000
 
@@ -21,7 +21,7 @@ export async function askUpstream(
     const keywords = upstreamKeywords(upstream, user, config)
     if (!keywords || signal.aborted) return null
     const session = { connect_timeout: '3', ...keywords, ...database }
-    const answer = await askOnce(context, session, { ...question, limitMs: ANSWER_LIMIT_MS }, signal)
+    const answer = await queryOnce(context, session, { ...question, limitMs: ANSWER_LIMIT_MS }, signal)
     if (answer.kind === 'rows') return answer.rows
   }
   return null

@@ -105,6 +105,6 @@ export function mayTryNextWay(error: unknown): boolean {
   return error instanceof Error && /SSL connection|certificate/i.test(error.message)
 }
 
-export function saysNoTls(error: unknown): boolean {
+export function isTlsUnsupportedError(error: unknown): boolean {
   return error instanceof Error && error.message === 'The server does not support SSL connections'
 }

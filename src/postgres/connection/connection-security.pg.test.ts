@@ -15,7 +15,7 @@ import { systemClock as clock } from '../../system/clock.ts'
 import { sqlConnector } from './connection.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 import { PasswordFile } from './password-file.ts'
-import { askOnce, failureText } from './sql.ts'
+import { failureText, queryOnce } from './sql.ts'
 
 const PASSWORD = 'correct horse'
 let cluster: TestCluster
@@ -55,7 +55,12 @@ async function login(keywords: ConnectionKeywords): Promise<string> {
   const usual = { host: '127.0.0.1', port: String(cluster.port), user: 'scram', password: PASSWORD, dbname: 'postgres' }
   const question = { sql: 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()', limitMs: 10_000 }
   const { signal } = new AbortController()
-  const outcome = await askOnce({ connector: sqlConnector(clock), clock }, { ...usual, ...keywords }, question, signal)
+  const outcome = await queryOnce(
+    { connector: sqlConnector(clock), clock },
+    { ...usual, ...keywords },
+    question,
+    signal,
+  )
   if (outcome.kind !== 'rows') return failureText(outcome)
   return outcome.rows[0]?.['ssl'] ? 'tls' : 'plain'
 }
@@ -110,7 +115,7 @@ test("PostgreSQL's tools get sslpassword without it being on their command line"
   const user = await new PasswordFile(
     () => ({ postgresql: { pgpass: '/nonexistent/pgpass' } }) as Config,
     new LogBook(),
-  ).lend({ sslpassword: 'open sesame' }, async (env) =>
+  ).withTemporaryFile({ sslpassword: 'open sesame' }, async (env) =>
     execFileSync(join(await postgresBinDir(), 'psql'), ['-XAtwc', 'SELECT current_user', conninfo], {
       env: { ...process.env, ...env },
       encoding: 'utf8',

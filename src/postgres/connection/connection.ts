@@ -18,8 +18,8 @@ import {
   clientOptions,
   connectionAttempts,
   type HostAttempts,
+  isTlsUnsupportedError,
   mayTryNextWay,
-  saysNoTls,
 } from './connection-attempts.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 import {
@@ -231,8 +231,8 @@ class PgConnection implements SqlConnection {
       const result = await connectOnce(keywords, { ...host, way }, target, signal)
       if (result.kind === 'connected') return result
       // The error that the server has no TLS must not hide why it has refused the unencrypted login.
-      if (way === host.ways[0] || !saysNoTls(result.error)) failure = unreachableFrom(result.error)
-      if (saysNoTls(result.error)) this.#shared.refusesTls.add(key)
+      if (way === host.ways[0] || !isTlsUnsupportedError(result.error)) failure = unreachableFrom(result.error)
+      if (isTlsUnsupportedError(result.error)) this.#shared.refusesTls.add(key)
       else if (way === 'plain') this.#shared.refusesTls.delete(key)
       if (signal.aborted || !mayTryNextWay(result.error)) break
     }

@@ -8,7 +8,7 @@ import { replayTimeline } from '../wal/replay-timeline.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 import { userKeywords } from './credentials.ts'
 import type { LocalAddress } from './local-address.ts'
-import { askOnce, failureText, type SqlRow } from './sql.ts'
+import { failureText, queryOnce, type SqlRow } from './sql.ts'
 
 const REPLAY = `SELECT pg_catalog.pg_last_wal_replay_lsn()::text AS replayed,
   pg_catalog.pg_size_bytes(pg_catalog.current_setting('wal_segment_size'))::text AS segment_bytes
@@ -54,11 +54,11 @@ async function fromFiles(
 
 async function byLogin(context: Context, sessions: Sessions, signal: AbortSignal): Promise<Timeline | null> {
   const replication = { ...userKeywords(context.config().postgresql.replication), ...sessions.address.replication }
-  let outcome = await askOnce(context, { ...replication, ...REPLICATION }, QUESTION, signal)
+  let outcome = await queryOnce(context, { ...replication, ...REPLICATION }, QUESTION, signal)
   if (outcome.kind !== 'rows') {
     // pg_hba.conf often has no local `replication` line, and a superuser's replication connection to a database needs none.
     const superuser = { ...sessions.superuserKeywords, replication: 'database' }
-    outcome = await askOnce(context, superuser, { ...QUESTION, limitMs: SUPERUSER_LIMIT_MS }, signal)
+    outcome = await queryOnce(context, superuser, { ...QUESTION, limitMs: SUPERUSER_LIMIT_MS }, signal)
   }
   if (outcome.kind === 'rows') return parseTimeline(outcome.rows[0]?.['timeline'])
   // This is not logged as an error, because a server that starts or stops refuses too.

@@ -20,7 +20,7 @@ export interface LocalAddress {
   readonly tcp: { readonly host: string; readonly port: string }
 }
 
-export function listeningBy(parameters: Parameters): Listening {
+export function listeningOf(parameters: Parameters): Listening {
   return {
     listenAddresses: valueOf(parameters, 'listen_addresses') ?? '',
     port: valueOf(parameters, 'port') ?? '5432',
@@ -30,7 +30,7 @@ export function listeningBy(parameters: Parameters): Listening {
 
 /** Where a server started now would listen. */
 export function configuredListening(config: Config): Listening {
-  return listeningBy(withParameters(parametersFrom(config.postgresql.parameters), derivedParameters(config)))
+  return listeningOf(withParameters(parametersFrom(config.postgresql.parameters), derivedParameters(config)))
 }
 
 /** This is Debian's default socket directory. The one that a running server reports takes precedence. */

@@ -37,14 +37,14 @@ test('a login error without a SQLSTATE, such as a TLS error, is reported once it
   const server = { state: 'running', stateSince: 0 as Instant, isAlive: () => true } as const
   const logins = new Logins(context as unknown as ConstructorParameters<typeof Logins>[0], server)
   const failure = { kind: 'unreachable', reason: "Hostname/IP does not match certificate's altnames" } as const
-  logins.note(failure)
+  logins.recordAttempt(failure)
   assert.equal(problems.list.length, 0)
   now = 2000
-  logins.note(failure)
+  logins.recordAttempt(failure)
   assert.match(problems.list[0]?.text ?? '', /as admin: Hostname\/IP does not match/)
   assert.doesNotMatch(problems.list[0]?.text ?? '', /pg_hba/)
   assert.equal(logins.failure?.fault, 'other')
-  logins.note(null)
+  logins.recordAttempt(null)
   assert.deepEqual([problems.list, logins.failure], [[], null])
 })
 

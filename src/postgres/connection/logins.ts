@@ -52,7 +52,7 @@ export class Logins {
   }
 
   /** @param failure `null`: the login has succeeded, or its server is gone */
-  note(failure: SqlFailure | null): void {
+  recordAttempt(failure: SqlFailure | null): void {
     const { clock, config, log, problems } = this.#context
     const fault = failure && this.#server.state === 'running' && this.#server.isAlive() ? loginFault(failure) : null
     if (failure === null || fault === null) {

@@ -34,7 +34,7 @@ test('2.11 without a password no password file is written, and tools get no envi
   const path = '/nowhere/pgpass'
   const file = new PasswordFile(() => ({ postgresql: { pgpass: path } }) as Config, recordedLog())
   await file.write({ host: 'a' })
-  assert.deepEqual(await file.lend({ host: 'a' }, async (env) => env), {})
+  assert.deepEqual(await file.withTemporaryFile({ host: 'a' }, async (env) => env), {})
 })
 
 test('2.11 the password file is readable by its owner only, and a lookup in it returns the password', async () => {
@@ -42,7 +42,7 @@ test('2.11 the password file is readable by its owner only, and a lookup in it r
   const file = new PasswordFile(() => ({ postgresql: { pgpass: join(directory, 'pgpass') } }) as Config, recordedLog())
   const keywords = { host: 'db:1', port: '5432', user: 'rep', password: 'p:w\\d' }
   await file.write(keywords)
-  const lent = await file.lend(keywords, async ({ PGPASSFILE = '' }) => {
+  const lent = await file.withTemporaryFile(keywords, async ({ PGPASSFILE = '' }) => {
     for (const path of [file.path, PGPASSFILE]) {
       assert.equal((await stat(path)).mode & 0o777, 0o600)
       const text = await readFile(path, 'utf8')
@@ -114,7 +114,10 @@ test('a tool and a standby get their passwords although the temporary directory 
   const [pgpass, log] = [join(full, 'pgpass'), recordedLog()]
   const file = new PasswordFile(() => ({ postgresql: { pgpass } }) as Config, log)
   const keywords = { host: 'a', port: '1', user: 'rep', password: 'secret' }
-  assert.equal(await file.lend(keywords, ({ PGPASSFILE = '' }) => readFile(PGPASSFILE, 'utf8')), 'a:1:*:rep:secret\n')
+  assert.equal(
+    await file.withTemporaryFile(keywords, ({ PGPASSFILE = '' }) => readFile(PGPASSFILE, 'utf8')),
+    'a:1:*:rep:secret\n',
+  )
   await file.write(keywords)
   assert.equal(file.path, pgpass, 'a file with the right lines needs no substitute')
   await file.write({ ...keywords, host: 'b' })
@@ -125,5 +128,5 @@ test('a tool and a standby get their passwords although the temporary directory 
 
 test("with pgpass in /run, a tool's password file is in memory too", async () => {
   const file = new PasswordFile(() => ({ postgresql: { pgpass: '/run/postgresql/pgpass' } }) as Config, recordedLog())
-  assert.match(await file.lend({ password: 'p' }, async (env) => env['PGPASSFILE'] ?? ''), /^\/dev\/shm\//)
+  assert.match(await file.withTemporaryFile({ password: 'p' }, async (env) => env['PGPASSFILE'] ?? ''), /^\/dev\/shm\//)
 })

@@ -3,9 +3,9 @@ import { lstat, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Config } from '../../config/types.ts'
 import { ForeignFileError, isOurs, readOwn } from '../../files/own-file.ts'
-import { ownPlace } from '../../files/own-place.ts'
+import { privateFilePath } from '../../files/own-place.ts'
 import { putFile } from '../../files/put-file.ts'
-import { inFirstPlace, scratchPlaces, withScratchFolder } from '../../files/scratch.ts'
+import { inFirstUsableDirectory, scratchDirectories, withScratchFolder } from '../../files/scratch.ts'
 import type { Log } from '../../ports/log.ts'
 import { errorCode, errorText } from '../files.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
@@ -56,8 +56,8 @@ export class PasswordFile {
       // passwords are never written into an existing file.
       if (!(isFull || error instanceof ForeignFileError || errorCode(error) === 'EBUSY')) throw error
       const name = `pgpass-${createHash('sha256').update(configured).digest('hex').slice(0, 16)}`
-      const path = await inFirstPlace(passwordPlaces(this.#config()), async (place) => {
-        const own = await ownPlace(place, name)
+      const path = await inFirstUsableDirectory(passwordPlaces(this.#config()), async (place) => {
+        const own = await privateFilePath(place, name)
         await putFile(own.path, text(lines), 0o600)
         return own.path
       }).catch((second: unknown) => {
@@ -70,7 +70,7 @@ export class PasswordFile {
   }
 
   /** Runs `use` with a temporary password file for one run of a tool, so that the standby's password file stays as it is. */
-  async lend<T>(
+  async withTemporaryFile<T>(
     keywords: ConnectionKeywords | null,
     use: (env: Readonly<Record<string, string>>) => Promise<T>,
   ): Promise<T> {
@@ -93,7 +93,9 @@ export class PasswordFile {
 
 /** The places for other files with a password. A DBA who keeps `pgpass` in memory wants none on a disk, where the temporary directory may be. */
 export function passwordPlaces({ postgresql }: Config): readonly string[] {
-  return /^\/(run|var\/run|dev\/shm)\//.test(postgresql.pgpass) ? ['/dev/shm', ...scratchPlaces()] : scratchPlaces()
+  return /^\/(run|var\/run|dev\/shm)\//.test(postgresql.pgpass)
+    ? ['/dev/shm', ...scratchDirectories()]
+    : scratchDirectories()
 }
 
 /**

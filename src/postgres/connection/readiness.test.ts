@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { InstanceState } from '../../cluster/instance.ts'
 import type { PostmasterFile } from '../processes/postmaster-file.ts'
-import { isNotThereYet, readFirstMessage } from './readiness.ts'
+import { isNotAcceptingYet, readFirstMessage } from './readiness.ts'
 
 function errorMessage(sqlState: string): Buffer {
   const fields = Buffer.from(`SFATAL\0C${sqlState}\0Mthe database system is starting up\0\0`)
@@ -29,7 +29,7 @@ test('an incomplete first message gives no result yet, and bytes of another prot
 })
 
 const notThere = (status: string | null, state: InstanceState): boolean =>
-  isNotThereYet(status === null ? null : ({ status } as PostmasterFile), state)
+  isNotAcceptingYet(status === null ? null : ({ status } as PostmasterFile), state)
 
 test('the agent does not connect to a starting server that has not yet written postmaster.pid', () => {
   assert.equal(notThere(null, 'starting'), true)

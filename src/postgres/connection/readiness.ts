@@ -15,7 +15,7 @@ export type Readiness = 'accepting' | 'rejecting' | 'no-response'
 const NOT_READY_STATUSES: readonly string[] = ['starting', 'standby']
 
 /** Whether postmaster.pid shows that the server accepts no connections yet. */
-export function isNotThereYet(file: PostmasterFile | null, state: InstanceState): boolean {
+export function isNotAcceptingYet(file: PostmasterFile | null, state: InstanceState): boolean {
   // A starting postmaster writes postmaster.pid before it listens. Without that file, a connection could at best reach a server that is still
   // starting.
   if (!file) return isStarting(state)

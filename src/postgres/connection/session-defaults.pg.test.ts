@@ -14,7 +14,7 @@ import { singleUserRecovery } from '../rewind/single-user.ts'
 import { dataDirectoryVersion } from '../version.ts'
 import { sqlConnector } from './connection.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
-import { askOnce, type SqlRow } from './sql.ts'
+import { queryOnce, type SqlRow } from './sql.ts'
 
 const never = new AbortController().signal
 let primary: TestCluster
@@ -81,7 +81,12 @@ async function observed({ sql }: TestServer): Promise<Observation | null> {
 }
 
 async function rows(agent: TestServer, sql: string, keywords: ConnectionKeywords = {}): Promise<readonly SqlRow[]> {
-  const outcome = await askOnce(agent, { ...agent.sql.superuserKeywords, ...keywords }, { sql, limitMs: 30_000 }, never)
+  const outcome = await queryOnce(
+    agent,
+    { ...agent.sql.superuserKeywords, ...keywords },
+    { sql, limitMs: 30_000 },
+    never,
+  )
   assert.ok(outcome.kind === 'rows', JSON.stringify(outcome))
   return outcome.rows
 }

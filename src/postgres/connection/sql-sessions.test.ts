@@ -44,7 +44,7 @@ test('the agent opens no connection to a server that is shutting down, not even 
     identity: 'first',
     isShuttingDown: false,
     isAlive: () => true,
-    file: () => ({ status: server.isShuttingDown ? 'stopping' : 'ready' }),
+    pidFile: () => ({ status: server.isShuttingDown ? 'stopping' : 'ready' }),
   }
   const sql = new SqlSessions(context as unknown as Context, server as unknown as WatchedServer)
   const { signal } = new AbortController()
@@ -52,7 +52,7 @@ test('the agent opens no connection to a server that is shutting down, not even 
   assert.ok(logins > 0, 'until then it does')
 
   logins = 0
-  const waiting = [sql.query('SELECT 1', [], signal), sql.observe(signal), sql.look(signal)]
+  const waiting = [sql.query('SELECT 1', [], signal), sql.observe(signal), sql.observeNow(signal)]
   server.isShuttingDown = true
   const outcomes = await Promise.all(waiting)
   assert.equal(await sql.identifyTimeline(signal), null)
@@ -60,7 +60,7 @@ test('the agent opens no connection to a server that is shutting down, not even 
   assert.equal(await sql.sessions(signal), null)
   assert.equal(await sql.readiness(signal), 'rejecting')
   server.isShuttingDown = false
-  sql.signalled()
+  sql.onStopSignalled()
   outcomes.push(await sql.query('SELECT 1', [], signal))
   assert.equal(logins, 0)
   for (const outcome of outcomes)

@@ -38,14 +38,14 @@ import { reportWriteLimit } from '../monitoring/write-refusal.ts'
 import { processStat } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { dataDirectoryVersion, majorNumber } from '../version.ts'
-import { Forks } from '../wal/fork-gap.ts'
+import { ForkGapCorrector } from '../wal/fork-gap.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 import { userKeywords } from './credentials.ts'
 import { identifyTimeline } from './identify-timeline.ts'
 import { configuredListening, type Listening, type LocalAddress, localAddress } from './local-address.ts'
 import { Logins } from './logins.ts'
-import { askReadiness, isNotThereYet, type Readiness } from './readiness.ts'
-import { askOnce, failureText, type SqlConnection, type SqlConnector, type SqlOutcome, type SqlRow } from './sql.ts'
+import { askReadiness, isNotAcceptingYet, type Readiness } from './readiness.ts'
+import { failureText, queryOnce, type SqlConnection, type SqlConnector, type SqlOutcome, type SqlRow } from './sql.ts'
 
 const MONITOR_OPTIONS = '-c statement_timeout=2000 -c pg_stat_statements.track=none'
 /**
@@ -116,7 +116,7 @@ export class SqlSessions implements ServerSql {
   readonly #restapi: SqlConnection
   readonly logins: Logins
   /** Lowers the position of a standby that reports WAL which it may lack after a timeline switch. */
-  readonly #forkGaps: Forks
+  readonly #forkGaps: ForkGapCorrector
   /** Finds out whether commits really wait for the standbys in `synchronous_standby_names`. */
   readonly #enforcement = new SyncEnforcement(processStat)
   /** Kills an archive command that holds up a promotion. */
@@ -158,26 +158,26 @@ export class SqlSessions implements ServerSql {
     this.#context = { ...context, connector: this.connector }
     this.#server = server
     this.logins = new Logins(context, server)
-    this.#forkGaps = new Forks(context)
+    this.#forkGaps = new ForkGapCorrector(context)
     this.heartbeat = this.#monitoringConnection('heartbeat')
     this.#restapi = this.#monitoringConnection('restapi')
     this.heartbeat.onLost(() => {
-      server.suspect()
+      server.recheckSoon()
       this.#reopenInBackground()
     })
   }
 
   /** Call this when the files leave `synchronous_standby_names` empty. Earlier evidence that commits wait for a standby then no longer counts. */
-  noteNamesEmptied(): void {
-    this.#enforcement.noteEmptied()
+  onSyncNamesEmptied(): void {
+    this.#enforcement.recordNamesEmptied()
     this.forgetObservation()
   }
 
   /** The postmaster has ended. */
-  serverGone(): void {
+  onServerEnded(): void {
     this.close()
     this.forgetObservation()
-    this.logins.note(null)
+    this.logins.recordAttempt(null)
     this.loginLock = null
     this.#catalogFacts = {}
     this.#context.problems.report('cannot_query', null)
@@ -192,7 +192,7 @@ export class SqlSessions implements ServerSql {
 
   /** The address at which the server has listened since its last start (spec postgres.md 2.7); a reload does not change it. */
   get address(): LocalAddress {
-    const file = this.#server.file()
+    const file = this.#server.pidFile()
     const config = this.#context.configFor(this.#server.role)
     const wanted = this.#listening ?? configuredListening(config)
     // An adopted server listens on the port in its postmaster.pid, even if the configuration has changed since its start.
@@ -208,7 +208,7 @@ export class SqlSessions implements ServerSql {
 
   /** Where programs of this host reach the server; `socketDir: null`: it has no socket, or does not run. */
   get socket(): { readonly port: string; readonly socketDir: string | null } {
-    const file = this.#server.file()
+    const file = this.#server.pidFile()
     return { port: file?.port || this.address.tcp.port, socketDir: file?.socketDirectory || null }
   }
 
@@ -219,18 +219,18 @@ export class SqlSessions implements ServerSql {
   }
 
   /** Records where the server will listen after the coming start. */
-  listensAs(listening: Listening): void {
+  setListening(listening: Listening): void {
     this.#listening = listening
   }
 
   /** Call this when the server begins to accept connections. It opens the heartbeat connection. */
-  opened(): void {
+  onServerAccepting(): void {
     this.forgetObservation()
     this.#reopenInBackground()
   }
 
   /** Records that the postmaster was told to stop, because on a busy host postmaster.pid shows that only later. */
-  signalled(): void {
+  onStopSignalled(): void {
     this.#stopSignalledTo = this.#server.identity
   }
 
@@ -274,7 +274,7 @@ export class SqlSessions implements ServerSql {
 
   /** Whether the server accepts no connections yet, so that an attempt would only leave a FATAL line in its log. */
   isNotThereYet(): boolean {
-    return isNotThereYet(this.#server.file(), this.#server.state)
+    return isNotAcceptingYet(this.#server.pidFile(), this.#server.state)
   }
 
   // -- observations
@@ -296,7 +296,7 @@ export class SqlSessions implements ServerSql {
     this.#cycleObservation = null
   }
 
-  async look(signal: AbortSignal): Promise<ObservationOutcome> {
+  async observeNow(signal: AbortSignal): Promise<ObservationOutcome> {
     const own = await this.#queryStatus(this.#restapi, 'cache', signal)
     // The REST server's connection may fail for lack of a free connection slot, for example. The heartbeat connection then answers.
     if (own.kind === 'observed' || own.final || !this.heartbeat.isOpen) return own
@@ -366,7 +366,7 @@ export class SqlSessions implements ServerSql {
     const second = await this.#queryStatus(this.heartbeat, 'read', signal)
     if (second.kind === 'observed' || server.state !== 'running') return second
     // A postmaster that lives but rejects connections is restarting its processes after one of them has crashed.
-    if ((await this.readiness(signal)) === 'rejecting' && server.isAlive()) server.enters('starting')
+    if ((await this.readiness(signal)) === 'rejecting' && server.isAlive()) server.setState('starting')
     return second
   }
 
@@ -394,7 +394,7 @@ export class SqlSessions implements ServerSql {
   async #open(connection: SqlConnection, budget: Budget): Promise<SqlOutcome | null> {
     const wasOpen = connection.isOpen
     const failure = await connection.open(budget)
-    if (!wasOpen) this.logins.note(failure?.kind === 'rows' ? null : failure)
+    if (!wasOpen) this.logins.recordAttempt(failure?.kind === 'rows' ? null : failure)
     return failure
   }
 
@@ -434,7 +434,7 @@ export class SqlSessions implements ServerSql {
       return {
         kind: 'observed',
         observation: await this.#forkGaps.correct(
-          this.#enforcement.mark(this.#walAge.mark(observation), this.#context.clock.now()),
+          this.#enforcement.annotate(this.#walAge.annotate(observation), this.#context.clock.now()),
         ),
       }
     }
@@ -461,7 +461,7 @@ export class SqlSessions implements ServerSql {
    */
   async checkpoint(signal: AbortSignal, limitMs: number | null = null): Promise<'done' | 'failed'> {
     const sql = this.heartbeat.serverVersion >= 190000 ? 'CHECKPOINT (FLUSH_UNLOGGED)' : 'CHECKPOINT'
-    const outcome = await askOnce(this.#context, this.superuserKeywords, { sql, limitMs }, signal)
+    const outcome = await queryOnce(this.#context, this.superuserKeywords, { sql, limitMs }, signal)
     if (outcome.kind === 'rows') return 'done'
     this.#logFailure('CHECKPOINT failed', outcome, signal)
     return 'failed'
@@ -489,7 +489,7 @@ export class SqlSessions implements ServerSql {
   async sessions(signal: AbortSignal): Promise<SessionList | null> {
     const keywords = { ...this.superuserKeywords, options: `-c statement_timeout=${SESSIONS_LIMIT_MS}` }
     const question = { sql: SESSIONS, limitMs: SESSIONS_LIMIT_MS + 500 }
-    const outcome = await askOnce(this.#context, keywords, question, signal)
+    const outcome = await queryOnce(this.#context, keywords, question, signal)
     return outcome.kind === 'rows' ? readSessions(outcome.rows) : null
   }
 
@@ -531,7 +531,7 @@ export class SqlSessions implements ServerSql {
     if (ended[0]) void wakeStartup(Number(ended[0]['startup']), this.#server, this.#context.clock)
     const holders = await this.query(BARRIER_HOLDERS, [], signal)
     this.#logFailure('Could not find the processes that block WAL replay', holders, signal)
-    if (holders.kind === 'rows') this.#barrierHolders.free(holders.rows, this.#server, this.#context)
+    if (holders.kind === 'rows') this.#barrierHolders.killOverdueCommands(holders.rows, this.#server, this.#context)
     return ended.map((row) => Number(row['pid']))
   }
 
@@ -546,13 +546,13 @@ export class SqlSessions implements ServerSql {
    * Runs `sql`, which begins a writing transaction and does not commit it, on a connection of its own. Closing that connection rolls the
    * transaction back. Stall detection does not take the transaction for a client's.
    */
-  async rolledBack(
+  async runAndRollBack(
     sql: string,
     { options, limitMs }: { readonly options: string; readonly limitMs: number },
     signal: AbortSignal,
   ): Promise<SqlOutcome> {
     const keywords = { ...this.superuserKeywords, application_name: 'Patroni warming', options, connect_timeout: '3' }
-    const outcome = await askOnce(this.#context, keywords, { sql, limitMs }, signal)
+    const outcome = await queryOnce(this.#context, keywords, { sql, limitMs }, signal)
     if (outcome.kind === 'unreachable') return outcome
     this.#ownActivity.sessions += 1
     this.#ownActivity.transactions += 1
@@ -579,7 +579,7 @@ export class SqlSessions implements ServerSql {
     if (ended.kind !== 'rows') return failureText(ended)
     const file = String(ended.rows[0]?.['file'])
     while (!signal.aborted) {
-      const seen = await this.look(signal)
+      const seen = await this.observeNow(signal)
       const archiver = seen.kind === 'observed' ? seen.observation.archiver : null
       if (archiver && !archiver.isOn) return 'this server archives no WAL: archive_mode is off'
       if (archiver?.lastArchived && archiver.lastArchived.file >= file) return null

@@ -60,7 +60,7 @@ export function failureText(failure: SqlFailure): string {
 }
 
 /** Runs one query on a connection of its own. @param limitMs `null`: it may take as long as it must */
-export async function askOnce(
+export async function queryOnce(
   { connector, clock }: { readonly connector: SqlConnector; readonly clock: Clock },
   keywords: ConnectionKeywords,
   question: { readonly sql: string; readonly parameters?: readonly unknown[]; readonly limitMs: number | null },

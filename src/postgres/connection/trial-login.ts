@@ -8,7 +8,7 @@ import type { Budget } from '../../ports/clock.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
 import { failureText, type SqlConnector, type SqlFailure } from './sql.ts'
 
-export interface Trial {
+export interface TrialLoginResult {
   readonly outcome: LoginOutcome
   readonly error: string
   /** The server has checked the credentials and rejected them. A directory service may lock the account after a few such logins. */
@@ -25,7 +25,7 @@ export async function tryReplicationLogin(
   keywords: ConnectionKeywords,
   isStreaming: boolean,
   budget: Budget,
-): Promise<Trial> {
+): Promise<TrialLoginResult> {
   const connection = connector.connection({ ...keywords, replication: 'true', application_name: 'Matriarch rehearsal' })
   try {
     const failure = await connection.open(budget)
@@ -48,14 +48,14 @@ const NO_ANSWER = /\bE(CONN|HOST|NET|TIMEDOUT|NOTFOUND|AI_|PIPE)|in time|cancell
  * Decides what a failed login says about a WAL receiver. The agent's client is not libpq: it lacks GSSAPI, for example. So an error that is not known
  * to hit both proves nothing, and gives the outcome `untried`.
  */
-export function judgeLogin(failure: SqlFailure, isStreaming: boolean): Trial {
+export function judgeLogin(failure: SqlFailure, isStreaming: boolean): TrialLoginResult {
   const { sqlState = '' } = failure
   const error = inOneLine(failureText(failure), ERROR_MAX)
   const sourceFile = failure.kind === 'unreachable' ? failure.sourceFile : undefined
   // "Too many WAL senders" proves nothing if this member already occupies one there. PostgreSQL checks that limit
   // first, so the login itself was not tried.
   const hasOwnSender = isStreaming && sqlState === '53300'
-  // An error from guc.c is about the agent's session settings, which a WAL receiver does not send. And a WAL receiver
+  // An error of PostgreSQL's parameter code is about the agent's session settings, which a WAL receiver does not send. And a WAL receiver
   // may get a password, which the agent lacks, from the server's environment.
   if (hasOwnSender || sourceFile === 'guc.c' || error.includes('asks for the password'))
     return { outcome: 'untried', error }

@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fateByRoom, type OldData, worthOf } from './old-data-fate.ts'
+import { fateByFreeSpace, type OldData, worthOf } from './old-data-fate.ts'
 
 /** The fate of the old data if the disk has room for them beside the new copy, and their fate if it has not. */
 function fates(data: Partial<OldData>): string {
   const usual = { isUnfinishedCopy: false, own: '1', source: '1', mayHoldRealData: false, isInputOfMethod: false }
   const worth = worthOf({ ...usual, ...data })
-  return worth === 'disposable' ? worth : [null, 'no room'].map((obstacle) => fateByRoom(worth, obstacle).kind).join()
+  return worth === 'disposable'
+    ? worth
+    : [null, 'no room'].map((obstacle) => fateByFreeSpace(worth, obstacle).kind).join()
 }
 
 test('data that may be the only copy of some commits are never overwritten, not even by a method with keep_data', () => {

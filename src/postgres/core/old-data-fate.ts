@@ -24,7 +24,7 @@ export interface OldData {
  */
 export type Worth = 'disposable' | 'replaceable' | 'unidentified' | 'precious'
 
-/** Classifies the old data. This is separate from `fateByRoom`, because measuring the free space takes long, and is needless for disposable data. */
+/** Classifies the old data. This is separate from `fateByFreeSpace`, because measuring the free space takes long, and is needless for disposable data. */
 export function worthOf(data: OldData): Worth {
   const { own, source } = data
   if (data.isUnfinishedCopy) return 'disposable'
@@ -38,7 +38,7 @@ export function worthOf(data: OldData): Worth {
  * are kept for good, because nothing shows which database they hold.
  * @param obstacle why the data cannot stay beside the copy; `null`: they can
  */
-export function fateByRoom(worth: Exclude<Worth, 'disposable'>, obstacle: string | null): OldDataFate {
+export function fateByFreeSpace(worth: Exclude<Worth, 'disposable'>, obstacle: string | null): OldDataFate {
   if (obstacle === null) return { kind: worth === 'replaceable' ? 'replaced' : 'kept' }
   if (worth !== 'precious') return { kind: 'overwritten' }
   return { kind: 'refused', reason: `they may be the real data, and ${obstacle}. Move them away by hand` }

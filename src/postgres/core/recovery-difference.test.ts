@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { differenceOf, recoveryByLines } from './recovery-difference.ts'
+import { recoveryDifferenceOf, recoverySettingsFromLines } from './recovery-difference.ts'
 import { STANDBY_DEFAULTS } from './recovery-names.ts'
 import type { LiveSetting } from './settings-plan.ts'
 
@@ -44,8 +44,8 @@ for (const [wanted, present, result, source = 'agent'] of CASES)
   test(`changing the recovery settings ${JSON.stringify(present)} (set by '${source}') to ${JSON.stringify(wanted)} needs on PostgreSQL 12, 13, 14 and 16: ${result}`, () => {
     const settings = Object.entries({ ...FOLLOWS, ...wanted }).map(([name, value]) => ({ name, value }))
     const found = [120000, 130000, 140000, 160000].map((version) => {
-      const rows = recoveryByLines(new Map(Object.entries({ ...FOLLOWS, ...present })), version)
-      return differenceOf(
+      const rows = recoverySettingsFromLines(new Map(Object.entries({ ...FOLLOWS, ...present })), version)
+      return recoveryDifferenceOf(
         settings,
         rows.map((row) => ({ ...row, source })),
         version,

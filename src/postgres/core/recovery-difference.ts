@@ -29,7 +29,7 @@ const RELOADED_FROM: Readonly<Record<string, number>> = {
 }
 
 /** What pg_settings shows of recovery on a server that has loaded these settings from the agent's postgresql.conf. */
-export function recoveryByLines(lines: ReadonlyMap<string, string>, version: number): readonly LiveSetting[] {
+export function recoverySettingsFromLines(lines: ReadonlyMap<string, string>, version: number): readonly LiveSetting[] {
   return RECOVERY_NAMES.map((name) => ({
     name,
     setting: lines.get(name) ?? DEFAULT_VALUES[name] ?? '',
@@ -43,7 +43,7 @@ export function recoveryByLines(lines: ReadonlyMap<string, string>, version: num
  * Compares the wanted recovery settings with those of the running server. It ignores what does not change the recovery: the text of the file,
  * `primary_slot_name` without an upstream, `recovery_target_action` and `recovery_target_inclusive`.
  */
-export function differenceOf(
+export function recoveryDifferenceOf(
   wanted: readonly Setting[],
   present: readonly LiveSetting[],
   version: number,

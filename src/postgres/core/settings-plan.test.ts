@@ -7,10 +7,10 @@ import {
   planSettings,
   runsWith,
   type Setting,
+  type SettingTrialResult,
+  type SettingVerdict,
   settingsToTry,
   strongestAction,
-  type Trial,
-  type Verdict,
 } from './settings-plan.ts'
 
 const VERSION = 170000
@@ -41,7 +41,7 @@ interface Case {
   readonly written?: string
   /** The columns in which the server's row of pg_settings differs from that in `DEFAULTS`; `null`: no server runs. */
   readonly live?: Partial<LiveSetting> | null
-  readonly trial?: Trial | null
+  readonly trial?: SettingTrialResult | null
 }
 
 const OWN = { source: 'agent' } as const
@@ -211,7 +211,7 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
   'my.own': ['a', 'b'],
 }
 
-function trialOf({ name, value }: Setting): Trial {
+function trialOf({ name, value }: Setting): SettingTrialResult {
   if (name === 'no_such') return 'unknown name'
   if (name === 'block_size') return 'read-only'
   return value === 'Mars' || checkByTable(name, value, VERSION)?.complaint ? 'refused value' : 'accepted'
@@ -237,7 +237,7 @@ test('after any series of configuration changes, the planned postgresql.conf has
     for (const [configuration, restarts] of steps) {
       const wanted = Object.entries(configuration).map(([name, value = '']) => ({ name, value }))
       const trials = new Map(settingsToTry(wanted, VERSION).map((one) => [one.name, trialOf(one)]))
-      const plan = (): readonly Verdict[] => planSettings({ wanted, version: VERSION, trials, written, live })
+      const plan = (): readonly SettingVerdict[] => planSettings({ wanted, version: VERSION, trials, written, live })
       const verdicts = plan()
       const lines = verdicts.flatMap(({ name, value }) => (value === null ? [] : [{ name, value }]))
       for (const line of lines) assert.equal(trialOf(line), 'accepted')

@@ -28,13 +28,13 @@ export interface LiveSetting {
 }
 
 /** What the `postgres` program answers when it is tried with a setting. */
-export type Trial = 'accepted' | 'unknown name' | 'read-only' | 'refused value'
+export type SettingTrialResult = 'accepted' | 'unknown name' | 'read-only' | 'refused value'
 
 /**
  * Why a wanted value is not written. `invalid value`: the built-in parameter table rejects it. `unconfirmed name`: that table lacks the name, and the
  * `postgres` program has not answered yet.
  */
-export type LeftOut = Exclude<Trial, 'accepted'> | 'invalid value' | 'unconfirmed name'
+export type LeftOut = Exclude<SettingTrialResult, 'accepted'> | 'invalid value' | 'unconfirmed name'
 
 /** The maps are by lower-case name. */
 export interface SettingsFacts {
@@ -42,14 +42,14 @@ export interface SettingsFacts {
   /** As `server_version_num`. */
   readonly version: number
   /** What the `postgres` program has answered for the settings of `settingsToTry`. A setting that has no answer yet is missing. */
-  readonly trials: ReadonlyMap<string, Trial>
+  readonly trials: ReadonlyMap<string, SettingTrialResult>
   /** The settings in the agent's postgresql.conf. */
   readonly written: ReadonlyMap<string, Setting>
   /** The server's rows of pg_settings; `null`: no server runs, or it was not asked. */
   readonly live: ReadonlyMap<string, LiveSetting> | null
 }
 
-export interface Verdict {
+export interface SettingVerdict {
   readonly name: string
   /** The value to write into the agent's postgresql.conf; `null`: no line. */
   readonly value: string | null
@@ -62,10 +62,10 @@ export interface Verdict {
   readonly warning: string | null
 }
 
-type Choice = Pick<Verdict, 'name' | 'value' | 'leftOut' | 'warning'>
+type Choice = Pick<SettingVerdict, 'name' | 'value' | 'leftOut' | 'warning'>
 
 /** One verdict for each wanted setting, in their order, and then one for each setting that the agent has set but no longer wants. */
-export function planSettings(facts: SettingsFacts): readonly Verdict[] {
+export function planSettings(facts: SettingsFacts): readonly SettingVerdict[] {
   const choices = new Map(facts.wanted.map((setting) => [setting.name.toLowerCase(), chooseValue(setting, facts)]))
   const loaded = [...(facts.live ?? [])].filter(([, { source }]) => source === 'agent')
   for (const [key, { name }] of [...facts.written, ...loaded])
@@ -76,7 +76,7 @@ export function planSettings(facts: SettingsFacts): readonly Verdict[] {
   }))
 }
 
-export function strongestAction(verdicts: readonly Verdict[]): Verdict['action'] {
+export function strongestAction(verdicts: readonly SettingVerdict[]): SettingVerdict['action'] {
   return (['restart', 'reload'] as const).find((one) => verdicts.some(({ action }) => action === one)) ?? 'nothing'
 }
 
@@ -133,7 +133,7 @@ function neededAction(
   value: string | null,
   written: string | null,
   live: LiveSetting | undefined,
-): Pick<Verdict, 'action' | 'replaces'> {
+): Pick<SettingVerdict, 'action' | 'replaces'> {
   const actionForFileOnly = (isSettled: boolean) =>
     ({ action: isSettled ? 'nothing' : 'reload', replaces: null }) as const
   if (!live) return actionForFileOnly(value === written)

@@ -7,17 +7,17 @@
  * - A marker names only a path, and a DBA may have restored other data there. It does not count for data that are proven not to be the marked ones.
  * - Without a leader, nothing that may be a database is moved or deleted.
  */
-import type { Replacements } from '../../ports/postgres-recovery.ts'
+import type { NewDataSource } from '../../ports/postgres-recovery.ts'
 
 /**
  * The work that has left the marker. `setup`: a bootstrap that has already created its database. `unknown`: an earlier release wrote the marker, or
  * the removal of a data directory did.
  */
-export type Writer = 'pg_rewind' | 'pg_basebackup' | 'replica method' | 'bootstrap' | 'setup' | 'unknown'
+export type MarkerWriter = 'pg_rewind' | 'pg_basebackup' | 'replica method' | 'bootstrap' | 'setup' | 'unknown'
 
 /** What a directory with a control file shows about its origin. "Since" and "older" refer to the time of the marker. */
 export interface OriginFacts {
-  readonly writer: Writer
+  readonly writer: MarkerWriter
   /**
    * The directory has a sign that only the marked work leaves: the marker inside the directory, the work's backup label, or the control file that
    * the marker records.
@@ -35,14 +35,14 @@ export interface OriginFacts {
 }
 
 /** Whose the data are: those of the interrupted work (`marked`), or others that a DBA has put in their place (`other`). */
-export type Origin = 'marked' | 'other' | 'unknown'
+export type DataOrigin = 'marked' | 'other' | 'unknown'
 
 /**
  * Whether the data are the marked ones, or others that a DBA has restored in their place. Other data have no sign of the work, and as a rule have
  * another backup's label or have run as a primary since. A replica method's label is not known, so only the second proof counts for it. After
  * pg_rewind or a replica method, the control file must also be a new file.
  */
-export function originOf(facts: OriginFacts): Origin {
+export function judgeDataOrigin(facts: OriginFacts): DataOrigin {
   const { writer, label } = facts
   // The database of an unfinished setup works, so a DBA may have started it and put data into it.
   if (writer === 'setup') return facts.hasSignOfWork && !facts.wasStartedByHandSince ? 'marked' : 'unknown'
@@ -66,10 +66,10 @@ export function originOf(facts: OriginFacts): Origin {
 }
 
 export interface MarkedFacts {
-  readonly writer: Writer
+  readonly writer: MarkerWriter
   /** What the data directory contains, including its tablespaces and a linked WAL directory. `fragments`: there are files, but no control file. */
   readonly content: 'nothing' | 'fragments' | 'database'
-  readonly origin: Origin
+  readonly origin: DataOrigin
   /**
    * What an interrupted pg_rewind has left: `untouched` data, data that a second run can finish (`resumable`), or data that it cannot (`lost`). It is
    * `null` if the unfinished work was no rewind.
@@ -79,7 +79,7 @@ export interface MarkedFacts {
    * Where new data could come from now: from a `leader`, from a `backup`, or from nowhere (`none`). `hands off`: nothing may be replaced, as in a
    * pause.
    */
-  readonly replacements: Replacements
+  readonly replacements: NewDataSource
   /** A start of the server was requested. Otherwise the HA cycle has still to decide between a second rewind and a new copy. */
   readonly isStartAsked: boolean
 }

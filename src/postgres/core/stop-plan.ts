@@ -61,7 +61,7 @@ const ARCHIVE_FILE_MS = 60_000
 const BLOCKING_LAG_BYTES = 64 * 1024
 
 /** The interval between checks of a shutdown. A healthy stop is mostly over before the first check. */
-export const STOP_LOOK_MS = 200
+export const STOP_POLL_MS = 200
 /** The time limit for each hook that runs before the stop signal, if the server seems to hang. The hook may be waiting for that very server. */
 export const SUSPECT_HOOK_MS = 1000
 /**
@@ -84,12 +84,12 @@ export function blocksWritesNow(request: Pick<StopRequest, 'blocksWrites' | 'for
  * Returns a function that is called with a value at each check, and says for how long that value has been unchanged. Time in which the agent itself
  * did not run is not counted.
  */
-export function ageSince(began: Instant): (value: string, now: Instant) => number {
+export function unchangedTimer(began: Instant): (value: string, now: Instant) => number {
   let last: string | null = null
   let checkedAt = began
   let ageMs = 0
   return (value, now) => {
-    ageMs = value === (last ?? value) ? ageMs + Math.min(elapsedMs(checkedAt, now), 3 * STOP_LOOK_MS) : 0
+    ageMs = value === (last ?? value) ? ageMs + Math.min(elapsedMs(checkedAt, now), 3 * STOP_POLL_MS) : 0
     last = value
     checkedAt = now
     return ageMs

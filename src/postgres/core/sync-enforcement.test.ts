@@ -20,7 +20,7 @@ function watched(isAsleep = true, postmaster = 'S') {
     const newestWaitingCommit = commitsWaitFor === 'standby' ? began : null
     const activity = { checkpointerPid: pid, checkpointerWait, serverTime: at, newestWaitingCommit }
     const seen = { at, synchronousStandbyNames: names, commitsWaitFor, activity, walSenders } as Observation
-    return enforcement.mark(seen, seen.at)
+    return enforcement.annotate(seen, seen.at)
   }
   return { enforcement, mark }
 }
@@ -91,7 +91,7 @@ test('an idle checkpointer is no evidence that commits wait for the new standby 
 test('after the agent has emptied synchronous_standby_names and set it again, the names count as enforced only on new evidence, even if no observation showed them empty', () => {
   const { enforcement, mark } = watched()
   assert.equal(mark(0, 'b', 'CheckpointerMain').syncDoubt, undefined)
-  enforcement.noteEmptied()
+  enforcement.recordNamesEmptied()
   assert.equal(mark(1000, 'b', 'DataFileSync').syncDoubt, 'reload pending')
   assert.equal(mark(2000, 'b', 'CheckpointerMain').syncDoubt, undefined)
 })

@@ -67,7 +67,7 @@ export class SyncEnforcement {
   }
 
   /** Call this when the agent writes empty standby names. The checkpointer may read them although no observation ever shows them. */
-  noteEmptied(): void {
+  recordNamesEmptied(): void {
     this.#wereEmptied = this.#evidence?.hasNames === true
   }
 
@@ -75,7 +75,7 @@ export class SyncEnforcement {
    * Adds `syncDoubt` to an observation if commits may not wait although the names are set, and `mayWaitWithoutNames` in the opposite case. It also
    * hides the WAL receiver with which the agent itself releases waiting commits (commit-release.ts).
    */
-  mark(found: Observation, now: Instant): Observation {
+  annotate(found: Observation, now: Instant): Observation {
     const receivers = found.walSenders.filter(({ applicationName }) => applicationName === STRICT_PLACEHOLDER)
     const seen = { ...found, walSenders: found.walSenders.filter((one) => !receivers.includes(one)) }
     const evidence = this.#evidenceFor(seen, now)

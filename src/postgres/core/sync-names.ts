@@ -60,7 +60,7 @@ export function standbySyncNames({ paused }: ClusterSettings): string {
  * The `synchronous_standby_names` that the agent gives the running server, through postgresql.conf or the file of standby-names-file.ts. A value that
  * the user has configured is ignored here.
  */
-export function namesOf(facts: SyncNamesFacts): string {
+export function effectiveSyncNames(facts: SyncNamesFacts): string {
   return usesStandbyNames(facts) ? standbySyncNames(facts.settings) : (writtenSyncNames(facts, null) ?? '')
 }
 

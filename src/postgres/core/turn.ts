@@ -9,7 +9,7 @@ export interface TurnFacts {
   readonly isRoleKnown: boolean
 }
 
-export interface Turn {
+export interface FollowMethod {
   readonly means: 'start' | 'restart' | 'reload'
   readonly callback: CallbackName
 }
@@ -20,7 +20,7 @@ const SETTLED_ROLES: readonly Role[] = ['primary', 'demoted', 'standby_leader', 
  * Decides whether a start, a restart or a reload applies new recovery settings, and which callback fires. Only one fires, because a second callback
  * would kill the script of the first.
  */
-export function planTurn(server: TurnFacts, wanted: Pick<FollowRequest, 'role' | 'reload'>): Turn {
+export function planFollowMethod(server: TurnFacts, wanted: Pick<FollowRequest, 'role' | 'reload'>): FollowMethod {
   const whileRunning = wanted.reload ? 'reload' : 'restart'
   const means = server.isAlive ? whileRunning : 'start'
   const isNewRole = server.isRoleKnown && SETTLED_ROLES.includes(server.role) && server.role !== wanted.role

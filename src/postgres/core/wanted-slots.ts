@@ -4,7 +4,7 @@
  */
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import { type Role, roleClass } from '../../cluster/instance.ts'
-import { isVersionBelow, type Member, streams } from '../../cluster/keys/member.ts'
+import { isVersionBelow, type Member, mayStream } from '../../cluster/keys/member.ts'
 import { isNofailover, isNostream, replicatefrom, type Tags } from '../../cluster/keys/tags.ts'
 import { type ClusterView, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
@@ -87,7 +87,7 @@ function keepsAllSlots({ settings }: SlotSituation): boolean {
 
 function memberSlots(situation: SlotSituation, errors: string[]): WantedSlot[] {
   const { view, name, tags } = situation
-  const others = view.members.filter((member) => member.name !== name && streams(member))
+  const others = view.members.filter((member) => member.name !== name && mayStream(member))
   const candidates = keepsAllSlots(situation)
     ? others.filter((member) => !isNofailover(tags) || replicatefrom(member.data.tags) === name)
     : others.filter((member) => shouldStreamFromHere(member, situation))

@@ -9,7 +9,7 @@ import { access, constants, mkdir, readdir, readlink, realpath, rename, rm, syml
 import { dirname, join, resolve } from 'node:path'
 import type { Log } from '../../ports/log.ts'
 import { entriesOf, errorCode, errorText, exists, isInside, readText, syncDirectory } from '../files.ts'
-import { noteWalLink } from './wal-link.ts'
+import { recordWalLinkTarget } from './wal-link.ts'
 
 /** The real path. For a link whose target has just been renamed, this is the path that the link still names. */
 export function resolved(path: string): Promise<string> {
@@ -17,7 +17,9 @@ export function resolved(path: string): Promise<string> {
 }
 
 /** The WAL directory and the tablespaces that are outside of a data directory. */
-export async function linkedPlaces(dataDir: string): Promise<{ readonly link: string; readonly target: string }[]> {
+export async function linkedDirectories(
+  dataDir: string,
+): Promise<{ readonly link: string; readonly target: string }[]> {
   const oids = await readdir(join(dataDir, 'pg_tblspc')).catch(() => [])
   const places = []
   for (const name of ['pg_wal', ...oids.map((oid) => join('pg_tblspc', oid))]) {
@@ -30,7 +32,7 @@ export async function linkedPlaces(dataDir: string): Promise<{ readonly link: st
 
 /** The real paths of a data directory and of the WAL and tablespace directories that it links to, as far as they exist. */
 export async function directoriesOf(dataDir: string): Promise<readonly string[]> {
-  const paths = [dataDir, ...(await linkedPlaces(await resolved(dataDir))).map(({ target }) => target)]
+  const paths = [dataDir, ...(await linkedDirectories(await resolved(dataDir))).map(({ target }) => target)]
   return (await Promise.all(paths.map((path) => realpath(path).catch(() => [])))).flat()
 }
 
@@ -61,8 +63,8 @@ export async function moveDataDirectoryAside(dataDir: string, log: Log, suffix =
   if (obstacle !== null) throw new Error(obstacle)
   log.info(`The data are being moved aside to ${await resolved(dataDir)}${suffix}`)
   // If pg_wal already leads to the renamed directory, an interrupted attempt has recorded the original target, which must not be overwritten.
-  if (!(await resolved(join(dataDir, 'pg_wal'))).endsWith(suffix)) await noteWalLink(dataDir, log)
-  await moveLinkedPlaces(await resolved(dataDir), dataDir, suffix, 'replace')
+  if (!(await resolved(join(dataDir, 'pg_wal'))).endsWith(suffix)) await recordWalLinkTarget(dataDir, log)
+  await moveLinkedDirectories(await resolved(dataDir), dataDir, suffix, 'replace')
   await renameAside(dataDir, suffix, 'replace')
 }
 
@@ -73,13 +75,13 @@ type Older = 'replace' | 'keep'
  * Moves the linked WAL directory and tablespaces aside, and points their links at the new names.
  * @param directory the current location of the data directory `dataDir`
  */
-export async function moveLinkedPlaces(
+export async function moveLinkedDirectories(
   directory: string,
   dataDir: string,
   suffix: string,
   older: Older,
 ): Promise<void> {
-  for (const { link, target } of await linkedPlaces(directory)) {
+  for (const { link, target } of await linkedDirectories(directory)) {
     if (target.endsWith(suffix) || isInside(target, dataDir)) continue
     // The new link is made under another name and renamed over the old one, so that a crash never leaves the data without a link.
     const staged = join(directory, 'matriarch.link')

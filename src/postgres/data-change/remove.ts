@@ -2,8 +2,8 @@ import { lstat, readdir, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Log } from '../../ports/log.ts'
 import { errorText, exists, syncDirectory } from '../files.ts'
-import { linkedPlaces, moveDataDirectoryAside } from './move-aside.ts'
-import { noteWalLink } from './wal-link.ts'
+import { linkedDirectories, moveDataDirectoryAside } from './move-aside.ts'
+import { recordWalLinkTarget } from './wal-link.ts'
 
 /**
  * Deletes a data directory with everything that belongs to it (spec postgres.md 5.6). Where the operating system
@@ -13,10 +13,10 @@ export async function removeDataDirectory(dataDir: string, log: Log): Promise<vo
   log.info(`The data in ${dataDir} are being deleted`)
   try {
     if ((await exists(dataDir)) && (await lstat(dataDir)).isDirectory()) {
-      await noteWalLink(dataDir, log)
+      await recordWalLinkTarget(dataDir, log)
       // pg_control goes first, so that the remains of an interrupted removal are not taken for a database.
       await removeSynced(join(dataDir, 'global', 'pg_control'))
-      for (const { link, target } of await linkedPlaces(dataDir))
+      for (const { link, target } of await linkedDirectories(dataDir))
         await removeSynced(target).catch((error: unknown) => {
           if (!dirname(link).endsWith('pg_tblspc')) throw error
           log.warning(`Could not remove tablespace ${target}: ${errorText(error)}`)

@@ -17,7 +17,7 @@ function recordPath(dataDir: string): string {
 }
 
 /** Where `pg_wal` of the removed data led; `null`: there is no record. */
-export function notedTarget(dataDir: string): Promise<string | null> {
+export function recordedWalLinkTarget(dataDir: string): Promise<string | null> {
   return readOwn(recordPath(dataDir), PATH_MAX).catch(() => null)
 }
 
@@ -27,7 +27,7 @@ async function linkTarget(dataDir: string): Promise<string | null> {
 }
 
 /** Records where `pg_wal` leads, if that is outside the data directory. Call this before the data directory is removed or renamed. */
-export async function noteWalLink(dataDir: string, log: Log): Promise<void> {
+export async function recordWalLinkTarget(dataDir: string, log: Log): Promise<void> {
   const target = await linkTarget(dataDir)
   if (target === null || isInside(target, dataDir)) return
   await putFile(recordPath(dataDir), target, 0o600)
@@ -40,8 +40,8 @@ export async function noteWalLink(dataDir: string, log: Log): Promise<void> {
 }
 
 /** Removes the record, and warns if the new copy has no link. Call this after a copy has succeeded, whichever method has made it. */
-export async function settleWalLink(dataDir: string, log: Log): Promise<void> {
-  const target = await notedTarget(dataDir)
+export async function clearWalLinkRecord(dataDir: string, log: Log): Promise<void> {
+  const target = await recordedWalLinkTarget(dataDir)
   if (target === null) return
   if ((await linkTarget(dataDir)) === null)
     log.warning(`pg_wal was a link to ${target}, but the new copy has its WAL in the data directory`)

@@ -95,7 +95,7 @@ async function segmentsOf({ directory }: DivergedWal): Promise<string[]> {
 
 test('commits after the fork point are counted with their times and tables, before and after crash recovery', async () => {
   const crashed = await saved(await agent())
-  assert.equal(await old.recovery.recoverAlone(never), 'done')
+  assert.equal(await old.recovery.recoverSingleUser(never), 'done')
   for (const report of [crashed, await saved(await agent())]) {
     assert.deepEqual([report.commits, report.prepared, report.read_error, report.save_error], [COMMITS, 1, null, null])
     assert.ok(times[0] <= (report.first_commit_at ?? 0) && (report.last_commit_at ?? Infinity) <= times[1])

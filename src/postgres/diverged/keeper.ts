@@ -7,7 +7,7 @@ import type { DivergedWalRequest } from '../../ports/postgres-recovery.ts'
 import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorCode, errorText } from '../files.ts'
-import { UpstreamQuestions } from '../rewind/source.ts'
+import { UpstreamQueries } from '../rewind/source.ts'
 import type { SegmentRun } from '../wal/waldump.ts'
 import { forkPoint, isUndoneByPitr } from './fork.ts'
 import { type LocalWal, readLocalWal, runsFrom } from './local-wal.ts'
@@ -48,7 +48,7 @@ export class DivergedWalKeeper {
   }
 
   /** The server must be stopped. @returns the report; `null`: no commit is lost, this divergence was handled before, or the signal aborted */
-  async keep(request: DivergedWalRequest, signal: AbortSignal): Promise<DivergedWal | null> {
+  async saveDivergedWal(request: DivergedWalRequest, signal: AbortSignal): Promise<DivergedWal | null> {
     const job = { ...request, control: await this.#parts.dataDirectory.controlData(signal), signal }
     const found = await this.#examine(job).catch((error: unknown): Examined | null => {
       if (!job.control && errorCode(error) === 'ENOENT') return null
@@ -70,7 +70,7 @@ export class DivergedWalKeeper {
     if (await note().read()) return null
     const wal = await readLocalWal(dataDirectory, job.control)
     if (!wal) return null
-    const leader = await new UpstreamQuestions(this.#parts).historyOf(job.leader, job.signal)
+    const leader = await new UpstreamQueries(this.#parts).historyOf(job.leader, job.signal)
     const theirs = typeof leader === 'string' ? null : leader
     // No divergence is known, but a standby may have received WAL beyond the leader's fork point without replaying it.
     if (job.isUnreplayed) {

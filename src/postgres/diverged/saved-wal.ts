@@ -32,10 +32,7 @@ export interface WalFiles {
  * How many bytes of WAL may be saved, and what sets that limit.
  * The rejoin needs room too, so a save takes at most half of the free space and leaves 256 MB.
  */
-export function saveLimit(
-  maxBytes: number,
-  freeBytes: number,
-): { readonly bytes: number; readonly reason: string } {
+export function saveLimit(maxBytes: number, freeBytes: number): { readonly bytes: number; readonly reason: string } {
   const spare = Math.max(0, Math.min(freeBytes / 2, freeBytes - RESERVE_BYTES))
   return spare < maxBytes
     ? { bytes: spare, reason: `the disk of diverged_wal.dir has only ${bytesText(freeBytes)} free` }

@@ -2,7 +2,7 @@ import { type Lsn, maxLsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { isSegmentSwitch, parseEndOfWal, recordEnd } from '../../pg-tools/wal-record.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
-import { lastLine } from '../rewind/pg-rewind.ts'
+import { lastErrorLine } from '../rewind/pg-rewind.ts'
 import type { SegmentRun } from '../wal/waldump.ts'
 import { readWal, type WalQuery } from '../wal/waldump.ts'
 import type { LocalWal } from './local-wal.ts'
@@ -32,7 +32,9 @@ export function scanWal(
       const query: WalQuery = { from: run.from, onRecord: (record) => tally.read(record) }
       const result = await readWal(commands, { path: wal.path, run }, query, budget.signal)
       if (result.failure === 'cancelled') return `pg_waldump was stopped after ${SCAN_LIMIT_MS / 1000} s`
-      return result.code === 0 ? null : (lastLine(result) ?? `pg_waldump failed (${result.failure ?? result.code})`)
+      return result.code === 0
+        ? null
+        : (lastErrorLine(result) ?? `pg_waldump failed (${result.failure ?? result.code})`)
     }
     const first = runs[0]?.segments[0]
     // The WAL before the fork point gets its own pg_waldump run, so that damage there cannot hide the later commits.

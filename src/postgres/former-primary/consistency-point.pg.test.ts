@@ -106,7 +106,7 @@ test('a primary that crashed before its first checkpoint is rewound, and does no
   const source = await old.recovery.rewindSource(current.upstream, never)
   assert.ok(local?.timeline === 2 && source.kind === 'primary')
   assert.ok(local.lsn > (source.history[1]?.switchpoint ?? Number.POSITIVE_INFINITY))
-  assert.equal(await old.recovery.recoverAlone(never), 'done')
+  assert.equal(await old.recovery.recoverSingleUser(never), 'done')
   assert.deepEqual(await old.recovery.rewind(current.upstream, never), { kind: 'done' })
   await follow(old, current)
   await hasReplayed(old, current)

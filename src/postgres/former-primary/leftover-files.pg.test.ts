@@ -10,7 +10,7 @@ import { leaveRoot, postgresBinDir } from '../../../test/support/postgres.ts'
 import { systemClock } from '../../system/clock.ts'
 import { exists } from '../files.ts'
 import { Commands } from '../tools/command-runner.ts'
-import { examineFormerPrimary, isUnprepared } from './prepare-standby.ts'
+import { examineFormerPrimary, needsPreparingRestart } from './prepare-standby.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
@@ -130,7 +130,7 @@ test('a former primary with a leftover index file whose number the leader has re
   assert.equal(await pathOf(current, 'b'), index)
   await current.sql.checkpoint(never)
 
-  assert.equal(await old.recovery.recoverAlone(never), 'done')
+  assert.equal(await old.recovery.recoverSingleUser(never), 'done')
   assert.equal((await old.recovery.rewind(current.upstream, never)).kind, 'postponed')
   await followsAsNewCopy(old, current)
   await hasReplayed(old, current)
@@ -158,7 +158,7 @@ test('leftover relation files, also in a tablespace, allow a start as a primary 
   assert.deepEqual(await present(), [true, true])
   await member.lifecycle.stop(CLEAN, never)
   assert.equal(await member.lifecycle.follow(ALONE, never), 'running')
-  assert.ok(await isUnprepared(member.dataDir))
+  assert.ok(await needsPreparingRestart(member.dataDir))
   assert.equal(await member.lifecycle.follow({ ...ALONE, upstream: member.upstream }, never), 'failed')
   assert.deepEqual(await suspectsOf(member), [`${table}_init`, index])
   assert.deepEqual(await present(), [true, true])
@@ -199,7 +199,7 @@ test('after a crash with a torn page of pg_class no table loses rows, and no rel
   assert.equal(await member.ask(`SELECT count(*)::int FROM (${all}) AS rows`), 150 * 300)
   await member.lifecycle.stop(CLEAN, never)
   assert.notEqual(await member.recovery.suspectFile(never), null)
-  assert.equal(await member.recovery.recoverAlone(never), 'done')
+  assert.equal(await member.recovery.recoverSingleUser(never), 'done')
   assert.equal(await member.recovery.suspectFile(never), null)
 })
 

@@ -67,7 +67,7 @@ export async function prepareStandby(
 }
 
 /** Whether the running standby must be restarted, and so pass `prepareStandby`, before it gets an upstream. */
-export function isUnprepared(dataDir: string): Promise<boolean> {
+export function needsPreparingRestart(dataDir: string): Promise<boolean> {
   return exists(join(dataDir, MARKER_FILE))
 }
 

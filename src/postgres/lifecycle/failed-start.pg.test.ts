@@ -34,7 +34,7 @@ test('an empty postmaster.pid is not removed while its server runs, and a zero-f
   await writeFile(path, content ?? '')
   await member.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
   await writeFile(path, Buffer.alloc(90))
-  assert.equal(await member.recovery.recoverAlone(never), 'done')
+  assert.equal(await member.recovery.recoverSingleUser(never), 'done')
 })
 
 test('a data directory that cannot be written, and a FATAL line in the log file, are reported until the server starts', async () => {

@@ -2,7 +2,7 @@
  * One start of PostgreSQL, from its request until the server accepts connections or exits. It owns its postmaster and the one user callback that it
  * fires, such as `on_start`, so a start that fails or is abandoned passes nothing on to the next server.
  */
-import type { Reasoned } from '../../cluster/reports/member-problem.ts'
+import type { ProblemWithReasons } from '../../cluster/reports/member-problem.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { CallbackName, Callbacks } from '../../ports/postgres.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
@@ -25,16 +25,16 @@ const ENDED_AT_START = `PostgreSQL ends while it starts, and the agent can read 
  */
 const STANDBY_STABLE_MS = 10_000
 
-function failureText(fatal: string | null): Reasoned {
+function failureText(fatal: string | null): ProblemWithReasons {
   return fatal
     ? { text: `PostgreSQL does not start: ${fatal}`, reasons: [] }
     : { text: ENDED_AT_START, reasons: ['cause_in_log'] }
 }
 
 /** Whether a standby has exited soon after it opened. All starts of one data directory share this. */
-export interface Relapse {
+export interface StandbyCrashLoop {
   /** While this is set, a standby that opens does not clear the problem `cannot_start`. It has to run for `STANDBY_STABLE_MS` first. */
-  isFeared: boolean
+  isSuspected: boolean
 }
 
 export class Launch {
@@ -56,9 +56,9 @@ export class Launch {
   #callback: CallbackName | null
   #isOver = false
   #standbyOpenedAt: Instant = LONG_AGO
-  readonly #crashLoop: Relapse
+  readonly #crashLoop: StandbyCrashLoop
 
-  constructor(parts: LaunchParts, callback: CallbackName | null, crashLoop: Relapse) {
+  constructor(parts: LaunchParts, callback: CallbackName | null, crashLoop: StandbyCrashLoop) {
     this.#crashLoop = crashLoop
     this.#parts = parts
     this.#callback = callback
@@ -79,13 +79,13 @@ export class Launch {
    * Records the postmaster of this start. `on_role_change` fires at once, because a server that starts as a standby may take long to open, and the
    * script must redirect its clients now.
    */
-  runsAs(postmaster: Postmaster | null): void {
+  setPostmaster(postmaster: Postmaster | null): void {
     this.#postmaster = postmaster
-    if (this.#callback === 'on_role_change') this.announce()
+    if (this.#callback === 'on_role_change') this.fireCallback()
   }
 
   /** Fires the callback of this start, at most once, because a second callback would kill the script of the first. */
-  announce(callback: CallbackName | null = this.#callback): void {
+  fireCallback(callback: CallbackName | null = this.#callback): void {
     this.#callback = null
     if (callback) this.#parts.callbacks.fire(callback, this.#parts.server.role)
   }
@@ -96,37 +96,37 @@ export class Launch {
     this.#isOver = true
     const isOpenStandby = state === 'running' && (server.role === 'replica' || server.role === 'standby_leader')
     if (isOpenStandby) this.#standbyOpenedAt = clock.now()
-    if (isOpenStandby && (this.isRetry || this.#crashLoop.isFeared)) void this.#clearFailureWhenStable()
-    server.enters(state)
+    if (isOpenStandby && (this.isRetry || this.#crashLoop.isSuspected)) void this.#clearFailureWhenStable()
+    server.setState(state)
     this.copying = files
       .backupConfiguration()
       .catch((error: unknown) => log.error('The configuration files cannot be backed up', error))
     if (state === 'running') {
-      if (!isOpenStandby || !this.#crashLoop.isFeared) this.#clearStartFailure()
+      if (!isOpenStandby || !this.#crashLoop.isSuspected) this.#clearStartFailure()
       problems.report('cannot_copy', null)
-      this.announce()
-      sql.opened()
+      this.fireCallback()
+      sql.onServerAccepting()
     } else problems.report('cannot_start', failureText(fatal))
   }
 
   async #clearFailureWhenStable(): Promise<void> {
     const { server, clock } = this.#parts
     await clock.sleep(STANDBY_STABLE_MS, server.watchSignal)
-    if (this.#crashLoop.isFeared && server.current() === this.#postmaster) this.#clearStartFailure()
+    if (this.#crashLoop.isSuspected && server.current() === this.#postmaster) this.#clearStartFailure()
   }
 
   #clearStartFailure(): void {
-    this.#crashLoop.isFeared = false
+    this.#crashLoop.isSuspected = false
     this.#parts.problems.report('cannot_start', null)
   }
 
   /** Called when the postmaster has exited with an error, which it does neither after a stop nor after a kill. */
-  async noteErrorExit(): Promise<void> {
+  async reportEarlyExit(): Promise<void> {
     const { server, problems, clock } = this.#parts
     if (elapsedMs(this.#standbyOpenedAt, clock.now()) > STANDBY_STABLE_MS || server.state !== 'running') return
     // The failure is reported before the log is read, because the next start may begin at once, and must know of it.
     const isReported = (): boolean => problems.list.some(({ code }) => code === 'cannot_start')
-    this.#crashLoop.isFeared = true
+    this.#crashLoop.isSuspected = true
     if (!isReported()) problems.report('cannot_start', failureText(null))
     const fatal = await this.log?.failure(clock, server.watchSignal).catch(() => null)
     if (fatal && isReported()) problems.report('cannot_start', failureText(fatal))

@@ -90,7 +90,7 @@ test('1.5 a started server runs in a session of its own, accepts connections, an
     Number(await readFile(join(cluster.dataDir, 'PG_VERSION'), 'utf8')),
   )
   assert.equal(await sql.identifyTimeline(never), 1)
-  assert.equal((await sql.look(never)).kind, 'observed')
+  assert.equal((await sql.observeNow(never)).kind, 'observed')
 
   // Wait for this callback's output, because a later callback would kill its script.
   await until(async () => (await readFile(made, 'utf8').catch(() => '')) !== '', PATIENT_MS, 'on_start was called')
@@ -171,7 +171,7 @@ test('the agent notices a killed postmaster without polling, whether it has star
       if (victims === 'all') for (const child of children) signalProcess(child, 'SIGKILL')
       await until(() => isTold, 20_000, `adopted=${adopted} ${victims}: the end is told`)
       assert.equal(postgres.isAlive(), false)
-      postgres.enters('crashed')
+      postgres.setState('crashed')
     }
   }
 })
@@ -191,7 +191,7 @@ test('1.5 a server whose postmaster was killed while a session was busy starts a
   )
   signalProcess(pidOf(first), 'SIGKILL')
   await until(() => !postgres.isAlive(), 20_000, 'the postmaster ended')
-  postgres.enters('crashed')
+  postgres.setState('crashed')
   const waitedMs = expiredLimitsMs(t)
   assert.equal(await lifecycle.start({ ...START, role: 'primary' }, never), 'running')
   assert.equal(await cluster.sql('CREATE TABLE again (n int); SELECT 1'), '1')
@@ -409,7 +409,7 @@ test('on_restart fires once a restarted server accepts connections, even if the 
   await lifecycle.restart({ timeoutMs: null, launched: () => caller.abort() }, caller.signal)
   assert.deepEqual([postgres.state, fire.mock.callCount()], ['starting', 0])
   await opens()
-  postgres.enters('starting')
+  postgres.setState('starting')
   await opens()
   assert.deepEqual(
     fire.mock.calls.map((call) => call.arguments[0]),
@@ -428,7 +428,7 @@ test('a standby is promoted without waiting for a timeout, and a primary is not 
   assert.ok(seen.kind === 'observed' && seen.observation.inRecovery && seen.observation.timeline === 0)
   const senders = 'SELECT application_name, state FROM pg_stat_replication'
   await until(async () => (await cluster.sql(senders)) === 'standby|streaming', PATIENT_MS, 'it streams')
-  const streaming = await primary.sql.look(never)
+  const streaming = await primary.sql.observeNow(never)
   assert.ok(streaming.kind === 'observed')
   assert.equal(streaming.observation.walSenders[0]?.applicationName, 'standby')
   assert.equal(streaming.observation.walSenders[0]?.state, 'streaming')
@@ -440,7 +440,7 @@ test('a standby is promoted without waiting for a timeout, and a primary is not 
       ...STOP,
       checkpoint: true,
       onShutdownCheckpoint: async ({ checkpoint }) => {
-        const look = await standby.sql.look(never)
+        const look = await standby.sql.observeNow(never)
         return look.kind === 'observed' && look.observation.receivedLsn >= checkpoint
       },
     },
@@ -450,11 +450,11 @@ test('a standby is promoted without waiting for a timeout, and a primary is not 
   assert.equal(standby.postgres.role, 'primary')
   assert.equal(await copy.sql('SELECT pg_is_in_recovery()'), 'f')
   assert.ok(waitedMs() < 1500, `${waitedMs()} ms`)
-  const now = await standby.sql.look(never)
+  const now = await standby.sql.observeNow(never)
   assert.ok(now.kind === 'observed' && now.observation.timeline === 2)
 
   assert.equal(await standby.lifecycle.promote(10_000, never, timeline(2)), 'promoted')
-  standby.postgres.becomes('replica')
+  standby.postgres.setRole('replica')
   assert.equal(await standby.lifecycle.promote(1000, never, timeline(2)), 'failed', 'it is in production already')
   await standby.lifecycle.stop(STOP, never)
 })

@@ -11,19 +11,19 @@ import type {
 } from '../../ports/postgres.ts'
 import { isPromotedByHand } from '../core/hands-off.ts'
 import { adoptedRole, type FoundServer } from '../core/start-role.ts'
-import { planTurn, type Turn } from '../core/turn.ts'
+import { type FollowMethod, planFollowMethod } from '../core/turn.ts'
 import { errorText } from '../files.ts'
 import type { Idleness } from '../monitoring/hung-recovery.ts'
 import { signalProcess } from '../processes/process-table.ts'
-import { Launch, type Relapse } from './launch.ts'
+import { Launch, type StandbyCrashLoop } from './launch.ts'
 import { awaitLoweredMinima } from './lowered-minima.ts'
 import { endOldReceiver } from './old-receiver.ts'
 import { promoteServer } from './promote.ts'
 import { wasToldToPromote } from './promotion-note.ts'
 import { promotionSigns } from './promotion-signs.ts'
 import { repeatIfHung } from './repeat-recovery.ts'
-import { cannotStart, type LifecycleParts, launchWithFallback, runHook, type ServerStart } from './start.ts'
-import { firstOf, stopServer } from './stop.ts'
+import { type LifecycleParts, launchWithFallback, reportCannotStart, runHook, type ServerStart } from './start.ts'
+import { raceWithTimeout, stopServer } from './stop.ts'
 
 /** The time limit for backing up the configuration files. Only a disk that hangs needs longer for four small files. */
 const CONFIGURATION_BACKUP_MS = 5000
@@ -50,7 +50,7 @@ export class Lifecycle implements ServerLifecycle {
    */
   #latestLaunch: Launch | null = null
   /** Whether a standby has exited soon after it began to accept connections. If so, a later start counts as a success only after a probation. */
-  readonly #relapse: Relapse = { isFeared: false }
+  readonly #relapse: StandbyCrashLoop = { isSuspected: false }
   /** The start, or the start half of a restart, for which a caller waits. */
   #awaitedLaunch: Launch | null = null
   /** The previous sample by which `repeatHungRecovery` recognizes a recovery that hangs. */
@@ -85,7 +85,7 @@ export class Lifecycle implements ServerLifecycle {
    */
   async #awaitConfigurationBackup(signal: AbortSignal): Promise<void> {
     const launch = this.#latestLaunch
-    if (launch) await firstOf(this.#parts, CONFIGURATION_BACKUP_MS, signal, () => [launch.copying])
+    if (launch) await raceWithTimeout(this.#parts, CONFIGURATION_BACKUP_MS, signal, () => [launch.copying])
   }
 
   /** A data directory can have only one postmaster, so one that already runs is adopted. */
@@ -100,7 +100,7 @@ export class Lifecycle implements ServerLifecycle {
 
   async #adoptPostmaster(signal: AbortSignal): Promise<StartOutcome> {
     const { server } = this.#parts
-    server.enters('starting')
+    server.setState('starting')
     await this.resolveStarting(signal)
     return server.state === 'running' || server.state === 'starting' ? server.state : 'failed'
   }
@@ -117,7 +117,7 @@ export class Lifecycle implements ServerLifecycle {
   #currentLaunch(): Launch {
     if (this.#latestLaunch?.isCurrent) return this.#latestLaunch
     const found = new Launch(this.#parts, 'on_start', this.#relapse)
-    found.runsAs(this.#parts.server.current())
+    found.setPostmaster(this.#parts.server.current())
     return this.#track(found)
   }
 
@@ -183,7 +183,7 @@ export class Lifecycle implements ServerLifecycle {
     const { server } = this.#parts
     return this.#withAwaitedLaunch(callback, async (launch) => {
       const unlessPromoted = request.following !== undefined && this.#runsAsStandby()
-      server.enters('restarting')
+      server.setState('restarting')
       const hook = beforeSignal ? { beforeSignal } : {}
       const stopped = await this.stop(
         { mode: 'fast', checkpoint: true, limitMs: null, stallLimitMs, forRestart: true, unlessPromoted, ...hook },
@@ -191,7 +191,7 @@ export class Lifecycle implements ServerLifecycle {
       )
       const mayStart = stopped === 'stopped' && !launch.cancelled && (await this.#ensureStandbySignal(request, signal))
       const outcome = mayStart ? await this.#launchOrAdopt(request, launch, signal) : 'failed'
-      if (outcome === 'failed') server.enters('restart failed')
+      if (outcome === 'failed') server.setState('restart failed')
       return outcome
     })
   }
@@ -260,7 +260,7 @@ export class Lifecycle implements ServerLifecycle {
       return true
     } catch (error) {
       log.error(`The recovery settings cannot be written: ${errorText(error)}`)
-      if (!server.isAlive()) cannotStart(this.#parts, errorText(error))
+      if (!server.isAlive()) reportCannotStart(this.#parts, errorText(error))
       return false
     }
   }
@@ -270,7 +270,10 @@ export class Lifecycle implements ServerLifecycle {
     const { server, callbacks } = this.#parts
     if (this.#runsAsStandby() && (await this.#isBeingPromotedByHand())) return 'failed'
     if (!(await this.#prepareToFollow(request, signal))) return 'failed'
-    const plan = planTurn({ isAlive: server.isAlive(), role: server.role, isRoleKnown: callbacks.attempted }, request)
+    const plan = planFollowMethod(
+      { isAlive: server.isAlive(), role: server.role, isRoleKnown: callbacks.attempted },
+      request,
+    )
     if (plan.means === 'reload') return this.#followByReload(plan, request, signal)
     const start = { role: request.role, timeoutMs: request.timeoutMs, following: request }
     if (plan.means === 'restart') return this.#restart(start, plan.callback, signal)
@@ -279,7 +282,7 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   async #followByReload(
-    { callback }: Turn,
+    { callback }: FollowMethod,
     { role, upstream }: FollowRequest,
     signal: AbortSignal,
   ): Promise<'running'> {
@@ -287,8 +290,8 @@ export class Lifecycle implements ServerLifecycle {
     await files.writeServerConfiguration(signal)
     const isSignalled = server.reload()
     if (upstream) void endOldReceiver(this.#parts)
-    if (callback === 'on_role_change') server.becomes(role)
-    if (callback === 'on_role_change' && isStarting(server.state)) this.#currentLaunch().announce(callback)
+    if (callback === 'on_role_change') server.setRole(role)
+    if (callback === 'on_role_change' && isStarting(server.state)) this.#currentLaunch().fireCallback(callback)
     else if (isSignalled || callback === 'on_role_change') callbacks.fire(callback, server.role)
     return 'running'
   }
@@ -326,14 +329,14 @@ export class Lifecycle implements ServerLifecycle {
     const { server, sql, dataDirectory } = this.#parts
     const found = await this.#factsForRole(await dataDirectory.role())
     const isAlive = server.isAlive()
-    server.becomes(adoptedRole({ ...found, isAlive }))
+    server.setRole(adoptedRole({ ...found, isAlive }))
     if (isAlive) await this.#adoptPostmaster(signal)
     if (server.state !== 'running') return
     const seen = await sql.observe(signal)
     sql.forgetObservation()
     if (seen.kind !== 'observed') return
     const answered = await this.#factsForRole(seen.observation.inRecovery ? 'replica' : 'primary')
-    server.becomes(adoptedRole({ ...answered, isAlive }))
+    server.setRole(adoptedRole({ ...answered, isAlive }))
   }
 
   async #factsForRole(role: Role): Promise<Omit<FoundServer, 'isAlive'>> {

@@ -1,10 +1,10 @@
 /*
  * A promotion must not reuse a timeline ID that a lost member has already used. PostgreSQL takes the first ID without a history file, so the agent
- * skips ("passes over") an ID by writing a placeholder history file, which has only the comment `MARK`.
+ * skips ("passes over") an ID by writing a placeholder history file, which has only the comment `PLACEHOLDER_HISTORY`.
  */
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { MARK, MOST_PASSED_OVER, type Timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import { MAX_SKIPPED_TIMELINES, PLACEHOLDER_HISTORY, type Timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { historyFiles, walFolder } from '../../pg-tools/history-files.ts'
 import { dataDirectoryModes, exists, replaceFile, syncDirectory } from '../files.ts'
 
@@ -13,19 +13,19 @@ import { dataDirectoryModes, exists, replaceFile, syncDirectory } from '../files
  * the two.
  * @returns a function `undo` that removes those files if the promotion does not happen, or the reason why that ID cannot be chosen
  */
-export async function passTimelines(
+export async function skipTimelines(
   dataDir: string,
   own: Timeline,
   target: Timeline,
 ): Promise<{ readonly undo: () => Promise<void> } | { readonly refusal: string }> {
   if (target <= own) return { refusal: `it is on timeline ${own} and cannot begin timeline ${target}` }
-  if (target - own > MOST_PASSED_OVER) return { refusal: `timeline ${target} is too far from its own, ${own}` }
+  if (target - own > MAX_SKIPPED_TIMELINES) return { refusal: `timeline ${target} is too far from its own, ${own}` }
   const directory = walFolder(dataDir)
   const written: string[] = []
   for (let number = own + 1; number < target; number++) {
     const path = join(directory, `${timelineHex(number as Timeline)}.history`)
     if (await exists(path)) continue
-    await replaceFile(path, MARK, (await dataDirectoryModes(dataDir)).file)
+    await replaceFile(path, PLACEHOLDER_HISTORY, (await dataDirectoryModes(dataDir)).file)
     written.push(path)
   }
   if (written.length > 0) await syncDirectory(directory)
@@ -37,19 +37,19 @@ export async function passTimelines(
 }
 
 /** The placeholder history files in `pg_wal`, which mark a timeline ID as skipped. */
-export async function passedOverFiles(wal: string): Promise<readonly string[]> {
+export async function placeholderHistoryFiles(wal: string): Promise<readonly string[]> {
   const names = await historyFiles(wal)
   const texts = await Promise.all(names.map((name) => readFile(join(wal, name), 'utf8').catch(() => '')))
-  return names.filter((_, i) => texts[i] === MARK)
+  return names.filter((_, i) => texts[i] === PLACEHOLDER_HISTORY)
 }
 
 /**
  * Removes the history files that a promotion which never happened has left above the last real timeline. A standby would take the highest
  * one for its target timeline, and could not start.
  */
-export async function forgetPassedTimelines(dataDir: string): Promise<void> {
+export async function removeTrailingPlaceholders(dataDir: string): Promise<void> {
   const directory = walFolder(dataDir)
-  const passed = await passedOverFiles(directory)
+  const passed = await placeholderHistoryFiles(directory)
   for (const name of (await historyFiles(directory)).toReversed()) {
     if (!passed.includes(name)) return
     const path = join(directory, name)

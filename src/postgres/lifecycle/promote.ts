@@ -6,8 +6,8 @@ import { peekClusterState, readControlData } from '../control-data.ts'
 import { dataDirectoryModes, errorText, exists } from '../files.ts'
 import { forgetFormerPrimary } from '../former-primary/prepare-standby.ts'
 import { signalProcess } from '../processes/process-table.ts'
-import { passTimelines } from './passed-timelines.ts'
-import { forgetPromotion, notePromotion } from './promotion-note.ts'
+import { skipTimelines } from './passed-timelines.ts'
+import { removePromotionMarker, writePromotionMarker } from './promotion-note.ts'
 import type { LifecycleParts } from './start.ts'
 
 const POLL_MS = 10
@@ -38,7 +38,7 @@ export async function promoteServer(
     log.error(`Promotion was not requested: ${refusal}`)
     return 'failed'
   }
-  server.becomes('promoted')
+  server.setRole('promoted')
   callbacks.fire('on_role_change', 'primary')
   const { dataDir } = config().postgresql
   const since = clock.now()
@@ -46,8 +46,8 @@ export async function promoteServer(
   while (elapsedMs(since, clock.now()) < waitMs && !signal.aborted) {
     const state = await clusterState(parts, dataDir, signal)
     if (state === 'in production') {
-      server.becomes('primary')
-      await forgetPromotion(dataDir)
+      server.setRole('primary')
+      await removePromotionMarker(dataDir)
       await forgetFormerPrimary(dataDir)
       return 'promoted'
     }
@@ -86,7 +86,7 @@ async function requestPromotion(
     if (currentTimeline === null) return 'its timeline could not be identified'
     // PostgreSQL takes the first timeline without a history file, so placeholder files make it skip those below
     // `newTimeline`.
-    const skipped = await passTimelines(dataDir, currentTimeline, newTimeline)
+    const skipped = await skipTimelines(dataDir, currentTimeline, newTimeline)
     if ('refusal' in skipped) return skipped.refusal
     const refusal = await signalPromotion(parts, dataDir, signal)
     if (refusal !== null) await skipped.undo()
@@ -104,7 +104,7 @@ async function signalPromotion(parts: LifecycleParts, dataDir: string, signal: A
   const [state, { file: mode }] = await Promise.all([clusterState(parts, dataDir, signal), dataDirectoryModes(dataDir)])
   if (state !== 'in archive recovery') return `the cluster state is "${state ?? 'unknown'}", not "in archive recovery"`
   const file = join(dataDir, 'promote')
-  await notePromotion(dataDir, running, mode)
+  await writePromotionMarker(dataDir, running, mode)
   await writeFile(file, '', { mode })
   // A loss of the leader lock can call the promotion off until this signal is sent.
   if (!signal.aborted && signalProcess(running.pid, 'SIGUSR1') === 'sent') return null
@@ -115,7 +115,7 @@ async function signalPromotion(parts: LifecycleParts, dataDir: string, signal: A
     // request or still can.
     return null
   }
-  await forgetPromotion(dataDir)
+  await removePromotionMarker(dataDir)
   return signal.aborted ? 'it was cancelled' : 'PostgreSQL cannot be signalled'
 }
 

@@ -8,11 +8,11 @@ import { identityText, type ProcessIdentity } from '../processes/process-table.t
  * Records for the next agent that the server was told to promote. PostgreSQL does not show a promotion that is under way, and it cannot be taken
  * back. The marker applies to this one postmaster only, so it need not survive a power loss and may be left behind.
  */
-export async function notePromotion(dataDir: string, postmaster: ProcessIdentity, mode: number): Promise<void> {
+export async function writePromotionMarker(dataDir: string, postmaster: ProcessIdentity, mode: number): Promise<void> {
   await writeFile(markerIn(dataDir), `${identityText(postmaster)}\n`, { mode })
 }
 
-export async function forgetPromotion(dataDir: string): Promise<void> {
+export async function removePromotionMarker(dataDir: string): Promise<void> {
   await rm(markerIn(dataDir), { force: true })
 }
 

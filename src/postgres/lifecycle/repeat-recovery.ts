@@ -18,7 +18,7 @@ export function repeatIfHung({ clock, log, server, sql }: Parts, before: Idlenes
   const postmaster = sql.serverVersion >= 180000 ? server.current() : null
   // Only a primary is checked, because a standby's startup process may wait for WAL. postmaster.pid still says `ready` during the recovery that a
   // postmaster runs by itself after the crash of a backend.
-  if (!postmaster || server.role !== 'primary' || server.file()?.status !== 'ready') return before
+  if (!postmaster || server.role !== 'primary' || server.pidFile()?.status !== 'ready') return before
   const { startup, checkpointer } = startingProcesses(postmaster.pid)
   const processes = [startup, checkpointer].map((pid) => (pid !== null && waitsForEvent(pid) ? processStat(pid) : null))
   const idleness = nextIdleness(before, processes, clock.now())

@@ -27,11 +27,11 @@ import { MEMBER_VARIABLE } from '../restore-command/wrapper.ts'
 import { StartLog } from '../server-log/start-log.ts'
 import type { CallbackRunner } from '../tools/callbacks.ts'
 import { commandWords } from '../tools/shell-words.ts'
-import { placeWal } from '../wal/wal-place.ts'
+import { moveWalToWalDir } from '../wal/wal-place.ts'
 import { removeEmptyLockFiles } from './empty-lock-files.ts'
 import type { Launch } from './launch.ts'
-import { forgetPassedTimelines } from './passed-timelines.ts'
-import { forgetPromotion } from './promotion-note.ts'
+import { removeTrailingPlaceholders } from './passed-timelines.ts'
+import { removePromotionMarker } from './promotion-note.ts'
 
 /** What the agent needs to start, stop and promote the server. */
 export interface LifecycleParts extends Context {
@@ -100,8 +100,8 @@ export async function launchWithFallback(
 ): Promise<StartOutcome> {
   const { files, problems, server, clock } = parts
   const role = request.role ?? roleAtStart(await parts.dataDirectory.role(), server.role)
-  server.becomes(role)
-  server.enters(request.customBootstrap ? 'starting after custom bootstrap' : 'starting')
+  server.setRole(role)
+  server.setState(request.customBootstrap ? 'starting after custom bootstrap' : 'starting')
   launch.since = clock.now()
   let replayFailure: string | null = null
   const attempt = async (isRetry: boolean): Promise<StartOutcome | 'exited'> => {
@@ -110,8 +110,8 @@ export async function launchWithFallback(
     replayFailure = launchResult instanceof ReplayFailure ? launchResult.message : null
     if (launchResult instanceof ReplayFailure) return 'exited'
     if (launchResult !== true) {
-      server.enters('start failed')
-      if (launchResult !== false) cannotStart(parts, launchResult)
+      server.setState('start failed')
+      if (launchResult !== false) reportCannotStart(parts, launchResult)
       return 'failed'
     }
     request.launched?.()
@@ -148,13 +148,13 @@ async function prepareData(
   const { config, clock, server, files } = parts
   const { dataDir } = config().postgresql
   // A promotion that never happened may have left placeholder history files, and its record in the data directory.
-  await forgetPassedTimelines(dataDir)
-  await forgetPromotion(dataDir)
+  await removeTrailingPlaceholders(dataDir)
+  await removePromotionMarker(dataDir)
   const plan = await files.prepareStart(role, signal)
   if (plan && launch.isRetry) await removeEmptyLockFiles(parts, plan)
   await server.endOrphans()
   // This moves `pg_wal` to `postgresql.wal_dir` if it is not there yet.
-  if (plan) await placeWal(parts, signal)
+  if (plan) await moveWalToWalDir(parts, signal)
   if (role === 'primary' || customBootstrap) await forgetFormerPrimary(dataDir)
   else if (plan && (await exists(join(dataDir, 'standby.signal')))) {
     // A restart names no upstream, and keeps the one in the recovery settings.
@@ -174,7 +174,7 @@ function serverCommand(
 ): Pick<PlannedLaunch, 'argv' | 'env'> {
   const { dataDir, configDir, configBaseName } = config().postgresql
   const argv = ['-D', dataDir, `--config-file=${join(configDir, `${configBaseName}.conf`)}`, ...options]
-  return { argv, env: { [MEMBER_VARIABLE]: '1', ...server.ignoringForeignPid() } }
+  return { argv, env: { [MEMBER_VARIABLE]: '1', ...server.envToIgnoreStalePid() } }
 }
 
 /** @returns `true`: it is launched; `false`: the start was cancelled or forbidden; else why it failed */
@@ -204,7 +204,7 @@ async function launchServer(
     log.warning('PostgreSQL is not started as a primary: its lease has ended')
     return false
   }
-  sql.listensAs(plan)
+  sql.setListening(plan)
   const { argv, env } = serverCommand(parts, plan)
   const start = (stderr: number | 'inherit'): Promise<ChildProcess | string> =>
     spawnDetached(commands.path('postgres'), argv, serverEnvironment(process.env, env), stderr, dataDir)
@@ -212,9 +212,9 @@ async function launchServer(
   if (typeof child === 'string') return child
   child.once('exit', (code) => {
     if (code === 0) void startLog.discard()
-    if (code === 1) void launch.noteErrorExit()
+    if (code === 1) void launch.reportEarlyExit()
   })
-  launch.runsAs(server.adopt(child))
+  launch.setPostmaster(server.adopt(child))
   log.info(`postmaster pid=${child.pid}`)
   if (launch.cancelled) signalProcess(child.pid as number, 'SIGQUIT')
   return true
@@ -258,7 +258,7 @@ async function waitUntilRunning(
       log.error('PostgreSQL exited during its start. Look for the cause in the PostgreSQL log')
       return 'exited'
     }
-    const status = server.file()?.status ?? ''
+    const status = server.pidFile()?.status ?? ''
     // The wait can end before the server is ready, because a server that recovers without hot standby never gets ready by itself.
     if (status === 'ready') launch.end('running')
     else if (launch.isWaitOver) return 'starting'
@@ -274,7 +274,7 @@ async function waitUntilRunning(
   }
 }
 
-export function cannotStart({ log, problems }: LifecycleParts, reason: string): void {
+export function reportCannotStart({ log, problems }: LifecycleParts, reason: string): void {
   log.error(`PostgreSQL cannot be started: ${reason}`)
   // The random part of a temporary file's name is removed. Otherwise each attempt would be a new problem in the DCS and in the journal.
   const stableReason = reason.replace(/\/\.([^/]+)\.[0-9a-f]{12}\.tmp/g, '/$1')

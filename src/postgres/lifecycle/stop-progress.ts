@@ -38,12 +38,12 @@ export async function askSenders(
   })
 }
 
-export interface Child {
+export interface ChildProcessTitle {
   readonly pid: number
   readonly title: string
 }
 
-function processesOf(postmaster: Postmaster): readonly Child[] {
+function processesOf(postmaster: Postmaster): readonly ChildProcessTitle[] {
   return children(postmaster.pid).map(({ pid }) => ({ pid, title: titleOf(pid) }))
 }
 
@@ -52,7 +52,7 @@ function processesOf(postmaster: Postmaster): readonly Child[] {
  * connection, because they are no sessions and would look like progress. They are recognized by being absent from the first list and having no
  * process title of their own.
  */
-export function stoppingProcesses(postmaster: Postmaster): () => readonly Child[] {
+export function stoppingProcesses(postmaster: Postmaster): () => readonly ChildProcessTitle[] {
   let first: ReadonlySet<number> | undefined
   return () => {
     const all = processesOf(postmaster)
@@ -61,7 +61,10 @@ export function stoppingProcesses(postmaster: Postmaster): () => readonly Child[
   }
 }
 
-function processesOfKind(kind: 'checkpointer' | 'archiver' | 'walsender', all: readonly Child[]): readonly Child[] {
+function processesOfKind(
+  kind: 'checkpointer' | 'archiver' | 'walsender',
+  all: readonly ChildProcessTitle[],
+): readonly ChildProcessTitle[] {
   const pattern = new RegExp(`^postgres:(?: .+:)? ${kind}(?: |$)`)
   return all.filter(({ title }) => pattern.test(title))
 }
@@ -91,7 +94,7 @@ export interface StopSample extends Pick<StopFacts, 'phase' | 'senders' | 'archi
 /** How far a shutdown is. Reads /proc only. */
 export function sampleStop(
   postmaster: Postmaster,
-  processes: () => readonly Child[],
+  processes: () => readonly ChildProcessTitle[],
   known: { readonly hasBegun: boolean; readonly state: ClusterState | null; readonly senders: readonly Sender[] },
 ): StopSample {
   const all = known.hasBegun ? processes() : processesOf(postmaster)
@@ -120,7 +123,7 @@ export function sampleStop(
  * Describes a sender that the query before the stop has missed, because it connected at the last moment or the server did not answer. Only
  * physical senders show a position in their process title.
  */
-function unknownSender({ pid, title }: Child): Sender {
+function unknownSender({ pid, title }: ChildProcessTitle): Sender {
   const isLogical = !/ streaming [0-9A-F]+\//.test(title)
   return { pid, name: `WAL sender ${pid}`, isLogical, lagBytes: Number.MAX_SAFE_INTEGER }
 }

@@ -7,18 +7,18 @@ import type { Clock } from '../../ports/clock.ts'
 import type { StopRequest } from '../../ports/postgres.ts'
 import { type ClusterState, peekClusterState } from '../control-data.ts'
 import {
-  ageSince,
   blocksWritesNow,
   planStop,
   type Sender,
-  STOP_LOOK_MS,
+  STOP_POLL_MS,
   type StopFacts,
+  unchangedTimer,
   waitsFor,
 } from '../core/stop-plan.ts'
 import { isSameProcessAlive, signalProcess } from '../processes/process-table.ts'
 import type { Postmaster } from '../processes/watched-server.ts'
 import type { LifecycleParts } from './start.ts'
-import { type Child, checkpointProgress, sampleStop } from './stop-progress.ts'
+import { type ChildProcessTitle, checkpointProgress, sampleStop } from './stop-progress.ts'
 
 const REPORT_AFTER_MS = 600
 
@@ -31,7 +31,7 @@ export interface WatchedStop {
   /** The server already seemed to hang before the stop signal. */
   readonly isSuspect: boolean
   /** To be called only after the shutdown has begun. */
-  readonly processes: () => readonly Child[]
+  readonly processes: () => readonly ChildProcessTitle[]
   /** The postmaster has reacted to the signal. */
   readonly hasBegun: () => boolean
 }
@@ -48,7 +48,7 @@ export async function watchStop(
 ): Promise<'skip-rest' | 'kill' | 'wait'> {
   const { clock, log, config } = parts
   const limits = { ...parts.settings(), stallMs: request.stallLimitMs ?? null, isSuspect }
-  const [phaseAge, progressAge] = [ageSince(clock.now()), ageSince(clock.now())]
+  const [phaseAge, progressAge] = [unchangedTimer(clock.now()), unchangedTimer(clock.now())]
   const state = lastClusterState(config().postgresql.dataDir)
   const disconnected = new Set<number>()
   while (await awaitNextPoll(clock, signal)) {
@@ -88,7 +88,7 @@ export async function watchCheckpoint(
 ): Promise<'stalled'> {
   const { clock } = parts
   const since = clock.now()
-  const progressAge = ageSince(since)
+  const progressAge = unchangedTimer(since)
   while (await awaitNextPoll(clock, signal)) {
     if (elapsedMs(since, clock.now()) >= REPORT_AFTER_MS) report(parts, 'a CHECKPOINT')
     if (stallMs !== null && progressAge(checkpointProgress(postmaster), clock.now()) >= stallMs) break
@@ -102,7 +102,7 @@ function report({ log, problems }: Parts, what: string): void {
 }
 
 async function awaitNextPoll(clock: Clock, signal: AbortSignal): Promise<boolean> {
-  await clock.sleep(STOP_LOOK_MS, signal)
+  await clock.sleep(STOP_POLL_MS, signal)
   return !signal.aborted
 }
 

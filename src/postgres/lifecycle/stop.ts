@@ -49,18 +49,18 @@ export async function stopServer(
   await Promise.allSettled([hookCall])
   parts.problems.report('shutdown_waits', null)
   if (end === 'called off') {
-    server.settle('stopped')
+    server.syncStateWithProcess('stopped')
     return 'failed'
   }
   // With `untilFenced` it suffices that no process can run again, although killed ones may still hang on the disk.
   if (end === 'failed' || !(request.untilFenced || (await server.killed.waitForEnd(signal)))) {
     log.warning('PostgreSQL could not be stopped, and some of its processes may still run')
-    if (!request.forRestart) server.enters('stop failed')
+    if (!request.forRestart) server.setState('stop failed')
     return 'failed'
   }
   sql.close()
   if (request.forRestart) return 'stopped'
-  server.enters('stopped')
+  server.setState('stopped')
   if (end === 'signalled') callbacks.fire('on_stop', request.callbackRole ?? server.role)
   return 'stopped'
 }
@@ -83,24 +83,25 @@ async function shutDown(
   // A server that seems to hang gets short time limits in all further steps.
   const isSuspect = request.seemsHung === true || (await checkpointBeforeStop(parts, postmaster, request, signal))
   if (isCalledOff && (await isCalledOff())) return 'called off'
-  if (!request.forRestart) server.enters('stopping')
+  if (!request.forRestart) server.setState('stopping')
   const { beforeStop } = config().postgresql
   const usualMs = request.mode === 'immediate' ? parts.settings().retryTimeoutMs : (request.checkpointLimitMs ?? null)
   const hookMs = isSuspect ? SUSPECT_HOOK_MS : usualMs
-  if (beforeStop) await firstOf(parts, hookMs, signal, (limited) => [runHook(parts, beforeStop, limited)])
+  if (beforeStop) await raceWithTimeout(parts, hookMs, signal, (limited) => [runHook(parts, beforeStop, limited)])
   if (postmaster.singleUser) {
     log.warning(`PostgreSQL runs in single-user mode as process ${postmaster.pid}, which the agent does not stop`)
     return 'failed'
   }
   const senders = request.mode === 'immediate' || isSuspect ? [] : await askSenders(parts, signal)
   const { beforeSignal } = request
-  if (beforeSignal) await firstOf(parts, isSuspect ? hookMs : null, signal, (limited) => [beforeSignal(limited)])
+  if (beforeSignal)
+    await raceWithTimeout(parts, isSuspect ? hookMs : null, signal, (limited) => [beforeSignal(limited)])
   const sent = signalProcess(postmaster.pid, SIGNALS[request.mode])
   if (sent === 'forbidden') {
     log.warning(`Cannot stop server; the agent may not signal its process ${postmaster.pid}`)
     return 'failed'
   }
-  if (sent === 'sent') sql.signalled()
+  if (sent === 'sent') sql.onStopSignalled()
   if (sent === 'sent' && !(await awaitShutdown({ parts, postmaster, request, signal }, { senders, isSuspect })))
     return 'failed'
   await server.endOrphans()
@@ -109,7 +110,7 @@ async function shutDown(
 }
 
 /** The result of the task that ends first; `null`: the time is over. The others are aborted and not waited for: they may hang on the disk. */
-export function firstOf<T>(
+export function raceWithTimeout<T>(
   { clock }: Pick<LifecycleParts, 'clock'>,
   limitMs: number | null,
   parent: AbortSignal,
@@ -141,7 +142,7 @@ async function checkpointBeforeStop(
     parts.sql.checkpoint(limited, request.limitMs)
   // An urgent stop does not repeat the CHECKPOINT: that would use up its time limit, and make a healthy server seem to hang.
   const isRepeated = request.checkpointLimitMs === undefined && parts.server.role === 'primary'
-  const outcome = await firstOf<string>(parts, request.checkpointLimitMs ?? null, signal, (limited) => [
+  const outcome = await raceWithTimeout<string>(parts, request.checkpointLimitMs ?? null, signal, (limited) => [
     isRepeated ? repeatCheckpoint(parts.clock, () => checkpoint(limited)) : checkpoint(limited),
     watchCheckpoint(parts, postmaster, request.stallLimitMs ?? null, limited),
   ])
@@ -171,10 +172,15 @@ async function awaitShutdown(shutdown: Shutdown, before: Pick<WatchedStop, 'send
     }
     return (await server.waitForEnd(postmaster, limited.signal)) ? 'ended' : 'wait'
   }
-  const outcome = await firstOf<'ended' | 'wait' | 'skip-rest' | 'kill'>(parts, request.limitMs, signal, (limited) => [
-    toTheEnd({ ...shutdown, signal: limited }),
-    watchStop(parts, { postmaster, request, ...before, processes, hasBegun: () => hasBegun }, limited),
-  ])
+  const outcome = await raceWithTimeout<'ended' | 'wait' | 'skip-rest' | 'kill'>(
+    parts,
+    request.limitMs,
+    signal,
+    (limited) => [
+      toTheEnd({ ...shutdown, signal: limited }),
+      watchStop(parts, { postmaster, request, ...before, processes, hasBegun: () => hasBegun }, limited),
+    ],
+  )
   if (outcome === 'ended' || !isRunning(parts, postmaster)) return true
   if (signal.aborted) return false
   if (outcome === 'kill') return server.kill(postmaster)
@@ -196,7 +202,7 @@ async function awaitShutdownBegin({ parts, postmaster, signal }: Shutdown): Prom
   const { clock, server } = parts
   while (!signal.aborted) {
     if (!isRunning(parts, postmaster)) return false
-    if (['stopping', ''].includes(server.file()?.status ?? '')) return true
+    if (['stopping', ''].includes(server.pidFile()?.status ?? '')) return true
     await clock.sleep(POLL_MS, signal)
   }
   return false

@@ -9,7 +9,7 @@ import { MemberProblems } from '../../cluster/reports/member-problem.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { archivingProblem } from '../../cluster/wal/archiving.ts'
 import { pgBackRestCall, tryArchive, walGCall } from '../../pg-tools/archive-trial.ts'
-import { ArchiveError, archiveErrorIn } from './archive-error.ts'
+import { ArchiveErrorFinder, archiveErrorIn } from './archive-error.ts'
 
 const BEFORE = `2030-01-01 00:00:00.000 UTC [7] STATEMENT:  ALTER ROLE app
 \tPASSWORD 'hidden'
@@ -42,20 +42,20 @@ test('the error of archive_command is read from the file of the logging collecto
   t.after(() => rmSync(dataDir, { recursive: true }))
   writeFileSync(join(dataDir, 'current_logfiles'), 'stderr server.log\n')
   writeFileSync(join(dataDir, 'server.log'), `${BEFORE}no such bucket\n${FAILED}`)
-  const [errors, now] = [new ArchiveError(async () => 'of a trial'), 0 as Instant]
-  await until('it is read', 30_000, async () => errors.of('A', dataDir, now) === 'no such bucket')
-  assert.equal(errors.of('B', dataDir, now), null)
+  const [errors, now] = [new ArchiveErrorFinder(async () => 'of a trial'), 0 as Instant]
+  await until('it is read', 30_000, async () => errors.errorFor('A', dataDir, now) === 'no such bucket')
+  assert.equal(errors.errorFor('B', dataDir, now), null)
 })
 
 test('if no server log shows why archiving fails, the agent finds the error by a test write to the repository, at most once a minute, and masks secrets in it', async () => {
   let trials = 0
-  const errors = new ArchiveError(async () => `${'I'.repeat(++trials)} at line 3: abc`)
+  const errors = new ArchiveErrorFinder(async () => `${'I'.repeat(++trials)} at line 3: abc`)
   const shows = (text: string, atMs: number): Promise<unknown> =>
-    until(text, 30_000, async () => errors.of('A', '/nonexistent', atMs as Instant) === text)
+    until(text, 30_000, async () => errors.errorFor('A', '/nonexistent', atMs as Instant) === text)
   await shows('I at line 3:***', 0)
   // For another WAL file the log is read again after a few seconds.
   for (let atMs = 6000; atMs < 60_000; atMs += 6000) {
-    assert.equal(errors.of('B', '/nonexistent', atMs as Instant), null)
+    assert.equal(errors.errorFor('B', '/nonexistent', atMs as Instant), null)
     await setTimeout(5)
   }
   assert.equal(trials, 1)
@@ -91,12 +91,12 @@ test('when a long error of archive_command is shortened, its cause is kept, whet
 
 test('the reported error of archive_command stays the same if only a random file name in it changes', async () => {
   const printed = ['open tmp.3fa9c1de: denied', 'open tmp.b07e44aa: denied', 'open tmp.b07e44aa: disk full']
-  const errors = new ArchiveError(async () => printed.shift() ?? null)
+  const errors = new ArchiveErrorFinder(async () => printed.shift() ?? null)
   const shown = new Set<string | null>()
   let atMs = 0
   await until('the third error is shown', 30_000, async () => {
     atMs += 60_000
-    const error = errors.of('A', '/nonexistent', atMs as Instant)
+    const error = errors.errorFor('A', '/nonexistent', atMs as Instant)
     shown.add(error)
     return error?.endsWith('disk full') === true
   })

@@ -55,7 +55,7 @@ function withoutNumbers(error: string): string {
  * Reads the error of a failing `archive_command` from the server log, or else gets it from a trial run of the backup tool. The HA cycle does not
  * wait for either.
  */
-export class ArchiveError {
+export class ArchiveErrorFinder {
   readonly #trial: (file: string) => Promise<string | null>
   #triedAt: Instant = LONG_AGO
   #last: { readonly file: string; readonly error: string | null } | null = null
@@ -67,7 +67,7 @@ export class ArchiveError {
   }
 
   /** @returns what is known so far about the attempts to archive `file` */
-  of(file: string, dataDir: string, now: Instant): string | null {
+  errorFor(file: string, dataDir: string, now: Instant): string | null {
     const known = this.#last?.file === file ? this.#last.error : null
     if (this.#isReading || elapsedMs(this.#readAt, now) < PAUSE_MS[known ? 'found' : 'missing']) return known
     this.#isReading = true

@@ -9,7 +9,7 @@
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { SqlRow } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
-import { childrenOfOne, identityText, killTree, processStat } from '../processes/process-table.ts'
+import { childrenOfSingleThreaded, identityText, killTree, processStat } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 
 /** A command that works gets this long to end, because a killed one may leave a partial file in the archive. */
@@ -29,7 +29,7 @@ export class BarrierHolders {
   #since = new Map<string, Instant | null>()
 
   /** Names each holder once its grace period is over, and kills its command if it runs one. */
-  free(
+  killOverdueCommands(
     rows: readonly SqlRow[],
     server: Pick<WatchedServer, 'current'>,
     { clock, log }: Pick<Context, 'clock' | 'log'>,
@@ -40,7 +40,7 @@ export class BarrierHolders {
       const holder = processStat(Number(row['pid']))
       if (!holder || holder.parent !== server.current()?.pid) continue
       const setting = typeof row['setting'] === 'string' ? row['setting'] : null
-      const [command] = setting ? childrenOfOne(holder.pid) : []
+      const [command] = setting ? childrenOfSingleThreaded(holder.pid) : []
       const key = identityText(command ?? holder)
       const since = before.has(key) ? (before.get(key) ?? null) : clock.now()
       const isDue = since !== null && elapsedMs(since, clock.now()) >= GRACE_MS

@@ -5,7 +5,7 @@
 import type { ServerCheckup } from '../../ports/checkup.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { librariesIn, MISSING_LIBRARIES } from '../configuration/wanted/preload-libraries.ts'
-import { askOnce, failureText, type SqlOutcome, type SqlRow, textColumn } from '../connection/sql.ts'
+import { failureText, queryOnce, type SqlOutcome, type SqlRow, textColumn } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import { NOT_THE_SERVERS_SLOT } from '../slots/conflict-slot.ts'
 
@@ -78,7 +78,7 @@ export async function checkServer(
 ): Promise<{ readonly found: ServerCheckup; readonly databases: number } | string> {
   const keywords = { ...superuserKeywords, application_name: 'Matriarch checkup', options: OPTIONS }
   const ask: Ask = (sql, { dbname, parameters = [] } = {}) =>
-    askOnce(
+    queryOnce(
       { connector, clock },
       dbname === undefined ? keywords : { ...keywords, dbname },
       { sql, parameters, limitMs: LIMIT_MS },

@@ -1,6 +1,6 @@
 // With `fast_failover_agent_grace`, a primary keeps its lease for a while without its agent: the lease guard sends "echoes", trivial queries, to each
 // standby's PostgreSQL (docs/development/peer-lease.md). The guard has no TLS and no SCRAM, so the primary's agent opens a psql session for it
-// (`logIn`). The standby's agent watches that session for activity (`look`).
+// (`logIn`). The standby's agent watches that session for activity (`readActivity`).
 import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import type { Readable, Writable } from 'node:stream'
@@ -9,7 +9,7 @@ import type { Member } from '../../cluster/keys/member.ts'
 import type { EchoSession } from '../../cluster/keys/peer-lease.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { inTime } from '../../ports/clock.ts'
-import type { EchoLook } from '../../ports/peer-lease.ts'
+import type { EchoSessionState } from '../../ports/peer-lease.ts'
 import { raiseAutogroup } from '../../system/priority.ts'
 import { printConninfo } from '../connection/conninfo.ts'
 import { rewindUser, toolSession, upstreamKeywords } from '../connection/credentials.ts'
@@ -62,12 +62,14 @@ export class GuardSessions {
     const conninfo = `${printConninfo({ ...shown, application_name: name }, version)} ${CLIENT_KEEPALIVES}`
     const options = `${toolSession(config, keywords, version).PGOPTIONS} ${SERVER_KEEPALIVES}`
     return this.#context.passwordFile
-      .lend(keywords, (secrets) => this.#startPsql(name, conninfo, { ...UNTRANSLATED, ...secrets, PGOPTIONS: options }))
+      .withTemporaryFile(keywords, (secrets) =>
+        this.#startPsql(name, conninfo, { ...UNTRANSLATED, ...secrets, PGOPTIONS: options }),
+      )
       .catch(errorText)
   }
 
   /** On a standby: reads whether the guard's session still exists, and a `mark` that changes with each echo. */
-  async look({ pid, name }: EchoSession, signal: AbortSignal): Promise<EchoLook> {
+  async readActivity({ pid, name }: EchoSession, signal: AbortSignal): Promise<EchoSessionState> {
     if (hasEnded(pid)) return { kind: 'gone' }
     const outcome = await this.#sql.query(ACTIVITY_QUERY, [pid, name], signal)
     if (outcome.kind !== 'rows') return { kind: 'unknown' }

@@ -7,7 +7,7 @@ import { access, readdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { quoteIdentifier, quoteLiteral } from '../../cluster/text/sql.ts'
 import type { Config } from '../../config/types.ts'
-import { realWorld } from '../../config/validation/world.ts'
+import { realHostProbes } from '../../config/validation/world.ts'
 import type { LatentFault } from '../../ports/checkup.ts'
 import { REWIND_FUNCTIONS } from '../bootstrap/roles.ts'
 import { failureText, type SqlOutcome } from '../connection/sql.ts'
@@ -50,7 +50,7 @@ async function rewindFaults({ postgresql }: Config, ask: RunQuery): Promise<read
         'pg_rewind needs data checksums or wal_log_hints, and this server has neither',
         'Set wal_log_hints to on with matriarchctl edit-config, and restart every member.',
       ),
-    (await realWorld.findExecutable(program, binDir)) === null &&
+    (await realHostProbes.findExecutable(program, binDir)) === null &&
       obstacle(`there is no ${program} in ${binDir || 'PATH'}`, 'Install it, or correct postgresql.bin_dir.'),
     readOnly.length > 0 &&
       obstacle(
@@ -129,7 +129,7 @@ async function whyNotRunnable(command: string): Promise<string | null> {
   const split = splitShellWords(command)
   if (split.kind === 'malformed') return split.problem
   const [program] = split.words
-  if (program === undefined || (await realWorld.findExecutable(program, '')) !== null) return null
+  if (program === undefined || (await realHostProbes.findExecutable(program, '')) !== null) return null
   // The message does not repeat a variable assignment, because its value may be a password.
   return program.includes('=')
     ? 'it begins with a variable, but no shell runs it'

@@ -7,7 +7,7 @@ import { freePorts } from '../../../test/support/real.ts'
 import { runStatement, serverOf, type TestServer } from '../../../test/support/server.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
-import { passTimelines } from '../lifecycle/passed-timelines.ts'
+import { skipTimelines } from '../lifecycle/passed-timelines.ts'
 
 const never = new AbortController().signal
 const START = { timeoutMs: null, callback: false } as const
@@ -18,7 +18,7 @@ let standbyPort = 0
 const servers: TestServer[] = []
 
 async function look({ sql }: TestServer): Promise<Observation> {
-  const seen = await sql.look(never)
+  const seen = await sql.observeNow(never)
   assert.ok(seen.kind === 'observed', JSON.stringify(seen))
   return seen.observation
 }
@@ -119,7 +119,7 @@ test('12: the observations of a primary and its standby show their roles, timeli
     assert.ok(used.background.some(({ type }) => type === 'checkpointer'))
   }
 
-  two.postgres.becomes('replica')
+  two.postgres.setRole('replica')
   await one.sql.nudgeWal(never)
   const flushed = (await look(one)).primaryLsn
   await until(async () => (await look(two)).receivedLsn >= flushed, 'the standby has what was written')
@@ -174,7 +174,7 @@ test('a standby follows a promotion that has skipped timeline IDs, and can be re
   await writeFile(join(primary.dataDir, 'postgresql.auto.conf'), `${settings.join('\n')}\n`)
   for (const round of ['first', 'second']) {
     // These files imitate a promotion that never happened. PostgreSQL would take timeline 5 for its target and exit.
-    if (round === 'second') await passTimelines(primary.dataDir, timeline(4), timeline(6))
+    if (round === 'second') await skipTimelines(primary.dataDir, timeline(4), timeline(6))
     assert.equal(await old.lifecycle.start(START, never), 'running', round)
     await until(async () => (await look(promoted)).walSenders.some(({ state }) => state === 'streaming'), 'streaming')
     await until(async () => (await look(old)).walReceiver?.timeline === 4, `on the new timeline, ${round} start`)
@@ -208,7 +208,7 @@ test('a standby is promoted although its replication user cannot log in locally'
   await one.lifecycle.stop(STOP, never)
   await writeFile(join(cluster.dataDir, 'standby.signal'), '')
   assert.equal(await one.lifecycle.start(START, never), 'running')
-  one.postgres.becomes('replica')
+  one.postgres.setRole('replica')
   assert.equal(await one.lifecycle.promote(60_000, never, timeline(2)), 'promoted')
   assert.equal((await look(one)).timeline, 2)
 })
@@ -226,9 +226,9 @@ test('an observation does not log in to a server that is shutting down', async (
   await look(holder)
   process.kill(holder.postgres.current()?.pid ?? assert.fail('no postmaster'), 'SIGTERM')
   assert.ok(late.postgres.isAlive())
-  late.postgres.enters('stopping')
-  await until(async () => late.postgres.file()?.status === 'stopping', 'the shutdown has begun')
-  const seen = await late.sql.look(never)
+  late.postgres.setState('stopping')
+  await until(async () => late.postgres.pidFile()?.status === 'stopping', 'the shutdown has begun')
+  const seen = await late.sql.observeNow(never)
   assert.ok(seen.kind === 'unreachable')
   assert.deepEqual([seen.reason, seen.sqlState], ['the database system is shutting down', undefined])
 })

@@ -29,7 +29,7 @@ import { readServerLog } from '../server-log/log-files.ts'
 import { logRecords } from '../server-log/records.ts'
 import { streamErrorIn } from '../server-log/stream-error.ts'
 import type { Commands } from '../tools/command-runner.ts'
-import { ArchiveError } from './archive-error.ts'
+import { ArchiveErrorFinder } from './archive-error.ts'
 
 /** The file that the disk probe writes. pg_basebackup leaves out files with this prefix. pg_rewind and WAL-G may copy it, which does no harm. */
 const PROBE_FILE = 'pgsql_tmp.matriarch_probe'
@@ -54,7 +54,7 @@ export class LocalProbes implements ServerProbes {
   readonly #sql: SqlSessions
   readonly #disk: Probe
   readonly #connection: Probe
-  readonly #archiveError: ArchiveError
+  readonly #archiveError: ArchiveErrorFinder
   #streamError: Promise<StreamError> | null = null
   #lateAnswerAt: Instant = LONG_AGO
 
@@ -67,7 +67,7 @@ export class LocalProbes implements ServerProbes {
     this.#context = context
     this.#server = server
     this.#sql = sql
-    this.#archiveError = new ArchiveError(async (file) => {
+    this.#archiveError = new ArchiveErrorFinder(async (file) => {
       const command = await withBudget(clock, SETTING_LIMIT_MS, server.watchSignal, ({ signal }) =>
         configuredValue('archive_command', config(), commands, signal),
       )
@@ -109,7 +109,7 @@ export class LocalProbes implements ServerProbes {
       disk: this.#disk.state,
       connection: this.#connection.state,
       lateAnswerAt: this.#lateAnswerAt,
-      isHeld: this.#connection.state.openSince === null ? null : isBlockedOutsidePoll(postmaster.pid),
+      isBlockedOutsidePoll: this.#connection.state.openSince === null ? null : isBlockedOutsidePoll(postmaster.pid),
       ...(login ? { login } : {}),
       ...(loginLock === null ? {} : { loginLock }),
       ...(this.#server.state === 'starting' ? { starting: startingProcesses(postmaster.pid) } : {}),
@@ -134,7 +134,7 @@ export class LocalProbes implements ServerProbes {
 
   archiveError(file: string): string | null {
     const { clock, config } = this.#context
-    return this.#archiveError.of(file, config().postgresql.dataDir, clock.now())
+    return this.#archiveError.errorFor(file, config().postgresql.dataDir, clock.now())
   }
 
   streamError(): Promise<StreamError> {

@@ -6,7 +6,7 @@ import { firstStartFaults } from '../configuration/edits/first-start.ts'
 import { sqlConnector } from '../connection/connection.ts'
 import { userKeywords } from '../connection/credentials.ts'
 import { configuredListening, localAddress } from '../connection/local-address.ts'
-import { askOnce, failureText, type SqlConnector } from '../connection/sql.ts'
+import { failureText, queryOnce, type SqlConnector } from '../connection/sql.ts'
 import { checkServer } from './checkup.ts'
 import { commitSettingsQuery, readCommitSettings } from './commit-settings.ts'
 import { latentFaults } from './latent-faults.ts'
@@ -54,7 +54,7 @@ export function serverReader(config: () => Config, clock: Clock): ServerReader {
       if (failure === null || failure.kind === 'rows') return null
       return { reason: failureText(failure), isDown: failure.kind === 'unreachable' && failure.noListener === true }
     },
-    async look(signal) {
+    async observeNow(signal) {
       const [at, budget] = [clock.now(), budgetOf(clock, LIMIT_MS, signal)]
       const outcome =
         (await mainConnection.open(budget)) ??
@@ -74,7 +74,7 @@ export function serverReader(config: () => Config, clock: Clock): ServerReader {
       return outcome.kind === 'rows' ? readCommitSettings(outcome.rows[0]) : null
     },
     async sessions(signal) {
-      const outcome = await askOnce(
+      const outcome = await queryOnce(
         { connector: plain, clock },
         keywords(),
         { sql: SESSIONS, limitMs: LIMIT_MS },

@@ -18,7 +18,7 @@ const CUT_OFF = replicaSeen({ walReceiver: null })
 /** Returns the WAL age (the time since the standby last got WAL) after each of these observations, which are ten seconds apart. */
 function ages(...all: readonly Observation[]): (number | undefined)[] {
   const age = new WalAge()
-  return all.map((one, i) => age.mark({ ...one, at: (i * 10_000) as Instant }).withoutWalMs)
+  return all.map((one, i) => age.annotate({ ...one, at: (i * 10_000) as Instant }).withoutWalMs)
 }
 
 test("a standby's WAL age is 0 while it streams, even from an idle primary, and counts from when the streaming ended", () => {

@@ -8,7 +8,7 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 export class WalAge {
   #last: { readonly at: Instant; readonly position: number } | null = null
 
-  mark(seen: Observation): Observation {
+  annotate(seen: Observation): Observation {
     if (!seen.inRecovery || seen.replayDelayed) {
       this.#last = null
       return seen

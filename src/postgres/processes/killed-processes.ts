@@ -28,7 +28,7 @@ export class KilledProcesses {
     this.#context = context
   }
 
-  get remain(): boolean {
+  get anyRemain(): boolean {
     return this.#known.some(isSameProcessAlive)
   }
 
@@ -46,8 +46,8 @@ export class KilledProcesses {
 
   /** @returns whether all were gone before the signal aborted */
   async waitForEnd(signal: AbortSignal): Promise<boolean> {
-    while (this.remain && !signal.aborted) await this.#context.clock.sleep(POLL_MS, signal)
-    if (this.remain) return false
+    while (this.anyRemain && !signal.aborted) await this.#context.clock.sleep(POLL_MS, signal)
+    if (this.anyRemain) return false
     this.#known = []
     return true
   }

@@ -136,7 +136,7 @@ export function children(parent: number): readonly ProcessStat[] {
 }
 
 /** A faster `children` for a single-threaded parent. It reads the kernel's list of children if there is one, and may then miss a child. */
-export function childrenOfOne(parent: number): readonly ProcessStat[] {
+export function childrenOfSingleThreaded(parent: number): readonly ProcessStat[] {
   const listed = read(`${parent}/task/${parent}/children`)
   if (listed === null) return children(parent)
   const found = (listed.match(/\d+/g) ?? []).flatMap((pid) => processStat(Number(pid)) ?? [])

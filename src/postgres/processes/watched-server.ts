@@ -41,7 +41,7 @@ const BACKSTOP_MS = 10_000
 const ORPHAN_LIMIT_MS = 5000
 /** The wait for killed processes is this short if a failover waits for it. */
 const KILL_LIMIT_MS = 200
-/** The pauses between the checks after `suspect()`. Backends and sockets may end some milliseconds before their dying postmaster does. */
+/** The pauses between the checks after `recheckSoon()`. Backends and sockets may end some milliseconds before their dying postmaster does. */
 const RECHECK_PAUSES_MS = [0, 5, 15, 30, 50, 100, 200, 400] as const
 
 /** The postmasters that this process has launched, through any adapter. `judgePostmaster` takes every other child of the agent for a tool. */
@@ -103,11 +103,11 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   }
 
   get isShuttingDown(): boolean {
-    return this.file()?.status === 'stopping'
+    return this.pidFile()?.status === 'stopping'
   }
 
   get hasKilledProcesses(): boolean {
-    return this.killed.remain
+    return this.killed.anyRemain
   }
 
   /** Checks the process now, which takes some microseconds. */
@@ -115,7 +115,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     const known = this.#tracked
     if (known && !hasExited(known.child) && known.watched.isAlive()) return known.postmaster
     if (known) this.#forget()
-    const found = this.killed.remain ? null : this.#findByPidFile()
+    const found = this.killed.anyRemain ? null : this.#findByPidFile()
     if (found) this.#track(found, null)
     return found
   }
@@ -153,7 +153,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   }
 
   /** Call this on any hint that the postmaster has ended. It checks now, and several more times within a second. */
-  suspect(): void {
+  recheckSoon(): void {
     if (this.#isRechecking || this.#tracked === null) return
     this.#isRechecking = true
     void this.#recheck()
@@ -179,7 +179,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
    * The environment with which `postgres` ignores the PID in `postmaster.pid`, if that exists but is not this member's living postmaster. It then
    * belongs to a zombie, or to a process that has reused the number. PostgreSQL would take either for a running server.
    */
-  ignoringForeignPid(): Readonly<Record<string, string>> {
+  envToIgnoreStalePid(): Readonly<Record<string, string>> {
     const file = this.#readFile()
     const pid = file && Math.abs(file.pid)
     return pid !== null && processStat(pid) !== null && this.#findByPidFile() === null
@@ -188,7 +188,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   }
 
   /** What the running postmaster has written about itself. */
-  file(): PostmasterFile | null {
+  pidFile(): PostmasterFile | null {
     const known = this.#tracked
     // The cached file is used, because the read is synchronous and on a hung disk would stop the whole agent.
     if (this.state === 'running' && this.#readyFile?.of === known) return this.#readyFile.file
@@ -208,7 +208,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
       log.warning(`Killing process ${pid} that the ended postmaster left behind: ${titleOf(pid)}`)
       signalProcess(pid, 'SIGKILL')
     }
-    if (found.length > 0) await this.#awaitKilled(found, this.killed.remain ? 0 : ORPHAN_LIMIT_MS)
+    if (found.length > 0) await this.#awaitKilled(found, this.killed.anyRemain ? 0 : ORPHAN_LIMIT_MS)
   }
 
   /** Kills the whole server and touches none of its files. @returns whether each process is gone, a zombie, or has SIGKILL pending */

@@ -4,7 +4,7 @@
  */
 import {
   argumentsOf,
-  childrenOfOne,
+  childrenOfSingleThreaded,
   descendants,
   killTree,
   nameOf,
@@ -22,17 +22,17 @@ export interface RestoreCall {
 
 /** The oldest match is taken, because the startup process is older than any session, whose title could look the same. */
 export function startupProcess(postmaster: ProcessIdentity): ProcessIdentity | null {
-  const oldestFirst = childrenOfOne(postmaster.pid).toSorted((a, b) => a.startTicks - b.startTicks)
+  const oldestFirst = childrenOfSingleThreaded(postmaster.pid).toSorted((a, b) => a.startTicks - b.startTicks)
   return oldestFirst.find(({ pid }) => /^postgres:(?: .+:)? startup(?: |$)/.test(titleOf(pid))) ?? null
 }
 
 /** The segment that the startup process replays or waits for. */
-export function segmentOf(startup: ProcessIdentity): string | null {
+export function replayingSegmentOf(startup: ProcessIdentity): string | null {
   return /\b[0-9A-F]{8}([0-9A-F]{16})\b/.exec(titleOf(startup.pid))?.[1] ?? null
 }
 
 export function restoreCall(startup: ProcessIdentity): RestoreCall | null {
-  for (const { pid } of childrenOfOne(startup.pid)) {
+  for (const { pid } of childrenOfSingleThreaded(startup.pid)) {
     const words = argumentsOf(pid)
     // Newer C libraries put `--` before the command that they pass to the shell.
     const file = words.map(wrappedFile).find((found) => found !== null) ?? null
@@ -50,13 +50,13 @@ export function programOf({ pid }: RestoreCall): string {
 
 /** Whether the wrapper is pausing after an attempt with an exit code above 125. */
 export function isRetrying({ pid, file }: RestoreCall): boolean {
-  return file !== null && childrenOfOne(pid).some((child) => titleOf(child.pid).trim() === RETRY_PAUSE)
+  return file !== null && childrenOfSingleThreaded(pid).some((child) => titleOf(child.pid).trim() === RETRY_PAUSE)
 }
 
 /**
  * Kills the user's command, but not the shell wrapper around it, or PostgreSQL would shut down. While the skip file exists (wrapper.ts), the
  * wrapper then answers "no such file".
  */
-export function endCall({ pid, file }: RestoreCall): void {
-  if (file !== null) for (const child of childrenOfOne(pid)) killTree(child)
+export function killRestoreCommand({ pid, file }: RestoreCall): void {
+  if (file !== null) for (const child of childrenOfSingleThreaded(pid)) killTree(child)
 }

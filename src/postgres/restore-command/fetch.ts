@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
 import { dataDirectoryModes, exists, TEMPORARY_DIRECTORY } from '../files.ts'
-import { inDataDirectory, substituted } from '../rewind/archive.ts'
-import { unwrapped } from './wrapper.ts'
+import { expandWalCommand, inDataDirectory } from '../rewind/archive.ts'
+import { unwrapRestoreCommand } from './wrapper.ts'
 
 const LIMIT_MS = 30_000
 /** PostgreSQL takes an exit code above this one for a broken command, not for a missing file. */
@@ -37,7 +37,7 @@ export async function fetchFromArchive<T>(
   await mkdir(join(dataDir, TEMPORARY_DIRECTORY), (await dataDirectoryModes(dataDir)).directory).catch(() => undefined)
   await mkdir(scratch, { mode: 0o700 })
   try {
-    const argv = inDataDirectory(dataDir, substituted(unwrapped(command), folder, name))
+    const argv = inDataDirectory(dataDir, expandWalCommand(unwrapRestoreCommand(command), folder, name))
     const { code, failure } = await withBudget(clock, LIMIT_MS, signal, (budget) =>
       commands.run(argv, { killsTree: true, signal: budget.signal }),
     )

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FULL_PATIENCE, type Patience, patienceAfter, type RestoreSample, SKIP_MS } from './patience.ts'
+import { type ArchiveSkipState, INITIAL_SKIP_STATE, nextSkipState, type RestoreSample, SKIP_MS } from './patience.ts'
 
 const HANGS: RestoreSample = {
   elapsedMs: 100,
@@ -19,17 +19,17 @@ type Changes = Partial<RestoreSample> | ((ms: number) => Partial<RestoreSample>)
  * Feeds a sample of a hanging `restore_command`, modified by `changes`, every 100 ms until the standby begins or ends skipping the archive.
  * @returns the time that this took (`null`: more than ten minutes), and the state at that moment
  */
-function nextTurn(from: Patience, changes: Changes): readonly [ms: number | null, Patience] {
+function nextTurn(from: ArchiveSkipState, changes: Changes): readonly [ms: number | null, ArchiveSkipState] {
   let state = from
   for (let ms = 100; ms <= 600_000; ms += 100) {
-    state = patienceAfter(state, { ...HANGS, ...(typeof changes === 'function' ? changes(ms) : changes) })
+    state = nextSkipState(state, { ...HANGS, ...(typeof changes === 'function' ? changes(ms) : changes) })
     if ((state.skip === null) !== (from.skip === null)) return [ms, state]
   }
   return [null, state]
 }
 
-const skipsAfter = (changes: Changes): number | null => nextTurn(FULL_PATIENCE, changes)[0]
-const [, SKIPPING] = nextTurn(FULL_PATIENCE, {})
+const skipsAfter = (changes: Changes): number | null => nextTurn(INITIAL_SKIP_STATE, changes)[0]
+const [, SKIPPING] = nextTurn(INITIAL_SKIP_STATE, {})
 
 test('a hanging restore_command makes the standby skip the archive after the timeout, after ten times as long if it lacks WAL, and never if the archive is its only source', () => {
   assert.equal(skipsAfter({}), 3000)
@@ -68,7 +68,7 @@ test('a standby stops skipping the archive at once when the archive may have com
 
 test('a standby that cannot stream from its leader doubles the time limit of restore_command after each skip of the archive', () => {
   const limits = (changes: Partial<RestoreSample>): readonly (number | null)[] => {
-    let state = FULL_PATIENCE
+    let state = INITIAL_SKIP_STATE
     return [1, 2, 3].map(() => {
       const [ms, skipping] = nextTurn(state, changes)
       state = nextTurn(skipping, changes)[1]

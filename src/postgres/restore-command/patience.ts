@@ -8,23 +8,23 @@
 import type { ArchiveNeed } from '../../ports/archive-watch.ts'
 
 /** The state that is carried from one sample of `restore_command` to the next. */
-export interface Patience {
+export interface ArchiveSkipState {
   /** The time spent in calls of restore_command since the archive last delivered WAL, or since the calls last paused. */
   readonly waitedMs: number
   /** For how long no call has run. */
   readonly quietMs: number
   /** How often in a row the archive was skipped without the standby then streaming from a running leader. */
-  readonly vainSkips: number
+  readonly fruitlessSkips: number
   /** For how long the archive has been skipped, and the time limit that it had exceeded; `null`: the archive is in use. */
   readonly skip: { readonly forMs: number; readonly limitMs: number } | null
 }
 
 /** The initial state: the archive is in use, and none of its time limit is spent. */
-export const FULL_PATIENCE: Patience = { waitedMs: 0, quietMs: 0, vainSkips: 0, skip: null }
+export const INITIAL_SKIP_STATE: ArchiveSkipState = { waitedMs: 0, quietMs: 0, fruitlessSkips: 0, skip: null }
 
 /** Whether no call of restore_command counts against the archive. */
-export function isFull({ waitedMs, vainSkips, skip }: Patience): boolean {
-  return waitedMs === 0 && vainSkips === 0 && skip === null
+export function isFull({ waitedMs, fruitlessSkips, skip }: ArchiveSkipState): boolean {
+  return waitedMs === 0 && fruitlessSkips === 0 && skip === null
 }
 
 export interface RestoreSample {
@@ -59,27 +59,28 @@ const QUIET_RESET_MS = 1000
 export const MISSING_WAL_FACTOR = 10
 
 /** How long `restore_command` may run without delivering WAL. The more the standby depends on the archive, the longer it is. */
-export function limitMs({ vainSkips }: Patience, { need, timeoutMs }: RestoreSample): number {
+export function limitMs({ fruitlessSkips }: ArchiveSkipState, { need, timeoutMs }: RestoreSample): number {
   if (need === 'only source' || timeoutMs <= 0) return Number.POSITIVE_INFINITY
   if (need === 'missing WAL') return timeoutMs * MISSING_WAL_FACTOR
-  return need === 'beside a leader' ? timeoutMs * 2 ** vainSkips : timeoutMs
+  return need === 'beside a leader' ? timeoutMs * 2 ** fruitlessSkips : timeoutMs
 }
 
-export function patienceAfter(before: Patience, sample: RestoreSample): Patience {
+export function nextSkipState(before: ArchiveSkipState, sample: RestoreSample): ArchiveSkipState {
   const { elapsedMs, need, isCalling, hasDelivered, hasReplayed, isStreaming, isPromoting } = sample
-  const vainSkips = need === 'beside a leader' ? before.vainSkips : 0
-  const limit = limitMs({ ...before, vainSkips }, sample)
+  const fruitlessSkips = need === 'beside a leader' ? before.fruitlessSkips : 0
+  const limit = limitMs({ ...before, fruitlessSkips }, sample)
   const { skip } = before
   if (skip === null) {
     const quietMs = isCalling ? 0 : before.quietMs + elapsedMs
     const waitedMs = hasDelivered || quietMs >= QUIET_RESET_MS ? 0 : before.waitedMs + (isCalling ? elapsedMs : 0)
-    if (isCalling && waitedMs >= limit) return { ...FULL_PATIENCE, vainSkips, skip: { forMs: 0, limitMs: limit } }
-    return { waitedMs, quietMs, vainSkips: quietMs >= SKIP_MS ? 0 : vainSkips, skip }
+    if (isCalling && waitedMs >= limit)
+      return { ...INITIAL_SKIP_STATE, fruitlessSkips, skip: { forMs: 0, limitMs: limit } }
+    return { waitedMs, quietMs, fruitlessSkips: quietMs >= SKIP_MS ? 0 : fruitlessSkips, skip }
   }
   // The skip ends early if the time limit has grown, which means that the standby needs the archive more than when the skip began.
-  if (limit > skip.limitMs) return { ...FULL_PATIENCE, vainSkips }
+  if (limit > skip.limitMs) return { ...INITIAL_SKIP_STATE, fruitlessSkips }
   // The archive stays skipped while local WAL is replayed, because PostgreSQL would ask it before each segment.
   const forMs = hasReplayed && !isStreaming ? 0 : skip.forMs + elapsedMs
-  if (forMs < SKIP_MS || isPromoting) return { ...before, vainSkips, skip: { ...skip, forMs } }
-  return { ...FULL_PATIENCE, vainSkips: need === 'beside a leader' && !isStreaming ? vainSkips + 1 : 0 }
+  if (forMs < SKIP_MS || isPromoting) return { ...before, fruitlessSkips, skip: { ...skip, forMs } }
+  return { ...INITIAL_SKIP_STATE, fruitlessSkips: need === 'beside a leader' && !isStreaming ? fruitlessSkips + 1 : 0 }
 }

@@ -22,7 +22,7 @@ import { nextTick, withBudget } from '../../ports/clock.ts'
 import { valueOf } from '../configuration/wanted/parameters.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { dataDirectoryModes, errorText, exists, readText, updateFile } from '../files.ts'
-import { forgetPassedTimelines } from '../lifecycle/passed-timelines.ts'
+import { removeTrailingPlaceholders } from '../lifecycle/passed-timelines.ts'
 import { argumentsOf, identityText } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { setForeignTimelinesAside } from '../wal/foreign-timeline.ts'
@@ -124,7 +124,7 @@ export class TimelineLimit {
     const limitMs = backup ? null : settings().restoreCommandTimeoutMs || null
     await withBudget(clock, limitMs, signal, (budget) => this.#checkHistoryFile(budget.signal))
     await this.#writeLimitFile()
-    await forgetPassedTimelines(dataDirectory.path)
+    await removeTrailingPlaceholders(dataDirectory.path)
     const limit = await this.#limit()
     const wal = walFolder(dataDirectory.path)
     if (Number.parseInt((await historyFiles(wal)).at(-1) ?? '0', 16) <= (limit ?? NO_LIMIT)) return

@@ -19,9 +19,9 @@ import type { ConfigurationFiles } from '../configuration/configuration-files.ts
 import { valueOf } from '../configuration/wanted/parameters.ts'
 import type { Context } from '../context.ts'
 import { errorText } from '../files.ts'
-import { passedOverFiles } from '../lifecycle/passed-timelines.ts'
+import { placeholderHistoryFiles } from '../lifecycle/passed-timelines.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
-import { markOf } from '../rewind/archive.ts'
+import { archiveStatusPath } from '../rewind/archive.ts'
 import { type FetchParts, fetchFromArchive } from './fetch.ts'
 
 export interface TimelineParts extends FetchParts, Pick<Context, 'settings' | 'log' | 'problems'> {
@@ -122,13 +122,13 @@ export class ArchivedTimelines {
    */
   async #archivePlaceholders(command: string, wal: string, signal: AbortSignal): Promise<boolean> {
     let isComplete = true
-    for (const name of await passedOverFiles(wal)) {
+    for (const name of await placeholderHistoryFiles(wal)) {
       const { kind } = await fetchFromArchive(this.#parts, { command, name }, textOf, signal)
       // The file is marked for archiving only if the archive lacks it. The archiver would stop for good at a file that the archive already has
       // and refuses.
       await (kind === 'absent'
-        ? writeFile(markOf(wal, name, 'ready'), '', { mode: 0o600 })
-        : rm(markOf(wal, name, 'ready'), { force: true }))
+        ? writeFile(archiveStatusPath(wal, name, 'ready'), '', { mode: 0o600 })
+        : rm(archiveStatusPath(wal, name, 'ready'), { force: true }))
       isComplete &&= kind === 'delivered'
     }
     return isComplete

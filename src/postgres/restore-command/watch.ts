@@ -11,13 +11,21 @@ import { errorText, exists } from '../files.ts'
 import type { ProcessIdentity } from '../processes/process-table.ts'
 import { WatchedProcess } from '../processes/watched-process.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
-import { endCall, isRetrying, programOf, type RestoreCall, restoreCall, segmentOf, startupProcess } from './calls.ts'
 import {
-  FULL_PATIENCE,
+  isRetrying,
+  killRestoreCommand,
+  programOf,
+  type RestoreCall,
+  replayingSegmentOf,
+  restoreCall,
+  startupProcess,
+} from './calls.ts'
+import {
+  type ArchiveSkipState,
+  INITIAL_SKIP_STATE,
   isFull,
   limitMs,
-  type Patience,
-  patienceAfter,
+  nextSkipState,
   type RestoreSample,
   SKIP_MS,
 } from './patience.ts'
@@ -25,7 +33,7 @@ import { SKIP_FILE } from './wrapper.ts'
 
 export interface RestoreWatchParts extends Pick<Context, 'settings' | 'clock' | 'log' | 'problems'> {
   readonly server: Pick<WatchedServer, 'role' | 'current'>
-  readonly sql: Pick<SqlSessions, 'look'>
+  readonly sql: Pick<SqlSessions, 'observeNow'>
   readonly dataDirectory: Pick<LocalDataDirectory, 'path' | 'hasBackupLabel'>
 }
 
@@ -45,7 +53,7 @@ interface StartupState {
   readonly watched: WatchedProcess
   readonly skipFile: string
   /** How long the calls have delivered nothing, and whether the archive is being skipped. */
-  patience: Patience
+  patience: ArchiveSkipState
   /** The time of the last sample. */
   at: Instant
   /** The segment that the startup process replayed at the last sample. It is read only while the archive is skipped. */
@@ -65,7 +73,7 @@ interface FetchProgress {
 
 /**
  * A `restore_command` that hangs keeps a standby from streaming and from finishing a promotion. This class samples the command's calls in /proc. When
- * they have delivered nothing for too long (`patienceAfter` decides), it creates the skip file and kills the call. While that file exists, the
+ * they have delivered nothing for too long (`nextSkipState` decides), it creates the skip file and kills the call. While that file exists, the
  * agent's wrapper around the command (wrapper.ts) tells PostgreSQL that the archive lacks the WAL.
  * The time limit depends on how much the standby needs the archive (`ArchiveNeed`). With `only source` the archive is never skipped.
  */
@@ -85,8 +93,8 @@ export class RestoreWatch {
     const { clock } = this.#parts
     this.#clusterNeed = need
     while (!signal.aborted) {
-      await this.look(signal)
-      const { waitedMs, skip } = this.#recovery?.patience ?? FULL_PATIENCE
+      await this.check(signal)
+      const { waitedMs, skip } = this.#recovery?.patience ?? INITIAL_SKIP_STATE
       const idleMs = this.#recovery === null && this.#parts.server.role === 'primary' ? PRIMARY_MS : IDLE_MS
       await (waitedMs > 0 || skip ? clock.sleep(BUSY_MS, signal) : nextTick(clock, idleMs, signal))
     }
@@ -94,7 +102,7 @@ export class RestoreWatch {
   }
 
   /** Never throws. A promotion awaits this check, so that the archive is no longer skipped if the promotion needs it. */
-  look(signal: AbortSignal): Promise<void> {
+  check(signal: AbortSignal): Promise<void> {
     this.#checkQueue = this.#checkQueue
       .then(() => this.#check(signal))
       .catch((error: unknown) => {
@@ -118,7 +126,7 @@ export class RestoreWatch {
     const call = restoreCall(recovery.startup)
     const sample = await this.#sample(recovery, call, signal)
     const before = recovery.patience
-    const after = patienceAfter(before, sample)
+    const after = nextSkipState(before, sample)
     if (call && isRetrying(call)) recovery.failingPid = call.pid
     if (call && !before.skip) this.#reportSlowCall(recovery, call, sample, after)
     if (call && after.skip && !before.skip) {
@@ -128,7 +136,7 @@ export class RestoreWatch {
     }
     if (before.skip && !after.skip) await rm(recovery.skipFile, { force: true })
     recovery.patience = after
-    if (call && after.skip) endCall(call)
+    if (call && after.skip) killRestoreCommand(call)
   }
 
   async #currentStartup(): Promise<StartupState | null> {
@@ -144,7 +152,7 @@ export class RestoreWatch {
     const skipFile = join(dataDirectory.path, `${SKIP_FILE}${startup.pid}`)
     const unseen = { segment: null, failingPid: null, last: null }
     const watched = new WatchedProcess(startup)
-    this.#recovery = { startup, watched, skipFile, patience: FULL_PATIENCE, at: clock.now(), ...unseen }
+    this.#recovery = { startup, watched, skipFile, patience: INITIAL_SKIP_STATE, at: clock.now(), ...unseen }
     return this.#recovery
   }
 
@@ -160,7 +168,7 @@ export class RestoreWatch {
     const { at, segment, patience } = recovery
     const { skip, waitedMs } = patience
     recovery.at = clock.now()
-    recovery.segment = skip ? segmentOf(recovery.startup) : null
+    recovery.segment = skip ? replayingSegmentOf(recovery.startup) : null
     const passedMs = elapsedMs(at, recovery.at)
     const hasReplayed = segment !== null && recovery.segment !== segment
     const isSkipOver = skip !== null && skip.forMs + passedMs >= SKIP_MS
@@ -205,12 +213,12 @@ export class RestoreWatch {
 
   async #isStreaming(signal: AbortSignal): Promise<boolean> {
     const { clock, sql } = this.#parts
-    const seen = await withBudget(clock, ASK_MS, signal, (budget) => sql.look(budget.signal))
+    const seen = await withBudget(clock, ASK_MS, signal, (budget) => sql.observeNow(budget.signal))
     return seen.kind === 'observed' && seen.observation.walReceiver?.status === 'streaming'
   }
 
   /** Only a single long call is a problem. A healthy but distant archive shows several calls that each fail after a moment. */
-  #reportSlowCall(recovery: StartupState, call: RestoreCall, sample: RestoreSample, after: Patience): void {
+  #reportSlowCall(recovery: StartupState, call: RestoreCall, sample: RestoreSample, after: ArchiveSkipState): void {
     const { last, at, patience, failingPid } = recovery
     const callMs = elapsedMs(last?.since ?? at, at)
     const isLong = callMs >= (after.skip ? limitMs(patience, sample) * 0.8 : REPORT_AFTER_MS)

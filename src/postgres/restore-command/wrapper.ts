@@ -9,7 +9,7 @@
  *
  * The wrapper needs neither the agent nor a script. It is in every snapshot of the standby, where it must hide no timeline.
  */
-import { MARK } from '../../cluster/wal/timeline.ts'
+import { PLACEHOLDER_HISTORY } from '../../cluster/wal/timeline.ts'
 import type { ServerVersion } from '../version.ts'
 
 /** While this file exists, with the PID of the startup process appended to its name, the wrapper does not ask the archive. */
@@ -41,18 +41,18 @@ const LIMIT = [
   `;_f=%f;if [ "$${MEMBER_VARIABLE}" ]||[ ${MEMBER_LINK} -ef postmaster.pid ]`,
   `then case $_f in *y)read _n 2>&-<${LIMIT_FILE}&&{ [ -e pg_wal/$_f ]&&exit 1`,
   `[ $((0x\${_f%%.*})) -gt "$_n" ]&&{ [ -e matriarch.promotion ]||exit 1`,
-  `trap '[ $? = 0 ]&&{ echo "${MARK.trim()}">pg_wal/$_f;exit 1;}' 0;};};esac;fi`,
+  `trap '[ $? = 0 ]&&{ echo "${PLACEHOLDER_HISTORY.trim()}">pg_wal/$_f;exit 1;}' 0;};};esac;fi`,
 ].join(';')
 /**
  * Removes the `SKIP_FILE` in a point-in-time recovery, which it would end early. That file can come with a copy of the standby, and in a container
  * the copy's startup process may get the same PID.
  */
 const NO_SKIP_IN_PITR = `; [ -e recovery.signal -a ! -e standby.signal ] && rm -f ${SKIP_FILE}$PPID`
-/** The form of `LIMIT` in release 5.2, which `unwrapped` must still recognize. */
+/** The form of `LIMIT` in release 5.2, which `unwrapRestoreCommand` must still recognize. */
 const LIMIT_OF_5_2 = [
   `; _f=%f; case $_f in *.history) if read _n 2>&- <${LIMIT_FILE}; then [ -e pg_wal/$_f ] && exit 1`,
   `if [ $((0x\${_f%%.*})) -gt "$_n" ]; then [ -e matriarch.promotion ] || exit 1`,
-  `trap '[ $? != 0 ] || { echo "${MARK.trim()}" >pg_wal/$_f; exit 1; }' EXIT; fi; fi; esac`,
+  `trap '[ $? != 0 ] || { echo "${PLACEHOLDER_HISTORY.trim()}" >pg_wal/$_f; exit 1; }' EXIT; fi; fi; esac`,
 ].join('; ')
 const SKIP_FILE_ABSENT = `[ ! -e ${SKIP_FILE}$PPID ]`
 /** The trap is needed because bash ignores the SIGQUIT of an immediate shutdown. */
@@ -67,15 +67,15 @@ const QUOTE = `'"'"'`
 const OLD_BYTES_MAX = 1020
 const LONGEST_NAME = '0'.repeat(24)
 
-export function wrapped(command: string, version: ServerVersion): string {
+export function wrapRestoreCommand(command: string, version: ServerVersion): string {
   if (command.trim() === '') return command
-  const lines = HEADS.map((head) => `${head}${unwrapped(command).replaceAll("'", QUOTE)}${TAIL}`)
+  const lines = HEADS.map((head) => `${head}${unwrapRestoreCommand(command).replaceAll("'", QUOTE)}${TAIL}`)
   const fits = (line: string): boolean => Buffer.byteLength(line.replace(/%[fpr]/g, LONGEST_NAME)) <= OLD_BYTES_MAX
   return lines.find((line) => version >= 140000 || fits(line)) ?? command
 }
 
 /** The command as the user wrote it. */
-export function unwrapped(command: string): string {
+export function unwrapRestoreCommand(command: string): string {
   const head = KNOWN_HEADS.find((one) => command.startsWith(one))
   if (!head || !command.endsWith(TAIL)) return command
   return command.slice(head.length, -TAIL.length).replaceAll(QUOTE, "'")

@@ -7,7 +7,7 @@ import type { Config } from '../../config/types.ts'
 import type { Log } from '../../ports/log.ts'
 import { systemClock } from '../../system/clock.ts'
 import { Commands } from '../tools/command-runner.ts'
-import { archiveReadySegments, archiveSnapshot, markOf, readySegments } from './archive.ts'
+import { archiveReadySegments, archiveSegmentCopy, archiveStatusPath, readySegments } from './archive.ts'
 
 const SEGMENT = '000000010000000000000003'
 const ARCHIVED = '../archive/%f'
@@ -20,7 +20,7 @@ async function waiting(t: TestContext, command: string) {
   const wal = join(dataDir, 'pg_wal')
   for (const folder of [join(wal, 'archive_status'), archive, scratch]) await mkdir(folder, { recursive: true })
   await writeFile(join(wal, SEGMENT), 'old WAL')
-  await writeFile(markOf(wal, SEGMENT, 'ready'), '')
+  await writeFile(archiveStatusPath(wal, SEGMENT, 'ready'), '')
   await writeFile(join(root, 'archive_mode'), 'on')
   await writeFile(join(root, 'archive_command'), command)
   await writeFile(join(root, 'postgres'), `#!/bin/sh\ncat "${root}/$4"`, { mode: 0o755 })
@@ -46,7 +46,7 @@ test('once archive_command fails for a segment, no newer segment is archived', a
   const [older, newer] = ['000000010000000000000002', '000000010000000000000004']
   for (const name of [newer, older]) {
     await writeFile(join(wal, name), '')
-    await writeFile(markOf(wal, name, 'ready'), '')
+    await writeFile(archiveStatusPath(wal, name, 'ready'), '')
   }
   assert.equal(await archiveReadySegments(context, t.signal), false)
   assert.deepEqual([await readdir(archive), await readySegments(wal)], [[older], [SEGMENT, newer]])
@@ -57,23 +57,29 @@ test('a segment that a standby recycles while archive_command reads it is archiv
   const command = `exec 3<%p && ${recycle} && cat <&3 >${ARCHIVED}`
   const { context, root, archive, scratch } = await waiting(t, command)
   const places = [join(root, 'missing'), scratch]
-  assert.equal(await archiveSnapshot(context, command, SEGMENT, t.signal, { places, mayReadInPlace: () => true }), null)
+  assert.equal(
+    await archiveSegmentCopy(context, command, SEGMENT, t.signal, { places, mayReadInPlace: () => true }),
+    null,
+  )
   assert.equal(await readFile(join(archive, SEGMENT), 'utf8'), 'old WAL')
   assert.deepEqual(await readdir(scratch), [])
 })
 
 test('a segment that has lost its .ready file while it was copied is not archived', async (t) => {
   const { context, wal, archive, scratch } = await waiting(t, '')
-  await rm(markOf(wal, SEGMENT, 'ready'))
+  await rm(archiveStatusPath(wal, SEGMENT, 'ready'))
   const how = { places: [scratch], mayReadInPlace: () => true }
-  assert.match(String(await archiveSnapshot(context, `cp %p ${ARCHIVED}`, SEGMENT, t.signal, how)), /no longer waits/)
+  assert.match(
+    String(await archiveSegmentCopy(context, `cp %p ${ARCHIVED}`, SEGMENT, t.signal, how)),
+    /no longer waits/,
+  )
   assert.deepEqual(await readdir(archive), [])
 })
 
 test('without room for a temporary copy of a segment, archiving fails, unless the option mayReadInPlace lets archive_command read the segment straight from pg_wal', async (t) => {
   const { context, root, archive } = await waiting(t, '')
   const attempt = (may: boolean): Promise<string | null> =>
-    archiveSnapshot(context, `cp %p ${ARCHIVED}`, SEGMENT, t.signal, {
+    archiveSegmentCopy(context, `cp %p ${ARCHIVED}`, SEGMENT, t.signal, {
       places: [join(root, 'missing')],
       mayReadInPlace: () => may,
     })

@@ -14,7 +14,7 @@ export function inDataDirectory(dataDir: string, command: string): readonly stri
 }
 
 /** Fills in archive_command or restore_command (spec postgres.md 6.4). `%r` is the oldest file that may be needed. */
-export function substituted(command: string, walPath: string, fileName: string, localName = fileName): string {
+export function expandWalCommand(command: string, walPath: string, fileName: string, localName = fileName): string {
   const replacement: Readonly<Record<string, string>> = {
     p: join(walPath, localName),
     f: fileName,
@@ -42,13 +42,13 @@ export async function archiveSegment(
   signal: AbortSignal,
   folder = walFolder(config().postgresql.dataDir),
 ): Promise<string | null> {
-  const words = inDataDirectory(config().postgresql.dataDir, substituted(command, folder, name))
+  const words = inDataDirectory(config().postgresql.dataDir, expandWalCommand(command, folder, name))
   const { code, failure } = await commands.run(words, { inheritOutput: true, killsTree: true, signal })
   const reason = failure === 'cancelled' ? 'archive_command has not ended in time' : (failure ?? `exit code ${code}`)
   return code === 0 ? null : `The archive has not taken WAL segment ${name}: ${reason}`
 }
 
-export interface Snapshots {
+export interface SegmentCopyOptions {
   /** Directories for a temporary copy of one segment. The first with room is used. */
   readonly places: readonly string[]
   /** Asked if no directory has room for the copy. */
@@ -60,12 +60,12 @@ export interface Snapshots {
  * `.ready` file, and would write new WAL into the file that the command has open. Recycling begins with a rename, so the copy is intact if the
  * segment still has its name after the copying.
  */
-export async function archiveSnapshot(
+export async function archiveSegmentCopy(
   context: ArchiveContext,
   command: string,
   name: string,
   signal: AbortSignal,
-  { places, mayReadInPlace }: Snapshots,
+  { places, mayReadInPlace }: SegmentCopyOptions,
 ): Promise<string | null> {
   const wal = walFolder(context.config().postgresql.dataDir)
   const errors: string[] = []
@@ -76,8 +76,8 @@ export async function archiveSnapshot(
       await copyFile(join(wal, name), join(folder, name))
       // pgBackRest's asynchronous mode and WAL-G read the `archive_status` files beside a segment.
       await mkdir(join(folder, 'archive_status'))
-      await writeFile(markOf(folder, name, 'ready'), '')
-      const isIntact = (await exists(join(wal, name))) && (await exists(markOf(wal, name, 'ready')))
+      await writeFile(archiveStatusPath(folder, name, 'ready'), '')
+      const isIntact = (await exists(join(wal, name))) && (await exists(archiveStatusPath(wal, name, 'ready')))
       if (!isIntact) return `WAL segment ${name} no longer waits for the archive`
       return await archiveSegment(context, command, name, signal, folder)
     } catch (error) {
@@ -91,7 +91,7 @@ export async function archiveSnapshot(
 }
 
 /** The path of a segment's `.ready` or `.done` file in `archive_status`. */
-export function markOf(wal: string, name: string, as: 'ready' | 'done'): string {
+export function archiveStatusPath(wal: string, name: string, as: 'ready' | 'done'): string {
   return join(wal, 'archive_status', `${name}.${as}`)
 }
 
@@ -118,7 +118,7 @@ export async function archiveReadySegments(
   context: ArchiveContext,
   signal: AbortSignal,
   shouldContinue: () => boolean = () => true,
-  snapshots?: Snapshots,
+  snapshots?: SegmentCopyOptions,
 ): Promise<boolean> {
   const { config, log } = context
   const wal = walFolder(config().postgresql.dataDir)
@@ -130,13 +130,13 @@ export async function archiveReadySegments(
     // A crash can leave the `.ready` file of a recycled segment behind.
     if (!(await exists(join(wal, name)))) continue
     const refusal = await (snapshots
-      ? archiveSnapshot(context, command, name, signal, snapshots)
+      ? archiveSegmentCopy(context, command, name, signal, snapshots)
       : archiveSegment(context, command, name, signal))
     if (refusal !== null) {
       log.warning(refusal)
       return false
     }
-    await rename(markOf(wal, name, 'ready'), markOf(wal, name, 'done')).catch((error: unknown) =>
+    await rename(archiveStatusPath(wal, name, 'ready'), archiveStatusPath(wal, name, 'done')).catch((error: unknown) =>
       log.warning(`WAL segment ${name} is archived, but keeps its .ready mark: ${errorText(error)}`),
     )
   }

@@ -19,7 +19,7 @@ import type { Context } from '../context.ts'
 import { peekClusterState } from '../control-data.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists } from '../files.ts'
-import { archiveCommand, archiveReadySegments, markOf, rangeText, readySegments } from './archive.ts'
+import { archiveCommand, archiveReadySegments, archiveStatusPath, rangeText, readySegments } from './archive.ts'
 import { type CopiesParts, type Unarchived, WalCopies } from './wal-copies.ts'
 
 export interface BacklogParts extends CopiesParts, Pick<Context, 'problems'> {
@@ -46,7 +46,7 @@ export class ArchiveBacklog {
   /** The two possible texts of `wal_not_archived`: one about segments that could not be copied, and one about the copies. */
   #unsaved: { readonly text: string } | null = null
   #copiesText: string | null = null
-  /** The segment in which this member's WAL ended at the last call of `inherit`. A repeated promotion at that position archives nothing again. */
+  /** The segment in which this member's WAL ended at the last call of `archiveFormerPrimaryWal`. A repeated promotion at that position archives nothing again. */
   #lastInherited: string | null = null
   #copying: { readonly abort: AbortController; readonly ended: Promise<unknown> } | null = null
 
@@ -94,7 +94,7 @@ export class ArchiveBacklog {
   }
 
   /** Archives the backlog of the stopped server, or copies it for later. @returns why some of the backlog is still only in `pg_wal` */
-  async secure(signal: AbortSignal): Promise<string | null> {
+  async archiveOrCopy(signal: AbortSignal): Promise<string | null> {
     const remaining = await this.#archiveWithin(BEFORE_START_MS, signal)
     if (remaining.length === 0) return null
     return signal.aborted ? 'the archiving of its WAL was cancelled' : this.#copy(remaining, signal)
@@ -105,7 +105,9 @@ export class ArchiveBacklog {
     const wal = this.#wal
     try {
       await withBudget(this.#parts.clock, COPY_MS, signal, (budget) =>
-        this.copies.save(names, budget.signal, (name) => rename(markOf(wal, name, 'ready'), markOf(wal, name, 'done'))),
+        this.copies.save(names, budget.signal, (name) =>
+          rename(archiveStatusPath(wal, name, 'ready'), archiveStatusPath(wal, name, 'done')),
+        ),
       )
       this.#clearUnsavedReport()
       return null
@@ -120,9 +122,9 @@ export class ArchiveBacklog {
     }
   }
 
-  /** As `secure`, with more time for a slow archive: the rewind that follows destroys what is left. */
+  /** As `archiveOrCopy`, with more time for a slow archive: the rewind that follows destroys what is left. */
   async beforeRewind(signal: AbortSignal): Promise<string | null> {
-    const reason = await this.secure(signal)
+    const reason = await this.archiveOrCopy(signal)
     return reason !== null && (await this.#archiveWithin(ARCHIVE_FILE_MS, signal)).length > 0 ? reason : null
   }
 
@@ -130,7 +132,7 @@ export class ArchiveBacklog {
    * Runs during a promotion, and archives the WAL that the last primary may not have archived. This is not left to PostgreSQL's archiver, which
    * would stop for good at a segment that the archive already has and refuses. The promotion does not wait for it. Never throws.
    */
-  async inherit(backlog: WalBacklog): Promise<void> {
+  async archiveFormerPrimaryWal(backlog: WalBacklog): Promise<void> {
     const { server } = this.#parts
     if (this.#lastInherited === backlog.unfinished) return
     this.#lastInherited = backlog.unfinished
@@ -159,7 +161,7 @@ export class ArchiveBacklog {
         })
     const lacking = [...missing, ...unsaved]
     // Only the first and the last missing segment are recorded, because the report names a range.
-    await this.copies.noteMissing([...new Set([...lacking.slice(0, 1), ...lacking.slice(-1)])])
+    await this.copies.markMissing([...new Set([...lacking.slice(0, 1), ...lacking.slice(-1)])])
   }
 
   /** @returns the segments that are left */
@@ -196,8 +198,8 @@ export class ArchiveBacklog {
       if (this.#unsaved !== report) return true
       if (oldest === undefined) return !this.#reportsGaps
       const isPrimary = server.state === 'running' && server.role === 'primary'
-      if (await exists(markOf(this.#wal, oldest, 'done'))) return true
-      if (isPrimary && (await exists(markOf(this.#wal, oldest, 'ready')))) return true
+      if (await exists(archiveStatusPath(this.#wal, oldest, 'done'))) return true
+      if (isPrimary && (await exists(archiveStatusPath(this.#wal, oldest, 'ready')))) return true
       return !this.#reportsGaps && !(await exists(join(this.#wal, oldest)))
     })
     if (this.#unsaved === report) this.#clearUnsavedReport()

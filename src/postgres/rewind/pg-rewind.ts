@@ -15,15 +15,15 @@ import { mainFilePath } from '../configuration/files/main-file.ts'
 import type { Context } from '../context.ts'
 import { C_LOCALE } from '../control-data.ts'
 import { exists } from '../files.ts'
-import { childrenOfOne, killTree, titleOf } from '../processes/process-table.ts'
+import { childrenOfSingleThreaded, killTree, titleOf } from '../processes/process-table.ts'
 import { MISSING_WAL_FACTOR } from '../restore-command/patience.ts'
-import { unwrapped } from '../restore-command/wrapper.ts'
+import { unwrapRestoreCommand } from '../restore-command/wrapper.ts'
 import type { RunResult } from '../tools/command-runner.ts'
 import { runSourceTool, type SourceTool, type SourceToolResult } from '../tools/source-tool.ts'
-import { complaintOf } from '../tools/tool-complaint.ts'
+import { failureLineOf } from '../tools/tool-complaint.ts'
 import { toolArguments } from '../tools/tool-options.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
-import { inDataDirectory, substituted } from './archive.ts'
+import { expandWalCommand, inDataDirectory } from './archive.ts'
 
 type RewindContext = Pick<Context, 'agent' | 'commands' | 'config' | 'log' | 'passwordFile' | 'clock' | 'settings'> & {
   readonly files: ConfigurationFiles
@@ -50,7 +50,7 @@ export async function runPgRewind(
   const { log, passwordFile } = context
   const config = context.config()
   const configured = await configuredValue('restore_command', config, context.commands, signal)
-  const restoreCommand = configured ? unwrapped(configured) : null
+  const restoreCommand = configured ? unwrapRestoreCommand(configured) : null
   const options = serverOptions(config, version, restoreCommand)
   const userOptions = toolArguments('pg_rewind', config.postgresql.rewindOptions)
   for (const problem of userOptions.problems) log.error(problem)
@@ -67,7 +67,7 @@ export async function runPgRewind(
     '--no-sync',
     ...userOptions.args,
   ]
-  return passwordFile.lend(source, async (passfile) => {
+  return passwordFile.withTemporaryFile(source, async (passfile) => {
     const env = { ...C_LOCALE, ...passfile }
     // pg_rewind's session overrides `default_transaction_read_only`. So `read-write` refuses only a server in recovery, as the agent's own check of
     // the source does.
@@ -77,7 +77,7 @@ export async function runPgRewind(
       const result = await watchedRewind(context, tool)
       logOutput(result, log)
       if (result.code === 0) return result
-      const errorLine = lastLine(result) ?? ''
+      const errorLine = lastErrorLine(result) ?? ''
       if (NO_CONNECTION.test(errorLine)) return { outage: errorLine, ...result }
       const segment = missingSegment(result)
       if (!segment || !restoreCommand || options.includes(RESTORE_WAL_OPTION)) return result
@@ -111,7 +111,7 @@ async function watchedRewind(context: RewindContext, tool: SourceTool): Promise<
     let last = { pid: 0, since: clock.now() }
     while (!finished.signal.aborted) {
       const limitMs = fetchLimitMs(context)
-      for (const child of childrenOfOne(pid)) {
+      for (const child of childrenOfSingleThreaded(pid)) {
         const segment = /pg_wal\/([0-9A-F]{24})/.exec(titleOf(child.pid))?.[1]
         lastFetched = segment ?? lastFetched
         if (child.pid !== last.pid) last = { pid: child.pid, since: clock.now() }
@@ -164,8 +164,8 @@ function withoutProgress(text: string): string {
 }
 
 /** The last thing that a program said about its failure; `null`: nothing. */
-export function lastLine({ stderr }: Pick<RunResult, 'stderr'>): string | null {
-  return withoutProgress(stderr).split('\n').reduce(complaintOf, '') || null
+export function lastErrorLine({ stderr }: Pick<RunResult, 'stderr'>): string | null {
+  return withoutProgress(stderr).split('\n').reduce(failureLineOf, '') || null
 }
 
 /** The segment without which pg_rewind could not follow the local history back. */
@@ -191,7 +191,7 @@ async function fillGap(
   if (await exists(target)) return 'open'
   log.info(`pg_wal lacks segment ${segment}, so the agent asks the archive for it`)
   await rm(temporary, { force: true })
-  const words = inDataDirectory(dataDir, substituted(restoreCommand, wal, segment, TEMPORARY_NAME))
+  const words = inDataDirectory(dataDir, expandWalCommand(restoreCommand, wal, segment, TEMPORARY_NAME))
   const { code, failure } = await withBudget(clock, fetchLimitMs(context), signal, (budget) =>
     commands.run(words, { inheritOutput: true, killsTree: true, signal: budget.signal }),
   )

@@ -6,7 +6,7 @@ import type { Context } from '../context.ts'
 import { parseControlData } from '../control-data.ts'
 import { stoppedPosition } from '../core/stopped-position.ts'
 import type { RunOptions } from '../tools/command-runner.ts'
-import { substituted } from './archive.ts'
+import { expandWalCommand } from './archive.ts'
 import { missingSegment } from './pg-rewind.ts'
 import { shutdownCheckpointEnd } from './position.ts'
 
@@ -96,7 +96,7 @@ test('6.5 the name of a missing WAL segment is parsed from the error message of 
 
 test('6.4 %p, %f, %r and %% are substituted in archive and restore commands, and an unknown placeholder stays', () => {
   assert.equal(
-    substituted('cp %p /a/%f %r %% %x', '/d/pg_wal', '000000010000000000000003'),
+    expandWalCommand('cp %p /a/%f %r %% %x', '/d/pg_wal', '000000010000000000000003'),
     'cp /d/pg_wal/000000010000000000000003 /a/000000010000000000000003 000000010000000000000001 % %x',
   )
 })

@@ -114,7 +114,7 @@ test('a crash recovery recycles no segment, and leaves the archive_status files 
   const [segment, mark] = [join(old.dataDir, 'pg_wal', first), join(old.dataDir, `pg_wal/archive_status/${first}.done`)]
   await until(() => exists(mark), 'it is archived')
   await old.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
-  assert.equal(await old.recovery.recoverAlone(never), 'done', old.log.lines.join('\n'))
+  assert.equal(await old.recovery.recoverSingleUser(never), 'done', old.log.lines.join('\n'))
   assert.deepEqual([await exists(segment), await exists(mark)], [true, true])
 })
 
@@ -128,12 +128,12 @@ test('a crash recovery runs although a backend has outlived the postmaster, or a
   t.after(() => void (processStat(backend) && process.kill(backend, 'SIGKILL')))
   process.kill(postmaster, 'SIGKILL')
   await until(async () => !old.postgres.isAlive(), 'the postmaster has ended')
-  assert.equal(await old.recovery.recoverAlone(never), 'done', old.log.lines.join('\n'))
+  assert.equal(await old.recovery.recoverSingleUser(never), 'done', old.log.lines.join('\n'))
 
   const other = spawn('sleep', ['600'], { stdio: 'ignore' })
   t.after(() => other.kill('SIGKILL'))
   await writeFile(lockFile, lock.replace(/^\d+/, String(other.pid)))
-  assert.equal(await old.recovery.recoverAlone(never), 'done', old.log.lines.join('\n'))
+  assert.equal(await old.recovery.recoverSingleUser(never), 'done', old.log.lines.join('\n'))
 })
 
 test('pg_rewind does not copy a file that the agent of its source is fetching from the archive', async () => {
@@ -166,7 +166,7 @@ test('a rewound server keeps its WAL from the redo point on, although the source
   assert.equal(await current.lifecycle.promote(30_000, never), 'promoted')
   await old.ask('CREATE TABLE public.lost (i int)')
   await old.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
-  assert.equal(await old.recovery.recoverAlone(never), 'done')
+  assert.equal(await old.recovery.recoverSingleUser(never), 'done')
   // This slot retains the WAL from the fork on, like the slot that a new primary keeps for the former one.
   await current.sql.checkpoint(never)
   await current.ask("SELECT pg_create_physical_replication_slot('node_1', true)")
@@ -215,7 +215,7 @@ test('5.3 the WAL that single-user crash recovery adds to a former primary does 
   await until(async () => (await current.ask(`SELECT to_regclass('public.kept')::text`)) === 'public.kept', 'it has it')
   await old.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
   assert.equal(await current.lifecycle.promote(10_000, never), 'promoted')
-  assert.equal(await old.recovery.recoverAlone(never), 'done')
+  assert.equal(await old.recovery.recoverSingleUser(never), 'done')
   const local = await old.recovery.localPosition(never)
   const source = await old.recovery.rewindSource(current.upstream, never)
   assert.ok(local && source.kind === 'primary')
@@ -460,7 +460,7 @@ test('half-rewound data are moved aside if a second pg_rewind reports "no rewind
   await current.sql.checkpoint(never)
   await replaceTool(old, 'printf x >> $DATA/base/1/pg_filenode.map; echo "server closed the connection" >&2; exit 1')
   assert.equal((await old.recovery.rewind(current.upstream, never)).kind, 'postponed')
-  assert.equal(await old.recovery.unfinished.isHalfRewound(), true)
+  assert.equal(await old.recovery.startGuard.isHalfRewound(), true)
 
   await replaceTool(old, 'real "$@"')
   const outcome = await old.recovery.rewind(current.upstream, never)
@@ -481,7 +481,7 @@ test('6.4 and 6.5 completed segments are archived before a rewind, and a segment
     const gone = await old.ask('SELECT pg_walfile_name(pg_switch_wal())')
     await current.ask('CREATE TABLE public.kept (i int)')
     await old.lifecycle.stop({ mode: 'immediate', checkpoint: false, limitMs: null }, never)
-    assert.equal(await old.recovery.recoverAlone(never), 'done', old.log.lines.join('\n'))
+    assert.equal(await old.recovery.recoverSingleUser(never), 'done', old.log.lines.join('\n'))
     const wal = join(old.dataDir, 'pg_wal')
     await writeFile(join(wal, 'archive_status', `${String(gone)}.ready`), '')
     old.change({ parameters: { ...parameters, archive_command: `cp %p ${archive}/%f` } })
@@ -512,17 +512,17 @@ test('6.5 a data directory that still has the marker of an unfinished rewind is 
   await chmod(old.root, 0o500)
   try {
     assert.equal(await old.lifecycle.follow(request, never), 'failed')
-    assert.equal(await old.recovery.recoverAlone(never), 'failed')
+    assert.equal(await old.recovery.recoverSingleUser(never), 'failed')
     assert.equal((await old.recovery.rewind(current.upstream, never)).kind, 'failed')
     assert.equal(await old.lifecycle.follow(request, never), 'failed')
     assert.match(JSON.stringify(old.problems.list), /cannot_start.*half rewound, and cannot be moved aside.*EACCES/)
     assert.deepEqual([await exists(note), await exists(older)], [true, true])
-    assert.equal(await old.recovery.unfinished.isHalfRewound(), true)
+    assert.equal(await old.recovery.startGuard.isHalfRewound(), true)
   } finally {
     await chmod(old.root, 0o700)
   }
   assert.equal(await old.lifecycle.follow(request, never), 'failed')
-  assert.deepEqual(await old.dataDirectory.look(), { kind: 'empty' })
+  assert.deepEqual(await old.dataDirectory.inspect(), { kind: 'empty' })
 })
 
 test('the segment with the shutdown checkpoint is archived if the server has archiving on', async () => {

@@ -3,7 +3,7 @@ import type { DivergedWal } from '../../cluster/wal/diverged-wal.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import { MISLED_REWIND, misleadsRewind } from '../../cluster/wal/misled-rewind.ts'
 import { type Ancestry, controlTimeline } from '../../cluster/wal/timeline.ts'
-import type { WalDoubt } from '../../cluster/wal/wal-end.ts'
+import type { IncompleteWalMarker } from '../../cluster/wal/wal-end.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type {
@@ -40,18 +40,18 @@ import { removeEmptyLockFiles } from '../lifecycle/empty-lock-files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { BEYOND_REPAIR, dataFingerprint, rewindState, rewindWork } from '../unfinished-work.ts'
-import { readDoubtNote, writeDoubtNote } from '../wal/doubt-note.ts'
+import { readIncompleteWalFile, writeIncompleteWalFile } from '../wal/doubt-note.ts'
 import { measureWal } from '../wal/measure-wal.ts'
 import { startingPosition } from '../wal/starting-position.ts'
 import { archiveCommand, archiveSegment, readySegments } from './archive.ts'
 import { ARCHIVE_FILE_MS, type ArchiveBacklog } from './backlog.ts'
 import { compareWal } from './compare-wal.ts'
 import { findLastChange } from './last-change.ts'
-import { hasBegunToWrite, lastLine, runPgRewind } from './pg-rewind.ts'
+import { hasBegunToWrite, lastErrorLine, runPgRewind } from './pg-rewind.ts'
 import { shutdownCheckpointEnd } from './position.ts'
 import { keepingRedoWal } from './redo-wal.ts'
 import { singleUserRecovery } from './single-user.ts'
-import { UpstreamQuestions } from './source.ts'
+import { UpstreamQueries } from './source.ts'
 import type { StartGuard } from './start-guard.ts'
 
 export interface RecoveryParts extends Context {
@@ -71,7 +71,7 @@ export interface RecoveryParts extends Context {
  * `note()` is the marker of unfinished work. It is on disk from before pg_rewind until the rewound data are synced, so data that have it may be half
  * rewound.
  */
-export class ServerRecovery extends UpstreamQuestions implements Recovery {
+export class ServerRecovery extends UpstreamQueries implements Recovery {
   readonly divergedWal: DivergedWalKeeper
   readonly #parts: RecoveryParts
   #workingPgRewindPath: string | null = null
@@ -83,7 +83,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
   }
 
   /** Decides what becomes of data that have the marker of unfinished work, and keeps them from starting. */
-  get unfinished(): StartGuard {
+  get startGuard(): StartGuard {
     return this.#parts.guard
   }
 
@@ -101,13 +101,13 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     const path = commands.path('pg_rewind')
     if (this.#workingPgRewindPath !== path) {
       const help = await commands.run([path, '--help'], { signal })
-      if (help.code !== 0) return `pg_rewind cannot be run: ${lastLine(help) ?? help.failure ?? path}`
+      if (help.code !== 0) return `pg_rewind cannot be run: ${lastErrorLine(help) ?? help.failure ?? path}`
       this.#workingPgRewindPath = path
     }
     const control = await dataDirectory.controlData(signal)
     if (!control) {
       const result = await commands.tool('pg_controldata', [dataDirectory.path], { env: C_LOCALE, signal })
-      return lastLine(result) ?? 'pg_controldata finds no database'
+      return lastErrorLine(result) ?? 'pg_controldata finds no database'
     }
     return control.walLogHints || control.dataChecksums
       ? null
@@ -139,13 +139,13 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
   }
 
   /** Reads the marker `matriarch.incomplete`, which says that this member may lack WAL that it has confirmed. */
-  readDoubt(): Promise<WalDoubt | null> {
-    return readDoubtNote(this.#parts.dataDirectory.path)
+  readIncompleteWalMarker(): Promise<IncompleteWalMarker | null> {
+    return readIncompleteWalFile(this.#parts.dataDirectory.path)
   }
 
   /** Writes the marker `matriarch.incomplete`; `null` removes it. */
-  writeDoubt(doubt: WalDoubt | null): Promise<void> {
-    return writeDoubtNote(this.#parts.dataDirectory.path, doubt)
+  writeIncompleteWalMarker(doubt: IncompleteWalMarker | null): Promise<void> {
+    return writeIncompleteWalFile(this.#parts.dataDirectory.path, doubt)
   }
 
   /** A relation file that a crash may have left, and whose stale pages a standby could adopt; `null`: there is none. */
@@ -169,7 +169,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
   }
 
   saveDivergedWal(request: DivergedWalRequest, signal: AbortSignal): Promise<DivergedWal | null> {
-    return this.divergedWal.keep(request, signal)
+    return this.divergedWal.saveDivergedWal(request, signal)
   }
 
   /** Rewinds this server. An exception, such as from a file operation, only postpones the rewind: the marker decides what the next attempt does. */
@@ -184,19 +184,19 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
       const stopped = await lifecycle.stop(stop, signal)
       if (stopped !== 'stopped') return { kind: 'postponed', reason: 'PostgreSQL is still running' }
     }
-    await guard.tidyUp()
+    await guard.cleanUpEarlierAgent()
     const source = upstreamKeywords(upstream, rewindUser(config()), config())
     if (!source) return { kind: 'postponed', reason: 'it has no address' }
     const answer = await this.rewindSource(upstream, signal)
     const found = judgeSource(answer, await this.#parts.dataDirectory.systemIdentifier(signal))
     if (found.kind === 'postponed') return found
     const checkpointFailure =
-      upstream.kind === 'remote' ? await this.checkpointOn(upstream, found.timeline, signal) : null
+      upstream.kind === 'remote' ? await this.ensureCheckpointOn(upstream, found.timeline, signal) : null
     if (checkpointFailure) return { kind: 'postponed', reason: checkpointFailure }
     // A half-rewound directory has the source's `archive_status` files.
     const unsaved = (await this.#parts.note().read()) ? null : await this.#parts.backlog.beforeRewind(signal)
     if (unsaved !== null) return { kind: 'postponed', reason: unsaved }
-    if ((await this.#needsCrashRecovery(signal)) && (await this.recoverAlone(signal)) === 'failed') {
+    if ((await this.#needsCrashRecovery(signal)) && (await this.recoverSingleUser(signal)) === 'failed') {
       await files.configureAsStandby(upstream, signal)
       const reason = 'the crash recovery that has to precede pg_rewind failed'
       return signal.aborted ? { kind: 'postponed', reason } : { kind: 'failed', reason, sourceHealthy: true }
@@ -270,11 +270,11 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
       await syncData(this.#parts)
       await note.remove()
       // Without a new WAL record, an idle source could keep the rewound server from becoming consistent.
-      await this.writeOn(upstream, signal)
+      await this.forceWalRecordOn(upstream, signal)
       return { kind: 'done' }
     }
     const how = `pg_rewind ${result.failure ?? `exited with code=${result.code}`}`
-    const lastOutput = lastLine(result)
+    const lastOutput = lastErrorLine(result)
     const reason = lastOutput === null ? how : `${how}: ${lastOutput}`
     const changed = (await dataFingerprint(dataDirectory.path)) !== before.fingerprint
     // A change of the files proves a partial rewind only after a clean shutdown. Otherwise pg_rewind may merely have run the crash recovery itself.
@@ -293,19 +293,19 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
     const { dataDirectory, guard, log, server } = this.#parts
     if (data !== 'keep')
       log.error(`${dataDirectory.path} is half rewound and cannot be used any more: ${outcome.reason}`)
-    if (data === 'move aside' && (await guard.giveUpRewind(outcome.reason))) server.becomes('uninitialized')
+    if (data === 'move aside' && (await guard.giveUpRewind(outcome.reason))) server.setRole('uninitialized')
     return outcome
   }
 
   /** Runs crash recovery in single-user mode, where no client can connect. */
-  async recoverAlone(signal: AbortSignal): Promise<'done' | 'failed'> {
+  async recoverSingleUser(signal: AbortSignal): Promise<'done' | 'failed'> {
     try {
-      await this.#parts.guard.tidyUp()
+      await this.#parts.guard.cleanUpEarlierAgent()
       if (await this.#parts.note().read()) throw new Error('pg_rewind was cut off while it was changing the data')
       await this.#parts.files.removeRecoverySettings()
       await removeEmptyLockFiles(this.#parts, null)
       await this.#parts.server.endOrphans()
-      return await singleUserRecovery(this.#parts, this.#parts.server.ignoringForeignPid(), signal)
+      return await singleUserRecovery(this.#parts, this.#parts.server.envToIgnoreStalePid(), signal)
     } catch (error) {
       const text = `the crash recovery of PostgreSQL cannot begin: ${errorText(error)}`
       if (this.#parts.problems.report('cannot_start', text)) this.#parts.log.error(text)
@@ -322,7 +322,7 @@ export class ServerRecovery extends UpstreamQuestions implements Recovery {
   /** Archives the WAL that the stopped server has left unarchived, or copies it out of `pg_wal` for later. */
   async archiveBacklog(signal: AbortSignal): Promise<void> {
     // A half-rewound directory has the source's `archive_status` files.
-    if (!(await this.#parts.note().read())) await this.#parts.backlog.secure(signal)
+    if (!(await this.#parts.note().read())) await this.#parts.backlog.archiveOrCopy(signal)
   }
 
   async isArchiving(signal: AbortSignal): Promise<boolean> {

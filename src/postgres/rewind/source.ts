@@ -2,7 +2,7 @@ import { type Lsn, parseLsn } from '../../cluster/wal/lsn.ts'
 import { parseTimeline, parseTimelineHistory, type Timeline, type TimelineSwitch } from '../../cluster/wal/timeline.ts'
 import type { PgUser } from '../../config/types.ts'
 import { budgetOf } from '../../ports/clock.ts'
-import type { RewindSource, RoleAfterPause, ServerHistory, ServerRole } from '../../ports/postgres-recovery.ts'
+import type { ProbedRole, RewindSource, ServerHistory, ServerRole } from '../../ports/postgres-recovery.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { isLoginRefused, isServerError } from '../connection/connection.ts'
 import type { ConnectionKeywords } from '../connection/conninfo.ts'
@@ -35,7 +35,7 @@ type SourceContext = Pick<Context, 'config' | 'connector' | 'clock'>
  * Asks another PostgreSQL server for its role, its timeline and its history, before this member follows it, copies it or rewinds to it. The questions
  * go to the server itself, because its agent may be down and the DCS out of date. No answer is cached.
  */
-export class UpstreamQuestions {
+export class UpstreamQueries {
   readonly #context: SourceContext
 
   constructor(context: SourceContext) {
@@ -84,7 +84,11 @@ export class UpstreamQuestions {
   }
 
   /** Tries a login. Returns the server's refusal, or `null` if it admits the user or does not answer. */
-  async refusalOf(upstream: Upstream, user: 'replication' | 'rewind', signal: AbortSignal): Promise<string | null> {
+  async loginRefusalOf(
+    upstream: Upstream,
+    user: 'replication' | 'rewind',
+    signal: AbortSignal,
+  ): Promise<string | null> {
     const isRewind = user === 'rewind'
     const keywords = this.#keywords(
       upstream,
@@ -104,7 +108,7 @@ export class UpstreamQuestions {
   }
 
   /** As `roleOf`, for a server that a DBA may have worked on in a pause. `restoring`: it is in a PITR, and will open for writes by itself. */
-  async roleAfterPause(upstream: Upstream, signal: AbortSignal): Promise<RoleAfterPause> {
+  async roleAfterPause(upstream: Upstream, signal: AbortSignal): Promise<ProbedRole> {
     const role = await this.roleOf(upstream, signal)
     const keywords = this.#keywords(upstream, this.#rewindUser())
     if (role !== 'standby' || !keywords) return role
@@ -123,7 +127,11 @@ export class UpstreamQuestions {
    * rewind user is a superuser, a missing checkpoint is requested.
    * @returns why pg_rewind has to wait; `null`: the source's control file has `timeline`
    */
-  protected async checkpointOn(upstream: Upstream, timeline: number, signal: AbortSignal): Promise<string | null> {
+  protected async ensureCheckpointOn(
+    upstream: Upstream,
+    timeline: number,
+    signal: AbortSignal,
+  ): Promise<string | null> {
     const keywords = this.#keywords(upstream, this.#rewindUser())
     if (!keywords) return NO_ADDRESS
     const found = await this.#inSession(
@@ -147,7 +155,7 @@ export class UpstreamQuestions {
    * pg_rewind. If the WAL ends with a full page, that position includes the header of a page that is not begun yet, so an idle source would
    * keep the server waiting until the next write. A failure is ignored, because a source that does not answer streams no WAL anyway.
    */
-  protected async writeOn(upstream: Upstream, signal: AbortSignal): Promise<void> {
+  protected async forceWalRecordOn(upstream: Upstream, signal: AbortSignal): Promise<void> {
     const keywords = this.#keywords(upstream, this.#rewindUser())
     if (keywords) await this.#inSession({ ...keywords, options: OPTIONS }, (query) => query(WRITE_WAL), signal)
   }

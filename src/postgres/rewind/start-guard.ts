@@ -1,8 +1,8 @@
 import { basename } from 'node:path'
-import type { MarkedWork, Replacements, UnfinishedData } from '../../ports/postgres-recovery.ts'
+import type { MarkedWork, NewDataSource, UnfinishedData } from '../../ports/postgres-recovery.ts'
 import { BootstrapMarker } from '../bootstrap-marker.ts'
 import { oldDataSuffix, oldDirectories } from '../clone/old-data.ts'
-import { emptyPlaces } from '../clone/outside-places.ts'
+import { emptyOutsideDirectories } from '../clone/outside-places.ts'
 import type { Context } from '../context.ts'
 import { type StartVerdict, startVerdict } from '../core/start-verdict.ts'
 import { moveDataDirectoryAside, whyNotMovable } from '../data-change/move-aside.ts'
@@ -64,7 +64,7 @@ export class StartGuard implements UnfinishedData {
    * @param available where new data could come from: a `leader`, a `backup` or `none`; `hands off`: nothing may be replaced, as in a pause
    * @returns the interrupted work that still keeps the server from starting; `null`: the cycle may go on
    */
-  async settle(available: Replacements): Promise<MarkedWork | null> {
+  async cleanUp(available: NewDataSource): Promise<MarkedWork | null> {
     const marker = await this.#marker()
     if (!marker) return null
     const replacements = this.#server.isAlive() ? 'hands off' : available
@@ -85,11 +85,11 @@ export class StartGuard implements UnfinishedData {
    */
   async clearBootstrap(): Promise<void> {
     const work = await this.#context.note().read()
-    if (work?.kind === 'copy' && work.by === 'bootstrap') await this.settle('none')
+    if (work?.kind === 'copy' && work.by === 'bootstrap') await this.cleanUp('none')
   }
 
   /** Ends the tools that an earlier agent left, and removes a marker that does not describe the data. */
-  async tidyUp(): Promise<void> {
+  async cleanUpEarlierAgent(): Promise<void> {
     const marker = await this.#marker()
     if (!marker) return
     await this.#killOrphans()
@@ -106,7 +106,7 @@ export class StartGuard implements UnfinishedData {
     const { log, note } = this.#context
     log.warning(`${this.#dataDir} makes room for new data: ${because}`)
     try {
-      await note().confirm()
+      await note().proveRemovable()
       await this.#moveAside('half rewound')
       await note().remove()
       return true
@@ -129,7 +129,7 @@ export class StartGuard implements UnfinishedData {
 
   /**
    * Why the server must not be started now; `null`: it may.
-   * @param following the start has an upstream. The HA cycle requests such a start only after it has called `settle('leader')`
+   * @param following the start has an upstream. The HA cycle requests such a start only after it has called `cleanUp('leader')`
    */
   async startForbidden(following: boolean): Promise<string | null> {
     const marker = await this.#marker()
@@ -155,9 +155,9 @@ export class StartGuard implements UnfinishedData {
 
   /**
    * Gets the verdict for the marked data and executes it. Unless the step is `leave` or `rewind again`, the marker is removed at the end. Before data
-   * are deleted or moved, `confirm` proves that the marker is writable, because a marker that stayed would condemn the next copy too.
+   * are deleted or moved, `proveRemovable` proves that the marker is writable, because a marker that stayed would condemn the next copy too.
    */
-  async #applyVerdict(marker: Marker, replacements: Replacements, isStartAsked: boolean): Promise<StartVerdict> {
+  async #applyVerdict(marker: Marker, replacements: NewDataSource, isStartAsked: boolean): Promise<StartVerdict> {
     const { log, note } = this.#context
     const { work } = marker
     const found = await examineMarked(this.#dataDir, marker, this.#server.isAlive())
@@ -170,12 +170,12 @@ export class StartGuard implements UnfinishedData {
     if (step === 'forget the marker') log.info(`Removing the marker of ${this.#dataDir}: ${because}`)
     else {
       log.warning(`${this.#dataDir} makes room for new data: ${because}`)
-      await note().confirm()
+      await note().proveRemovable()
       if (step === 'delete') await removeDataDirectory(this.#dataDir, log)
       // A server may have run on these data for a long time without an agent. So they get a `.kept` suffix, and no later failure replaces them.
       else if (isSetup) await moveDataDirectoryAside(this.#dataDir, log, oldDataSuffix('kept', marker.writtenMs))
       else await this.#moveAside(work.kind === 'copy' ? 'an unfinished copy' : 'half rewound')
-      if (work.kind === 'copy' && replacements === 'leader') await emptyPlaces(work.places ?? [], log)
+      if (work.kind === 'copy' && replacements === 'leader') await emptyOutsideDirectories(work.places ?? [], log)
     }
     await note().remove()
     this.#clearProblem()
@@ -186,7 +186,7 @@ export class StartGuard implements UnfinishedData {
    * Why the data of an interrupted bootstrap cannot be moved aside and kept; `null`: they can. No agent deletes a `.kept` directory, so repeated
    * interruptions would fill the disk. A second one is therefore made only if there is a leader, because then no further bootstrap follows.
    */
-  async #whyNotKept(replacements: Replacements): Promise<string | null> {
+  async #whyNotKept(replacements: NewDataSource): Promise<string | null> {
     if ((await whyNotMovable(this.#dataDir)) !== null) return 'it cannot be renamed'
     const kept = (await oldDirectories(this.#dataDir)).find(({ suffix }) => suffix.startsWith('.kept'))
     return kept && replacements !== 'leader' ? `${basename(kept.path)} has earlier data` : null

@@ -22,7 +22,7 @@ import { copyDurably, saveLimit } from '../diverged/saved-wal.ts'
 import { errorText, exists, syncDirectory } from '../files.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { fetchFromArchive } from '../restore-command/fetch.ts'
-import { archiveCommand, archiveSegment, markOf, rangeText, readySegments } from './archive.ts'
+import { archiveCommand, archiveSegment, archiveStatusPath, rangeText, readySegments } from './archive.ts'
 
 export interface CopiesParts extends Pick<Context, 'config' | 'commands' | 'clock' | 'log'> {
   readonly server: Pick<WatchedServer, 'role' | 'state' | 'watchSignal'>
@@ -91,7 +91,7 @@ export class WalCopies {
     this.#parts.log.info(`Copying ${rangeText(names)} to ${folder}, to archive it from there`)
     for (const name of names) {
       const copy = join(folder, name)
-      if (!((await exists(copy)) && (await exists(markOf(folder, name, 'ready'))))) {
+      if (!((await exists(copy)) && (await exists(archiveStatusPath(folder, name, 'ready'))))) {
         await copyDurably(join(wal, name), `${copy}.new`, signal)
         // A running server renames a segment before it recycles it. So the copy is intact only if the segment still has its name.
         await ((await exists(join(wal, name))) ? rename(`${copy}.new`, copy) : rm(`${copy}.new`))
@@ -102,13 +102,13 @@ export class WalCopies {
   }
 
   /** Writes a `.ready` mark without a copy for segments that this member does not have. They are reported until they appear in the archive. */
-  async noteMissing(names: readonly string[]): Promise<void> {
+  async markMissing(names: readonly string[]): Promise<void> {
     for (const name of names) await this.#writeReadyMark(await this.#makeFolder(), name)
   }
 
   async #writeReadyMark(folder: string, name: string): Promise<void> {
     await syncDirectory(folder)
-    await writeFile(markOf(folder, name, 'ready'), '')
+    await writeFile(archiveStatusPath(folder, name, 'ready'), '')
     await syncDirectory(join(folder, 'archive_status'))
   }
 
@@ -176,7 +176,7 @@ export class WalCopies {
       if (failure) log.warning(failure)
       return false
     }
-    await rm(markOf(folder, name, 'ready'), { force: true })
+    await rm(archiveStatusPath(folder, name, 'ready'), { force: true })
     await rm(join(folder, name), { force: true })
     log.info(`The archive has WAL segment ${name} now`)
     return true

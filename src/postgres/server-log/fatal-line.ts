@@ -1,4 +1,4 @@
-import { type LogFormat, logRecords, quotable } from './records.ts'
+import { type LogFormat, logRecords, redactLogMessage } from './records.ts'
 import { HARMLESS_TRANSLATED } from './translated-log.ts'
 
 const LINE_MAX = 240
@@ -22,7 +22,7 @@ export function fatalLine(log: string, format: LogFormat = 'stderr'): string | n
     const endsSession = backend === 'client backend' && fatal === 'FATAL'
     if (fatal === null || endsSession || HARMLESS.test(message) || HARMLESS_TRANSLATED.test(message)) continue
     const advice = isPortInUse(message, log) ? `. ${PORT_IN_USE}` : ''
-    return quotable(`${fatal}: ${message.split('\n')[0]}${advice}`, LINE_MAX)
+    return redactLogMessage(`${fatal}: ${message.split('\n')[0]}${advice}`, LINE_MAX)
   }
   return null
 }

@@ -64,7 +64,7 @@ function jsonRecords(log: string): readonly LogRecord[] {
 }
 
 /** Makes a message fit to be published in the DCS. It may quote a connection string or a `restore_command`. */
-export function quotable(message: string, max: number): string {
+export function redactLogMessage(message: string, max: number): string {
   const redacted = message
     .replace(/(password\w*\s*=).*/is, '$1***')
     .replace(/:\/\/[^/@\s]*@/g, '://***@')

@@ -11,7 +11,7 @@ import { closeSync, constants, openSync, rmSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { childEnvironment } from '../../cluster/connections/child-environment.ts'
-import { ownPlace } from '../../files/own-place.ts'
+import { privateFilePath } from '../../files/own-place.ts'
 import { lowerChild } from '../../system/priority.ts'
 
 /**
@@ -38,7 +38,7 @@ export type CopyFiles = readonly [newer: string, older: string]
 /** The copy is in memory, so that a disk that hangs cannot hold up the server's log. @returns `null`: there is no place for it */
 export async function copyFiles(dataDir: string): Promise<CopyFiles | null> {
   const name = `stderr-${createHash('sha256').update(dataDir).digest('hex').slice(0, 16)}`
-  const place = await ownPlace('/dev/shm', name).catch(() => null)
+  const place = await privateFilePath('/dev/shm', name).catch(() => null)
   return place && [place.path, `${place.path}.old`]
 }
 

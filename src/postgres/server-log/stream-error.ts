@@ -1,6 +1,6 @@
 // PostgreSQL says only in its log why a standby cannot stream. This file picks that error from the log records, so that the member can report it.
 
-import { type LogRecord, quotable } from './records.ts'
+import { type LogRecord, redactLogMessage } from './records.ts'
 
 /** A problem has at most 300 characters, including the words that introduce the error. */
 const ERROR_MAX = 250
@@ -45,7 +45,7 @@ export function streamErrorIn(records: readonly LogRecord[]): string | null {
     if (fatal === null && FRESH_START.test(message)) return null
     const isCause =
       fatal === null ? OTHER_PROCESS_ERROR.test(message) : backend === 'walreceiver' || RECEIVER_ERROR.test(message)
-    if (isCause) return quotable(`${fatal ?? 'LOG'}: ${withoutHints(message)}`, ERROR_MAX)
+    if (isCause) return redactLogMessage(`${fatal ?? 'LOG'}: ${withoutHints(message)}`, ERROR_MAX)
   }
   return null
 }

@@ -32,7 +32,7 @@ async function cycles(count: number, document: JsonObject, { ttlMs = 600_000, is
     primary.sql.forgetObservation()
     const seen = await primary.sql.observe(never)
     assert.ok(seen.kind === 'observed')
-    if (isDcsWritable) stored = primary.slots.records(stored, { view, settings }, seen.observation)
+    if (isDcsWritable) stored = primary.slots.recordsToPublish(stored, { view, settings }, seen.observation)
     await primary.slots.sync(view, settings, never)
   }
 }

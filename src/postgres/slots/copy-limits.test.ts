@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../../cluster/time.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
-import { CopyPauses, copyObstacle, oldestWal, walFilesIn } from './copy-limits.ts'
+import { copyObstacle, oldestWal, SlotCopyBackoff, walFilesIn } from './copy-limits.ts'
 
 test('a slot is copied only if the standby has, or can fetch, the WAL from its restart_lsn on', () => {
   const files = ['00000002.history', '000000020000000100000004', '000000010000000100000003', 'archive_status']
@@ -16,15 +16,15 @@ test('a slot is copied only if the standby has, or can fetch, the WAL from its r
 })
 
 test('the pause between attempts to copy a logical slot doubles, and is reset once a copy has stayed usable', () => {
-  const pauses = new CopyPauses()
+  const pauses = new SlotCopyBackoff()
   const second = (count: number): Instant => (count * 1000) as Instant
   const pausedAt = (...counts: readonly number[]) => counts.map((count) => pauses.isPaused('l', second(count)))
-  pauses.tried('l', second(0), true)
-  pauses.ready('l', second(1))
+  pauses.recordAttempt('l', second(0), true)
+  pauses.recordReady('l', second(1))
   assert.deepEqual(pausedAt(9, 10), [true, false])
-  pauses.tried('l', second(10), true)
+  pauses.recordAttempt('l', second(10), true)
   assert.deepEqual(pausedAt(29, 30), [true, false])
-  pauses.ready('l', second(30))
-  pauses.tried('l', second(40), true)
+  pauses.recordReady('l', second(30))
+  pauses.recordAttempt('l', second(40), true)
   assert.deepEqual(pausedAt(49, 50), [true, false])
 })

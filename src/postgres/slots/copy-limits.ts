@@ -7,14 +7,14 @@ import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { SEGMENT_NAME, segmentStart } from '../../cluster/wal/wal-segment.ts'
 
 /** The facts about a logical slot on the primary that decide whether a standby can copy it. */
-export interface Original {
+export interface PrimarySlotState {
   readonly restartLsn: Lsn | null
   readonly confirmedFlushLsn: Lsn | null
   readonly isLost: boolean
 }
 
 /** The most WAL that is fetched for a slot copy. Fetching more would make the member unavailable for a failover for too long. */
-export const FETCHED_MOST_BYTES = 2 ** 30
+export const MAX_FETCHED_WAL_BYTES = 2 ** 30
 
 /** A range of LSNs. `to` is the start of a WAL segment. */
 export interface WalRange {
@@ -45,7 +45,11 @@ export function walFilesIn(files: readonly string[], { from, to }: WalRange, seg
  * @param oldest where this standby's WAL begins
  * @param fetchable how much WAL before `oldest` can still be fetched
  */
-export function copyObstacle(original: Original | undefined, oldest: number | null, fetchable: number): string | null {
+export function copyObstacle(
+  original: PrimarySlotState | undefined,
+  oldest: number | null,
+  fetchable: number,
+): string | null {
   if (!original) return 'the primary does not have it'
   if (original.isLost || original.restartLsn === null) return 'it is invalidated on the primary'
   if (oldest !== null && oldest - fetchable <= original.restartLsn) return null
@@ -56,7 +60,7 @@ const FIRST_PAUSE_MS = 10_000
 const LONGEST_PAUSE_MS = 1_800_000
 
 /** A backoff, so that slot copies that soon become unusable do not restart PostgreSQL again and again. */
-export class CopyPauses {
+export class SlotCopyBackoff {
   readonly #last = new Map<string, { readonly at: Instant; readonly pauseMs: number }>()
 
   isPaused(name: string, now: Instant): boolean {
@@ -65,14 +69,14 @@ export class CopyPauses {
   }
 
   /** @param wasCostly the attempt fetched WAL or restarted the server; any other attempt does not lengthen the pause */
-  tried(name: string, at: Instant, wasCostly: boolean): void {
+  recordAttempt(name: string, at: Instant, wasCostly: boolean): void {
     const before = this.#last.get(name)?.pauseMs
     const pauseMs = before ? Math.min((wasCostly ? 2 : 1) * before, LONGEST_PAUSE_MS) : FIRST_PAUSE_MS
     this.#last.set(name, { at, pauseMs })
   }
 
   /** A copy that is still ready at the end of its backoff has worked, so the backoff is reset. */
-  ready(name: string, now: Instant): void {
+  recordReady(name: string, now: Instant): void {
     if (!this.isPaused(name, now)) this.#last.delete(name)
   }
 }

@@ -1,8 +1,8 @@
-import { isInterrupted, ofSlot, type SlotRecord } from '../../cluster/keys/logical-slots.ts'
+import { entryForSlot, hasSlotGap, type SlotRecord } from '../../cluster/keys/logical-slots.ts'
 import { type ClusterView, leaderMember } from '../../cluster/keys/view.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import type { SlotSituation } from '../core/wanted-slots.ts'
-import { isAcknowledged } from './gaps.ts'
+import { isGapAcknowledged } from './gaps.ts'
 
 /*
  * From version 17 on, PostgreSQL copies failover slots to the standbys. The leader keeps a record of each in the DCS (gaps.ts). PostgreSQL's
@@ -41,9 +41,9 @@ function primaryOf(view: ClusterView) {
 }
 
 /** The record of a slot, provided that the present primary has that slot in a usable state. */
-export function onPrimary(view: ClusterView, name: string): SlotRecord | null {
-  const record = ofSlot(view.status.logicalSlots, name)
-  return record && !isInterrupted(record) && record.timeline === primaryOf(view)?.timeline ? record : null
+export function usableOnPrimary(view: ClusterView, name: string): SlotRecord | null {
+  const record = entryForSlot(view.status.logicalSlots, name)
+  return record && !hasSlotGap(record) && record.timeline === primaryOf(view)?.timeline ? record : null
 }
 
 /** Decides whether a standby keeps a failover slot that was created on it when it was the primary. */
@@ -52,13 +52,13 @@ export function ownSlotFate(slot: SlotFact, facts: FailoverSlotFacts): OwnSlotFa
   const primary = primaryOf(view)
   if (slot.walStatus === 'lost') return 'drop'
   if (!primary) return 'keep'
-  if (!ofSlot(view.status.logicalSlots, slot.name)) {
+  if (!entryForSlot(view.status.logicalSlots, slot.name)) {
     // A Patroni leader publishes no slot records, only slot positions. A position shows that it has the slot.
-    if (ofSlot(view.status.slots, slot.name) !== undefined) return 'drop'
-    const wasGivenUp = facts.recorded?.has(slot.name) || isAcknowledged(settings, slot.name, null)
+    if (entryForSlot(view.status.slots, slot.name) !== undefined) return 'drop'
+    const wasGivenUp = facts.recorded?.has(slot.name) || isGapAcknowledged(settings, slot.name, null)
     return wasGivenUp && primary.logicalSlots !== null ? 'drop' : 'only-copy'
   }
-  const record = onPrimary(view, slot.name)
+  const record = usableOnPrimary(view, slot.name)
   if (!record) return 'keep'
   const isAnother = record.database !== slot.database || record.plugin !== slot.plugin
   return isAnother || blocksOtherSlotSync(facts) ? 'drop' : 'keep'
@@ -71,16 +71,18 @@ export function ownSlotFate(slot: SlotFact, facts: FailoverSlotFacts): OwnSlotFa
 function blocksOtherSlotSync({ situation: { view }, observation }: FailoverSlotFacts): boolean {
   const own = observation.slots.filter(isOwnFailoverSlot).map(({ name }) => name)
   const others = Object.keys(view.status.logicalSlots ?? {}).filter((name) => !own.includes(name))
-  return others.some((name) => onPrimary(view, name)?.failover) && own.every((name) => onPrimary(view, name))
+  return (
+    others.some((name) => usableOnPrimary(view, name)?.failover) && own.every((name) => usableOnPrimary(view, name))
+  )
 }
 
 /**
  * Whether `sync_replication_slots` must be off. On a primary the setting has no effect, and is turned off so that it is off already after a
  * demotion.
  */
-export function holdsSynchronization({ situation: { view }, observation }: FailoverSlotFacts): boolean {
+export function mustDisableSlotSync({ situation: { view }, observation }: FailoverSlotFacts): boolean {
   const isUnconfirmed = (name: string): boolean =>
-    ofSlot(view.status.logicalSlots, name) !== undefined && onPrimary(view, name) === null
+    entryForSlot(view.status.logicalSlots, name) !== undefined && usableOnPrimary(view, name) === null
   return observation.slots.some(
     (slot) => slot.failover && (!observation.inRecovery || !slot.synced || isUnconfirmed(slot.name)),
   )

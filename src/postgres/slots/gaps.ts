@@ -2,14 +2,14 @@
  * After a failover, a logical slot may be missing or recreated, and its consumer would skip changes without an error. So the leader keeps a record of
  * each permanent or failover slot in the DCS, and compares it with the slots that its server has.
  * A gap in a record says that the consumer cannot get every change; `CAUSES` lists the reasons. It is reported until the DBA accepts it in
- * `acknowledged_slot_gaps`. `isInterrupted` is true for every gap except `ahead`, with which the slot itself is intact. A record is `presumed` if the
+ * `acknowledged_slot_gaps`. `hasSlotGap` is true for every gap except `ahead`, with which the slot itself is intact. A record is `presumed` if the
  * last primary may have had the slot without recording it.
  */
 import {
+  entryForSlot,
   type GapCause,
-  isInterrupted,
+  hasSlotGap,
   isUpgradeSlot,
-  ofSlot,
   type SlotRecord,
   type SlotRecords,
   type SlotStates,
@@ -46,15 +46,15 @@ export function slotRecords(facts: GapFacts): SlotRecords {
   return Object.fromEntries(
     names.flatMap((name) => {
       const slot = logical.get(name)
-      const before = ofSlot(known, name)
+      const before = entryForSlot(known, name)
       const wasFailover = before?.failover === true && (!slot || before.gap !== undefined)
       const needsRecord =
-        slot?.failover || wasFailover || isConfigured(settings, name) || before?.gap?.cause === 'unmanaged'
+        slot?.failover || wasFailover || isConfiguredSlot(settings, name) || before?.gap?.cause === 'unmanaged'
       if (!needsRecord || isUpgradeSlot(name)) return []
-      const isGapAccepted = before?.gap !== undefined && isAcknowledged(settings, name, before.lsn)
-      if (isGapAccepted && before.gap?.cause === 'unmanaged' && !isConfigured(settings, name)) return []
+      const isGapAccepted = before?.gap !== undefined && isGapAcknowledged(settings, name, before.lsn)
+      if (isGapAccepted && before.gap?.cause === 'unmanaged' && !isConfiguredSlot(settings, name)) return []
       const record = nextRecord(name, isGapAccepted ? undefined : before, slot, facts)
-      return record && !(record.gap && isAcknowledged(settings, name, record.lsn)) ? [[name, record] as const] : []
+      return record && !(record.gap && isGapAcknowledged(settings, name, record.lsn)) ? [[name, record] as const] : []
     }),
   )
 }
@@ -68,22 +68,22 @@ function afterDemotion({ known, seen, settings }: GapFacts): SlotRecords {
   return Object.fromEntries(
     Object.entries(known).flatMap(([name, before]) => {
       const stillExists = seen.slots.some((slot) => slot.name === name && slot.type === 'logical' && !slot.synced)
-      const record = stillExists || isInterrupted(before) ? before : { ...before, gap }
-      return record.gap && isAcknowledged(settings, name, record.lsn) ? [] : [[name, record] as const]
+      const record = stillExists || hasSlotGap(before) ? before : { ...before, gap }
+      return record.gap && isGapAcknowledged(settings, name, record.lsn) ? [] : [[name, record] as const]
     }),
   )
 }
 
-export function isConfigured(settings: GapFacts['settings'], name: string): boolean {
-  return settings.hasUnreadableSlots || ofSlot(settings.permanentSlots, name) !== undefined
+export function isConfiguredSlot(settings: GapFacts['settings'], name: string): boolean {
+  return settings.hasUnreadableSlots || entryForSlot(settings.permanentSlots, name) !== undefined
 }
 
-export function isAcknowledged(
+export function isGapAcknowledged(
   { acknowledgedSlotGaps }: Pick<ClusterSettings, 'acknowledgedSlotGaps'>,
   name: string,
   position: Lsn | null,
 ): boolean {
-  const accepted = ofSlot(acknowledgedSlotGaps, name)
+  const accepted = entryForSlot(acknowledgedSlotGaps, name)
   return accepted !== undefined && accepted >= (position ?? ZERO_LSN)
 }
 
@@ -92,7 +92,7 @@ export function isAcknowledged(
  * replaces the slot.
  */
 function isStillWanted(name: string, record: SlotRecord, { permanentSlots }: GapFacts['settings']): boolean {
-  const entry = ofSlot(permanentSlots, name)
+  const entry = entryForSlot(permanentSlots, name)
   if (!isObject(entry) || entry['type'] === 'physical' || record.presumed) return false
   return entry['database'] === record.database && entry['plugin'] === record.plugin
 }
@@ -109,7 +109,7 @@ function nextRecord(
   // A promoted server still reports where its replay ended: that is where its timeline began.
   const fork = wasPromotedSince && replayedLsn > 0 ? replayedLsn : primaryLsn
   const withGap = (record: SlotRecord, cause: GapCause): SlotRecord =>
-    isInterrupted(record) ? { ...record, timeline } : { ...record, timeline, gap: { cause, at: fork } }
+    hasSlotGap(record) ? { ...record, timeline } : { ...record, timeline, gap: { cause, at: fork } }
   const hasVanished = before !== undefined && !wasPromotedSince && (!slot || facts.recreated?.includes(name) === true)
   if (hasVanished && isStillWanted(name, before, facts.settings)) return withGap(before, 'dropped')
   // A failover slot that disappears without a promotion opens no gap, because it belongs to its consumer, which may drop it.
@@ -138,10 +138,10 @@ function nextRecord(
  * new slot begins after the gap.
  */
 function continuesStream(slot: SlotFact, before: SlotRecord, fork: Lsn, slotsAsStandby: SlotStates | null): boolean {
-  if (slotsAsStandby !== null && ofSlot(slotsAsStandby, slot.name) !== undefined) return true
+  if (slotsAsStandby !== null && entryForSlot(slotsAsStandby, slot.name) !== undefined) return true
   const position = slot.confirmedFlushLsn
   if (position === null) return false
-  if (before.gap && isInterrupted(before)) return position <= before.gap.at
+  if (before.gap && hasSlotGap(before)) return position <= before.gap.at
   return slotsAsStandby === null || slot.synced || position <= fork
 }
 

@@ -8,12 +8,12 @@ import type { Member } from '../../cluster/keys/member.ts'
 import { parseLsn } from '../../cluster/wal/lsn.ts'
 import { writeFile } from '../../files/write.ts'
 import { rewindUser, upstreamKeywords } from '../connection/credentials.ts'
-import { askOnce, failureText, nullableText, type SqlOutcome, type SqlRow, textColumn } from '../connection/sql.ts'
+import { failureText, nullableText, queryOnce, type SqlOutcome, type SqlRow, textColumn } from '../connection/sql.ts'
 import type { Context } from '../context.ts'
 import type { WantedSlot } from '../core/wanted-slots.ts'
 import { dataDirectoryModes, syncDirectory } from '../files.ts'
 import type { ServerVersion } from '../version.ts'
-import type { Original } from './copy-limits.ts'
+import type { PrimarySlotState } from './copy-limits.ts'
 
 type QuestionContext = Pick<Context, 'config' | 'connector' | 'clock' | 'log'>
 
@@ -21,10 +21,10 @@ type QuestionContext = Pick<Context, 'config' | 'connector' | 'clock' | 'log'>
 export interface SlotCopy {
   readonly name: string
   readonly state: Uint8Array
-  readonly original: Original
+  readonly original: PrimarySlotState
 }
 
-export interface PrimarySlot extends Original {
+export interface PrimarySlot extends PrimarySlotState {
   readonly type: 'logical' | 'physical'
   readonly catalogXmin: string | null
 }
@@ -37,7 +37,7 @@ function positionColumns(version: ServerVersion): string {
 ${version >= 130000 ? "wal_status = 'lost'" : 'false'} AS is_lost`
 }
 
-function originalOf(row: SqlRow): Original {
+function originalOf(row: SqlRow): PrimarySlotState {
   return {
     restartLsn: parseLsn(row['restart_lsn']),
     confirmedFlushLsn: parseLsn(row['confirmed_flush_lsn']),
@@ -60,7 +60,7 @@ async function askLeader(
 ): Promise<SqlOutcome> {
   const session = leaderSession(context, leader)
   if (!session) return { kind: 'unreachable', reason: `${leader.name} has no address` }
-  return askOnce(context, session, { ...question, limitMs: ANSWER_LIMIT_MS }, signal)
+  return queryOnce(context, session, { ...question, limitMs: ANSWER_LIMIT_MS }, signal)
 }
 
 /** Reads the state files of the wanted slots from the primary. A slot that differs from its configured definition is left out. */
@@ -115,7 +115,7 @@ export async function writeSlots(dataDir: string, slots: readonly Pick<SlotCopy,
 }
 
 /** These slots as the primary has them, by name; `null`: it cannot be asked now. */
-export async function readOriginals(
+export async function readPrimarySlots(
   context: QuestionContext,
   leader: Member,
   names: readonly string[],

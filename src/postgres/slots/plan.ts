@@ -6,7 +6,7 @@
  * every change (gaps.ts). A "failover slot" is one that PostgreSQL itself synchronizes to the standbys, from version 17 on.
  */
 import { roleClass } from '../../cluster/instance.ts'
-import { isInterrupted, isUpgradeSlot, ofSlot, type SlotRecords } from '../../cluster/keys/logical-slots.ts'
+import { entryForSlot, hasSlotGap, isUpgradeSlot, type SlotRecords } from '../../cluster/keys/logical-slots.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { givesUpLogicalSlots } from '../../cluster/last-slots.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
@@ -15,8 +15,8 @@ import { type Lsn, maxLsn } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import { isSlotOfCitus } from '../citus/own-slots.ts'
 import { awaitsPromotion, type LogicalSlot, type SlotSituation, type WantedSlot } from '../core/wanted-slots.ts'
-import { type FailoverSlotFacts, isOwnFailoverSlot, onPrimary, ownSlotFate } from './failover-slots.ts'
-import { isAcknowledged, isConfigured } from './gaps.ts'
+import { type FailoverSlotFacts, isOwnFailoverSlot, ownSlotFate, usableOnPrimary } from './failover-slots.ts'
+import { isConfiguredSlot, isGapAcknowledged } from './gaps.ts'
 import { isGapPublished } from './unmanaged.ts'
 
 /** One thing to do about one slot. */
@@ -77,7 +77,7 @@ export function planSlots(input: PlanInput): SlotStep[] {
     ...dropSteps,
     ...steps,
     ...formerPrimarySlots.flatMap((slot) =>
-      advanceCopySteps(slot, onPrimary(input.situation.view, slot.name)?.lsn, input),
+      advanceCopySteps(slot, usableOnPrimary(input.situation.view, slot.name)?.lsn, input),
     ),
   ]
 }
@@ -148,7 +148,7 @@ function redefinitionSteps(slot: SlotFact, want: WantedSlot, input: PlanInput): 
   if (input.observation.inRecovery) return []
   if (want.kind === 'logical') return [{ ...step, successor: want }]
   // An entry that lacks `plugin` by mistake also counts as physical, so only an explicit `type: physical` replaces a logical slot.
-  const entry = ofSlot(input.situation.settings.permanentSlots, slot.name)
+  const entry = entryForSlot(input.situation.settings.permanentSlots, slot.name)
   return isObject(entry) && entry['type'] === 'physical' ? [step] : [{ kind: 'leave-last', name: slot.name }]
 }
 
@@ -158,9 +158,9 @@ function redefinitionSteps(slot: SlotFact, want: WantedSlot, input: PlanInput): 
  */
 function isLastCopy(slot: SlotFact, { situation, observation, records }: PlanInput): boolean {
   const { settings } = situation
-  if (slot.type !== 'logical' || givesUpLogicalSlots(settings) || !isConfigured(settings, slot.name)) return false
+  if (slot.type !== 'logical' || givesUpLogicalSlots(settings) || !isConfiguredSlot(settings, slot.name)) return false
   if (!observation.inRecovery) return true
-  return ofSlot(records, slot.name) !== undefined && onPrimary(situation.view, slot.name) === null
+  return entryForSlot(records, slot.name) !== undefined && usableOnPrimary(situation.view, slot.name) === null
 }
 
 function dropIfUnusable(slot: SlotFact, { situation, observation, broken }: PlanInput): SlotStep[] {
@@ -168,12 +168,12 @@ function dropIfUnusable(slot: SlotFact, { situation, observation, broken }: Plan
   const drop = (why: string): SlotStep[] => [dropOrLeave(slot, `Dropping slot '${name}' ${why}`)]
   if (slot.type === 'logical' && observation.inRecovery) {
     if (broken?.includes(name)) return drop('whose WAL is gone')
-    if (onPrimary(situation.view, name)?.failover) return drop('because PostgreSQL synchronizes it from now on')
+    if (usableOnPrimary(situation.view, name)?.failover) return drop('because PostgreSQL synchronizes it from now on')
   }
   if (slot.walStatus !== 'lost') return []
   // A primary keeps a lost logical slot until its gap is acknowledged, because a new slot would let the consumer skip changes without an error.
   const hidesGap = slot.type === 'logical' && !observation.inRecovery && !isUpgradeSlot(name)
-  return hidesGap && !isAcknowledged(situation.settings, name, slot.confirmedFlushLsn)
+  return hidesGap && !isGapAcknowledged(situation.settings, name, slot.confirmedFlushLsn)
     ? []
     : drop('with wal_status=lost')
 }
@@ -250,15 +250,15 @@ function logicalStepsOnPrimary(
   slot: SlotFact | undefined,
   { situation, records }: PlanInput,
 ): SlotStep[] {
-  const mayCreate = !slot && !isInterrupted(ofSlot(records, want.name))
+  const mayCreate = !slot && !hasSlotGap(entryForSlot(records, want.name))
   return mayCreate && roleClass(situation.role) === 'primary' ? [{ kind: 'create-logical', slot: want }] : []
 }
 
 function logicalStepsOnStandby(want: Logical, slot: SlotFact | undefined, input: PlanInput): SlotStep[] {
   const { situation, records } = input
-  const record = ofSlot(records, want.name)
+  const record = entryForSlot(records, want.name)
   // During a gap a copy stays where it is: it may be the only way to the missing changes.
-  if (want.lsn === null || isInterrupted(record)) return []
+  if (want.lsn === null || hasSlotGap(record)) return []
   if (slot) return isSameSlot(want, slot) && !isSyncedByServer(slot) ? advanceCopySteps(slot, want.lsn, input) : []
   return record?.failover || roleClass(situation.role) === 'primary' || awaitsPromotion(situation)
     ? []

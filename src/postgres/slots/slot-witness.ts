@@ -45,7 +45,7 @@ function isMissing(error: unknown): boolean {
  * So the former primary remembers such slots, even after a rewind has deleted them, and reports them in its member key. The class also notices a
  * permanent slot that was dropped and created again.
  */
-export class SlotWitness {
+export class UnrecordedSlotTracker {
   readonly #context: Pick<Context, 'config' | 'log'>
   /** The failover slots that this server created as the primary and that the DCS lacks, with their confirmed positions. */
   readonly #unrecorded = new Map<string, Lsn>()
@@ -83,7 +83,7 @@ export class SlotWitness {
   }
 
   /** Marks the slots that the DCS has recorded by now, and takes them off the list of unrecorded ones. */
-  async settle(situation: SlotSituation, { slots, inRecovery }: Observation): Promise<void> {
+  async markRecordedSlots(situation: SlotSituation, { slots, inRecovery }: Observation): Promise<void> {
     // On a primary no slot stays on the list, because a primary records its own slots in the DCS.
     for (const [name, position] of this.#unrecorded)
       if (!inRecovery || situation.settings.standbyCluster || !isUnrecorded(situation, name, position))

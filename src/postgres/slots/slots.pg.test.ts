@@ -56,13 +56,13 @@ before(async () => {
   first = await newMember('node-1', { parameters: PARAMETERS })
   second = await newMember('node-2', { parameters: PARAMETERS })
   assert.ok(await first.bootstrap.create(never), first.log.lines.join('\n'))
-  first.postgres.becomes('primary')
+  first.postgres.setRole('primary')
   assert.ok(await first.bootstrap.finish(never), first.log.lines.join('\n'))
   await sync(first, view([seen(first, 'primary'), absent('node-2')]))
   assert.ok(await second.copies.make({ source: first.upstream }, never))
   const request = { upstream: first.upstream, role: 'replica', timeoutMs: null, reload: false } as const
   assert.equal(await second.lifecycle.follow(request, never), 'running')
-  second.postgres.becomes('replica')
+  second.postgres.setRole('replica')
 })
 
 after(async () => {

@@ -12,7 +12,7 @@ import type { Lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import { needsFeedback, type SlotSituation, topOfChain, wantedSlots } from '../core/wanted-slots.ts'
-import { holdsSynchronization } from './failover-slots.ts'
+import { mustDisableSlotSync } from './failover-slots.ts'
 import { planSlots } from './plan.ts'
 import { UnmanagedSlots } from './unmanaged.ts'
 
@@ -372,7 +372,7 @@ test('7.4 17+: a former primary does not drop its failover slot while the new pr
 
 test('7.4 17+: sync_replication_slots is kept off on a primary with a failover slot, and on a standby whose failover slot is no synchronized copy, has a gap, or is recorded in the DCS for a timeline other than that of the primary', () => {
   const holds = (synced: boolean, records: SlotRecords, inRecovery = true): boolean =>
-    holdsSynchronization({
+    mustDisableSlotSync({
       situation: situation({ ...FORMER, records }),
       observation: { inRecovery, slots: [logical('l', { failover: true, synced })] } as unknown as Observation,
     })
@@ -475,10 +475,10 @@ test('a demoted cluster drops its logical slots, but not while its swap can be r
 test('a former primary publishes the logical slots that consumers had created on it, until the new primary has recorded a slot gap for them', () => {
   const unmanaged = new UnmanagedSlots()
   const seen = (inRecovery: boolean) => ({ at: 0, inRecovery, slots: [logical('l')] }) as unknown as Observation
-  unmanaged.note(['l'], situation(), seen(false))
+  unmanaged.trackUse(['l'], situation(), seen(false))
   assert.deepEqual(unmanaged.leftBehind, {})
-  unmanaged.note([], situation({ leader: 'node-2' }), seen(true))
+  unmanaged.trackUse([], situation({ leader: 'node-2' }), seen(true))
   assert.deepEqual(unmanaged.leftBehind, { l: 50 })
-  unmanaged.note([], situation({ leader: 'node-2', records: { l: record({ gap: MISSING }) } }), seen(true))
+  unmanaged.trackUse([], situation({ leader: 'node-2', records: { l: record({ gap: MISSING }) } }), seen(true))
   assert.deepEqual(unmanaged.leftBehind, {})
 })

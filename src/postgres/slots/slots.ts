@@ -1,11 +1,11 @@
 import {
-  isInterrupted,
-  ofSlot,
+  entryForSlot,
+  hasSlotGap,
   requiredSlots,
   type SlotRecords,
   type SlotStates,
-  shortfallWords,
   slotShortfall,
+  slotShortfallText,
   type UnrecordedSlots,
 } from '../../cluster/keys/logical-slots.ts'
 import type { Member } from '../../cluster/keys/member.ts'
@@ -28,23 +28,23 @@ import {
 } from '../core/wanted-slots.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
-import { type GivenUpSlots, withCondemned } from '../wal-space/given-up.ts'
-import { holdsSynchronization } from './failover-slots.ts'
+import { type GivenUpSlots, withGapsOfGivenUpSlots } from '../wal-space/given-up.ts'
+import { mustDisableSlotSync } from './failover-slots.ts'
 import { slotRecords } from './gaps.ts'
 import { type PlanInput, planSlots } from './plan.ts'
 import { SlotReports } from './reports.ts'
-import type { SlotWitness } from './slot-witness.ts'
+import type { UnrecordedSlotTracker } from './slot-witness.ts'
 import { StandbyCopies } from './standby-copies.ts'
 import { SlotSteps } from './steps.ts'
-import { UnmanagedSlots, withExpired } from './unmanaged.ts'
-import { withLastSlots, withPresumed, withReported } from './unrecorded.ts'
+import { UnmanagedSlots, withGapsOfExpiredSlots } from './unmanaged.ts'
+import { withGapsOfReportedSlots, withPresumedSlots, withSlotsAtShutdown } from './unrecorded.ts'
 
 export interface SlotParts extends Context {
   readonly server: WatchedServer
   readonly sql: SqlSessions
   readonly lifecycle: Lifecycle
   readonly configuration: Configuration
-  readonly slotWitness: SlotWitness
+  readonly slotWitness: UnrecordedSlotTracker
   /** The slots that are sacrificed to keep WAL from filling the disk. */
   readonly givenUp: GivenUpSlots
 }
@@ -54,8 +54,8 @@ type Cluster = Pick<SlotSituation, 'view' | 'settings'>
 /** The permanent logical slots of a primary that the DCS has recorded with the same database and plugin, and without a gap. */
 function intactPermanentSlots({ view }: Cluster, seen: Observation): readonly string[] {
   return seen.slots.flatMap(({ name, database, plugin, failover }) => {
-    const record = ofSlot(view.status.logicalSlots, name)
-    const isIntact = record?.database === database && record.plugin === plugin && !isInterrupted(record)
+    const record = entryForSlot(view.status.logicalSlots, name)
+    const isIntact = record?.database === database && record.plugin === plugin && !hasSlotGap(record)
     return isIntact && !failover && !seen.inRecovery ? [name] : []
   })
 }
@@ -111,15 +111,17 @@ export class ServerSlots implements ReplicationSlots {
   }
 
   /** Returns the records to write to the DCS: the `known` ones, the presumed ones, and the gaps that `seen` shows. */
-  records(known: SlotRecords, { view, settings }: Cluster, seen: Observation | null): SlotRecords {
-    const presumed = withPresumed(known, this.#situation({ view, settings }), this.#recorded)
+  recordsToPublish(known: SlotRecords, { view, settings }: Cluster, seen: Observation | null): SlotRecords {
+    const presumed = withPresumedSlots(known, this.#situation({ view, settings }), this.#recorded)
     return seen ? this.#withGaps(presumed, { view, settings }, seen) : presumed
   }
 
   /** Returns the records to write at a clean shutdown, including slots that no cycle has recorded yet. */
   recordsAtShutdown(cluster: Cluster): Promise<SlotRecords> {
     const situation = { ...this.#situation(cluster), role: 'primary' } as const
-    return withLastSlots(cluster.view.status.logicalSlots ?? {}, situation, (name) => this.#parts.slotWitness.has(name))
+    return withSlotsAtShutdown(cluster.view.status.logicalSlots ?? {}, situation, (name) =>
+      this.#parts.slotWitness.has(name),
+    )
   }
 
   /**
@@ -139,9 +141,9 @@ export class ServerSlots implements ReplicationSlots {
       beforePromotion,
       recreated: this.#recreated,
     }
-    const records = withReported(slotRecords(facts), view.members, facts)
-    const expired = withExpired(records, this.#unmanaged.expired, settings, seen)
-    return withCondemned(expired, this.#parts.givenUp, settings, seen)
+    const records = withGapsOfReportedSlots(slotRecords(facts), view.members, facts)
+    const expired = withGapsOfExpiredSlots(records, this.#unmanaged.expired, settings, seen)
+    return withGapsOfGivenUpSlots(expired, this.#parts.givenUp, settings, seen)
   }
 
   #situation({ view, settings }: Cluster): SlotSituation {
@@ -156,7 +158,7 @@ export class ServerSlots implements ReplicationSlots {
    * Otherwise a faulty entry in `slots` would become a gap at each failover.
    */
   async #recordsOnPrimary(situation: SlotSituation, seen: Observation, signal: AbortSignal): Promise<SlotRecords> {
-    const records = (): SlotRecords => this.records(situation.view.status.logicalSlots ?? {}, situation, seen)
+    const records = (): SlotRecords => this.recordsToPublish(situation.view.status.logicalSlots ?? {}, situation, seen)
     for (const [name, { presumed, failover, database, plugin }] of Object.entries(records())) {
       if (!presumed || failover || this.#couldExist.has(name)) continue
       this.#couldExist.set(name, await this.#steps.couldExist(database, plugin, signal))
@@ -181,7 +183,7 @@ export class ServerSlots implements ReplicationSlots {
     const { observation } = outcome
     const situation = this.#situation({ view, settings })
     await this.#resetAfterRestart()
-    await this.#parts.slotWitness.settle(situation, observation)
+    await this.#parts.slotWitness.markRecordedSlots(situation, observation)
     const { slots: wanted, errors } = wantedSlots(situation)
     this.#lastWanted = wanted
     this.#recreated = await this.#parts.slotWitness.recreatedAmong(intactPermanentSlots(situation, observation))
@@ -203,14 +205,14 @@ export class ServerSlots implements ReplicationSlots {
     }
     const forced = {
       ...(needsFeedback(situation) ? { hot_standby_feedback: 'on' } : {}),
-      ...(holdsSynchronization(input) ? { sync_replication_slots: 'off' } : {}),
+      ...(mustDisableSlotSync(input) ? { sync_replication_slots: 'off' } : {}),
     }
     await configuration.forceForSlots(forced, signal)
     const steps = planSlots(input)
     const kept = steps.flatMap((step) => (step.kind === 'leave-unmanaged' ? [step.name] : []))
     // With `keepsAll` the plan considers no drops, so it does not say which of a primary's slots are unmanaged.
     if (!awaitsPromotion(situation) && (observation.inRecovery || !keepsAll))
-      unmanaged.note(kept, situation, observation)
+      unmanaged.trackUse(kept, situation, observation)
     const failures = await this.#steps.performAll(steps, signal)
     this.#reports.report(input, steps, errors, failures)
     const dropped = steps.flatMap((step) => (step.kind === 'drop' ? [step.name] : []))
@@ -235,7 +237,7 @@ export class ServerSlots implements ReplicationSlots {
 
   /** Makes the next `sync` verify this standby's slot copies again. */
   scheduleReload(): void {
-    this.#copies.forget()
+    this.#copies.resetReadiness()
   }
 
   #isSamePostmaster(): boolean {
@@ -247,7 +249,7 @@ export class ServerSlots implements ReplicationSlots {
     if (this.#isSamePostmaster()) return
     this.#postmasterIdentity = this.#parts.server.identity
     this.#statesAsStandby = null
-    this.#copies.forget()
+    this.#copies.resetReadiness()
     this.#couldExist.clear()
     await this.#parts.slotWitness.readDisk()
   }
@@ -256,8 +258,8 @@ export class ServerSlots implements ReplicationSlots {
   async #assessReadiness(input: PlanInput, dropped: readonly string[], signal: AbortSignal): Promise<void> {
     const { situation, wanted, observation, records } = input
     const isUsable = ({ name, type, walStatus, failover, confirmedFlushLsn }: SlotFact): boolean => {
-      const record = ofSlot(records, name)
-      const isAfterGap = record?.gap && isInterrupted(record) && (confirmedFlushLsn ?? ZERO_LSN) > record.gap.at
+      const record = entryForSlot(records, name)
+      const isAfterGap = record?.gap && hasSlotGap(record) && (confirmedFlushLsn ?? ZERO_LSN) > record.gap.at
       const isKept = failover || wanted.has(name) || record !== undefined
       return type === 'logical' && isKept && walStatus !== 'lost' && !isAfterGap && !dropped.includes(name)
     }
@@ -269,6 +271,6 @@ export class ServerSlots implements ReplicationSlots {
     this.#states = isDecoding || usable.length > 0 || Object.keys(records).length > 0 ? states : null
     if (observation.inRecovery) this.#statesAsStandby = states
     const isCandidate = observation.inRecovery && !isNofailover(situation.tags) && !situation.settings.standbyCluster
-    this.#reports.reportUnready(isCandidate ? shortfallWords(slotShortfall(requiredSlots(records), states)) : null)
+    this.#reports.reportUnready(isCandidate ? slotShortfallText(slotShortfall(requiredSlots(records), states)) : null)
   }
 }

@@ -1,5 +1,5 @@
 import { slotName } from '../../cluster/connections/slot-name.ts'
-import { isInterrupted, ofSlot, type SlotState, type SlotStates } from '../../cluster/keys/logical-slots.ts'
+import { entryForSlot, hasSlotGap, type SlotState, type SlotStates } from '../../cluster/keys/logical-slots.ts'
 import type { Member } from '../../cluster/keys/member.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { bytesText } from '../../cluster/text/quantities.ts'
@@ -13,8 +13,8 @@ import { type LogicalSlot, needsFeedback, type SlotSituation, topOfChain } from 
 import { errorText } from '../files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import { LogicalAdvance } from './advance.ts'
-import { CopyPauses, copyObstacle, FETCHED_MOST_BYTES, type WalRange } from './copy-limits.ts'
-import { leaderSession, readOriginals, readSlots, type SlotCopy, writeSlots } from './logical-copy.ts'
+import { copyObstacle, MAX_FETCHED_WAL_BYTES, SlotCopyBackoff, type WalRange } from './copy-limits.ts'
+import { leaderSession, readPrimarySlots, readSlots, type SlotCopy, writeSlots } from './logical-copy.ts'
 import { OlderWal } from './older-wal.ts'
 import { type Readiness, readinessOf } from './readiness.ts'
 
@@ -37,7 +37,7 @@ const NO_FEEDBACK =
 export class StandbyCopies {
   readonly advance: LogicalAdvance
   readonly #parts: CopiesParts
-  readonly #backoffs = new CopyPauses()
+  readonly #backoffs = new SlotCopyBackoff()
   /** The readiness of the copies of the last cycle. Any other copy may be unsafe, since it may be from an earlier agent or from before a crash. */
   #readiness = new Map<string, Readiness>()
   #lastLogged: string | null = null
@@ -50,7 +50,7 @@ export class StandbyCopies {
   }
 
   /** Every copy has to be verified again. */
-  forget(): void {
+  resetReadiness(): void {
     this.#readiness.clear()
   }
 
@@ -76,7 +76,7 @@ export class StandbyCopies {
     await this.#updateReadiness(situation, copies, signal)
     const unsafe = names.filter((name) => readiness.get(name) !== 'ready')
     const now = this.#parts.clock.now()
-    for (const name of names) if (!unsafe.includes(name)) this.#backoffs.ready(name, now)
+    for (const name of names) if (!unsafe.includes(name)) this.#backoffs.recordReady(name, now)
     const state = (name: string): SlotState => (unsafe.includes(name) ? 'unverified' : 'ready')
     return Object.fromEntries(names.map((name) => [name, state(name)]))
   }
@@ -85,12 +85,12 @@ export class StandbyCopies {
     const { view, name: self, version } = situation
     const leader = leaderMember(view)
     const needsVerifying = ({ name }: SlotFact): boolean =>
-      this.#unverified.includes(name) && !isInterrupted(ofSlot(view.status.logicalSlots, name))
+      this.#unverified.includes(name) && !hasSlotGap(entryForSlot(view.status.logicalSlots, name))
     if (!copies.some(needsVerifying) || !leader || leader.name === self) return
     // On the primary, this physical slot retains catalog rows for this standby. With cascading it is the slot of the upstream standby that streams
     // from the primary.
     const physicalName = slotName(topOfChain(situation))
-    const originals = await readOriginals(this.#parts, leader, [physicalName, ...this.#unverified], version, signal)
+    const originals = await readPrimarySlots(this.#parts, leader, [physicalName, ...this.#unverified], version, signal)
     if (!originals) return
     const feedback = `SELECT pg_catalog.current_setting('hot_standby_feedback') AS value`
     const [row] = (await this.#parts.sql.rows(feedback, [], signal)) ?? []
@@ -135,11 +135,11 @@ export class StandbyCopies {
     const due = missing.filter((name) => !this.#backoffs.isPaused(name, clock.now())).sort()
     const leader = leaderMember(view)
     if (due.length === 0 || !leader || leader.name === self) return []
-    const originals = await readOriginals(this.#parts, leader, due, version, signal)
+    const originals = await readPrimarySlots(this.#parts, leader, due, version, signal)
     if (!originals) return []
     const oldest = await this.#olderWal().oldest()
     return due.filter((name) => {
-      const obstacle = copyObstacle(originals.get(name), oldest, FETCHED_MOST_BYTES)
+      const obstacle = copyObstacle(originals.get(name), oldest, MAX_FETCHED_WAL_BYTES)
       if (obstacle === null) return true
       if (!this.#loggedAsWaiting.has(name)) log.info(`Logical slot ${name} is not copied yet: ${obstacle}`)
       this.#loggedAsWaiting.add(name)
@@ -172,7 +172,7 @@ export class StandbyCopies {
         log.error(`The logical slots of ${leader.name} could not be copied to this standby: ${errorText(error)}`)
       return false
     } finally {
-      for (const { name } of wanted) this.#backoffs.tried(name, clock.now(), wasCostly)
+      for (const { name } of wanted) this.#backoffs.recordAttempt(name, clock.now(), wasCostly)
       await wal.discard()
     }
   }
@@ -204,7 +204,7 @@ export class StandbyCopies {
       return obstacle === null
     })
     await writeSlots(config().postgresql.dataDir, usable)
-    this.forget()
+    this.resetReadiness()
     return (await lifecycle.start({ timeoutMs: null, callback: true }, signal)) !== 'failed'
   }
 
@@ -214,7 +214,7 @@ export class StandbyCopies {
     const { clock, log, sql } = this.#parts
     const since = clock.now()
     while (!signal.aborted && elapsedMs(since, clock.now()) < REPLAY_LIMIT_MS) {
-      const seen = await sql.look(signal)
+      const seen = await sql.observeNow(signal)
       if (seen.kind === 'observed' && seen.observation.replayedLsn >= position) return !signal.aborted
       await clock.sleep(REPLAY_POLL_MS, signal)
     }

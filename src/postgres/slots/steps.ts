@@ -1,7 +1,7 @@
 import { isUpgradeSlot } from '../../cluster/keys/logical-slots.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
 import { isGivenUp } from '../../http/failure.ts'
-import { askOnce, failureText, type SqlFailure, type SqlOutcome } from '../connection/sql.ts'
+import { failureText, queryOnce, type SqlFailure, type SqlOutcome } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import type { LogicalSlot } from '../core/wanted-slots.ts'
@@ -123,7 +123,7 @@ export class SlotSteps {
       connect_timeout: '3',
     }
     const context = { clock: this.#parts.clock, connector: this.#parts.sql.connector }
-    return askOnce(context, keywords, { sql, parameters, limitMs: STATEMENT_LIMIT_MS }, signal)
+    return queryOnce(context, keywords, { sql, parameters, limitMs: STATEMENT_LIMIT_MS }, signal)
   }
 
   #tryLogical(database: string, plugin: string, signal: AbortSignal): Promise<SqlOutcome> {

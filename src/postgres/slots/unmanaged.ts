@@ -1,10 +1,10 @@
-import { ofSlot, type SlotRecords, type UnrecordedSlots } from '../../cluster/keys/logical-slots.ts'
+import { entryForSlot, type SlotRecords, type UnrecordedSlots } from '../../cluster/keys/logical-slots.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { type Lsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import type { SlotSituation } from '../core/wanted-slots.ts'
-import { isAcknowledged, isConfigured } from './gaps.ts'
+import { isConfiguredSlot, isGapAcknowledged } from './gaps.ts'
 
 /** How long an unmanaged logical slot may stay unused before it is dropped: as long as the slot of an absent member may retain WAL. */
 export function unusedLimitMs({ memberSlotsTtlMs, ttlMs }: ClusterSettings): number {
@@ -53,13 +53,13 @@ export class UnmanagedSlots {
    * Updates the time of each slot's last use, and finds the expired ones. A slot counts as used if it is active or has advanced.
    * @param kept the unmanaged slots that the plan of this cycle has left alone
    */
-  note(kept: readonly string[], { view, settings }: SlotSituation, seen: Observation): void {
-    const isManaged = (name: string): boolean => this.#configured.has(name) || isConfigured(settings, name)
+  trackUse(kept: readonly string[], { view, settings }: SlotSituation, seen: Observation): void {
+    const isManaged = (name: string): boolean => this.#configured.has(name) || isConfiguredSlot(settings, name)
     this.#configured = new Set(seen.slots.map(({ name }) => name).filter(isManaged))
     this.#isPrimary = !seen.inRecovery
     for (const [name, { position }] of this.#lastUses) {
       const isKnownToDcs =
-        ofSlot(view.status.logicalSlots, name) !== undefined || isAcknowledged(settings, name, position)
+        entryForSlot(view.status.logicalSlots, name) !== undefined || isGapAcknowledged(settings, name, position)
       if (seen.inRecovery ? isKnownToDcs || settings.standbyCluster : !kept.includes(name)) this.#lastUses.delete(name)
     }
     for (const { name, active, confirmedFlushLsn } of seen.slots.filter((slot) => kept.includes(slot.name))) {
@@ -72,7 +72,7 @@ export class UnmanagedSlots {
 }
 
 /** Opens a gap for each expired slot, and takes it back if the consumer returns before the slot is dropped. */
-export function withExpired(
+export function withGapsOfExpiredSlots(
   records: SlotRecords,
   expired: readonly string[],
   settings: ClusterSettings,
@@ -85,7 +85,7 @@ export function withExpired(
     const lsn = confirmedFlushLsn ?? ZERO_LSN
     // A slot of the same name that was created after the drop begins at the gap or later.
     if (gap?.cause === 'unmanaged' && active && restartLsn !== null && restartLsn < gap.at) changed.delete(name)
-    if (gap || active || !expired.includes(name) || isAcknowledged(settings, name, lsn)) continue
+    if (gap || active || !expired.includes(name) || isGapAcknowledged(settings, name, lsn)) continue
     const definition = { database: database ?? '', plugin: plugin ?? '', failover: false }
     changed.set(name, { lsn, timeline: seen.timeline, ...definition, gap: { cause: 'unmanaged', at: seen.primaryLsn } })
   }
@@ -94,5 +94,8 @@ export function withExpired(
 
 /** Whether the DCS has the gap that dropping this slot makes. */
 export function isGapPublished({ name, confirmedFlushLsn }: SlotFact, { view, settings }: SlotSituation): boolean {
-  return ofSlot(view.status.logicalSlots, name)?.gap !== undefined || isAcknowledged(settings, name, confirmedFlushLsn)
+  return (
+    entryForSlot(view.status.logicalSlots, name)?.gap !== undefined ||
+    isGapAcknowledged(settings, name, confirmedFlushLsn)
+  )
 }

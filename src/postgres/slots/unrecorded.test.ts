@@ -12,7 +12,7 @@ import { timeline } from '../../cluster/wal/timeline.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
 import type { SlotSituation } from '../core/wanted-slots.ts'
 import { gapText, slotRecords } from './gaps.ts'
-import { isUnrecorded, withLastSlots, withPresumed, withReported } from './unrecorded.ts'
+import { isUnrecorded, withGapsOfReportedSlots, withPresumedSlots, withSlotsAtShutdown } from './unrecorded.ts'
 
 const PERMANENT = { slots: { l: { database: 'd', plugin: 'p' } } }
 const ledBy = (name: string) => ({ last_leader: { name, conn_url: 'c', api_url: 'a', version: '4', lease_ms: 1 } })
@@ -41,13 +41,13 @@ function situation({ dynamic = {}, status = ledBy('old'), other = {} }: Given, n
 /** The slot records that the member `new` publishes after its promotion at position 100. */
 function promoted(given: Given): SlotRecords {
   const now = situation(given)
-  const presumed = withPresumed(now.view.status.logicalSlots ?? {}, now, new Set(given.dropped))
+  const presumed = withPresumedSlots(now.view.status.logicalSlots ?? {}, now, new Set(given.dropped))
   const slot = { name: 'l', type: 'logical', database: 'd', plugin: 'p', confirmedFlushLsn: 90, ...given.slot }
   const slots = given.slot ? [slot as SlotFact] : []
   const seen = { inRecovery: false, timeline: timeline(2), primaryLsn: lsn(500), replayedLsn: lsn(100), slots }
   const known = parseSlotRecords(printSlotRecords(presumed))
   const facts = { name: now.name, known, settings: now.settings, seen, beforePromotion: null }
-  return parseSlotRecords(printSlotRecords(withReported(slotRecords(facts), now.view.members, facts)))
+  return parseSlotRecords(printSlotRecords(withGapsOfReportedSlots(slotRecords(facts), now.view.members, facts)))
 }
 
 const gapOf = (given: Given) => promoted(given)['l']?.gap?.cause
@@ -74,7 +74,7 @@ test('a permanent slot that the DCS has no record of gets no gap at a promotion 
 test('after a clean shutdown a permanent slot gets a gap only if the last primary had it', async () => {
   const status = { last_leader: { ...ledBy('old').last_leader, slots_recorded: true }, shutdown_lsn: 120 }
   const gapAfter = async (hadIt: boolean) => {
-    const left = await withLastSlots(
+    const left = await withSlotsAtShutdown(
       {},
       { ...situation({ dynamic: PERMANENT }, 'old'), role: 'primary' },
       async () => hadIt,

@@ -1,6 +1,6 @@
 import {
+  entryForSlot,
   isUpgradeSlot,
-  ofSlot,
   type SlotRecord,
   type SlotRecords,
   type UnrecordedSlots,
@@ -10,7 +10,7 @@ import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import { type SlotSituation, wantedSlots } from '../core/wanted-slots.ts'
-import { type GapFacts, isAcknowledged } from './gaps.ts'
+import { type GapFacts, isGapAcknowledged } from './gaps.ts'
 
 /*
  * A primary records its logical slots in the DCS once per cycle, so it may fail before it has recorded a new slot. Its successor learns of such a
@@ -29,7 +29,11 @@ const BEFORE_PROMOTION = timeline(1)
  * which a standby has a copy. That is done only until this member has written the DCS key `status` itself.
  * @param dropped names that once had a record: if the record is gone, the slot was dropped on purpose
  */
-export function withPresumed(known: SlotRecords, situation: SlotSituation, dropped: ReadonlySet<string>): SlotRecords {
+export function withPresumedSlots(
+  known: SlotRecords,
+  situation: SlotSituation,
+  dropped: ReadonlySet<string>,
+): SlotRecords {
   const { view, settings, name: self } = situation
   const { leader, slots: positions, lastLsn, shutdownLsn } = view.status
   if (settings.standbyCluster || leader?.name === self) return known
@@ -37,16 +41,16 @@ export function withPresumed(known: SlotRecords, situation: SlotSituation, dropp
   // alone does not prove that: it also comes from older releases, and outlasts the promotion of the next leader.
   const hasRecordedAll = shutdownLsn !== undefined && leader?.hasRecordedSlots === true
   const hasEvidence = (name: string): boolean =>
-    ofSlot(positions, name) !== undefined ||
-    view.members.some(({ data }) => ofSlot(data.logicalSlots, name) === 'ready')
+    entryForSlot(positions, name) !== undefined ||
+    view.members.some(({ data }) => entryForSlot(data.logicalSlots, name) === 'ready')
   const permanent = permanentSlots(situation).filter(({ name }) => !hasRecordedAll || hasEvidence(name))
   const copies = view.members
     .flatMap(({ data }) => Object.keys(data.logicalSlots ?? {}))
-    .filter((name) => ofSlot(settings.permanentSlots, name) === undefined)
-    .filter((name) => !dropped.has(name) && !isAcknowledged(settings, name, null))
+    .filter((name) => entryForSlot(settings.permanentSlots, name) === undefined)
+    .filter((name) => !dropped.has(name) && !isGapAcknowledged(settings, name, null))
   const candidates = [...permanent, ...copies.map((name) => ({ name, database: '', plugin: '', failover: true }))]
   const presumed = candidates.flatMap(({ name, ...definition }) => {
-    const position = ofSlot(positions, name)
+    const position = entryForSlot(positions, name)
     // Without a last leader in `status` this was a new cluster, a standby cluster, or Patroni's. Then a slot counts only if Patroni has published
     // its position.
     if (isUpgradeSlot(name) || (!leader && position === undefined)) return []
@@ -65,14 +69,14 @@ function permanentSlots(situation: SlotSituation): readonly Definition[] {
 }
 
 /** Adds the permanent slots that a primary has at its clean shutdown, and has had no cycle to record. */
-export async function withLastSlots(
+export async function withSlotsAtShutdown(
   known: SlotRecords,
   situation: SlotSituation,
   exists: (name: string) => Promise<boolean>,
 ): Promise<SlotRecords> {
   const found: Record<string, SlotRecord> = {}
   for (const { name, ...definition } of situation.settings.standbyCluster ? [] : permanentSlots(situation))
-    if (!ofSlot(known, name) && !isUpgradeSlot(name) && (await exists(name)))
+    if (!entryForSlot(known, name) && !isUpgradeSlot(name) && (await exists(name)))
       found[name] = { ...definition, lsn: situation.view.status.lastLsn, timeline: BEFORE_PROMOTION, presumed: true }
   return { ...found, ...known }
 }
@@ -92,14 +96,14 @@ export function isUnrecorded(
   name: string,
   slot: UnrecordedSlots[string],
 ): boolean {
-  const record = ofSlot(view.status.logicalSlots, name)
+  const record = entryForSlot(view.status.logicalSlots, name)
   // A Patroni leader publishes no slot records, only slot positions. A position shows that it has the slot.
-  if (!record && ofSlot(view.status.slots, name) !== undefined) return false
-  return omitsSlotOf(record, self) && !isAcknowledged(settings, name, slot)
+  if (!record && entryForSlot(view.status.slots, name) !== undefined) return false
+  return omitsSlotOf(record, self) && !isGapAcknowledged(settings, name, slot)
 }
 
 /** Opens a gap for each slot that a former primary reports, and that this primary has not inherited. */
-export function withReported(
+export function withGapsOfReportedSlots(
   records: SlotRecords,
   members: ClusterView['members'],
   { name: self, settings, seen }: Pick<GapFacts, 'name' | 'settings' | 'seen'>,
@@ -108,7 +112,10 @@ export function withReported(
   const gaps = members
     .filter((member) => member.name !== self)
     .flatMap((member) => Object.entries(member.data.unrecordedSlots).map((entry) => [member.name, ...entry] as const))
-    .filter(([member, name, at]) => omitsSlotOf(ofSlot(records, name), member) && !isAcknowledged(settings, name, at))
+    .filter(
+      ([member, name, at]) =>
+        omitsSlotOf(entryForSlot(records, name), member) && !isGapAcknowledged(settings, name, at),
+    )
     .map(([, name, position]) => {
       // The gap is put no later than the start of this timeline. A new slot of the same name is beyond that LSN, and must not seem to be from before
       // the gap. The position that a diverged former primary reports may be beyond it too, so it cannot be used as it is.

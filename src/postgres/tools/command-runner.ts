@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { UNTRANSLATED } from '../../cluster/connections/child-environment.ts'
 import type { Config } from '../../config/types.ts'
-import { type RunOptions, type RunResult, runProcess, type Started } from '../../pg-tools/process.ts'
+import { type ProcessSignaller, type RunOptions, type RunResult, runProcess } from '../../pg-tools/process.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { dataLockDescriptors } from '../data-lock.ts'
 import { killTree, processStat, signalProcess } from '../processes/process-table.ts'
@@ -52,7 +52,7 @@ interface TreeOptions {
   readonly onStart?: (pid: number) => void
 }
 
-function processTree(pid: number, { killsTree, onStart }: TreeOptions): Started {
+function processTree(pid: number, { killsTree, onStart }: TreeOptions): ProcessSignaller {
   onStart?.(pid)
   const identity = processStat(pid)
   return {

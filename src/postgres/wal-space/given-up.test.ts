@@ -6,7 +6,7 @@ import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
 import { gapText, slotRecords } from '../slots/gaps.ts'
-import { withCondemned } from './given-up.ts'
+import { withGapsOfGivenUpSlots } from './given-up.ts'
 
 const BASE = {
   name: 's',
@@ -24,7 +24,7 @@ const LOGICAL: SlotFact = { ...BASE, type: 'logical', database: 'd', plugin: 'p'
 function cycle(
   known: SlotRecords,
   slot: SlotFact,
-  more: { condemned?: true; dropped?: true; ack?: string },
+  more: { slotsToGiveUp?: true; dropped?: true; ack?: string },
 ): SlotRecords {
   const entry = { type: slot.type, database: slot.database, plugin: slot.plugin, expendable: true }
   const settings = clusterSettings(
@@ -33,12 +33,15 @@ function cycle(
   )
   const seen = { inRecovery: false, timeline: timeline(1), primaryLsn: lsn(900), replayedLsn: lsn(0), slots: [slot] }
   const records = slotRecords({ name: 'n1', known, settings, seen, beforePromotion: null })
-  const givenUp = { condemned: more.condemned ? ['s'] : [], dropped: new Map(more.dropped ? [['s', lsn(950)]] : []) }
-  return parseSlotRecords(printSlotRecords(withCondemned(records, givenUp, settings, seen)))
+  const givenUp = {
+    slotsToGiveUp: more.slotsToGiveUp ? ['s'] : [],
+    dropped: new Map(more.dropped ? [['s', lsn(950)]] : []),
+  }
+  return parseSlotRecords(printSlotRecords(withGapsOfGivenUpSlots(records, givenUp, settings, seen)))
 }
 
 test('the gap that is recorded before an expendable logical slot is dropped is withdrawn only if the slot is not dropped after all', () => {
-  const opened = cycle({}, LOGICAL, { condemned: true })
+  const opened = cycle({}, LOGICAL, { slotsToGiveUp: true })
   assert.match(String(gapText(opened)), /^Logical slot s has a gap at 0\/20: it is expendable/)
   assert.equal(gapText(cycle(opened, LOGICAL, {})), null)
   assert.deepEqual(cycle(opened, LOGICAL, { dropped: true }), opened)
@@ -46,9 +49,9 @@ test('the gap that is recorded before an expendable logical slot is dropped is w
 })
 
 test('the gap of an expendable physical slot stays until it is acknowledged, and a later gap of that slot is reported again', () => {
-  const opened = cycle({}, PHYSICAL, { condemned: true })
+  const opened = cycle({}, PHYSICAL, { slotsToGiveUp: true })
   const advanced = { ...PHYSICAL, restartLsn: lsn(512) }
   assert.match(String(gapText(cycle(opened, advanced, {}))), /^Physical slot s has a gap at 0\/10/)
   assert.deepEqual(cycle(opened, advanced, { ack: '0/10' }), {})
-  assert.match(String(gapText(cycle({}, advanced, { ack: '0/10', condemned: true }))), /gap at 0\/200/)
+  assert.match(String(gapText(cycle({}, advanced, { ack: '0/10', slotsToGiveUp: true }))), /gap at 0\/200/)
 })

@@ -1,9 +1,9 @@
-import { ofSlot } from '../../cluster/keys/logical-slots.ts'
+import { entryForSlot } from '../../cluster/keys/logical-slots.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { bytesText, spanText } from '../../cluster/text/quantities.ts'
 import { backoff, type Instant, later } from '../../cluster/time.ts'
 import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
-import { scratchPlaces } from '../../files/scratch.ts'
+import { scratchDirectories } from '../../files/scratch.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import { budgetOf, withBudget } from '../../ports/clock.ts'
 import { type TaskOutcome } from '../../ports/scheduler.ts'
@@ -13,16 +13,16 @@ import type { Context } from '../context.ts'
 import { errorText } from '../files.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { archiveReadySegments } from '../rewind/archive.ts'
-import { isAcknowledged } from '../slots/gaps.ts'
+import { isGapAcknowledged } from '../slots/gaps.ts'
 import type { GivenUpSlots } from './given-up.ts'
 import { makeReserve, RESERVE_FILE, RESERVE_SEGMENTS, reserveBytes, shrinkReserve } from './reserve.ts'
 import { Standstills } from './standstill.ts'
 import {
   type Cluster,
-  isBlocked,
-  judgeWal,
+  freeSpaceThreshold,
+  isWalRetentionStuck,
+  judgeWalSpace,
   type SlotHolder,
-  threshold,
   type WalFacts,
   type WalVerdict,
 } from './verdict.ts'
@@ -31,7 +31,7 @@ import { readWalUsers, WAL_USERS } from './wal-users.ts'
 import { givenUpText, holderName, retentionText } from './words.ts'
 
 /** What `WalKeeper` needs of the agent. */
-export interface WalWatch {
+export interface WalKeeperHost {
   /** The cluster as the agent last read it. */
   readonly cluster: () => Cluster
   /** A rewind, a copy or a restore may be changing the files. */
@@ -81,7 +81,7 @@ const ADVANCE = 'SELECT pg_replication_slot_advance($1, $2::pg_lsn)'
 const TERMINATION_MS = 100
 
 /**
- * Keeps WAL from filling its disk, at which PostgreSQL would crash. When space is short, it "gives up" the slots that `judgeWal` names: it drops a
+ * Keeps WAL from filling its disk, at which PostgreSQL would crash. When space is short, it "gives up" the slots that `judgeWalSpace` names: it drops a
  * logical slot, and advances a physical one. It then forces a checkpoint. It also keeps a "reserve", a filler file in `pg_wal` that it shrinks when
  * the disk is full, so that the server can recover.
  *
@@ -93,7 +93,7 @@ export class WalKeeper implements GivenUpSlots {
    * The slots marked `expendable` in `slots` that this primary is about to give up. Their consumers will miss changes, so the HA cycle first records
    * that gap in the DCS.
    */
-  condemned: readonly string[] = []
+  slotsToGiveUp: readonly string[] = []
   readonly dropped = new Map<string, Lsn>()
   #retention: WalRetention | null = null
   readonly #parts: Parts
@@ -118,7 +118,7 @@ export class WalKeeper implements GivenUpSlots {
   }
 
   /** Checks the disk once. If the disk has little room, the outcome asks for another check before the next cycle. */
-  async run(watch: WalWatch): Promise<TaskOutcome> {
+  async run(watch: WalKeeperHost): Promise<TaskOutcome> {
     if (watch.signal.aborted) return {}
     const repeatMs = Math.max(MIN_PAUSE_MS, (await this.#check(watch)) / FASTEST_BYTES_PER_MS)
     return repeatMs < watch.cluster().settings.loopWaitMs ? { repeatMs } : {}
@@ -133,7 +133,7 @@ export class WalKeeper implements GivenUpSlots {
   }
 
   /** @returns the free bytes */
-  async #check(watch: WalWatch): Promise<number> {
+  async #check(watch: WalKeeperHost): Promise<number> {
     const { problems, log, server } = this.#parts
     const disk = await readWalDisk(this.#directory)
     if (!disk) {
@@ -143,7 +143,7 @@ export class WalKeeper implements GivenUpSlots {
     }
     const walBytes = disk.segments.length * disk.segmentBytes
     const reserved = await reserveBytes(this.#directory)
-    const { bytes, refusal } = threshold(watch.cluster().settings.minFreeWalBytes, disk)
+    const { bytes, refusal } = freeSpaceThreshold(watch.cluster().settings.minFreeWalBytes, disk)
     if (problems.report('wal_threshold_refused', refusal)) log.error(String(refusal))
     // If all WAL is small compared with the free space, it does not matter what retains it.
     const isWalLarge = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0
@@ -163,28 +163,28 @@ export class WalKeeper implements GivenUpSlots {
     this.#connection.close()
     this.#slotStandstills.clear()
     this.#lastFacts = null
-    this.condemned = []
+    this.slotsToGiveUp = []
     this.#retention = null
     for (const code of ['wal_retained', 'slot_given_up'] as const) this.#parts.problems.report(code, null)
   }
 
-  async #reclaimSpace(disk: WalDisk, watch: WalWatch): Promise<WalVerdict | null> {
+  async #reclaimSpace(disk: WalDisk, watch: WalKeeperHost): Promise<WalVerdict | null> {
     const outcome = await this.#query(WAL_USERS, [], watch.signal)
     // A server that does not answer is not reported here, because the HA cycle does that.
     if (outcome.kind !== 'rows' || !outcome.rows[0]) return null
     const users = readWalUsers(outcome.rows[0])
-    const standstills = this.#slotStandstills.note(users, this.#parts.clock.now())
+    const standstills = this.#slotStandstills.sample(users, this.#parts.clock.now())
     const unarchived = await firstUnarchived(this.#directory, disk)
     const facts: WalFacts = { ...watch.cluster(), disk, users, unarchived, standstills }
     this.#lastFacts = facts
-    const verdict = judgeWal(facts)
+    const verdict = judgeWalSpace(facts)
     const expendable = verdict.giveUp.filter(({ standing }) => standing === 'expendable' && !users.inRecovery)
-    this.condemned = expendable.map(({ slot }) => slot.name)
+    this.slotsToGiveUp = expendable.map(({ slot }) => slot.name)
     this.#report(facts, verdict, watch)
     for (const holder of verdict.giveUp) {
       const { name, position } = holder.slot
       const isGapPublished =
-        ofSlot(facts.view.status.logicalSlots, name)?.gap || isAcknowledged(facts.settings, name, position)
+        entryForSlot(facts.view.status.logicalSlots, name)?.gap || isGapAcknowledged(facts.settings, name, position)
       if (isGapPublished || !expendable.includes(holder))
         await this.#attemptRepair(`Giving up slot ${name}`, () => this.#giveUp(holder, facts, watch.signal))
       else watch.wake()
@@ -195,7 +195,7 @@ export class WalKeeper implements GivenUpSlots {
   #report(
     { users, view, disk }: WalFacts,
     { holder, heldBytes, roomBytes, isFilling }: WalVerdict,
-    watch: WalWatch,
+    watch: WalKeeperHost,
   ): void {
     const { problems, log, config } = this.#parts
     const by = holder && holderName(holder)
@@ -223,9 +223,9 @@ export class WalKeeper implements GivenUpSlots {
       ? this.#query(DROP, [name], signal)
       : this.#query(ADVANCE, [name, printLsn(users.replayed)], signal))
     if (outcome.kind !== 'rows') return failureText(outcome)
-    this.#slotStandstills.advanced(name, users.replayed)
+    this.#slotStandstills.recordAgentAdvance(name, users.replayed)
     if (type === 'logical') this.dropped.set(name, users.replayed)
-    if (type === 'physical' && !this.condemned.includes(name)) this.#advanced.set(name, users.replayed)
+    if (type === 'physical' && !this.slotsToGiveUp.includes(name)) this.#advanced.set(name, users.replayed)
     const why = holder.standing === 'expendable' ? 'it is expendable' : 'its member makes no progress'
     log.warning(
       `Gave up replication slot '${name}' at ${printLsn(holder.slot.position)}: it retained ${bytesText(users.end - holder.position)} of WAL, ${bytesText(disk.freeBytes)} are free, and ${why}`,
@@ -255,7 +255,7 @@ export class WalKeeper implements GivenUpSlots {
   async #onFullDisk(
     disk: WalDisk,
     verdict: WalVerdict | null,
-    watch: WalWatch,
+    watch: WalKeeperHost,
     hasArchivedAll: boolean,
   ): Promise<void> {
     const cluster = watch.cluster()
@@ -272,7 +272,7 @@ export class WalKeeper implements GivenUpSlots {
       unarchived: hasArchivedAll ? null : unarchived,
     }
     // The reserve stays if the archiver or a permanent slot retains WAL, because the released space would only be filled again.
-    if (facts && !verdict?.needsCheckpoint && isBlocked(facts)) return
+    if (facts && !verdict?.needsCheckpoint && isWalRetentionStuck(facts)) return
     // Clients may use up the first half of the reserve before a checkpoint has made room. The second is for the recovery after that.
     const half = (RESERVE_SEGMENTS / 2) * disk.segmentBytes
     const had = await reserveBytes(this.#directory)
@@ -294,12 +294,12 @@ export class WalKeeper implements GivenUpSlots {
     )
   }
 
-  async #archive({ signal, isRepairing }: WalWatch): Promise<string | null> {
-    const goesOn = (): boolean => !this.#hasArchiver && !isRepairing()
+  async #archive({ signal, isRepairing }: WalKeeperHost): Promise<string | null> {
+    const shouldContinue = (): boolean => !this.#hasArchiver && !isRepairing()
     // The temporary directory may be on the disk that is full.
-    const snapshots = { places: scratchPlaces(), mayReadInPlace: () => this.#parts.server.state !== 'running' }
+    const snapshots = { places: scratchDirectories(), mayReadInPlace: () => this.#parts.server.state !== 'running' }
     const isDone = await withBudget(this.#parts.clock, REPAIR_LIMIT_MS, signal, (budget) =>
-      archiveReadySegments(this.#parts, budget.signal, goesOn, snapshots),
+      archiveReadySegments(this.#parts, budget.signal, shouldContinue, snapshots),
     )
     this.#hasArchivedAll = isDone
     return isDone ? null : 'archive_command fails, or was interrupted'

@@ -18,7 +18,7 @@ interface Mark {
 export class Standstills {
   #marks = new Map<string, Mark>()
 
-  note({ slots, end }: WalUsers, now: Instant): ReadonlyMap<string, Standstill> {
+  sample({ slots, end }: WalUsers, now: Instant): ReadonlyMap<string, Standstill> {
     const marks = slots.map(({ name, position, isActive }): [string, Mark] => {
       const before = this.#marks.get(name)
       // For an inactive slot, all WAL beyond its position counts as written during the standstill.
@@ -31,7 +31,7 @@ export class Standstills {
   }
 
   /** Notes that the agent has advanced the slot, which is no progress of its consumer. */
-  advanced(name: string, position: number): void {
+  recordAgentAdvance(name: string, position: number): void {
     const mark = this.#marks.get(name)
     if (mark) this.#marks.set(name, { ...mark, position })
   }

@@ -7,7 +7,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { Standstills } from './standstill.ts'
-import { isBlocked, judgeWal, threshold, type WalFacts } from './verdict.ts'
+import { freeSpaceThreshold, isWalRetentionStuck, judgeWalSpace, type WalFacts } from './verdict.ts'
 import { type RetainingSlot, readWalUsers } from './wal-users.ts'
 import { holderName } from './words.ts'
 
@@ -27,7 +27,7 @@ interface Case {
 
 /** By default the disk has 2 GB with 100 MB free, and the slot of the absent member n3 retains 1600 MB of WAL. */
 function facts({ dynamic = {}, slot, voters, freeMb = 100, recycled = 0, unarchived, still }: Case = {}): WalFacts {
-  const flags = { isActive: false, isServers: false, isAwaited: false }
+  const flags = { isActive: false, isManagedByPostgres: false, isAwaited: false }
   const held: RetainingSlot = { name: 'n3', type: 'physical', position: lsn(0), ...flags, ...slot }
   const segments = Array.from({ length: 101 + recycled }, (_, i) => i * SEGMENT)
   const end = lsn(END)
@@ -54,7 +54,7 @@ function facts({ dynamic = {}, slot, voters, freeMb = 100, recycled = 0, unarchi
   }
 }
 
-const givenUp = (given: Case): readonly string[] => judgeWal(facts(given)).giveUp.map(({ slot }) => slot.name)
+const givenUp = (given: Case): readonly string[] => judgeWalSpace(facts(given)).giveUp.map(({ slot }) => slot.name)
 
 test('when the WAL disk is nearly full, the slot of a member is given up once it has stood still for a long time or during a large amount of new WAL', () => {
   assert.deepEqual(givenUp({}), ['n3'])
@@ -78,7 +78,7 @@ const KEPT: Readonly<Record<string, Case>> = {
   'ignore_slots matches it': { dynamic: { ignore_slots: [{ name: 'n3' }] } },
   'it belongs to no member and is not configured': { slot: { name: 'other' } },
   'it is a logical slot with the name of a member': { slot: { type: 'logical' } },
-  'it is temporary': { slot: { isServers: true } },
+  'it is temporary': { slot: { isManagedByPostgres: true } },
   'the archiver needs nearly the same WAL': { unarchived: 3 * SEGMENT },
   'it retains little WAL, and other data fill the disk': { slot: { position: lsn(END - 4 * SEGMENT) } },
 }
@@ -93,7 +93,7 @@ test('an expendable slot is given up even if its consumer makes progress, and ev
 
 test('the slot or archiver that retains the oldest WAL is reported once that WAL takes a third of the space available for WAL', () => {
   const named = (given: Case): string | null => {
-    const { holder, isFilling } = judgeWal(facts(given))
+    const { holder, isFilling } = judgeWalSpace(facts(given))
     return holder && isFilling ? holderName(holder) : null
   }
   assert.deepEqual(
@@ -103,7 +103,7 @@ test('the slot or archiver that retains the oldest WAL is reported once that WAL
 })
 
 test('a checkpoint is forced only if the disk is nearly full and the checkpoint can remove WAL', () => {
-  const needs = (given: Case): boolean => judgeWal(facts(given)).needsCheckpoint
+  const needs = (given: Case): boolean => judgeWalSpace(facts(given)).needsCheckpoint
   const slot = { position: lsn(END) }
   assert.deepEqual(
     [needs({ slot }), needs({}), needs({ slot, unarchived: 0 }), needs({ slot, freeMb: 500 })],
@@ -119,17 +119,17 @@ test('the reserve is not spent while the archiver or a permanent slot retains WA
     { dynamic: { slots: { n3: { expendable: true } } } },
     { voters: ['n3'] },
   ]
-  assert.deepEqual(cases.map(facts).map(isBlocked), [true, true, false, false, false])
+  assert.deepEqual(cases.map(facts).map(isWalRetentionStuck), [true, true, false, false, false])
 })
 
 test('a min_free_wal_space that is too small or too large for the disk is refused, and the message names the minimum', () => {
   const { disk } = facts()
-  assert.deepEqual(threshold(null, disk), { bytes: 200 * MB, refusal: null })
+  assert.deepEqual(freeSpaceThreshold(null, disk), { bytes: 200 * MB, refusal: null })
   assert.match(
-    String(threshold(1001 * MB, disk).refusal),
+    String(freeSpaceThreshold(1001 * MB, disk).refusal),
     /200MB is in force; expected: at least 128MB .* at most 1000MB/,
   )
-  assert.match(String(threshold(200 * MB, { ...disk, segmentBytes: 64 * MB }).refusal), /at least 512MB/)
+  assert.match(String(freeSpaceThreshold(200 * MB, { ...disk, segmentBytes: 64 * MB }).refusal), /at least 512MB/)
   for (const value of ['127MB', 0, -1, '10%', false])
     assert.match(invalidSettings({ min_free_wal_space: value }).map(invalidSettingText).join(), /at least 128MB/)
 })
@@ -137,9 +137,9 @@ test('a min_free_wal_space that is too small or too large for the disk is refuse
 test('a slot does not count as making progress if its position moves backwards, or if the agent itself has advanced it', () => {
   const standstills = new Standstills()
   const stillMs = (position: number, at: number): number | undefined =>
-    standstills.note(facts({ slot: { position: lsn(position) } }).users, at as Instant).get('n3')?.ms
+    standstills.sample(facts({ slot: { position: lsn(position) } }).users, at as Instant).get('n3')?.ms
   assert.deepEqual([stillMs(50, 0), stillMs(40, 10)], [0, 10])
-  standstills.advanced('n3', 90)
+  standstills.recordAgentAdvance('n3', 90)
   assert.deepEqual([stillMs(90, 20), stillMs(91, 30)], [20, 0])
 })
 
@@ -172,7 +172,7 @@ test("with synchronous_standby_names = '*', commits are taken to wait for the st
 test('a former primary that does not archive as a standby gets no forced restartpoint, because a restartpoint would remove its unarchived WAL', () => {
   const needs = (archivesAsStandby: boolean): boolean => {
     const given = facts({ slot: { position: lsn(END) }, unarchived: 50 * SEGMENT })
-    return judgeWal({ ...given, users: { ...given.users, inRecovery: true, archivesAsStandby } }).needsCheckpoint
+    return judgeWalSpace({ ...given, users: { ...given.users, inRecovery: true, archivesAsStandby } }).needsCheckpoint
   }
   assert.deepEqual([needs(false), needs(true)], [false, true])
 })
@@ -180,6 +180,6 @@ test('a former primary that does not archive as a standby gets no forced restart
 test('wal_keep_size is blamed for a full disk only if its WAL takes a good part of that disk', () => {
   const full = facts({ freeMb: 0 })
   const isBlamed = (mb: number): boolean =>
-    judgeWal({ ...full, users: { ...full.users, slots: [], keepBytes: mb * MB } }).isFilling
+    judgeWalSpace({ ...full, users: { ...full.users, slots: [], keepBytes: mb * MB } }).isFilling
   assert.deepEqual([isBlamed(128), isBlamed(1024)], [false, true])
 })

@@ -1,5 +1,5 @@
 import { slotName } from '../../cluster/connections/slot-name.ts'
-import { isUpgradeSlot, ofSlot } from '../../cluster/keys/logical-slots.ts'
+import { entryForSlot, isUpgradeSlot } from '../../cluster/keys/logical-slots.ts'
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { isObject } from '../../cluster/text/json.ts'
@@ -79,7 +79,7 @@ const USUAL_WAL_SHARE = 0.15
 const BLOCKING_SEGMENTS = 4
 
 /** The free space below which the agent acts (`min_free_wal_space`), and the reason if the configured value is refused. */
-export function threshold(
+export function freeSpaceThreshold(
   configured: number | null,
   { totalBytes, segmentBytes }: WalDisk,
 ): { readonly bytes: number; readonly refusal: string | null } {
@@ -95,11 +95,11 @@ export function threshold(
   return { bytes, refusal }
 }
 
-export function judgeWal(facts: WalFacts): WalVerdict {
+export function judgeWalSpace(facts: WalFacts): WalVerdict {
   const { disk, users, settings } = facts
   const { segmentBytes, segments } = disk
   const roomBytes = disk.freeBytes + segments.filter((start) => start > users.end).length * segmentBytes
-  const isShort = roomBytes < threshold(settings.minFreeWalBytes, disk).bytes
+  const isShort = roomBytes < freeSpaceThreshold(settings.minFreeWalBytes, disk).bytes
   const oldest = least(segments) ?? 0
   const all = holders(facts, roomBytes)
     .map((holder) => ({ ...holder, position: Math.max(holder.position, oldest) }))
@@ -129,7 +129,7 @@ export function judgeWal(facts: WalFacts): WalVerdict {
 }
 
 /** Whether a little more room would only be filled again: the archiver or a permanent slot retains several segments. */
-export function isBlocked(facts: WalFacts): boolean {
+export function isWalRetentionStuck(facts: WalFacts): boolean {
   const blockingLsn = facts.users.end - BLOCKING_SEGMENTS * facts.disk.segmentBytes
   return holders(facts, 0).some(
     (one) =>
@@ -163,8 +163,9 @@ function standing(slot: RetainingSlot, { view, settings, standstills }: WalFacts
   // A lost member counts for as long as the `sync` key names it: it may be the only one that can confirm a commit, or take over.
   const voters = view.sync.leader === null ? [] : view.sync.voters
   if (slot.isAwaited || voters.some((voter) => slotName(voter) === name)) return 'synchronous'
-  if (slot.isServers || isUpgradeSlot(name) || !settings.useSlots || settings.hasUnreadableSlots) return 'foreign'
-  const entry = ofSlot(settings.permanentSlots, name)
+  if (slot.isManagedByPostgres || isUpgradeSlot(name) || !settings.useSlots || settings.hasUnreadableSlots)
+    return 'foreign'
+  const entry = entryForSlot(settings.permanentSlots, name)
   if (entry !== undefined) {
     if (!isObject(entry) || parseBool(entry['expendable']) !== true) return 'permanent'
     return settings.paused ? 'paused' : 'expendable'

@@ -13,7 +13,7 @@ export interface RetainingSlot {
   readonly position: Lsn
   readonly isActive: boolean
   /** The slot is temporary, or a copy that PostgreSQL synchronizes, so the agent cannot change it. */
-  readonly isServers: boolean
+  readonly isManagedByPostgres: boolean
   /** Whether commits or logical consumers of this server wait for the standby that uses this slot. */
   readonly isAwaited: boolean
 }
@@ -75,7 +75,7 @@ export function readWalUsers(row: SqlRow): WalUsers {
         type: slot['slot_type'] === 'logical' ? 'logical' : 'physical',
         position,
         isActive: slot['active'] === true,
-        isServers: slot['temporary'] === true || (inRecovery && slot['synced'] === true),
+        isManagedByPostgres: slot['temporary'] === true || (inRecovery && slot['synced'] === true),
         isAwaited: slot['synchronous'] === true || (!inRecovery && awaited.includes(name)),
       },
     ]

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
-import { WAL_DOUBTS, type WalDoubt } from '../../cluster/wal/wal-end.ts'
+import { INCOMPLETE_WAL_KINDS, type IncompleteWalMarker } from '../../cluster/wal/wal-end.ts'
 import { dataDirectoryModes, readText, replaceFile, syncDirectory } from '../files.ts'
 
 function markerPath(dataDir: string): string {
@@ -12,19 +12,19 @@ function markerPath(dataDir: string): string {
  * Reads the marker `matriarch.incomplete`, which says that this member may lack WAL that it has confirmed (the problem `wal_incomplete`). A marker
  * that cannot be parsed still counts.
  */
-export async function readDoubtNote(dataDir: string): Promise<WalDoubt | null> {
+export async function readIncompleteWalFile(dataDir: string): Promise<IncompleteWalMarker | null> {
   const text = await readText(markerPath(dataDir))
   if (text === null) return null
   const marker = parseJson(text)
   const { kind, evidence } = isObject(marker) ? marker : {}
   return {
-    kind: WAL_DOUBTS.find((known) => known === kind) ?? 'lost',
+    kind: INCOMPLETE_WAL_KINDS.find((known) => known === kind) ?? 'lost',
     evidence: typeof evidence === 'string' ? evidence : `${markerPath(dataDir)} exists`,
   }
 }
 
 /** Writes the marker durably. With `null` it removes the marker. */
-export async function writeDoubtNote(dataDir: string, doubt: WalDoubt | null): Promise<void> {
+export async function writeIncompleteWalFile(dataDir: string, doubt: IncompleteWalMarker | null): Promise<void> {
   if (doubt === null) return rm(markerPath(dataDir), { force: true })
   await replaceFile(markerPath(dataDir), `${JSON.stringify(doubt)}\n`, (await dataDirectoryModes(dataDir)).file)
   await syncDirectory(dataDir)

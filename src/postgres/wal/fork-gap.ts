@@ -14,7 +14,7 @@ import type { Context } from '../context.ts'
 import { readTimelineHistory } from '../data-directory.ts'
 
 /** Corrects the positions of such standbys in a primary's observations, so that none counts as having WAL that it may lack. */
-export class Forks {
+export class ForkGapCorrector {
   readonly #context: Pick<Context, 'config'>
   /** The positions are cached, so that an observation of the server does not depend on its disk. */
   #known: { readonly run: string; readonly positions: readonly Lsn[] } | null = null

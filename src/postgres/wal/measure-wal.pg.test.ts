@@ -56,7 +56,7 @@ test('measureWal on a crashed standby returns exactly the LSN up to which the st
 
 test('a restarted standby that is still replaying reports an LSN below the end of its WAL, and measureWal returns the true end', async () => {
   assert.equal(await standby.lifecycle.follow(ALONE, never), 'running')
-  const look = await standby.sql.look(never)
+  const look = await standby.sql.observeNow(never)
   assert.ok(look.kind === 'observed')
   assert.ok(look.observation.replayedLsn < end)
   assert.equal(observedWalEnd(look.observation), null)
@@ -87,7 +87,7 @@ test('a standby without an upstream that has replayed all its WAL reports the sa
   assert.equal(await primary.lifecycle.follow(ALONE, never), 'running')
   let shown: Lsn | null = null
   await until(async () => {
-    const look = await primary.sql.look(never)
+    const look = await primary.sql.observeNow(never)
     shown = look.kind === 'observed' ? observedWalEnd(look.observation) : null
     return shown !== null
   }, 'it waits for more WAL')
@@ -98,7 +98,7 @@ test('crash recovery in single-user mode writes WAL, so measureWal returns a hig
   const other = await herd.primary('node-3', SETTINGS)
   await other.lifecycle.stop(CRASH, never)
   const crashed = await other.recovery.measureWal(null, never)
-  assert.equal(await other.recovery.recoverAlone(never), 'done')
+  assert.equal(await other.recovery.recoverSingleUser(never), 'done')
   const recovered = await other.recovery.measureWal(null, never)
   assert.ok(crashed && recovered && recovered.lsn > crashed.lsn && recovered.damage === null)
 })
@@ -114,7 +114,7 @@ test('after a crash in a transaction with 70 subtransactions, measureWal correct
   assert.equal((await other.recovery.measureWal(null, never))?.opensAsStandby, false)
   await other.lifecycle.follow({ ...ALONE, timeoutMs: 2000 }, never)
   assert.ok(other.postgres.isAlive())
-  assert.equal((await other.sql.look(never)).kind, 'unreachable')
+  assert.equal((await other.sql.observeNow(never)).kind, 'unreachable')
 })
 
 test('if the last record is only partly written, measureWal returns both the end of the complete records and the end of the written pages', async () => {

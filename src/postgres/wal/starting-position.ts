@@ -4,7 +4,7 @@ import { positionWhileStarting, stoppedPosition } from '../core/stopped-position
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { readLocalWal } from '../diverged/local-wal.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
-import { segmentOf, startupProcess } from '../restore-command/calls.ts'
+import { replayingSegmentOf, startupProcess } from '../restore-command/calls.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { measureWal } from './measure-wal.ts'
 
@@ -24,7 +24,7 @@ export async function startingPosition(parts: PositionParts, signal: AbortSignal
   const recorded = stoppedPosition(control)
   const postmaster = server.current()
   const startup = postmaster && startupProcess(postmaster)
-  const replaying = startup && segmentOf(startup)
+  const replaying = startup && replayingSegmentOf(startup)
   if (!recorded || !replaying) return recorded
   const wal = await readLocalWal(dataDirectory, control).catch(() => null)
   const last = wal?.segments.findLast(({ timeline }) => timeline === wal.timeline)

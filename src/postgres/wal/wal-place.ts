@@ -50,12 +50,12 @@ function pathsIn(dataDir: string): Readonly<Record<'wal' | 'link' | 'original', 
  * reported, and the server starts with its WAL where it is.
  * @throws when the server must not start
  */
-export async function placeWal(
+export async function moveWalToWalDir(
   { config, log, problems }: Pick<Context, 'config' | 'log' | 'problems'>,
   signal: AbortSignal,
 ): Promise<void> {
   const { dataDir, walDir } = config().postgresql
-  await settleWalMove(dataDir)
+  await finishOrUndoWalMove(dataDir)
   const { wal } = pathsIn(dataDir)
   let obstacle: string | null = null
   if (walDir !== null && (await lstat(wal)).isSymbolicLink()) {
@@ -64,7 +64,7 @@ export async function placeWal(
     if (!isThere) obstacle = `it is a link to ${real}. A new copy of this member has it in the right place`
   } else if (walDir !== null) {
     obstacle = await move(dataDir, walDir, log, signal).then(() => null, errorText)
-    await settleWalMove(dataDir)
+    await finishOrUndoWalMove(dataDir)
   }
   const text = obstacle && `pg_wal is not in ${walDir}: ${obstacle}`
   if (problems.report('wal_dir_unused', text)) log.error(String(text))
@@ -90,7 +90,7 @@ async function requireWalBehindLink(dataDir: string): Promise<string> {
  * A new directory name in `walDir`. Empty directories there, as a failed copy leaves them, are removed.
  * @throws where `walDir` is missing: it is never created, since its volume may not be mounted
  */
-export async function newWalPlace(dataDir: string, walDir: string, log: Context['log']): Promise<string> {
+export async function newWalDirectoryPath(dataDir: string, walDir: string, log: Context['log']): Promise<string> {
   const [data, volume] = await Promise.all([realpath(dataDir).catch(() => dataDir), realpath(walDir)])
   if (volume === data || isInside(volume, data)) throw new Error('that is within the data directory')
   for (const name of (await readdir(walDir)).filter((one) => WAL_DIRECTORY_NAME.test(one)))
@@ -104,7 +104,7 @@ export async function newWalPlace(dataDir: string, walDir: string, log: Context[
 
 async function move(dataDir: string, walDir: string, log: Context['log'], signal: AbortSignal): Promise<void> {
   const { wal, link, original } = pathsIn(dataDir)
-  const place = await newWalPlace(dataDir, walDir, log)
+  const place = await newWalDirectoryPath(dataDir, walDir, log)
   const bytes = await directorySize([wal], signal)
   const space = await readSpace(walDir)
   if (space && space.freeBytes < bytes + HEADROOM_BYTES)
@@ -143,7 +143,7 @@ async function copyToDisk(from: string, to: string, mode: number, signal: AbortS
 }
 
 /** Undoes an interrupted move, or finishes one whose link is in place. It must run before anything reads `pg_wal`. */
-export async function settleWalMove(dataDir: string): Promise<void> {
+export async function finishOrUndoWalMove(dataDir: string): Promise<void> {
   const { wal, link, original } = pathsIn(dataDir)
   if (await exists(original)) {
     // The rename that put the link in place may not be on disk yet.

@@ -31,7 +31,7 @@ test('a primary lists the blocks in shared_buffers for all databases, leaves no 
     return list.kind === 'failed' ? list.reason : (parseHotBlocks(list.document) ?? list.document)
   }
   const nextXid = async (): Promise<string | false | undefined> => {
-    const seen = await sql.look(never)
+    const seen = await sql.observeNow(never)
     return seen.kind === 'observed' && seen.observation.activity?.nextXid
   }
   const xid = await until('an answer', 30_000, nextXid)
@@ -80,7 +80,7 @@ test('a primary lists the blocks in shared_buffers for all databases, leaves no 
   for (const path of [`${small}_vm`, `${small}_fsm`, 'global/1262', `base/${other}/1259`])
     assert.ok(runsIn(path).length > 0, path)
 
-  const scans = t.mock.method(sql, 'rolledBack')
+  const scans = t.mock.method(sql, 'runAndRollBack')
   for (let i = 0; i < 5; i += 1) await anHourLater()
   // One scan is allowed, because PostgreSQL's statistics may count the most recently allocated buffers late.
   assert.ok(scans.mock.callCount() <= 1)

@@ -41,12 +41,12 @@ interface Scan {
  * failover does not begin with a cold cache. A scan is costly, so one runs at a time, and all standbys get its result.
  */
 export class BufferList {
-  readonly #sql: Pick<SqlSessions, 'query' | 'rolledBack'>
+  readonly #sql: Pick<SqlSessions, 'query' | 'runAndRollBack'>
   readonly #clock: Clock
   #last: Scan | null = null
   #running: Promise<HotList> | null = null
 
-  constructor(sql: Pick<SqlSessions, 'query' | 'rolledBack'>, clock: Clock) {
+  constructor(sql: Pick<SqlSessions, 'query' | 'runAndRollBack'>, clock: Clock) {
     this.#sql = sql
     this.#clock = clock
   }
@@ -76,7 +76,7 @@ export class BufferList {
       return last.list
     const at = this.#clock.now()
     const options = OPTIONS.map((one) => `-c ${one}`).join(' ')
-    const outcome = await this.#sql.rolledBack(LIST_HOT_BLOCKS, { options, limitMs: SCAN_LIMIT_MS + 1000 }, signal)
+    const outcome = await this.#sql.runAndRollBack(LIST_HOT_BLOCKS, { options, limitMs: SCAN_LIMIT_MS + 1000 }, signal)
     const hint =
       'sqlState' in outcome && outcome.sqlState === UNDEFINED_FILE ? "; install PostgreSQL's contrib modules there" : ''
     const list: HotList =

@@ -63,7 +63,7 @@ export interface HotBlocks {
 }
 
 /** Adjacent blocks, for one read. */
-export interface Run {
+export interface BlockRun {
   readonly first: number
   readonly length: number
   /** The number of hot blocks. The other blocks of the run are bridged gaps. */
@@ -89,7 +89,7 @@ function parseFile(file: Json): HotFile | null {
 }
 
 /** Yields the runs in the order of the file. No run crosses the end of its stretch. */
-export function* runsOf(entries: Buffer, gapBlocks = GAP_BLOCKS): Generator<Run> {
+export function* runsOf(entries: Buffer, gapBlocks = GAP_BLOCKS): Generator<BlockRun> {
   for (let at = 0; at < entries.length; at += ENTRY_BYTES) {
     const [base, bits] = [entries.readUInt32BE(at) * STRETCH_BLOCKS, entries.readUInt32BE(at + 4)]
     let [first, last, hot] = [0, 0, 0]
@@ -108,7 +108,7 @@ export function* runsOf(entries: Buffer, gapBlocks = GAP_BLOCKS): Generator<Run>
 }
 
 /** The blocks of `entries` that `others` lacks. */
-export function without(entries: Buffer, others: Buffer | undefined): Buffer {
+export function subtractBlocks(entries: Buffer, others: Buffer | undefined): Buffer {
   if (!others) return entries
   const rest = Buffer.from(entries)
   let other = 0

@@ -6,8 +6,8 @@ import { after, test } from 'node:test'
 import fc from 'fast-check'
 import type { Instant } from '../../cluster/time.ts'
 import { systemClock } from '../../system/clock.ts'
-import { type HotBlocks, parseHotBlocks, runsOf, without } from './hot-blocks.ts'
-import { type Loading, PageCache, STEADY } from './page-cache.ts'
+import { type HotBlocks, parseHotBlocks, runsOf, subtractBlocks } from './hot-blocks.ts'
+import { type LoadOptions, NORMAL_PACE, PageCache } from './page-cache.ts'
 
 const BLOCK = 8192
 const dataDir = mkdtempSync(join(tmpdir(), 'matriarch-warm-'))
@@ -46,9 +46,16 @@ function standby(batchBytes = 0, batchMs = 0) {
   const cache = new PageCache({ ...systemClock, now, sleep }, () => seen.looks++ * batchBytes)
   const { signal } = new AbortController()
   /** Runs one round of loading `blocks` into the page cache. @returns the number of batches of reads */
-  const load = async (blocks: HotBlocks, changes: Partial<Loading> = {}): Promise<number> => {
+  const load = async (blocks: HotBlocks, changes: Partial<LoadOptions> = {}): Promise<number> => {
     const before = seen.looks
-    await cache.load(blocks, { dataDir, roomBytes: 1e9, pace: STEADY, goesOn: () => true, signal, ...changes })
+    await cache.load(blocks, {
+      dataDir,
+      roomBytes: 1e9,
+      pace: NORMAL_PACE,
+      shouldContinue: () => true,
+      signal,
+      ...changes,
+    })
     return (seen.looks - before) / 2
   }
   return { cache, seen, load }
@@ -58,7 +65,7 @@ test('the block ranges to read are sorted, cover exactly the wanted blocks, and 
   const blocks = fc.uniqueArray(fc.nat(200), { size: 'medium' })
   const property = fc.property(blocks, blocks, (now, before) => {
     const wanted = now.filter((block) => !before.includes(block))
-    const runs = [...runsOf(without(entriesOf(now), entriesOf(before)))]
+    const runs = [...runsOf(subtractBlocks(entriesOf(now), entriesOf(before)))]
     let [end, covered] = [0, 0]
     for (const { first, length, hot } of runs) {
       assert.ok(first >= end && length <= 32 && length <= 4 * hot - 3)
@@ -106,7 +113,7 @@ test('when the list of hot blocks grows, the added blocks are read before those 
   const { cache, seen, load } = standby()
   assert.equal(await load(hot({ 1: range(1024) })), 2)
   const more = hot({ 1: range(1024), 2: range(512) })
-  await load(more, { goesOn: () => seen.looks < 8 })
+  await load(more, { shouldContinue: () => seen.looks < 8 })
   assert.deepEqual(cache.warmth, { ratio: 1, obstacle: null })
   assert.equal(await load(more), 3)
   assert.equal(cache.activeBytes, 1024 * BLOCK)
@@ -115,14 +122,14 @@ test('when the list of hot blocks grows, the added blocks are read before those 
 test('if blocks that were loaded earlier have to be read from the disk again, those not yet read again no longer count as cached', async () => {
   const { cache, seen, load } = standby(512 * BLOCK)
   await load(hot({ 1: range(1024) }))
-  await load(hot({ 1: range(1024) }), { goesOn: () => seen.looks < 6 })
+  await load(hot({ 1: range(1024) }), { shouldContinue: () => seen.looks < 6 })
   assert.equal(cache.warmth.ratio, 0.5)
 })
 
 test('a round of loading that is stopped reads no further, and reports the share of the hot blocks that it has loaded', async () => {
   const { cache, seen, load } = standby()
   assert.equal(cache.warmth.ratio, null)
-  assert.equal(await load(hot({ 1: range(1024), 2: range(1024) }), { goesOn: () => seen.looks === 0 }), 1)
+  assert.equal(await load(hot({ 1: range(1024), 2: range(1024) }), { shouldContinue: () => seen.looks === 0 }), 1)
   assert.equal(cache.warmth.ratio, 0.25)
 })
 

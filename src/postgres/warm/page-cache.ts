@@ -4,7 +4,15 @@ import { bytesText } from '../../cluster/text/quantities.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Warmth } from '../../ports/warming.ts'
-import { ENTRY_BYTES, type HotBlocks, type HotFile, type Run, runsOf, STRETCH_BLOCKS, without } from './hot-blocks.ts'
+import {
+  type BlockRun,
+  ENTRY_BYTES,
+  type HotBlocks,
+  type HotFile,
+  runsOf,
+  STRETCH_BLOCKS,
+  subtractBlocks,
+} from './hot-blocks.ts'
 
 /*
  * The standby's side of `warm_standbys`, which spares a promoted standby a cold cache. It reads the "hot" blocks, those in the primary's
@@ -25,22 +33,22 @@ export interface Pace {
   readonly duty: number
 }
 
-export const STEADY: Pace = { bytesPerSecond: 32e6, readsPerSecond: 500, duty: 1 / 3 }
+export const NORMAL_PACE: Pace = { bytesPerSecond: 32e6, readsPerSecond: 500, duty: 1 / 3 }
 /** The round before a switchover reads three times as fast, because the switchover waits for it. */
-export const HURRIED: Pace = { bytesPerSecond: 96e6, readsPerSecond: 1500, duty: 1 }
+export const SWITCHOVER_PACE: Pace = { bytesPerSecond: 96e6, readsPerSecond: 1500, duty: 1 }
 
 const BATCH_RUNS = 16
 const PAUSE_LEAST_MS = 10
 /** The share of hot blocks whose files may be missing without a report. Some files are always missing for a moment, until replay has created them. */
 const MISSING_SHARE = 0.05
 
-export interface Loading {
+export interface LoadOptions {
   readonly dataDir: string
   /** How much of the page cache the hot blocks may fill. */
   readonly roomBytes: number
   readonly pace: Pace
   /** This is asked before each batch of reads, and false ends the round. */
-  readonly goesOn: () => boolean
+  readonly shouldContinue: () => boolean
   readonly signal: AbortSignal
   /** Runs when the new blocks are read. @returns the paths of the files that need not be read again */
   readonly prewarm?: (files: readonly HotFile[]) => Promise<ReadonlySet<string>>
@@ -96,16 +104,16 @@ export class PageCache {
    * would evict them next.
    * @throws an error of the file system, other than a missing file
    */
-  async load(hot: HotBlocks, loading: Loading): Promise<void> {
+  async load(hot: HotBlocks, loading: LoadOptions): Promise<void> {
     const before = this.#loaded
     const { files, ...plan } = await planFor(hot, loading)
     let warmBlocks = 0
     for (const { path, entries } of files) {
-      warmBlocks += countBlocks(entries, 'hot') - countBlocks(without(entries, before.get(path)), 'hot')
+      warmBlocks += countBlocks(entries, 'hot') - countBlocks(subtractBlocks(entries, before.get(path)), 'hot')
       // A long list must not hold up the heartbeats of fast failover.
       if (entries.length > 1024) await this.#clock.sleep(0, loading.signal)
     }
-    if (!loading.goesOn()) return
+    if (!loading.shouldContinue()) return
     const loaded = new Map(files.flatMap(({ path }) => (before.has(path) ? [[path, before.get(path) as Buffer]] : [])))
     this.#loaded = loaded
     this.#plan = plan
@@ -113,9 +121,9 @@ export class PageCache {
     this.#spentMs = 0
     const buffer = Buffer.allocUnsafe(STRETCH_BLOCKS * hot.blockBytes)
     for (const { path, entries } of files) {
-      for await (const { blocks } of this.#read(path, without(entries, before.get(path)), buffer, loading))
+      for await (const { blocks } of this.#read(path, subtractBlocks(entries, before.get(path)), buffer, loading))
         this.#warmBlocks += blocks
-      if (!loading.goesOn()) return
+      if (!loading.shouldContinue()) return
       loaded.set(path, entries)
     }
     const prewarmed = await loading.prewarm?.(files)
@@ -123,14 +131,14 @@ export class PageCache {
     let [reread, evicted] = [0, 0]
     for (const { path, entries } of files) {
       if (prewarmed?.has(path)) continue
-      const loadedBefore = without(entries, without(entries, before.get(path)))
+      const loadedBefore = subtractBlocks(entries, subtractBlocks(entries, before.get(path)))
       for await (const { blocks, fromDisk } of this.#read(path, loadedBefore, buffer, loading)) {
         reread += blocks
         evicted += fromDisk
         // The blocks that are not checked yet are assumed to have been evicted in the same proportion.
         this.#warmBlocks = blocksIfNoneEvicted - ((warmBlocks - reread) * evicted) / reread
       }
-      if (!loading.goesOn()) return
+      if (!loading.shouldContinue()) return
     }
     this.#activeBytes = Math.min(this.#refreshedBytes, plan.bytes)
     this.#refreshedBytes = plan.bytes
@@ -141,11 +149,11 @@ export class PageCache {
     path: string,
     entries: Buffer,
     buffer: Buffer,
-    loading: Loading,
+    loading: LoadOptions,
   ): AsyncGenerator<{ readonly blocks: number; readonly fromDisk: number }> {
-    const { dataDir, pace, goesOn, signal } = loading
+    const { dataDir, pace, shouldContinue, signal } = loading
     const runs = [...runsOf(entries)]
-    for (let next = 0; next < runs.length && goesOn(); next += BATCH_RUNS) {
+    for (let next = 0; next < runs.length && shouldContinue(); next += BATCH_RUNS) {
       const batch = runs.slice(next, next + BATCH_RUNS)
       const [begun, diskBefore] = [this.#clock.now(), this.#diskBytes()]
       await readRuns(join(dataDir, path), batch, buffer).catch(ignoreMissingFile)
@@ -165,12 +173,12 @@ export class PageCache {
 }
 
 /** Chooses the hot blocks to read: those whose files exist on this standby, as far as they fit into `roomBytes`. */
-async function planFor(hot: HotBlocks, { dataDir, roomBytes, goesOn }: Loading): Promise<Plan> {
+async function planFor(hot: HotBlocks, { dataDir, roomBytes, shouldContinue }: LoadOptions): Promise<Plan> {
   const files: HotFile[] = []
   let [bytes, missing, listed] = [0, 0, 0]
   const plan = (obstacle: string | null): Plan => ({ files, bytes, blocks: hot.blocks - missing, obstacle })
   for (const { path, entries } of hot.files) {
-    if (!goesOn()) break
+    if (!shouldContinue()) break
     listed += countBlocks(entries, 'hot')
     if (!(await stat(join(dataDir, path)).catch(ignoreMissingFile))) {
       missing += countBlocks(entries, 'hot')
@@ -201,7 +209,7 @@ function countBlocks(entries: Buffer, field: 'hot' | 'length'): number {
   return total
 }
 
-async function readRuns(path: string, runs: readonly Run[], buffer: Buffer): Promise<void> {
+async function readRuns(path: string, runs: readonly BlockRun[], buffer: Buffer): Promise<void> {
   const blockBytes = buffer.length / STRETCH_BLOCKS
   const file = await open(path, 'r')
   try {

@@ -74,7 +74,7 @@ function run(files: readonly HotFile[], afterCall = async (): Promise<void> => {
     }
     return connection
   }
-  return prewarm(files, { clock, session, signal, goesOn: () => true })
+  return prewarm(files, { clock, session, signal, shouldContinue: () => true })
 }
 
 test('exactly the hot blocks that exist reach shared_buffers', async () => {

@@ -45,7 +45,7 @@ export interface Prewarming {
   /** Opens a superuser's session with `PREWARM_OPTIONS` that does not reconnect. Without `database` it uses the agent's own database. */
   readonly session: (database?: string) => SqlConnection
   /** Whether to continue. It is asked before each call of pg_prewarm. */
-  readonly goesOn: () => boolean
+  readonly shouldContinue: () => boolean
   readonly signal: AbortSignal
 }
 
@@ -77,7 +77,7 @@ export async function prewarm(files: readonly HotFile[], parts: Prewarming): Pro
   if (listed.kind !== 'rows') return { ...done, obstacles: [failureText(listed)] }
   for (const oid of new Set(relations.map(({ database }) => database))) {
     const row = listed.rows.find((one) => one['oid'] === oid)
-    if (!row || !parts.goesOn()) continue
+    if (!row || !parts.shouldContinue()) continue
     const name = textColumn(row, 'datname')
     const server = { buffers: Number(row['buffers']), segmentBlocks: Number(row['segment_blocks']) }
     const session = parts.session(name)
@@ -85,7 +85,7 @@ export async function prewarm(files: readonly HotFile[], parts: Prewarming): Pro
     const obstacle = await loadDatabase(session, ofDatabase, { ...parts, ...server }, done).finally(() =>
       session.close(),
     )
-    if (obstacle !== null && parts.goesOn()) done.obstacles.push(`database ${name}: ${obstacle}`)
+    if (obstacle !== null && parts.shouldContinue()) done.obstacles.push(`database ${name}: ${obstacle}`)
   }
   return done
 }
@@ -107,7 +107,7 @@ async function loadDatabase(
   for (const { path, entries, identity, segment } of relations) {
     const failedBefore = failures.length
     for (const ranges of callsFor(entries, segment * parts.segmentBlocks)) {
-      if (done.blocks >= parts.buffers || !parts.goesOn()) return failures[0] ?? null
+      if (done.blocks >= parts.buffers || !parts.shouldContinue()) return failures[0] ?? null
       const bounds = [ranges.map(({ first }) => first), ranges.map(({ last }) => last)]
       const outcome = await session.query(prewarmSql(schema), [...identity, ...bounds], budget(parts))
       if (outcome.kind === 'rows') done.blocks += Number(outcome.rows[0]?.['blocks'] ?? 0)

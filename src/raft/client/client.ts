@@ -8,7 +8,7 @@ import { type HostRequest, parseReadAnswer, parseSubmitAnswer, printRequest, typ
 import { stretchPassword } from '../transport/keys.ts'
 import { Mesh } from '../transport/mesh.ts'
 import type { TlsFiles } from '../transport/tls-files.ts'
-import type { Trust } from '../transport/trust.ts'
+import type { RaftCredentials } from '../transport/trust.ts'
 
 export interface ClientOptions {
   /** The addresses of members, any one of which is enough. */
@@ -32,7 +32,7 @@ export class RaftClient implements KeyAccess {
   readonly #mesh: Mesh
   #preferred = 0
 
-  private constructor(options: ClientOptions, deps: NodeDeps, trust: Trust) {
+  private constructor(options: ClientOptions, deps: NodeDeps, trust: RaftCredentials) {
     this.#addresses = options.addresses
     this.#deps = deps
     this.#mesh = new Mesh({

@@ -22,7 +22,7 @@ export function dueDuties(deadlines: Deadlines, now: number, grace: number): Dut
 }
 
 /** Postpones by one tick the deadlines by which followers must answer. It is for a tick in which the leader could send them nothing. */
-export function excusingFollowers(deadlines: Deadlines): Deadlines {
+export function postponeFollowerDeadlines(deadlines: Deadlines): Deadlines {
   const moved = { ...deadlines }
   for (const duty of ['end-transfer', 'check-majority'] as const) if (moved[duty] !== undefined) moved[duty] += 1
   return moved

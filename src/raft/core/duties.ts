@@ -2,15 +2,15 @@
  * Advances a Raft member's clock by one tick, and runs the duties whose deadlines have come: an election, the end of a leadership transfer, the
  * leader's check that a majority still answers, and heartbeats.
  */
-import { type Duty, dueDuties, excusingFollowers } from './deadlines.ts'
+import { type Duty, dueDuties, postponeFollowerDeadlines } from './deadlines.ts'
 import { preCampaign } from './election.ts'
 import { broadcastHeartbeat } from './heartbeat.ts'
-import { extraPatience, isLeaderMuted } from './slow-disk.ts'
-import { awaitLeader, becomeFollower, hearsMajority, type State, schedule } from './state.ts'
+import { extraElectionTicks, isLeaderMuted } from './slow-disk.ts'
+import { becomeFollower, hearsMajority, resetElectionTimer, type State, schedule } from './state.ts'
 
 const ACTIONS: Readonly<Record<Duty, (state: State) => void>> = {
   campaign: (state) => {
-    awaitLeader(state)
+    resetElectionTimer(state)
     preCampaign(state)
   },
   'end-transfer': (state) => {
@@ -28,11 +28,11 @@ export function passTick(state: State): void {
   if (isLeaderMuted(state)) {
     // The leader sends nothing during a slow disk sync, so its followers get more time to answer. One heartbeat is queued for the end of the
     // sync.
-    state.deadlines = excusingFollowers(state.deadlines)
+    state.deadlines = postponeFollowerDeadlines(state.deadlines)
     if (!state.outbox.some(({ body }) => body.kind === 'heartbeat')) broadcastHeartbeat(state)
     return
   }
-  for (const duty of dueDuties(state.deadlines, state.now, extraPatience(state))) {
+  for (const duty of dueDuties(state.deadlines, state.now, extraElectionTicks(state))) {
     // An earlier duty may have ended the role that this one belongs to.
     if (state.deadlines[duty] === undefined) continue
     state.deadlines = { ...state.deadlines, [duty]: undefined }

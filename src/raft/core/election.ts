@@ -9,9 +9,17 @@
  * loses, hears from a leader, or sees a later term.
  */
 import { tally } from './membership.ts'
-import { publish } from './replication.ts'
+import { appendAndReplicate } from './replication.ts'
 import { isInSlowSync } from './slow-disk.ts'
-import { awaitLeaderAnew, type Ballot, becomeFollower, joinTerm, mayCampaign, type State, send } from './state.ts'
+import {
+  acceptMessageTerm,
+  type Ballot,
+  becomeFollower,
+  mayCampaign,
+  redrawElectionTimeout,
+  type State,
+  send,
+} from './state.ts'
 import type { Body, Message, NodeId } from './types.ts'
 
 export function preCampaign(state: State): void {
@@ -58,15 +66,15 @@ function becomeLeader(state: State): void {
   state.deadlines = { 'check-majority': now + options.electionTicks, heartbeat: now + options.heartbeatTicks }
   state.round = 0
   // Entries of earlier terms are committed together with this no-op entry, because Raft never commits them by themselves.
-  state.firstOwnIndex = publish(state, { kind: 'nothing' })
+  state.firstOwnIndex = appendAndReplicate(state, { kind: 'nothing' })
 }
 
 /**
  * Whether this member leads or has recently heard from a leader, in which case it refuses candidates. That blocks no needed election, because a
  * leader that has lost its majority steps down by itself.
  */
-function hasLiveLeader({ role, leader, now, loyalUntil }: State): boolean {
-  return role === 'leader' || (leader !== null && now < loyalUntil)
+function hasLiveLeader({ role, leader, now, refusesVotesUntil }: State): boolean {
+  return role === 'leader' || (leader !== null && now < refusesVotesUntil)
 }
 
 export function onPreVote(state: State, { from, term, body }: Message<'pre-vote'>): void {
@@ -81,23 +89,23 @@ export function onPreVote(state: State, { from, term, body }: Message<'pre-vote'
 /** A granted pre-vote repeats the term that was asked for, which has not begun. A refusal carries the sender's real term. */
 export function onPreVoteAnswer(state: State, message: Message<'pre-vote-answer'>): void {
   const { from, term, body } = message
-  const isCurrent = body.granted ? term === state.hardState.term + 1 : joinTerm(state, message)
+  const isCurrent = body.granted ? term === state.hardState.term + 1 : acceptMessageTerm(state, message)
   if (isCurrent) count(state, 'pre-vote', from, body.granted)
 }
 
 export function onVote(state: State, message: Message<'vote'>): void {
   const { from, term, body } = message
   const wouldDepose = term > state.hardState.term && hasLiveLeader(state) && !body.transfer
-  if (wouldDepose || !joinTerm(state, message)) return
+  if (wouldDepose || !acceptMessageTerm(state, message)) return
   const choice = state.hardState.vote ?? state.leader ?? from
   const granted = choice === from && state.log.isUpToDate(body.lastIndex, body.lastTerm)
   if (granted) {
     state.hardState = { term, vote: from }
-    awaitLeaderAnew(state)
+    redrawElectionTimeout(state)
   }
   send(state, from, { kind: 'vote-answer', granted })
 }
 
 export function onVoteAnswer(state: State, message: Message<'vote-answer'>): void {
-  if (joinTerm(state, message)) count(state, 'vote', message.from, message.body.granted)
+  if (acceptMessageTerm(state, message)) count(state, 'vote', message.from, message.body.granted)
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Feed } from './feed.ts'
+import { FollowerFeed } from './feed.ts'
 import { RaftLog } from './log.ts'
 import { NOBODY } from './membership.ts'
 import { type Entry, NOTHING_RESTORED, nodeId } from './types.ts'
@@ -14,9 +14,9 @@ const TIMING = { heartbeatTicks: 2, electionTicks: 5, jitterTicks: 0 }
 function feedAfter(start: number) {
   const entries = Array.from({ length: 100 }, (_, i): Entry => ({ index: i + 1, term: 2, body: { kind: 'nothing' } }))
   const log = new RaftLog({ ...NOTHING_RESTORED, entries })
-  const feed = new Feed(log, { id: nodeId('a'), ...TIMING, appendBytesMax: 100, random: () => 0 }, start)
+  const feed = new FollowerFeed(log, { id: nodeId('a'), ...TIMING, appendBytesMax: 100, random: () => 0 }, start)
   const drain = (): (number | string)[] => {
-    const body = feed.take(false)
+    const body = feed.nextMessage(false)
     if (!body) return []
     return [...(body.kind === 'append' ? body.entries.map(({ index }) => index) : [body.kind]), ...drain()]
   }
@@ -25,7 +25,7 @@ function feedAfter(start: number) {
   const compact = (index: number): void => log.compact({ index, term: 2, membership: NOBODY, data: '' }, index + 1)
   const wait = (ticks: number): void => {
     for (let i = 0; i < ticks; i += 1) feed.tick()
-    feed.heard()
+    feed.recordAnswer()
   }
   return { feed, drain, reject, compact, wait }
 }
@@ -69,7 +69,7 @@ test('the leader sends a snapshot again only after a lost connection or a timeou
     wait(20 * TIMING.electionTicks - 1)
     feed.acknowledge(2)
     assert.ok(!reject(100, 1))
-    assert.equal(feed.take(true), null)
+    assert.equal(feed.nextMessage(true), null)
     giveUp()
     assert.deepEqual(drain(), ['snapshot'])
   }
@@ -79,6 +79,6 @@ test('the leader sends no entries to a silent follower until it hears from that 
   const { feed, drain } = feedAfter(99)
   for (let i = 0; i <= TIMING.electionTicks; i += 1) feed.tick()
   assert.deepEqual(drain(), [])
-  feed.heard()
+  feed.recordAnswer()
   assert.deepEqual(drain(), [100])
 })

@@ -14,7 +14,7 @@ const WINDOW_APPENDS = 8
 const SNAPSHOT_TIMEOUTS = 20
 
 /** What the leader knows about one follower, and what it sends there next. */
-export class Feed {
+export class FollowerFeed {
   /** The follower has acknowledged the log up to this index. */
   match = 0
   /** The latest heartbeat that the follower has answered. */
@@ -43,7 +43,7 @@ export class Feed {
     return this.#silentTicks <= this.#options.electionTicks
   }
 
-  heard(): void {
+  recordAnswer(): void {
     this.#silentTicks = 0
   }
 
@@ -63,7 +63,7 @@ export class Feed {
    * Returns the next message, which then counts as sent.
    * @param evenEmpty also return an append without entries, because it carries the commit index and its answer reveals a loss
    */
-  take(evenEmpty: boolean): Body | null {
+  nextMessage(evenEmpty: boolean): Body | null {
     if (!this.isActive || this.#snapshotTicksLeft > 0) return null
     const log = this.#log
     const prevIndex = this.#sent
@@ -114,7 +114,7 @@ export class Feed {
     // The follower's hint never moves the window forward. Otherwise late rejections could restart the search for a common entry forever.
     const common = this.#log.matches(hint, hintTerm)
       ? hint
-      : Math.min(this.#start, this.#log.agreementAtMost(hint, hintTerm).index)
+      : Math.min(this.#start, this.#log.lastPossibleMatch(hint, hintTerm).index)
     this.#start = Math.max(this.match, Math.min(common, index - 1))
     this.#sent = this.#start
     this.#hasGoneBack = true

@@ -7,10 +7,10 @@ export function onAppend(log: RaftLog, { body }: Message<'append'>): Body {
   // Every leader has the committed entries, so an append that begins among them is accepted even if this member has compacted them.
   if (prevIndex < log.committed) log.checkCommitted([{ index: prevIndex, term: prevTerm }, ...entries])
   else if (!log.matches(prevIndex, prevTerm)) {
-    const { index: hint, term: hintTerm } = log.agreementAtMost(prevIndex, prevTerm)
+    const { index: hint, term: hintTerm } = log.lastPossibleMatch(prevIndex, prevTerm)
     return { kind: 'append-rejected', index: prevIndex, hint, hintTerm }
   }
-  log.takeOver(entries)
+  log.appendFromLeader(entries)
   return agreeUpTo(log, entries.at(-1)?.index ?? prevIndex, commit)
 }
 

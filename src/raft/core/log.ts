@@ -110,7 +110,7 @@ export class RaftLog {
    * the first conflict.
    * @throws {Error} if that would discard committed entries, which no leader may ask for
    */
-  takeOver(entries: readonly Entry[]): void {
+  appendFromLeader(entries: readonly Entry[]): void {
     const firstNew = entries.findIndex(({ index, term }) => index > this.#base.index && !this.matches(index, term))
     const first = entries[firstNew]
     if (firstNew < 0 || !first) return
@@ -135,7 +135,7 @@ export class RaftLog {
    * Returns the highest entry up to the index `from` whose term is at most `term`. Another member's log that has `term` at `from` cannot agree with
    * this log beyond that entry.
    */
-  agreementAtMost(from: number, term: number): { readonly index: number; readonly term: number } {
+  lastPossibleMatch(from: number, term: number): { readonly index: number; readonly term: number } {
     let index = Math.min(from, this.lastIndex)
     while (index > this.#base.index && (this.term(index) ?? 0) > term) index -= 1
     return { index, term: this.term(index) ?? 0 }

@@ -11,7 +11,7 @@ export type MembershipChange =
   | { readonly kind: 'remove'; readonly id: NodeId }
 
 /** @returns the membership after the step, or why there is no such step */
-export function changed(current: Membership, change: MembershipChange): Membership | string {
+export function applyMembershipChange(current: Membership, change: MembershipChange): Membership | string {
   const { voters, learners } = current
   const { id } = change
   switch (change.kind) {

@@ -2,10 +2,10 @@ import { passTick } from './duties.ts'
 import { preCampaign } from './election.ts'
 import { flush } from './flush.ts'
 import { sendHeartbeat } from './heartbeat.ts'
-import { changed, isMember, type MembershipChange } from './membership.ts'
-import { askRead } from './reads.ts'
+import { applyMembershipChange, isMember, type MembershipChange } from './membership.ts'
+import { startRead } from './reads.ts'
 import { receive } from './receive.ts'
-import { publish } from './replication.ts'
+import { appendAndReplicate } from './replication.ts'
 import { takeHeartbeatAnswers } from './slow-disk.ts'
 import { hearsMajority, newState, type State, schedule, send } from './state.ts'
 import type {
@@ -118,7 +118,7 @@ export class Raft {
       return { kind: 'waiting', reason: 'an earlier change is not settled yet' }
     }
     return this.#append(() => {
-      const membership = changed(log.membership, change)
+      const membership = applyMembershipChange(log.membership, change)
       if (typeof membership === 'string') return membership
       // Without a live majority, the change could be neither committed nor undone.
       if (!hearsMajority(this.#state, membership)) return 'too few of the voters that would be left are there'
@@ -134,13 +134,13 @@ export class Raft {
     if (log.lastIndex - log.committed >= UNCOMMITTED_MAX) return { kind: 'waiting', reason: 'too much is under way' }
     const body = make()
     if (typeof body === 'string') return { kind: 'waiting', reason: body }
-    const index = publish(state, body)
+    const index = appendAndReplicate(state, body)
     return { kind: 'accepted', index, term: state.hardState.term }
   }
 
   /** Starts a linearizable read. Its answer appears under the same number in `Learned.reads`, but may never come. */
   read(read: number): void {
-    askRead(this.#state, read)
+    startRead(this.#state, read)
   }
 
   /** Transfers the leadership to that voter as soon as it has the whole log. The transfer is abandoned after an election timeout. */

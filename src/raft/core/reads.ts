@@ -10,15 +10,15 @@ import { majority, reachedByMajority } from './membership.ts'
 import { answerRead, type State, send } from './state.ts'
 import type { NodeId } from './types.ts'
 
-export function askRead(state: State, read: number): void {
+export function startRead(state: State, read: number): void {
   const { id } = state.options
-  if (state.role === 'leader') leadRead(state, id, read)
+  if (state.role === 'leader') startReadAsLeader(state, id, read)
   else if (state.leader === null) answerRead(state, id, read, null)
   else send(state, state.leader, { kind: 'read-index', read })
 }
 
 /** @param from must have asked in this leader's term */
-export function leadRead(state: State, from: NodeId, read: number): void {
+export function startReadAsLeader(state: State, from: NodeId, read: number): void {
   // A new leader does not know how much its predecessors committed, but all of it precedes its own first entry.
   const index = Math.max(state.log.committed, state.firstOwnIndex)
   if (index <= state.log.committed && isMajorityWith(state, from)) return answerRead(state, from, read, index)

@@ -1,14 +1,14 @@
 /**
- * Dispatches each incoming Raft message to the receiver for its kind. The receiver also handles the sender's term, mostly with `joinTerm`, which
- * adopts a later term and returns `false` for an outdated one. A `Feed` is the leader's replication state for one follower.
+ * Dispatches each incoming Raft message to the receiver for its kind. The receiver also handles the sender's term, mostly with `acceptMessageTerm`, which
+ * adopts a later term and returns `false` for an outdated one. A `FollowerFeed` is the leader's replication state for one follower.
  */
 import { campaign, onPreVote, onPreVoteAnswer, onVote, onVoteAnswer } from './election.ts'
-import type { Feed } from './feed.ts'
+import type { FollowerFeed } from './feed.ts'
 import { onAppend, onHeartbeat, onSnapshot } from './following.ts'
 import type { RaftLog } from './log.ts'
-import { leadRead } from './reads.ts'
+import { startReadAsLeader } from './reads.ts'
 import { onAccepted, onHeartbeatAnswer, onRejected } from './replication.ts'
-import { answerRead, awaitLeader, becomeFollower, joinTerm, type State, send } from './state.ts'
+import { acceptMessageTerm, answerRead, becomeFollower, resetElectionTimer, type State, send } from './state.ts'
 import type { Body, Message, MessageKind } from './types.ts'
 
 type Receiver<K extends MessageKind> = (state: State, message: Message<K>) => void
@@ -26,15 +26,17 @@ const RECEIVERS: { readonly [K in MessageKind]: Receiver<K> } = {
   'heartbeat-answer': fromFollower(onHeartbeatAnswer),
   // The leader transfers its leadership by asking this follower to start an election at once.
   'campaign-now': (state, message) => {
-    if (joinTerm(state, message) && state.role === 'follower' && message.from === state.leader) campaign(state, true)
+    if (acceptMessageTerm(state, message) && state.role === 'follower' && message.from === state.leader)
+      campaign(state, true)
   },
   // A follower asks the leader which log index a linearizable read has to wait for. Any other member answers `null`.
   'read-index': (state, message) => {
-    if (joinTerm(state, message) && state.role === 'leader') leadRead(state, message.from, message.body.read)
+    if (acceptMessageTerm(state, message) && state.role === 'leader')
+      startReadAsLeader(state, message.from, message.body.read)
     else answerRead(state, message.from, message.body.read, null)
   },
   'read-index-answer': (state, message) => {
-    if (joinTerm(state, message)) state.reads.push({ read: message.body.read, index: message.body.index })
+    if (acceptMessageTerm(state, message)) state.reads.push({ read: message.body.read, index: message.body.index })
   },
 }
 
@@ -47,24 +49,24 @@ export function receive<K extends MessageKind>(state: State, message: Message<K>
 function fromLeader<K extends MessageKind>(answer: (log: RaftLog, message: Message<K>) => Body): Receiver<K> {
   return (state, message) => {
     const { from } = message
-    if (!joinTerm(state, message)) {
+    if (!acceptMessageTerm(state, message)) {
       // The answer carries the current term, which makes the outdated leader step down. Heartbeat round 0 does not count towards confirming a read.
       send(state, from, { kind: 'heartbeat-answer', round: 0 })
       return
     }
     if (state.role !== 'follower') becomeFollower(state)
     state.leader = from
-    awaitLeader(state)
+    resetElectionTimer(state)
     send(state, from, answer(state.log, message))
   }
 }
 
 /** Wraps the receiver of a follower's message, which runs only if this member leads and the sender belongs to the group. */
 function fromFollower<K extends MessageKind>(
-  handle: (state: State, feed: Feed, message: Message<K>) => void,
+  handle: (state: State, feed: FollowerFeed, message: Message<K>) => void,
 ): Receiver<K> {
   return (state, message) => {
-    const feed = joinTerm(state, message) && state.followers.get(message.from)
+    const feed = acceptMessageTerm(state, message) && state.followers.get(message.from)
     if (feed) handle(state, feed, message)
   }
 }

@@ -1,8 +1,8 @@
 /*
  * The Raft leader's side of log replication. One event sends a follower at most one append, so a long backlog flows at the pace of its answers. A
- * `Feed` is the leader's record of one follower's progress, and its `match` is the last index that the follower has acknowledged.
+ * `FollowerFeed` is the leader's record of one follower's progress, and its `match` is the last index that the follower has acknowledged.
  */
-import { Feed } from './feed.ts'
+import { FollowerFeed } from './feed.ts'
 import { reachedByMajority } from './membership.ts'
 import { confirmReads } from './reads.ts'
 import { becomeFollower, isVoter, type State, send } from './state.ts'
@@ -12,23 +12,23 @@ import type { EntryBody, Message, NodeId } from './types.ts'
  * Appends an entry and sends it to all members, including one that the entry itself adds. The leader's own copy counts towards the commit only once
  * it is synced.
  */
-export function publish(state: State, body: EntryBody): number {
+export function appendAndReplicate(state: State, body: EntryBody): number {
   const { log, options, followers } = state
   const index = log.lastIndex + 1
   log.append({ index, term: state.hardState.term, body })
   const others = [...log.membership.voters, ...log.membership.learners].filter((id) => id !== options.id)
-  state.followers = new Map(others.map((id) => [id, followers.get(id) ?? new Feed(log, options, index - 1)]))
+  state.followers = new Map(others.map((id) => [id, followers.get(id) ?? new FollowerFeed(log, options, index - 1)]))
   for (const id of others) sendNextAppend(state, id, false)
   return index
 }
 
 /** Sends a follower the entries or the snapshot that are due. With `evenEmpty`, an append without entries is sent too. */
 function sendNextAppend(state: State, to: NodeId, evenEmpty: boolean): void {
-  const body = state.followers.get(to)?.take(evenEmpty)
+  const body = state.followers.get(to)?.nextMessage(evenEmpty)
   if (body) send(state, to, body)
 }
 
-export function onAccepted(state: State, feed: Feed, { from, body }: Message<'append-accepted'>): void {
+export function onAccepted(state: State, feed: FollowerFeed, { from, body }: Message<'append-accepted'>): void {
   // An acknowledgement beyond the leader's log is ignored: that follower has committed entries which the group has lost.
   if (body.index > state.log.lastIndex) return
   feed.acknowledge(body.index)
@@ -36,11 +36,11 @@ export function onAccepted(state: State, feed: Feed, { from, body }: Message<'ap
   if (state.transferTo === from && feed.match === state.log.lastIndex) send(state, from, { kind: 'campaign-now' })
 }
 
-export function onRejected(state: State, feed: Feed, { from, body }: Message<'append-rejected'>): void {
+export function onRejected(state: State, feed: FollowerFeed, { from, body }: Message<'append-rejected'>): void {
   if (feed.goBack(body)) sendNextAppend(state, from, true)
 }
 
-export function onHeartbeatAnswer(state: State, feed: Feed, { from, body }: Message<'heartbeat-answer'>): void {
+export function onHeartbeatAnswer(state: State, feed: FollowerFeed, { from, body }: Message<'heartbeat-answer'>): void {
   feed.round = Math.max(feed.round, body.round)
   sendNextAppend(state, from, feed.match < state.log.lastIndex)
   confirmReads(state)

@@ -31,7 +31,7 @@ export function isLeaderMuted(state: State): boolean {
  * The ticks that a member with a slow disk adds to its election timeout, because the leader's disk may be just as slow, and a member with a
  * faster disk should campaign first.
  */
-export function extraPatience(state: State): number {
+export function extraElectionTicks(state: State): number {
   if (state.role === 'pre-candidate') return 0
   const ticks = Math.max(state.syncTicks, state.lastSyncTicks)
   return ticks > 1 ? Math.min(2 * ticks, hungTicks(state)) : 0

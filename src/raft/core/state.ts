@@ -1,7 +1,7 @@
 // The state of one member in the Raft algorithm, and the basic transitions that elections, replication and reads share. Time is counted in ticks.
 
 import type { Deadlines, Duty } from './deadlines.ts'
-import type { Feed } from './feed.ts'
+import type { FollowerFeed } from './feed.ts'
 import { RaftLog } from './log.ts'
 import { majority } from './membership.ts'
 import type { Body, HardState, Membership, Message, NodeId, RaftOptions, ReadState, Restored, Role } from './types.ts'
@@ -36,16 +36,16 @@ export interface State {
   now: number
   deadlines: Deadlines
   /** Until this tick a follower assumes that its leader is alive, and helps no candidate. */
-  loyalUntil: number
+  refusesVotesUntil: number
   /** Ticks of silence after which this member campaigns. */
-  patience: number
+  electionTimeoutTicks: number
   /** The open ballots. There is at most one of each kind, and none from an earlier term. */
   ballots: Ballot[]
   /** These two fields count the ticks that the current disk write has taken, and that the last one took. */
   syncTicks: number
   lastSyncTicks: number
   /** A leader has a feed for every other member: its record of how much of the log that member has, and of what to send there next. */
-  followers: Map<NodeId, Feed>
+  followers: Map<NodeId, FollowerFeed>
   /** A leader is transferring its leadership to this member. */
   transferTo: NodeId | null
   /** The number of the leader's latest heartbeat in this term. Followers repeat it in their answers. */
@@ -69,8 +69,8 @@ export function newState(options: RaftOptions, restored: Restored): State {
     leader: null,
     now: 0,
     deadlines: {},
-    loyalUntil: 0,
-    patience: 0,
+    refusesVotesUntil: 0,
+    electionTimeoutTicks: 0,
     ballots: [],
     syncTicks: 0,
     lastSyncTicks: 0,
@@ -82,7 +82,7 @@ export function newState(options: RaftOptions, restored: Restored): State {
     outbox: [],
     reads: [],
   }
-  awaitLeaderAnew(state)
+  redrawElectionTimeout(state)
   return state
 }
 
@@ -95,27 +95,27 @@ export function schedule(state: State, duty: Duty, inTicks: number): void {
 }
 
 /** Sets the only deadline of a member that does not lead: it campaigns unless it hears from a leader in time. */
-export function awaitLeader(state: State): void {
-  state.deadlines = { campaign: state.now + state.patience }
+export function resetElectionTimer(state: State): void {
+  state.deadlines = { campaign: state.now + state.electionTimeoutTicks }
   // The ticks of two members are not aligned, so one of them may be a tick behind.
-  state.loyalUntil = state.now + state.options.electionTicks - 1
+  state.refusesVotesUntil = state.now + state.options.electionTicks - 1
 }
 
 /** Draws a new random election timeout, so that two members do not split the vote again and again. */
-export function awaitLeaderAnew(state: State): void {
+export function redrawElectionTimeout(state: State): void {
   const { electionTicks, jitterTicks, random } = state.options
-  state.patience = electionTicks + Math.floor(random() * (jitterTicks + 1))
-  awaitLeader(state)
+  state.electionTimeoutTicks = electionTicks + Math.floor(random() * (jitterTicks + 1))
+  resetElectionTimer(state)
 }
 
 /**
  * Adopts the sender's term if that is later, and notes that the sender is alive.
  * @returns `false` if the sender's term is over
  */
-export function joinTerm(state: State, { from, term }: Pick<Message, 'from' | 'term'>): boolean {
+export function acceptMessageTerm(state: State, { from, term }: Pick<Message, 'from' | 'term'>): boolean {
   if (term < state.hardState.term) return false
   if (term > state.hardState.term) becomeFollower(state, term)
-  state.followers.get(from)?.heard()
+  state.followers.get(from)?.recordAnswer()
   return true
 }
 
@@ -127,7 +127,7 @@ export function becomeFollower(state: State, term = state.hardState.term): void 
   state.followers = new Map()
   state.transferTo = null
   giveUpReads(state)
-  awaitLeaderAnew(state)
+  redrawElectionTimeout(state)
 }
 
 /** A former leader cannot confirm its pending reads. Their senders will ask the next leader. */

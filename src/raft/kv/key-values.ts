@@ -1,6 +1,6 @@
 import { type Change, type Command, type Condition, type Result, readCommand, type Transaction } from './command.ts'
 import { History, type KeyChange, type KeyValue } from './history.ts'
-import { Sessions, type SessionsImage } from './sessions.ts'
+import { Sessions, type SessionsSnapshot } from './sessions.ts'
 
 /** The log holds a lease's TTL and the entry that last renewed it, but not the time at which it ends. */
 export interface LeaseState {
@@ -13,7 +13,7 @@ interface Snapshot {
   readonly format: 1
   readonly keys: readonly KeyValue[]
   readonly leases: readonly (readonly [string, LeaseState])[]
-  readonly sessions: SessionsImage
+  readonly sessions: SessionsSnapshot
 }
 
 /**
@@ -30,7 +30,7 @@ export class KeyValues {
   /** The last entry applied. */
   #index: number
 
-  /** @param snapshot the result of `image` after the entry `index` */
+  /** @param snapshot the result of `snapshot` after the entry `index` */
   constructor(snapshot: string | null = null, index = 0) {
     const image = snapshot ? parseSnapshot(snapshot) : null
     this.#keys = new Map(image?.keys.map((kv) => [kv.key, kv]))
@@ -41,7 +41,7 @@ export class KeyValues {
   }
 
   /** Returns the snapshot data of a state that has only these keys. */
-  static imageOf(keys: readonly KeyValue[]): string {
+  static snapshotOf(keys: readonly KeyValue[]): string {
     return JSON.stringify({ format: 1, keys, leases: [], sessions: [] } satisfies Snapshot)
   }
 
@@ -66,12 +66,12 @@ export class KeyValues {
     return this.#history.after(index)
   }
 
-  image(): string {
+  snapshot(): string {
     const image: Snapshot = {
       format: 1,
       keys: [...this.#keys.values()],
       leases: [...this.#leases],
-      sessions: this.#sessions.image(),
+      sessions: this.#sessions.snapshot(),
     }
     return JSON.stringify(image)
   }
@@ -97,7 +97,7 @@ export class KeyValues {
         if (before === 'unknown') return { kind: 'no-session' }
         if (before !== 'new') return before
         const result = this.#transact(index, session, command.transaction)
-        this.#sessions.note(session, { number: request, answeredBelow }, result, index)
+        this.#sessions.recordResult(session, { number: request, answeredBelow }, result, index)
         return result
       }
     }

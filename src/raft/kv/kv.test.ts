@@ -117,24 +117,24 @@ test('a watch gets the changes after a given log index, unless those changes are
   for (let i = 0; i < 3000; i += 1) machine.run({ conditions: [], changes: [put('k', `${i}`)] })
   assert.equal(machine.kvs.changesAfter(from), null)
   assert.equal(machine.kvs.changesAfter(machine.kvs.index - 5)?.length, 5)
-  assert.equal(new KeyValues(machine.kvs.image(), machine.kvs.index).changesAfter(from), null)
+  assert.equal(new KeyValues(machine.kvs.snapshot(), machine.kvs.index).changesAfter(from), null)
 })
 
 test('a lease ends a full TTL after this member heard of its last renewal, and never before', () => {
   const clock = new LeaseClock()
   const at = (ms: number) => ms as Instant
   const leases = new Map([['l', { ttlMs: 1000, renewal: 1 }]])
-  clock.look(leases, at(0))
-  clock.look(leases, at(900))
+  clock.trackRenewals(leases, at(0))
+  clock.trackRenewals(leases, at(900))
   assert.deepEqual(clock.due(at(999)), [])
   assert.deepEqual(clock.due(at(1000)), [{ lease: 'l', renewal: 1 }])
   leases.set('l', { ttlMs: 1000, renewal: 5 })
-  clock.look(leases, at(1001))
+  clock.trackRenewals(leases, at(1001))
   assert.deepEqual(clock.due(at(2000)), [])
   clock.reset()
-  clock.look(leases, at(1900))
+  clock.trackRenewals(leases, at(1900))
   assert.deepEqual(clock.due(at(2899)), [])
-  clock.look(new Map(), at(2900))
+  clock.trackRenewals(new Map(), at(2900))
   assert.deepEqual(clock.due(at(9999)), [])
 })
 
@@ -165,13 +165,13 @@ test('a state machine that is restored from its snapshot goes on exactly as the 
       const machine = new Machine()
       let copy: KeyValues | null = null
       for (const [i, [branches, request]] of list.entries()) {
-        if (i === cut) copy = new KeyValues(machine.kvs.image(), machine.kvs.index)
+        if (i === cut) copy = new KeyValues(machine.kvs.snapshot(), machine.kvs.index)
         const command = machine.transaction(branches, request)
         const mirrored: Result | null | undefined = copy?.apply(machine.kvs.index + 1, printCommand(command))
         const result = machine.apply(command)
         if (copy) assert.deepEqual(mirrored, result)
       }
-      if (copy) assert.equal(copy.image(), machine.kvs.image())
+      if (copy) assert.equal(copy.snapshot(), machine.kvs.snapshot())
     }),
   )
 })

@@ -15,7 +15,7 @@ export class LeaseClock {
   readonly #ends = new Map<string, { readonly renewal: number; readonly at: Instant }>()
 
   /** Restarts the TTL of each lease that was granted or renewed since the last call. The caller must call this after it has applied entries. */
-  look(leases: ReadonlyMap<string, LeaseState>, now: Instant): void {
+  trackRenewals(leases: ReadonlyMap<string, LeaseState>, now: Instant): void {
     for (const [lease, { ttlMs, renewal }] of leases) {
       if (this.#ends.get(lease)?.renewal !== renewal) this.#ends.set(lease, { renewal, at: later(now, ttlMs) })
     }

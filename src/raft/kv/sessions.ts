@@ -12,7 +12,7 @@ interface Session {
   readonly results: Map<number, Result>
 }
 
-export type SessionsImage = readonly (readonly [
+export type SessionsSnapshot = readonly (readonly [
   id: number,
   lastUse: number,
   keptFrom: number,
@@ -26,7 +26,7 @@ export type SessionsImage = readonly (readonly [
 export class Sessions {
   readonly #sessions = new Map<number, Session>()
 
-  constructor(image: SessionsImage = []) {
+  constructor(image: SessionsSnapshot = []) {
     for (const [id, lastUse, keptFrom, results] of image) {
       this.#sessions.set(id, { lastUse, keptFrom, results: new Map(results) })
     }
@@ -49,7 +49,7 @@ export class Sessions {
   }
 
   /** Stores the result of a request that the log entry `index` has carried out, and drops the results that its client no longer needs. */
-  note(
+  recordResult(
     id: number,
     request: { readonly number: number; readonly answeredBelow: number },
     result: Result,
@@ -67,7 +67,7 @@ export class Sessions {
     for (const number of session.results.keys()) if (number < session.keptFrom) session.results.delete(number)
   }
 
-  image(): SessionsImage {
+  snapshot(): SessionsSnapshot {
     return [...this.#sessions].map(([id, { lastUse, keptFrom, results }]) => [id, lastUse, keptFrom, [...results]])
   }
 }

@@ -84,7 +84,7 @@ export class Driver {
 
   start(): void {
     this.#ticking ??= this.#tick()
-    this.kick()
+    this.startWork()
   }
 
   async stop(): Promise<void> {
@@ -102,14 +102,14 @@ export class Driver {
     } catch (error) {
       this.#fail(error)
     }
-    this.kick()
+    this.startWork()
   }
 
   /**
    * Starts the work loop, which sends, writes and applies whatever the replica has pending. The caller must call this after anything that may have
    * created work.
    */
-  kick(): void {
+  startWork(): void {
     if (this.#isWorking || this.#isSuspended()) return
     this.#isWorking = true
     this.#working = this.#work()
@@ -129,7 +129,7 @@ export class Driver {
       for (const message of this.replica.tick(this.#isWorking)) this.#send(message)
       if (this.#isWorking) this.#timeWrite()
       this.#noteLeader()
-      this.kick()
+      this.startWork()
     }
   }
 
@@ -166,7 +166,7 @@ export class Driver {
     } catch (error) {
       this.#fail(error)
     } finally {
-      // This must happen in the same turn of the event loop as the last check for work, or a call of `kick` in between would be lost.
+      // This must happen in the same turn of the event loop as the last check for work, or a call of `startWork` in between would be lost.
       this.#isWorking = false
     }
   }

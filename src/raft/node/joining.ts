@@ -6,7 +6,7 @@ import type { Log } from '../../ports/log.ts'
 import { LEADERLESS } from '../core/leaderless.ts'
 import { majority } from '../core/membership.ts'
 import type { NodeId } from '../core/types.ts'
-import { foundingImage } from '../replica/group.ts'
+import { foundingSnapshotData } from '../replica/group.ts'
 import { addressOf } from '../replica/identity.ts'
 import type { CallOutcome } from '../transport/mesh.ts'
 import type { Driver } from './driver.ts'
@@ -16,7 +16,7 @@ import { areOfDifferentGroups } from './outsiders.ts'
 import { type MembershipReport, membershipReport, parseMembershipReport, type Request } from './requests.ts'
 
 /** The progress of joining. `arrived` means that this member is a voter and has a leader. Until then `reason` says what it waits for. */
-export type Arrival = { readonly kind: 'arrived' } | { readonly kind: 'on the way'; readonly reason: string }
+export type JoinProgress = { readonly kind: 'arrived' } | { readonly kind: 'on the way'; readonly reason: string }
 
 interface JoiningDeps {
   readonly id: NodeId
@@ -54,25 +54,25 @@ export class Joining {
   readonly #deps: JoiningDeps
   #settled = false
   #hasJoined = false
-  /** Why this member hears no leader although it had joined, as `explainSilence` last found; `null`: no cause is known. */
+  /** Why this member hears no leader although it had joined, as `diagnoseMissingLeader` last found; `null`: no cause is known. */
   #leaderlessCause: string | null = null
   /**
    * At these partner addresses a member answers with this member's own address. Either they lead back here, or two members are configured with
    * the same `self_addr`.
    */
   #addressesOfSelf: readonly string[] = []
-  #arrival: Arrival = { kind: 'on the way', reason: 'raft: no peer was asked yet' }
+  #arrival: JoinProgress = { kind: 'on the way', reason: 'raft: no peer was asked yet' }
 
   constructor(deps: JoiningDeps) {
     this.#deps = deps
   }
 
-  get arrival(): Arrival {
+  get arrival(): JoinProgress {
     return this.#arrival
   }
 
   /** Whether this member has been a voter with a leader at any time since its start. */
-  get isSettled(): boolean {
+  get hasEverJoined(): boolean {
     return this.#settled
   }
 
@@ -127,7 +127,7 @@ export class Joining {
   }
 
   /** Asks the others why no leader is heard. This member may have been removed, and would not be told so unasked. */
-  async explainSilence(signal: AbortSignal): Promise<void> {
+  async diagnoseMissingLeader(signal: AbortSignal): Promise<void> {
     const { id, log } = this.#deps
     const answers = await this.#askMemberships(signal)
     const reason = this.#deps.dismissal() ?? whyNoLeaderIsHeard(id, answers)
@@ -136,7 +136,7 @@ export class Joining {
   }
 
   /** Why this member takes no part in a group. `null` if it does, or if the cause is unknown. */
-  get waiting(): string | null {
+  get whyOutsideGroup(): string | null {
     if (this.#arrival.kind === 'on the way') return this.#arrival.reason
     return this.#deps.driver.replica.raft.leader === null ? this.#leaderlessCause : null
   }
@@ -197,10 +197,10 @@ export class Joining {
     const voters = [id, ...emptyMembers.map((report) => report.id)]
     log.info(`raft: founding a group of ${voters.map(addressOf).join(', ')}`)
     // The founder gives itself a first snapshot that lists the voters, as if a leader had sent it, and then starts an election.
-    const snapshot = { index: 1, term: 1, membership: { voters, learners: [] }, data: foundingImage(newGroup) }
+    const snapshot = { index: 1, term: 1, membership: { voters, learners: [] }, data: foundingSnapshotData(newGroup) }
     driver.step({ from: id, to: id, term: 1, body: { kind: 'snapshot', snapshot } })
     driver.replica.raft.campaign()
-    driver.kick()
+    driver.startWork()
     return 'raft: waiting for the first election'
   }
 }

@@ -9,7 +9,7 @@ import { Wire } from '../../../test/support/relays.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { Session } from '../client/session.ts'
 import type { Message, Write } from '../core/types.ts'
-import { foundingImage } from '../replica/group.ts'
+import { foundingSnapshotData } from '../replica/group.ts'
 import { makeNodeId } from '../replica/identity.ts'
 import { StorageError } from '../storage/files.ts'
 import { Mesh } from '../transport/mesh.ts'
@@ -70,7 +70,7 @@ class Group {
   }
 
   get allArrived(): boolean {
-    return [...this.nodes.values()].every(({ arrival }) => arrival.kind === 'arrived')
+    return [...this.nodes.values()].every(({ joinProgress: arrival }) => arrival.kind === 'arrived')
   }
 }
 
@@ -91,7 +91,7 @@ test('a minority of the configured members founds no group, a majority does, and
   const group = new Group(t, ports)
   const first = await group.start(founder)
   await pause(800)
-  assert.match(JSON.stringify(first.arrival), /2 of .* must be there/)
+  assert.match(JSON.stringify(first.joinProgress), /2 of .* must be there/)
   const second = await group.start(follower)
   await until('two have arrived', () => group.allArrived)
   await put(second, 'k', '1')
@@ -134,7 +134,7 @@ test('a member founds no group if the addresses of its partners all lead back to
     await started.node.stop()
     rmSync(dataDir, { recursive: true, force: true })
   })
-  await until('it says why', () => JSON.stringify(started.node.arrival).includes('as this member does'))
+  await until('it says why', () => JSON.stringify(started.node.joinProgress).includes('as this member does'))
   assert.deepEqual(started.node.replica.raft.log.membership.voters, [])
 })
 
@@ -237,7 +237,7 @@ test('while its disk is full a member answers no request for a vote; once there 
 test('a message that arrives just after the Raft driver has gone idle is answered at once, not at the next tick', async (t) => {
   const { driver, sent } = driverOn(async () => {})
   t.after(() => driver.stop())
-  driver.kick()
+  driver.startWork()
   driver.step(voteRequest(7))
   await new Promise((resolve) => setImmediate(resolve))
   assert.deepEqual(
@@ -262,7 +262,7 @@ test('a snapshot that could not be sent for lack of a connection is sent as soon
   )
   t.after(() => driver.stop())
   driver.replica.raft.campaign()
-  driver.kick()
+  driver.startWork()
   await pause(50)
   const { term } = driver.replica.raft
   const rejected = { kind: 'append-rejected', index: 5, hint: 0, hintTerm: 0 } as const
@@ -327,7 +327,7 @@ test('a member with the log of an earlier group does not join the new group and 
   const files = () => readdirSync(folder).map((name) => [name, readFileSync(join(folder, name), 'hex')])
   const before = files()
   const node = await group.start(survivor)
-  const reason = () => JSON.stringify(node.arrival)
+  const reason = () => JSON.stringify(node.joinProgress)
   await until('it has decided', () => /arrived|stays out/.test(reason()))
   assert.match(reason(), /stays out: its log is of another group.*may hold the real data/)
   assert.deepEqual(rebuilt.outsiders, [`127.0.0.1:${survivor}`])
@@ -356,7 +356,12 @@ test('a member that two newly founded groups both list as a voter joins the firs
     const mesh = new Mesh({ self, secret: null, tls: null, clock: systemClock, log, group: () => group, ...quiet })
     t.after(() => mesh.close())
     await mesh.call(address, { do: 'membership' }, budget(5000))
-    const snapshot = { index, term: index, membership: { voters: [id, to], learners: [] }, data: foundingImage(group) }
+    const snapshot = {
+      index,
+      term: index,
+      membership: { voters: [id, to], learners: [] },
+      data: foundingSnapshotData(group),
+    }
     assert.ok(mesh.send({ from: id, to, term: index, body: { kind: 'snapshot', snapshot } }))
     return mesh.call(address, { do: 'submit', command: { kind: 'open' }, hops: 0 }, budget(5000))
   }

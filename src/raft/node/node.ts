@@ -5,24 +5,24 @@ import { Session } from '../client/session.ts'
 import { type Message, type NodeId } from '../core/types.ts'
 import type { Command, Result } from '../kv/command.ts'
 import type { KeyValue } from '../kv/history.ts'
-import { proposalOf } from '../replica/group.ts'
+import { groupIdProposal } from '../replica/group.ts'
 import { addressOf, makeNodeId } from '../replica/identity.ts'
 import type { ChangeListener, Submitted } from '../replica/replica.ts'
 import { Storage } from '../storage/storage.ts'
 import { stretchPassword } from '../transport/keys.ts'
 import { type CallOutcome, Mesh } from '../transport/mesh.ts'
-import { openTls, type Trust } from '../transport/trust.ts'
+import { openTls, type RaftCredentials } from '../transport/trust.ts'
 import type { KeyAccess, ReadOutcome, SubmitOutcome } from './access.ts'
 import { firstSuccess, type Pacing } from './attempts.ts'
 import { Driver } from './driver.ts'
-import { type Arrival, Joining } from './joining.ts'
+import { Joining, type JoinProgress } from './joining.ts'
 import { atMost } from './limits.ts'
 import type { Successor } from './lineage.ts'
 import { folderOf, type NodeDeps, type NodeOptions } from './options.ts'
 import { Outsiders } from './outsiders.ts'
 import { portObstacle } from './port.ts'
 import { type HostRequest, parseReadAnswer, parseSubmitAnswer, printRequest, type Request } from './requests.ts'
-import { Service } from './service.ts'
+import { RaftRequestHandler } from './service.ts'
 import { Succession, storedSuccessor } from './succession.ts'
 
 export type NodeStart =
@@ -46,7 +46,7 @@ const EXPLAIN_EVERY_CHECKS = 6
  * One member of a Raft group, with its storage, its network and its copy of the keys. It carries out reads and writes wherever the leader is, and
  * wires these parts together:
  * - `Driver` runs the Raft state machine on the real clock and disk, and `Mesh` has the connections to the other members.
- * - `Joining` finds or founds the group, and `Service` answers the requests of members and clients.
+ * - `Joining` finds or founds the group, and `RaftRequestHandler` answers the requests of members and clients.
  * - `Succession` keeps the member from going on with a group that `matriarchctl recover` has replaced.
  * - `Outsiders` remembers the members that have the log of another group.
  */
@@ -73,7 +73,7 @@ export class RaftNode implements KeyAccess {
     options: NodeOptions,
     deps: NodeDeps,
     opened: Extract<Awaited<ReturnType<typeof Storage.open>>, { kind: 'opened' }>,
-    trust: Trust,
+    trust: RaftCredentials,
     successor: Successor | null,
   ) {
     this.#options = options
@@ -92,9 +92,9 @@ export class RaftNode implements KeyAccess {
       opened.restored,
     )
     this.#outsiders = new Outsiders(clock)
-    const service = new Service(this.#driver, {
+    const service = new RaftRequestHandler(this.#driver, {
       outsiders: this.#outsiders,
-      waiting: () => this.#joining.waiting,
+      waiting: () => this.#joining.whyOutsideGroup,
       clock,
       call: (address, request, budget) => this.#mesh.call(address, printRequest(request), budget),
       isConnected: (address) => this.#mesh.isConnected(address),
@@ -129,7 +129,7 @@ export class RaftNode implements KeyAccess {
       id: opened.storage.id,
       partners: options.partners,
       newGroup: this.#newGroup,
-      dismissal: () => this.#succession.dismissal,
+      dismissal: () => this.#succession.whyExcluded,
       leaderChange: () => this.#leaderChange.signal,
       driver: this.#driver,
       clock,
@@ -174,7 +174,7 @@ export class RaftNode implements KeyAccess {
   }
 
   /** Whether this member is a voter and has a leader, or else what it waits for. */
-  get arrival(): Arrival {
+  get joinProgress(): JoinProgress {
     return this.#joining.arrival
   }
 
@@ -213,7 +213,7 @@ export class RaftNode implements KeyAccess {
     let reason = 'raft: no leader elected'
     while (this.#mayTry(budget)) {
       const { raft } = this.replica
-      if (raft.isLeader) await this.handOn()
+      if (raft.isLeader) await this.transferLeadership()
       // A removed member is no longer told who leads, so the last known leader is kept.
       else leader = raft.leader ?? leader
       if (leader !== null) {
@@ -249,7 +249,7 @@ export class RaftNode implements KeyAccess {
       return { kind: 'unknown', reason: this.#whyUnusable ?? outcome?.reason ?? 'no time left' }
     // Waiting until the entry is applied here lets the writer read its own write. The wait is skipped while this member's disk is slow, because a
     // majority has the entry already.
-    if (!budget.signal.aborted && !this.isLogLate) await this.#untilApplied(outcome.index, budget)
+    if (!budget.signal.aborted && !this.isLogWriteSlow) await this.#untilApplied(outcome.index, budget)
     return { kind: 'result', result: outcome.result }
   }
 
@@ -291,7 +291,7 @@ export class RaftNode implements KeyAccess {
         budget.signal.removeEventListener('abort', expire)
         resolve(outcome)
       })
-      this.#driver.kick()
+      this.#driver.startWork()
     })
   }
 
@@ -308,7 +308,7 @@ export class RaftNode implements KeyAccess {
   }
 
   /** Whether this member's copy of the keys waits for a slow or hung write to its log. */
-  get isLogLate(): boolean {
+  get isLogWriteSlow(): boolean {
     return this.#driver.late.aborted
   }
 
@@ -316,14 +316,14 @@ export class RaftNode implements KeyAccess {
    * Like `whenCurrent`, but while a slow write to this member's log holds back its copy of the keys, it also asks the leader for them, as a client
    * would. The first answer counts. `current` means that the local copy is up to date.
    */
-  async readDespiteLog(prefix: string, budget: Budget): Promise<ReadOutcome | { readonly kind: 'current' }> {
+  async readDespiteSlowDisk(prefix: string, budget: Budget): Promise<ReadOutcome | { readonly kind: 'current' }> {
     const { clock } = this.#deps
     const over = new AbortController()
     const end = (): void => over.abort()
     if (budget.signal.aborted) end()
     budget.signal.addEventListener('abort', end)
     const sharedBudget = { ...budget, signal: over.signal }
-    const mustAskLeader = (): boolean => this.isLogLate && !this.replica.raft.isLeader
+    const mustAskLeader = (): boolean => this.isLogWriteSlow && !this.replica.raft.isLeader
     const fromLeader = async (): Promise<readonly KeyValue[] | null> => {
       if (!(await pollUntil(clock, { everyMs: RETRY_PAUSE_MS, signal: sharedBudget.signal }, mustAskLeader)))
         return null
@@ -386,13 +386,13 @@ export class RaftNode implements KeyAccess {
       })
       if (budget.signal.aborted) expire()
       else budget.signal.addEventListener('abort', expire, { once: true })
-      this.#driver.kick()
+      this.#driver.startWork()
     })
   }
 
   /** Stops this member. A leader first transfers its leadership. */
   async stop(): Promise<void> {
-    if (this.failure === null) await this.handOn()
+    if (this.failure === null) await this.transferLeadership()
     this.#stopping.abort()
     this.#leaderChange.abort()
     await Promise.all(this.#tasks)
@@ -401,14 +401,14 @@ export class RaftNode implements KeyAccess {
   }
 
   /** Transfers the leadership to the voter with the longest log, so that the group need not wait for an election timeout. */
-  async handOn(): Promise<void> {
+  async transferLeadership(): Promise<void> {
     const { raft } = this.replica
     const { clock } = this.#deps
     const [successor] = raft.status.followers
       .filter(({ id, active }) => active && raft.log.membership.voters.includes(id))
       .sort((a, b) => b.match - a.match)
     if (!successor || !raft.transfer(successor.id)) return
-    this.#driver.kick()
+    this.#driver.startWork()
     const { signal } = this.#leaderChange
     await clock.sleep(TRANSFER_MS, signal)
   }
@@ -420,7 +420,7 @@ export class RaftNode implements KeyAccess {
 
   /** Why no request can succeed: this member has failed, or `matriarchctl recover` has left it out of the new group. */
   get #whyUnusable(): string | null {
-    return this.failure ?? this.#succession.dismissal
+    return this.failure ?? this.#succession.whyExcluded
   }
 
   /** Tells `firstSuccess` when to start another attempt. */
@@ -490,8 +490,8 @@ export class RaftNode implements KeyAccess {
   }
 
   #onMessage(message: Message, group: string | null): void {
-    if (this.#isOtherGroup(group)) return this.#succession.noteStranger(message)
-    if (!this.#succession.mayHear(message, group)) return
+    if (this.#isOtherGroup(group)) return this.#succession.recordOtherGroupSender(message)
+    if (!this.#succession.mayReceive(message, group)) return
     if (group !== null) this.#outsiders.forget(addressOf(message.from))
     if (this.replica.raft.log.lastIndex === 0) this.#firstGroup = group
     this.#driver.step(message)
@@ -503,8 +503,10 @@ export class RaftNode implements KeyAccess {
     const { signal } = this.#stopping
     const session = new Session(this)
     while (!signal.aborted && this.replica.group === null) {
-      if (this.#joining.isSettled)
-        await withBudget(clock, ATTEMPT_MS, signal, (budget) => session.transact(proposalOf(this.#newGroup), budget))
+      if (this.#joining.hasEverJoined)
+        await withBudget(clock, ATTEMPT_MS, signal, (budget) =>
+          session.transact(groupIdProposal(this.#newGroup), budget),
+        )
       await clock.sleep(CHECK_EVERY_MS, signal)
     }
   }
@@ -529,21 +531,22 @@ export class RaftNode implements KeyAccess {
     for (const { id } of this.replica.raft.status.followers) {
       if (addressOf(id) === address) this.replica.raft.reportConnected(id)
     }
-    this.#driver.kick()
+    this.#driver.startWork()
   }
 
   /** Runs every second: keeps the connections in line with the membership, pings the peers, and asks them why no leader is heard. */
   async #checkPeers(): Promise<void> {
     const { signal } = this.#stopping
     for (let leaderlessChecks = 0; !signal.aborted; ) {
-      leaderlessChecks = this.#joining.isSettled && this.replica.raft.leader === null ? leaderlessChecks + 1 : 0
+      leaderlessChecks = this.#joining.hasEverJoined && this.replica.raft.leader === null ? leaderlessChecks + 1 : 0
       if (leaderlessChecks > 0 && leaderlessChecks % EXPLAIN_EVERY_CHECKS === 0)
-        await this.#joining.explainSilence(signal)
+        await this.#joining.diagnoseMissingLeader(signal)
       const { voters, learners } = this.replica.raft.log.membership
       const members = [...voters, ...learners].map(addressOf)
-      const known = members.length === 0 || !this.#joining.isSettled ? [...members, ...this.#options.partners] : members
-      this.#mesh.keep([...new Set(known)].filter((address) => address !== this.#options.selfAddress))
-      this.#mesh.look()
+      const known =
+        members.length === 0 || !this.#joining.hasEverJoined ? [...members, ...this.#options.partners] : members
+      this.#mesh.keepConnectionsTo([...new Set(known)].filter((address) => address !== this.#options.selfAddress))
+      this.#mesh.checkConnections()
       this.#deps.onOutsiders?.(this.outsiders)
       await nextTick(this.#deps.clock, CHECK_EVERY_MS, signal)
     }

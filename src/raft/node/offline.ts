@@ -13,7 +13,7 @@ import { portObstacle } from './port.ts'
  * the new group replaces the group of that log.
  * @returns the reason for a failure, or `null` on success
  */
-export async function foundOffline(
+export async function createGroupOffline(
   options: NodeOptions,
   keys: Readonly<Record<string, string>>,
 ): Promise<string | null> {

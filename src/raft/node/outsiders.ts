@@ -28,7 +28,7 @@ export class Outsiders {
   }
 
   /** Records what a member has reported about itself. @returns whether `other` has the log of another group */
-  meet(own: MembershipReport, other: MembershipReport): boolean {
+  recordIfOtherGroup(own: MembershipReport, other: MembershipReport): boolean {
     const address = addressOf(other.id)
     const isOutsider = areOfDifferentGroups(own, other)
     this.#heardAt.delete(address)

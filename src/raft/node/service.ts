@@ -7,7 +7,7 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import { isMember, type MembershipChange } from '../core/membership.ts'
 import type { NodeId } from '../core/types.ts'
-import { addressOf, admission, memberAt } from '../replica/identity.ts'
+import { addressOf, memberAt, nextJoinStep } from '../replica/identity.ts'
 import { replacedGroups } from '../replica/refounding.ts'
 import type { CallOutcome } from '../transport/mesh.ts'
 import type { Driver } from './driver.ts'
@@ -40,7 +40,7 @@ const LIMIT_MS = 60_000
 const REPORT_MS = 2500
 
 /** Answers the requests of other members and clients. A request that only the leader can carry out is forwarded to the leader, at most once. */
-export class Service {
+export class RaftRequestHandler {
   readonly #driver: Driver
   readonly #deps: ServiceDeps
 
@@ -72,7 +72,7 @@ export class Service {
 
   #membership(asker: MembershipReport | null): JsonObject {
     const own = membershipReport(this.#driver.replica)
-    if (asker) this.#deps.outsiders.meet(own, asker)
+    if (asker) this.#deps.outsiders.recordIfOtherGroup(own, asker)
     return { ...own }
   }
 
@@ -179,13 +179,13 @@ export class Service {
       report.voters.length > 0 &&
       !isMember(replica.raft.log.membership, report.id) &&
       replacedGroups(replica) !== null
-    if (this.#deps.outsiders.meet(membershipReport(replica), report) || isLeftBehind)
+    if (this.#deps.outsiders.recordIfOtherGroup(membershipReport(replica), report) || isLeftBehind)
       return { failed: `${addressOf(report.id)} belongs to another group` }
     return this.#nextAdmissionStep(report.id)
   }
 
   #nextAdmissionStep(id: NodeId): JsonObject {
-    const next = admission(this.#driver.replica.raft.log.membership, id)
+    const next = nextJoinStep(this.#driver.replica.raft.log.membership, id)
     if (next.kind !== 'change') return { done: next.kind }
     return this.#change(next.change)
   }
@@ -220,13 +220,13 @@ export class Service {
     if (id === null) return { failed: `${address} does not belong to the group` }
     if (id === raft.status.id) return { done: 'leads already' }
     if (!raft.transfer(id)) return { failed: `${address} has no vote` }
-    this.#driver.kick()
+    this.#driver.startWork()
     return { done: 'asked' }
   }
 
   #change(change: MembershipChange): JsonObject {
     const proposed = this.#driver.replica.raft.proposeMembership(change)
-    this.#driver.kick()
+    this.#driver.startWork()
     if (proposed.kind === 'accepted') return { done: 'under way' }
     return retryLater(proposed.kind === 'waiting' ? proposed.reason : 'the leader changes')
   }
@@ -244,7 +244,7 @@ export class Service {
         cancel?.()
         resolve(retryLater('it takes too long'))
       })
-      this.#driver.kick()
+      this.#driver.startWork()
     })
   }
 }

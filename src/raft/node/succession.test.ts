@@ -25,7 +25,7 @@ test('after one member has founded a replacement group, the others stop serving 
       const partners = [a, b, c].filter((one) => one !== selfAddress)
       const dismiss = (reason: string | null) =>
         void (reason ? dismissed.add(selfAddress) : dismissed.delete(selfAddress))
-      const host = { describe: async () => null, dismiss }
+      const host = { describe: async () => null, stopIfGroupReplaced: dismiss }
       const options = { selfAddress, bind, partners, dataDir, password: null, tls: null }
       const started = await RaftNode.start(options, { ...deps, host })
       assert.equal(started.kind, 'started')
@@ -52,7 +52,7 @@ test('after one member has founded a replacement group, the others stop serving 
   })
 
   await start(a, b, c)
-  await until('all vote', LIMIT_MS, () => [a, b, c].every((one) => node(one).arrival.kind === 'arrived'))
+  await until('all vote', LIMIT_MS, () => [a, b, c].every((one) => node(one).joinProgress.kind === 'arrived'))
   assert.equal(await put(c, 'old'), 'carried-out')
   const old = node(c).replica.group as string
   const refounding = { group: 'new', replaces: [old], learners: [], lastIndex: 0, keys: { '/k': 'kept' } }
@@ -80,7 +80,7 @@ test('after one member has founded a replacement group, the others stop serving 
   await start(c)
   await until('one is taken back', LIMIT_MS, async () => {
     await ask({ do: 'add', address: a, hops: 1 })
-    return node(a).arrival.kind === 'arrived' && node(a).replica.group === 'new'
+    return node(a).joinProgress.kind === 'arrived' && node(a).replica.group === 'new'
   })
   assert.equal(node(a).replica.kvs.get('/k')?.value, 'kept')
   assert.equal(await put(a, 'new'), 'carried-out')
@@ -104,7 +104,9 @@ test('if hosts that lost their disks have founded a working group, and a survivi
     await Promise.all([client.close(), ...[survivor, ...rebuilt].map((node) => node.stop())])
     rmSync(dataDir, { recursive: true })
   })
-  await until('the rebuilt hosts vote', LIMIT_MS, () => rebuilt.every(({ arrival }) => arrival.kind === 'arrived'))
+  await until('the rebuilt hosts vote', LIMIT_MS, () =>
+    rebuilt.every(({ joinProgress: arrival }) => arrival.kind === 'arrived'),
+  )
   const asker = { id: survivor.replica.raft.status.id, voters: [], learners: [], leader: null, group: 'old' }
   await client.askAt(a, { do: 'membership', asker }, budget(LIMIT_MS))
   assert.deepEqual(rebuilt[0]?.outsiders, [c])

@@ -17,7 +17,7 @@ import { isMember } from '../core/membership.ts'
 import type { Message, MessageKind } from '../core/types.ts'
 import { addressOf } from '../replica/identity.ts'
 import { latestKeys, refoundingSnapshot, replacedGroups } from '../replica/refounding.ts'
-import { keepCopy, readWhole, writeWhole } from '../storage/files.ts'
+import { keepCopy, readWhole, writeAtomically } from '../storage/files.ts'
 import type { CallOutcome } from '../transport/mesh.ts'
 import type { Driver } from './driver.ts'
 import {
@@ -71,11 +71,11 @@ export class Succession {
 
   /** The new group that includes this member. It is set only until the snapshot of that group has arrived. */
   get nextGroup(): string | null {
-    return this.dismissal === null ? (this.#successorInEffect?.group ?? null) : null
+    return this.whyExcluded === null ? (this.#successorInEffect?.group ?? null) : null
   }
 
   /** Why this member stays out after `matriarchctl recover` has replaced its group, or `null` if that is not the case. */
-  get dismissal(): string | null {
+  get whyExcluded(): string | null {
     const { raft, group } = this.#deps.driver.replica
     const successor = this.#successorInEffect
     if (successor === null) return null
@@ -89,7 +89,7 @@ export class Succession {
    * from a member of that group. Older releases send no ID, and messages of the replaced group still reach the founder, because it has kept its node
    * ID.
    */
-  mayHear({ from }: Message, group: string | null): boolean {
+  mayReceive({ from }: Message, group: string | null): boolean {
     const { replica } = this.#deps.driver
     if (this.#isRefounding) return false
     if (this.#successorInEffect) return group !== null && group === this.nextGroup
@@ -100,7 +100,7 @@ export class Succession {
    * Notes the sender of a Raft message from another group. The next periodic check asks that sender whether `matriarchctl recover` has replaced this
    * member's group. Without this, a healthy group, such as one that rebuilt hosts have founded, would never ask.
    */
-  noteStranger({ from }: Message): void {
+  recordOtherGroupSender({ from }: Message): void {
     this.#otherGroupSenders.add(addressOf(from))
   }
 
@@ -139,7 +139,7 @@ export class Succession {
         })
       }
       await this.#store()
-      host?.dismiss(this.dismissal)
+      host?.stopIfGroupReplaced(this.whyExcluded)
       await nextTick(clock, ASK_EVERY_MS, signal)
     }
   }
@@ -185,11 +185,11 @@ export class Succession {
     if (reported === null || group === null || !reported.replaces.includes(group)) return
     // Another member of the old group may repeat outdated news of the new group, which must not replace newer news.
     if (reported.lastIndex <= (this.#successorInEffect?.lastIndex ?? 0)) return
-    const before = this.dismissal
+    const before = this.whyExcluded
     this.#knownSuccessor = reported
-    const { dismissal } = this
+    const { whyExcluded: dismissal } = this
     if (dismissal !== null && before === null) log.error(`raft: ${dismissal}`)
-    host?.dismiss(dismissal)
+    host?.stopIfGroupReplaced(dismissal)
     void this.#store()
   }
 
@@ -202,7 +202,7 @@ export class Succession {
     const comparable = JSON.stringify(this.#knownSuccessor && { ...this.#knownSuccessor, lastIndex: 0 })
     if (this.#knownSuccessor === null || comparable === this.#storedText) return
     this.#storedText = comparable
-    await writeWhole(folder, FILE, Buffer.from(JSON.stringify(this.#knownSuccessor))).catch((error: Error) => {
+    await writeAtomically(folder, FILE, Buffer.from(JSON.stringify(this.#knownSuccessor))).catch((error: Error) => {
       this.#storedText = ''
       log.warning(`raft: ${error.message}`)
     })
@@ -212,7 +212,7 @@ export class Succession {
     const { driver, clock } = this.#deps
     const host = (await this.#deps.host?.describe()) ?? null
     const { id, leader, membership, lastIndex } = driver.replica.raft.status
-    const hasLeader = leader !== null && this.dismissal === null
+    const hasLeader = leader !== null && this.whyExcluded === null
     const keys = latestKeys(driver.replica).withPrefix('/')
     return {
       id,
@@ -238,7 +238,9 @@ export class Succession {
     if (!refounding) return { failed: 'the request cannot be understood' }
     const obstacle = (): string | null => {
       if (replica.group !== body['instead'] || this.#isRefounding) return 'its Raft group has changed meanwhile'
-      return driver.failure ?? (replica.raft.leader !== null && !this.dismissal ? 'its Raft group has a leader' : null)
+      return (
+        driver.failure ?? (replica.raft.leader !== null && !this.whyExcluded ? 'its Raft group has a leader' : null)
+      )
     }
     const failed = obstacle() ?? (await keepCopy(folder, `before-${refounding.group}`)) ?? obstacle()
     if (failed !== null) return { failed }
@@ -256,7 +258,7 @@ export class Succession {
     this.#isRefounding = false
     if (!isTaken) return { failed: 'its Raft log cannot be written' }
     replica.raft.campaign()
-    driver.kick()
+    driver.startWork()
     return { done: 'founded' }
   }
 }

@@ -12,12 +12,12 @@ import { KeyValues } from '../kv/key-values.ts'
 export const GROUP_KEY = 'raft-group-id'
 
 /** The data of the snapshot at index 1 with which a group begins. */
-export function foundingImage(group: string): string {
-  return KeyValues.imageOf([{ key: GROUP_KEY, value: group, version: 1, lease: null }])
+export function foundingSnapshotData(group: string): string {
+  return KeyValues.snapshotOf([{ key: GROUP_KEY, value: group, version: 1, lease: null }])
 }
 
 /** Gives an ID to a group that an earlier release founded. The first proposal wins. */
-export function proposalOf(group: string): Transaction {
+export function groupIdProposal(group: string): Transaction {
   const conditions = [{ kind: 'absent', key: GROUP_KEY }] as const
   return { branches: [{ conditions, changes: [{ kind: 'put', key: GROUP_KEY, value: group, lease: null }] }] }
 }

@@ -23,7 +23,7 @@ export type Admission =
  * Returns the next step towards making `id` a member. The caller repeats it until `id` belongs to the group. An earlier member at the same address
  * is removed first, which needs a majority without it.
  */
-export function admission(membership: Membership, id: NodeId): Admission {
+export function nextJoinStep(membership: Membership, id: NodeId): Admission {
   if (membership.voters.includes(id)) return { kind: 'voter' }
   if (membership.learners.includes(id)) return { kind: 'learner' }
   const former = memberAt(membership, addressOf(id))

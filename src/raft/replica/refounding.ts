@@ -33,7 +33,7 @@ export function refoundingSnapshot(self: NodeId, term: number, refounding: Refou
   const { group, replaces, learners, lastIndex } = refounding
   const index = (Math.floor(lastIndex / INDEX_STEP) + 1) * INDEX_STEP
   const keys = { ...refounding.keys, [GROUP_KEY]: group, [REPLACES_KEY]: JSON.stringify(replaces) }
-  const data = KeyValues.imageOf(
+  const data = KeyValues.snapshotOf(
     Object.entries(keys).map(([key, value]) => ({ key, value, version: index, lease: null })),
   )
   return { index, term: Math.max(1, term), membership: { voters: [self], learners }, data }
@@ -50,7 +50,7 @@ export function replacedGroups({ kvs }: Pick<Replica, 'kvs'>): readonly string[]
  * all.
  */
 export function latestKeys({ kvs, raft: { log } }: Pick<Replica, 'kvs' | 'raft'>): KeyValues {
-  const latest = new KeyValues(kvs.image(), kvs.index)
+  const latest = new KeyValues(kvs.snapshot(), kvs.index)
   for (const { index, body } of log.slice(Math.max(kvs.index + 1, log.firstIndex), Number.POSITIVE_INFINITY))
     latest.apply(index, body.kind === 'command' ? body.command : null)
   return latest

@@ -19,7 +19,7 @@ test('a snapshot from the leader that arrives while earlier entries are being wr
   const applied: number[] = []
   const work = replica.work(ignore, (round) => applied.push(round.length))
   assert.equal(work.next().value?.entries.length, 3)
-  const data = new KeyValues().image()
+  const data = new KeyValues().snapshot()
   const membership = { voters: [A, B], learners: [] }
   step({ kind: 'snapshot', snapshot: { index: 10, term: 1, membership, data } })
   assert.deepEqual(

@@ -87,10 +87,10 @@ export class Replica {
     this.#snapshotAt = this.#kvs.index
     this.#snapshotHasGroup = this.group !== null
     this.#nextRead = options.firstRead
-    this.#leases.look(this.#kvs.leases, options.now())
+    this.#leases.trackRenewals(this.#kvs.leases, options.now())
   }
 
-  get kvs(): Pick<KeyValues, 'get' | 'withPrefix' | 'changesAfter' | 'index' | 'leases' | 'image'> {
+  get kvs(): Pick<KeyValues, 'get' | 'withPrefix' | 'changesAfter' | 'index' | 'leases' | 'snapshot'> {
     return this.#kvs
   }
 
@@ -191,7 +191,7 @@ export class Replica {
     const before = this.#kvs.index
     if (snapshot) this.#install(snapshot)
     for (const entry of committed) this.#apply(entry.index, entry.term, commandOf(entry.body))
-    this.#leases.look(this.#kvs.leases, this.#options.now())
+    this.#leases.trackRenewals(this.#kvs.leases, this.#options.now())
     for (const { read, index } of reads) this.#onRead(read, index)
     this.#releaseWaiters()
     this.#notifyListeners(before, snapshot !== null)
@@ -260,7 +260,7 @@ export class Replica {
     if (this.raft.log.term(index) === undefined) return null
     this.#snapshotAt = index
     this.#snapshotHasGroup = this.group !== null
-    const compactTo = this.raft.compact(index, this.#kvs.image(), this.#options.keepEntries)
+    const compactTo = this.raft.compact(index, this.#kvs.snapshot(), this.#options.keepEntries)
     return { compactTo, entries: this.raft.log.savedAfter(index) }
   }
 

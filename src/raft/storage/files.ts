@@ -45,7 +45,7 @@ export async function syncFolder(folder: string): Promise<void> {
 }
 
 /** Writes the file atomically: it writes and syncs a temporary file, renames it, and syncs the folder. */
-export async function writeWhole(folder: string, name: string, content: Buffer): Promise<void> {
+export async function writeAtomically(folder: string, name: string, content: Buffer): Promise<void> {
   const path = join(folder, name)
   const temporary = `${path}.new`
   let handle: FileHandle | null = null
@@ -63,7 +63,7 @@ export async function writeWhole(folder: string, name: string, content: Buffer):
 }
 
 /** @returns the numbers of the files that are called `<prefix><number><suffix>`, lowest first */
-export async function numbered(folder: string, prefix: string, suffix: string): Promise<number[]> {
+export async function fileNumbers(folder: string, prefix: string, suffix: string): Promise<number[]> {
   const names = await readdir(folder)
   return names
     .filter((name) => name.startsWith(prefix) && name.endsWith(suffix))

@@ -3,18 +3,18 @@ import { join } from 'node:path'
 import type { Entry, HardState, NodeId, Restored, Snapshot, Write } from '../core/types.ts'
 import { FORMAT, type LogRecord, replay } from './contents.ts'
 import {
+  fileNumbers,
   makeFolder,
-  numbered,
   readWhole,
   removeFiles,
   StorageError,
   syncFolder,
+  writeAtomically,
   writeError,
-  writeWhole,
 } from './files.ts'
 import { decodeRecords, encodeRecord } from './record.ts'
 
-export type Opened =
+export type OpenStorageResult =
   /** `cutBytes` is the length of a partly written record that a crash had left at the end of the log, and that was truncated. */
   | { readonly kind: 'opened'; readonly storage: Storage; readonly restored: Restored; readonly cutBytes: number }
   /** The files cannot be trusted. The text gives the cause and the remedy. */
@@ -55,29 +55,29 @@ export class Storage {
   }
 
   /** @param newId becomes the node ID if the folder has no data yet */
-  static async open(folder: string, newId: NodeId): Promise<Opened> {
+  static async open(folder: string, newId: NodeId): Promise<OpenStorageResult> {
     try {
       await makeFolder(folder)
-      const numbers = await numbered(folder, LOG.before, LOG.after)
+      const numbers = await fileNumbers(folder, LOG.before, LOG.after)
       return numbers.length === 0 ? await Storage.#create(folder, newId) : await Storage.#load(folder, numbers)
     } catch (error) {
       return { kind: 'unusable', text: `${folder}: ${(error as Error).message}` }
     }
   }
 
-  static async #create(folder: string, id: NodeId): Promise<Opened> {
-    const snapshots = await numbered(folder, SNAPSHOT.before, SNAPSHOT.after)
+  static async #create(folder: string, id: NodeId): Promise<OpenStorageResult> {
+    const snapshots = await fileNumbers(folder, SNAPSHOT.before, SNAPSHOT.after)
     if (snapshots.length > 0) return damaged(folder, 'there is a snapshot but no log')
     const begin = encodeLog([{ kind: 'begin', format: FORMAT, id, snapshotIndex: 0 }])
-    await writeWhole(folder, logName(1), begin)
+    await writeAtomically(folder, logName(1), begin)
     const file = await open(join(folder, logName(1)), 'r+')
     const restored: Restored = { hardState: { term: 0, vote: null }, snapshot: null, entries: [] }
     const storage = new Storage(folder, id, { file, number: 1, size: begin.length }, restored.hardState)
     return { kind: 'opened', storage, restored, cutBytes: 0 }
   }
 
-  static async #load(folder: string, numbers: readonly number[]): Promise<Opened> {
-    const snapshots = await numbered(folder, SNAPSHOT.before, SNAPSHOT.after)
+  static async #load(folder: string, numbers: readonly number[]): Promise<OpenStorageResult> {
+    const snapshots = await fileNumbers(folder, SNAPSHOT.before, SNAPSHOT.after)
     const newest = snapshots.at(-1)
     const snapshot = newest === undefined ? null : readSnapshot(await readWhole(folder, snapshotName(newest)))
     if (snapshot === 'damaged') return damaged(folder, `${snapshotName(newest ?? 0)} is damaged`)
@@ -171,7 +171,7 @@ export class Storage {
   }
 
   async #writeSnapshot(snapshot: Snapshot): Promise<void> {
-    await writeWhole(this.#folder, snapshotName(snapshot.index), encodeRecord(JSON.stringify(snapshot)))
+    await writeAtomically(this.#folder, snapshotName(snapshot.index), encodeRecord(JSON.stringify(snapshot)))
   }
 
   async #beginNewLog(snapshot: Snapshot, entries: readonly Entry[]): Promise<void> {
@@ -183,16 +183,16 @@ export class Storage {
       { kind: 'hard-state', hardState: this.#hardState },
       ...entries.filter(({ index }) => index > snapshot.index).map((entry) => ({ kind: 'entry', entry }) as const),
     ])
-    await writeWhole(this.#folder, logName(number), content)
+    await writeAtomically(this.#folder, logName(number), content)
     const file = await open(join(this.#folder, logName(number)), 'r+')
     const former = this.#file
     this.#file = file
     this.#number = number
     this.#size = content.length
     await former.close()
-    const logs = await numbered(this.#folder, LOG.before, LOG.after)
+    const logs = await fileNumbers(this.#folder, LOG.before, LOG.after)
     await removeFiles(this.#folder, logs.filter((one) => one < number).map(logName))
-    const snapshots = await numbered(this.#folder, SNAPSHOT.before, SNAPSHOT.after)
+    const snapshots = await fileNumbers(this.#folder, SNAPSHOT.before, SNAPSHOT.after)
     await removeFiles(this.#folder, snapshots.filter((one) => one < snapshot.index).map(snapshotName))
     await syncFolder(this.#folder)
   }
@@ -208,7 +208,7 @@ function readSnapshot(content: Buffer): Snapshot | 'damaged' {
   return text === undefined || rest !== 'nothing' ? 'damaged' : (JSON.parse(text) as Snapshot)
 }
 
-function damaged(folder: string, what: string): Opened {
+function damaged(folder: string, what: string): OpenStorageResult {
   const help =
     'This member does not take part, since it may have forgotten what it voted for. To let it start over with the data ' +
     'of the others, move the directory away and start it again.'

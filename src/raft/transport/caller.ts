@@ -30,7 +30,7 @@ const PING = printPacket({ kind: 'request', number: 0, body: {} })
 /** Keeps one outgoing Raft connection to one address open until `close`. It reconnects with a backoff, and detects a dead connection with pings. */
 export class Caller {
   /** Why the last connection failed or ended. */
-  trouble = 'not connected yet'
+  lastError = 'not connected yet'
   readonly #options: CallerOptions
   readonly #end = new AbortController()
   #link: Link | null = null
@@ -66,7 +66,7 @@ export class Caller {
   }
 
   /** Records that the peer has answered a ping or a request on this connection. */
-  noteHeard(): void {
+  recordAnswer(): void {
     this.#unansweredSince = null
   }
 
@@ -85,7 +85,7 @@ export class Caller {
   }
 
   /** Sends a ping, or closes a connection that has been silent for too long. The owner calls this about every second. */
-  look(now: Instant): void {
+  checkLiveness(now: Instant): void {
     const tooLong = (since: Instant): boolean => elapsedMs(since, now) > SILENCE_MS
     if (!this.#isUp && this.#link && tooLong(this.#begunAt)) this.#link.close('it does not answer')
     else if (this.#isUp && this.#unansweredSince !== null && tooLong(this.#unansweredSince)) {
@@ -126,7 +126,7 @@ export class Caller {
         onClose: (link, reason) => {
           this.#isUp = false
           this.#link = null
-          this.trouble = reason
+          this.lastError = reason
           if (this.#end.signal.aborted) return
           onLost(link, reason)
           this.#wake()

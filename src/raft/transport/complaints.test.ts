@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instant } from '../../cluster/time.ts'
-import { Complaints } from './complaints.ts'
+import { ThrottledProblemLog } from './complaints.ts'
 
 function notebook() {
   const lines: string[] = []
@@ -14,10 +14,10 @@ function notebook() {
     critical: write('critical'),
   }
   let nowMs = 0
-  const complaints = new Complaints({ now: () => nowMs as Instant }, log)
+  const complaints = new ThrottledProblemLog({ now: () => nowMs as Instant }, log)
   const at = (ms: number, text: string, patienceMs?: number): void => {
     nowMs = ms
-    complaints.note('a', text, patienceMs)
+    complaints.report('a', text, patienceMs)
   }
   return { lines, complaints, at }
 }
@@ -28,8 +28,8 @@ test('a problem is logged when it begins, and once a minute while it lasts', () 
   at(1000, 'refused')
   at(59_000, 'refused')
   at(61_000, 'refused')
-  complaints.over('a', 'fine')
-  complaints.over('a', 'fine')
+  complaints.resolve('a', 'fine')
+  complaints.resolve('a', 'fine')
   assert.deepEqual(lines, ['warning refused', 'warning refused', 'info fine'])
 })
 
@@ -40,7 +40,7 @@ test('a problem that is expected for a while, as when members start one by one, 
   at(9000, 'closed', 10_000)
   at(10_000, 'closed', 10_000)
   at(11_000, 'closed', 10_000)
-  complaints.over('a', 'connected')
+  complaints.resolve('a', 'connected')
   at(12_000, 'no connection', 10_000)
   assert.deepEqual(lines, [
     'info no connection',

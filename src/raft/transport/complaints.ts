@@ -16,7 +16,7 @@ interface LoggedProblem {
 }
 
 /** Logs a problem when it begins and once a minute while it lasts, instead of at every occurrence. */
-export class Complaints {
+export class ThrottledProblemLog {
   readonly #clock: Pick<Clock, 'now'>
   readonly #log: Log
   readonly #logged = new Map<string, LoggedProblem>()
@@ -27,7 +27,7 @@ export class Complaints {
   }
 
   /** @param patienceMs until the problem has lasted this long, it is logged as info and not as a warning */
-  note(subject: string, text: string, patienceMs = 0): void {
+  report(subject: string, text: string, patienceMs = 0): void {
     const now = this.#clock.now()
     const last = this.#logged.get(subject)
     const since = last?.since ?? now
@@ -40,7 +40,7 @@ export class Complaints {
   }
 
   /** Ends the problem. `text` is logged only if the problem was. */
-  over(subject: string, text: string): void {
+  resolve(subject: string, text: string): void {
     if (this.#logged.delete(subject)) this.#log.info(text)
   }
 }

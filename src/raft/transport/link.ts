@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { FrameReader, frame, PART_BYTES, Parts, TEXT_MAX, TextReader, wholeText } from './frames.ts'
 import { type Hello, type Peer, parseHello, printHello } from './hello.ts'
 import { connectionKeys, newEphemeral, Opener, Sealer } from './keys.ts'
-import { troubleText } from './tls.ts'
+import { connectionErrorText } from './tls.ts'
 
 export interface LinkOptions {
   readonly socket: Socket
@@ -50,7 +50,7 @@ export class Link {
     socket.setKeepAlive(true, 5000)
     socket.on('data', (bytes: Buffer) => this.#onData(bytes))
     socket.on('drain', () => this.#sendParts())
-    socket.on('error', (error) => this.close(troubleText(error)))
+    socket.on('error', (error) => this.close(connectionErrorText(error)))
     socket.on('close', () =>
       this.close(this.#state === 'ready' ? 'the connection was closed' : 'it hung up; its log may say why'),
     )

@@ -8,18 +8,18 @@ import type { Log } from '../../ports/log.ts'
 import type { Message } from '../core/types.ts'
 import { addressOf } from '../replica/identity.ts'
 import { Caller } from './caller.ts'
-import { Complaints } from './complaints.ts'
+import { ThrottledProblemLog } from './complaints.ts'
 import type { Peer } from './hello.ts'
 import { Link } from './link.ts'
-import { Strangers } from './strangers.ts'
-import { connectTls, TlsDoor } from './tls.ts'
-import type { Trust } from './trust.ts'
+import { UnauthenticatedSockets } from './strangers.ts'
+import { connectTls, TlsAcceptor } from './tls.ts'
+import type { RaftCredentials } from './trust.ts'
 import { parsePacket, printPacket } from './wire.ts'
 
 /** The reason of a timed-out call ends with this text, by which callers recognize a host that may only be busy. */
 export const TIMED_OUT = 'has not answered in time'
 
-export interface MeshOptions extends Trust {
+export interface MeshOptions extends RaftCredentials {
   readonly self: Peer
   readonly secret: Buffer | null
   readonly clock: Clock
@@ -52,25 +52,25 @@ const ABSENCE_MS = 10_000
 export class Mesh {
   readonly #options: MeshOptions
   readonly #callers = new Map<string, Caller>()
-  /** The requests under way. Their connections stay open even if `keep` no longer lists the address. */
+  /** The requests under way. Their connections stay open even if `keepConnectionsTo` no longer lists the address. */
   readonly #calls = new Set<{ readonly caller: Caller }>()
   readonly #incoming = new Map<Link, Instant>()
   /** The requests that wait for their answers, by their number. */
   readonly #waiting = new Map<number, { readonly link: Link; readonly done: (outcome: CallOutcome) => void }>()
-  readonly #problemLog: Complaints
-  readonly #unauthenticated = new Strangers()
+  readonly #problemLog: ThrottledProblemLog
+  readonly #unauthenticated = new UnauthenticatedSockets()
   #nextCall = 1
   #server: Server | null = null
-  readonly #tlsListener: TlsDoor | null
+  readonly #tlsListener: TlsAcceptor | null
   #isClosed = false
 
   constructor(options: MeshOptions) {
     this.#options = options
-    this.#problemLog = new Complaints(options.clock, options.log)
+    this.#problemLog = new ThrottledProblemLog(options.clock, options.log)
     const { tls } = options
     this.#tlsListener =
       tls &&
-      new TlsDoor({
+      new TlsAcceptor({
         files: tls,
         handshakeMs: GREETING_MS,
         onSecure: (socket) => this.#accept(socket),
@@ -113,7 +113,7 @@ export class Mesh {
   }
 
   /** Opens connections to these addresses and keeps them open; all others are closed once no call uses them. */
-  keep(addresses: readonly string[]): void {
+  keepConnectionsTo(addresses: readonly string[]): void {
     for (const [address, caller] of this.#callers) {
       if (addresses.includes(address) || [...this.#calls].some((call) => call.caller === caller)) continue
       caller.close()
@@ -134,7 +134,7 @@ export class Mesh {
 
   async #ask(caller: Caller, address: string, body: JsonObject, budget: Budget): Promise<CallOutcome> {
     const link = await caller.whenReady(budget)
-    if (!link) return { kind: 'not-sent', reason: `${address}: ${caller.trouble}` }
+    if (!link) return { kind: 'not-sent', reason: `${address}: ${caller.lastError}` }
     const number = this.#nextCall
     this.#nextCall += 1
     if (!link.send(printPacket({ kind: 'request', number, body, group: this.#group() }))) {
@@ -156,9 +156,9 @@ export class Mesh {
   }
 
   /** Pings each peer, and closes connections that have fallen silent. The caller must call this about every second. */
-  look(): void {
+  checkConnections(): void {
     const now = this.#options.clock.now()
-    for (const caller of this.#callers.values()) caller.look(now)
+    for (const caller of this.#callers.values()) caller.checkLiveness(now)
     for (const [link, since] of this.#incoming) {
       if (!link.isReady && elapsedMs(since, now) > GREETING_MS) link.close('it did not introduce itself')
     }
@@ -191,11 +191,12 @@ export class Mesh {
       onText: (link, text) => this.#onText(link, text),
       onLost: (link, reason) => {
         this.#failCallsOn(link, reason)
-        if (!this.#isClosed) this.#problemLog.note(address, `raft: no connection to ${address}: ${reason}`, ABSENCE_MS)
+        if (!this.#isClosed)
+          this.#problemLog.report(address, `raft: no connection to ${address}: ${reason}`, ABSENCE_MS)
         onLost(address)
       },
       onReady: () => {
-        this.#problemLog.over(address, `raft: connected to ${address}`)
+        this.#problemLog.resolve(address, `raft: connected to ${address}`)
         onConnected?.(address)
       },
     })
@@ -217,7 +218,7 @@ export class Mesh {
       secret,
       onReady: ({ peer }) => {
         // Without a password or certificates no peer can authenticate, so every connection stays under the limits for unauthenticated ones.
-        if (secret ?? tls) this.#unauthenticated.passed(socket)
+        if (secret ?? tls) this.#unauthenticated.forget(socket)
         if (peer.kind === 'member') this.#callers.get(addressOf(peer.id))?.retryNow()
       },
       onText: (own, text) => this.#onText(own, text),
@@ -230,7 +231,7 @@ export class Mesh {
   }
 
   #refused(from: string, reason: string): void {
-    if (!this.#isClosed) this.#problemLog.note(`from ${from}`, `raft: refused ${from}: ${reason}`)
+    if (!this.#isClosed) this.#problemLog.report(`from ${from}`, `raft: refused ${from}: ${reason}`)
   }
 
   #onText(link: Link, text: string): void {
@@ -265,7 +266,7 @@ export class Mesh {
       case 'answer': {
         const waiting = this.#waiting.get(packet.number)
         if (waiting?.link === link) waiting.done({ kind: 'answer', body: packet.body })
-        for (const caller of this.#callers.values()) if (caller.has(link)) caller.noteHeard()
+        for (const caller of this.#callers.values()) if (caller.has(link)) caller.recordAnswer()
         return
       }
     }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { test } from 'node:test'
-import { Strangers } from './strangers.ts'
+import { UnauthenticatedSockets } from './strangers.ts'
 
 function socketFrom(remoteAddress: string, remotePort: number): Socket {
   const socket = Object.assign(new EventEmitter(), { remoteAddress, remotePort, destroyed: false })
@@ -10,11 +10,11 @@ function socketFrom(remoteAddress: string, remotePort: number): Socket {
 }
 
 test('at the limit of unauthenticated connections, a new one is accepted, the address with the most loses its oldest, and authenticated ones stay open', () => {
-  const strangers = new Strangers({ all: 5, ofOneAddress: 3 })
+  const strangers = new UnauthenticatedSockets({ all: 5, ofOneAddress: 3 })
   const sockets = ['evil', 'evil', 'member', 'evil', 'evil', 'other', 'another', 'last'].map(socketFrom)
   for (const socket of sockets) {
     strangers.admit(socket)
-    if (socket.remoteAddress === 'member') strangers.passed(socket)
+    if (socket.remoteAddress === 'member') strangers.forget(socket)
   }
   const lost = sockets.flatMap(({ destroyed }, i) => (destroyed ? [i] : []))
   assert.deepEqual(lost, [0, 1])

@@ -12,7 +12,7 @@ const LIMITS: StrangerLimits = { all: 128, ofOneAddress: 32 }
  * the most is closed for it. So a connection flood cannot lock out the members, which authenticate within a moment and then no longer
  * count.
  */
-export class Strangers {
+export class UnauthenticatedSockets {
   readonly #limits: StrangerLimits
   /** Oldest first. */
   readonly #sockets = new Map<string, Socket>()
@@ -24,15 +24,15 @@ export class Strangers {
   admit(socket: Socket): void {
     const oldest = this.#socketToEvict(socket)
     if (oldest) {
-      this.passed(oldest)
+      this.forget(oldest)
       oldest.destroy()
     }
     this.#sockets.set(keyOf(socket), socket)
-    socket.once('close', () => this.passed(socket))
+    socket.once('close', () => this.forget(socket))
   }
 
   /** Stops counting a connection that has authenticated or closed. */
-  passed(socket: Socket): void {
+  forget(socket: Socket): void {
     this.#sockets.delete(keyOf(socket))
   }
 

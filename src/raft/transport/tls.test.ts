@@ -9,7 +9,7 @@ import { nodeId } from '../core/types.ts'
 import { stretchPassword } from './keys.ts'
 import { type CallOutcome, Mesh } from './mesh.ts'
 import { TlsFiles, type TlsPaths } from './tls-files.ts'
-import type { Trust } from './trust.ts'
+import type { RaftCredentials } from './trust.ts'
 
 const ours = new Authority()
 const theirs = new Authority()
@@ -31,18 +31,18 @@ function files(paths: TlsPaths, warn: (text: string) => void = () => {}): TlsFil
   return typeof opened === 'string' ? assert.fail(opened) : opened
 }
 
-const trust = (certificate: Certificate, authority?: Authority): Trust => ({
+const trust = (certificate: Certificate, authority?: Authority): RaftCredentials => ({
   secret: null,
   tls: files(pathsOf(certificate, authority)),
 })
-const PLAIN: Trust = { secret: null, tls: null }
+const PLAIN: RaftCredentials = { secret: null, tls: null }
 
 interface Side {
   readonly mesh: Mesh
   readonly log: LogBook
 }
 
-function makeSide(t: TestContext, trusted: Trust, port: number | null): Side {
+function makeSide(t: TestContext, trusted: RaftCredentials, port: number | null): Side {
   const log = new LogBook()
   const mesh = new Mesh({
     self: port === null ? { kind: 'client' } : { kind: 'member', id: nodeId(`127.0.0.1:${port}#x`) },
@@ -57,7 +57,7 @@ function makeSide(t: TestContext, trusted: Trust, port: number | null): Side {
   return { mesh, log }
 }
 
-async function listening(t: TestContext, trusted: Trust): Promise<Side & { readonly port: number }> {
+async function listening(t: TestContext, trusted: RaftCredentials): Promise<Side & { readonly port: number }> {
   const [port = 0] = await freePorts(1)
   const side = makeSide(t, trusted, port)
   assert.equal(await side.mesh.listen('127.0.0.1', port), null)
@@ -65,7 +65,7 @@ async function listening(t: TestContext, trusted: Trust): Promise<Side & { reado
 }
 
 /** Sends one request to `port` from a new client, so that every call makes a new TLS handshake. */
-function ask(t: TestContext, port: number, trusted: Trust, ms: number): Promise<CallOutcome> {
+function ask(t: TestContext, port: number, trusted: RaftCredentials, ms: number): Promise<CallOutcome> {
   return makeSide(t, trusted, null).mesh.call(`127.0.0.1:${port}`, { text: 'hello' }, budget(ms))
 }
 
@@ -86,7 +86,7 @@ test('members with certificates from the same CA can communicate, and if raft.pa
   assert.ok(both.log.has('it uses no raft.password, and here is one'), both.log.lines.join())
 })
 
-const REFUSED: readonly (readonly [who: string, trusted: () => Trust, reason: string])[] = [
+const REFUSED: readonly (readonly [who: string, trusted: () => RaftCredentials, reason: string])[] = [
   ['a certificate from another CA', () => trust(foreign), 'its certificate is not signed by raft.cacert'],
   ['a self-signed certificate', () => trust(theirs.own), 'its certificate is not signed by raft.cacert'],
   ['an expired certificate', () => trust(expired), 'its certificate has expired'],

@@ -21,7 +21,7 @@ interface TlsAcceptorOptions {
 }
 
 /** Accepts only connections with a client certificate from the group's CA. */
-export class TlsDoor {
+export class TlsAcceptor {
   readonly #files: TlsFiles
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
@@ -46,7 +46,7 @@ export class TlsDoor {
     this.#server.on('tlsClientError', (error, socket) => {
       // A reset connection is not reported as refused. The other side has closed it: a member on a busy host that timed out, or a port check.
       if ((error as NodeJS.ErrnoException).code === 'ECONNRESET') socket.on('error', () => {}).destroy()
-      else refuse(socket, troubleText(error))
+      else refuse(socket, connectionErrorText(error))
     })
   }
 
@@ -92,7 +92,7 @@ const REASONS: Readonly<Record<string, string>> = {
 }
 
 /** What broke a connection, in words for a log. */
-export function troubleText(error: Error): string {
+export function connectionErrorText(error: Error): string {
   const { code = '' } = error as NodeJS.ErrnoException
   const reason = opensslReason(error)
   return REASONS[code] ?? REASONS[reason] ?? reason

@@ -79,9 +79,9 @@ test('a connection to a host outside the group stays open during a call, and is 
   const server = await listening(t, null)
   const member = makeSide(t, { kind: 'member', id: nodeId('127.0.0.1:1#y') }, null)
   const outcome = call(member, server.port, {}, 30_000)
-  member.mesh.keep([])
+  member.mesh.keepConnectionsTo([])
   assert.deepEqual(await outcome, { kind: 'answer', body: { echo: {} } })
-  member.mesh.keep([])
+  member.mesh.keepConnectionsTo([])
   assert.equal(member.mesh.isConnected(`127.0.0.1:${server.port}`), false)
 })
 

@@ -3,7 +3,7 @@ import type { Log } from '../../ports/log.ts'
 import { TlsFiles, type TlsPaths } from './tls-files.ts'
 
 /** The password secret and the certificates with which a member or client authenticates its peers and itself. */
-export interface Trust {
+export interface RaftCredentials {
   /** The secret is derived from the password, and is `null` without one. */
   readonly secret: Buffer | null
   /** `null` if connections do not use TLS. */

@@ -4,7 +4,7 @@ import type { HoldOutcome } from '../../cluster/reports/routing.ts'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 
 /** Receives the announcements that a Patroni member is about to stop, for one of the clusters that this router serves. */
-export interface Announcing {
+export interface AnnouncementReceiver {
   readonly scope: string
   /** The Authorization header that a member must send. With `null`, no authentication is required. */
   readonly authorization: string | null
@@ -27,7 +27,7 @@ interface Reply {
  * Serves `POST /hold`. Patroni cannot tell routers that it stops, so its `before_stop` script does that with `matriarch router hold`. The server
  * answers once the router holds (pauses) the clients of its PgBouncer, so that they wait instead of getting errors.
  */
-export function announcementServer(clusters: readonly Announcing[]): Server {
+export function announcementServer(clusters: readonly AnnouncementReceiver[]): Server {
   const server = createServer({ requestTimeout: REQUEST_MS, headersTimeout: REQUEST_MS }, (request, response) => {
     reply(request, clusters).then(
       ({ status, text }) => response.writeHead(status, { 'content-type': 'text/plain' }).end(`${text}\n`),
@@ -38,7 +38,7 @@ export function announcementServer(clusters: readonly Announcing[]): Server {
   return server
 }
 
-async function reply(request: IncomingMessage, clusters: readonly Announcing[]): Promise<Reply> {
+async function reply(request: IncomingMessage, clusters: readonly AnnouncementReceiver[]): Promise<Reply> {
   if (request.method !== 'POST' || request.url !== '/hold') return { status: 404, text: 'expected POST /hold' }
   const body = parseJson(await bodyOf(request))
   const { scope, member, limit_ms: limitMs } = isObject(body) ? body : {}

@@ -18,7 +18,7 @@ function seen(member: string, reads: boolean, more: Partial<MemberSeen> & { read
     handover: null,
   } as const
   const picture = { ...common, member, host: member, port, server: 'standby', reads } as const
-  return { picture, isHeard: true, isTried: true, refuses: false, ...state }
+  return { picture, isAnswering: true, hasBeenAsked: true, refuses: false, ...state }
 }
 
 const names = ({ chosen }: Readers): string => chosen.map(({ member }) => member).join()
@@ -27,7 +27,7 @@ const choose = (before: Readers, members: readonly MemberSeen[], seconds: number
 
 test('read-only clients go to the healthy standbys, or to the primary if there is none', () => {
   assert.equal(names(choose(NO_READERS, [seen('c', true), seen('b', true), seen('d', false)], 0)), 'b,c')
-  assert.equal(names(choose(NO_READERS, [seen('b', true, { isHeard: false })], 0)), 'a')
+  assert.equal(names(choose(NO_READERS, [seen('b', true, { isAnswering: false })], 0)), 'a')
   assert.equal(names(choose(NO_READERS, [seen('b', true), seen('c', true, { port: 5433 })], 0)), 'b')
 })
 

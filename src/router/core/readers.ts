@@ -33,9 +33,9 @@ export function chooseReaders(
     now,
   }: { readonly members: readonly MemberSeen[]; readonly target: Target | null; readonly now: Instant },
 ): Readers {
-  const fit = members.flatMap(({ picture, isHeard, isOfPartner }): Reader[] => {
+  const fit = members.flatMap(({ picture, isAnswering, isOfPartner }): Reader[] => {
     if (isOfPartner !== target?.isOfPartner) return []
-    if (!isHeard || !picture?.reads || picture.systemIdentifier !== target?.systemIdentifier) return []
+    if (!isAnswering || !picture?.reads || picture.systemIdentifier !== target?.systemIdentifier) return []
     return [{ member: picture.member, host: picture.host, port: picture.port }]
   })
   const fitSince = Object.fromEntries(fit.map(({ member }) => [member, before.fitSince[member] ?? now]))

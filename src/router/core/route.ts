@@ -2,7 +2,7 @@
  * The types of the router's decision about where a pooler sends its clients. While the primary moves, the router "holds" the clients: it pauses the
  * pooler, so that they wait instead of seeing errors.
  */
-import type { Handover, RoutingPicture } from '../../cluster/reports/routing.ts'
+import type { Handover, RoutingState } from '../../cluster/reports/routing.ts'
 import type { Instant } from '../../cluster/time.ts'
 
 /** The server to which a pooler sends its clients. */
@@ -24,11 +24,11 @@ export interface Target {
 /** One member as the router knows it. */
 export interface MemberSeen {
   /** The member's last answer, or `null` before its first. */
-  readonly picture: RoutingPicture | null
+  readonly picture: RoutingState | null
   /** The member's REST server answers. While it does not, its last answer in `picture` does not count as current. */
-  readonly isHeard: boolean
+  readonly isAnswering: boolean
   /** The first request to the member has ended, with or without an answer. */
-  readonly isTried: boolean
+  readonly hasBeenAsked: boolean
   /** The member's REST server is silent, and its PostgreSQL accepts no connections either. */
   readonly refuses: boolean
   /** It belongs to the cluster in the other site, which the configuration calls `partner`. */
@@ -47,7 +47,7 @@ export interface Route {
   /** This is set while clients wait. */
   readonly hold: Hold | null
   /** The hold limit ran out without a primary. Clients are not held again until a server has become writable. */
-  readonly isSpent: boolean
+  readonly isHoldExhausted: boolean
   readonly startedAt: Instant
   /**
    * If clients were already waiting in a pooler when this router started, the time when their wait began. It counts only until the router has a

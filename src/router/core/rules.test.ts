@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { Handover, RoutingPicture } from '../../cluster/reports/routing.ts'
+import type { Handover, RoutingState } from '../../cluster/reports/routing.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Facts, MemberSeen, Route, Target } from './route.ts'
 import { RULES } from './rules.ts'
-import { step } from './step.ts'
+import { decideRoutingStep } from './step.ts'
 
 const HOLD_LIMIT_MS = 20_000
 const at = (ms: number): Instant => ms as Instant
@@ -20,8 +20,8 @@ const target = (member: string, timeline: number): Target => ({
   epoch: 0,
 })
 
-function seen(member: string, timeline: number | null, more: Partial<RoutingPicture & MemberSeen> = {}): MemberSeen {
-  const { isHeard = true, isTried = true, refuses = false, ...picture } = more
+function seen(member: string, timeline: number | null, more: Partial<RoutingState & MemberSeen> = {}): MemberSeen {
+  const { isAnswering = true, hasBeenAsked = true, refuses = false, ...picture } = more
   const server = timeline === null ? 'standby' : 'writable'
   const own = {
     seq: '1',
@@ -35,15 +35,20 @@ function seen(member: string, timeline: number | null, more: Partial<RoutingPict
     host: member,
     port: 5432,
   } as const
-  return { picture: { ...own, members: {}, handover: null, ...picture }, isHeard, isTried, refuses }
+  return {
+    picture: { ...own, members: {}, handover: null, ...picture },
+    isAnswering,
+    hasBeenAsked,
+    refuses,
+  }
 }
 
-const ON_A: Route = { target: target('a', 5), hold: null, isSpent: false, startedAt: at(0) }
+const ON_A: Route = { target: target('a', 5), hold: null, isHoldExhausted: false, startedAt: at(0) }
 const HELD: Route = { ...ON_A, hold: { since: at(90_000), handover: 'h1' } }
 const LOST: Route = { ...ON_A, hold: { since: at(90_000), handover: null } }
 const NEW: Route = { ...ON_A, target: null }
 const JUST_NOW: Route = { ...NEW, startedAt: at(99_900) }
-const UNTRIED = { isHeard: false, isTried: false }
+const UNTRIED = { isAnswering: false, hasBeenAsked: false }
 
 type Case = readonly [title: string, route: Route, members: readonly MemberSeen[], rule: string | null]
 
@@ -94,21 +99,21 @@ const CASES: readonly Case[] = [
   ],
   [
     'clients are not held again if there is still no primary after the hold limit',
-    { ...ON_A, isSpent: true },
+    { ...ON_A, isHoldExhausted: true },
     [seen('a', null, { server: 'away' })],
     null,
   ],
   ['clients are held when their primary has become a standby', ON_A, [seen('a', null), seen('b', null)], 'lost'],
   [
     'after the hold limit, clients go to a primary on an older timeline if all members answer and it is the only primary',
-    { ...ON_A, isSpent: true },
+    { ...ON_A, isHoldExhausted: true },
     [seen('a', null), seen('b', 4)],
     'start over',
   ],
   [
     'after the hold limit, clients do not go to a primary on an older timeline while the last primary is silent and may still run',
-    { ...ON_A, isSpent: true },
-    [seen('a', 5, { isHeard: false }), seen('b', 4)],
+    { ...ON_A, isHoldExhausted: true },
+    [seen('a', 5, { isAnswering: false }), seen('b', 4)],
     null,
   ],
   [
@@ -120,11 +125,16 @@ const CASES: readonly Case[] = [
   [
     "clients are held when the primary's agent is silent and its PostgreSQL accepts no connections",
     ON_A,
-    [seen('a', 5, { isHeard: false, refuses: true })],
+    [seen('a', 5, { isAnswering: false, refuses: true })],
     'lost',
   ],
-  ['clients stay on the primary if only its agent is silent', ON_A, [seen('a', 5, { isHeard: false })], null],
-  ['clients go to the new primary after a failover', LOST, [seen('a', 5, { isHeard: false }), seen('b', 6)], 'point'],
+  ['clients stay on the primary if only its agent is silent', ON_A, [seen('a', 5, { isAnswering: false })], null],
+  [
+    'clients go to the new primary after a failover',
+    LOST,
+    [seen('a', 5, { isAnswering: false }), seen('b', 6)],
+    'point',
+  ],
   [
     'clients stay on the new primary when the old primary comes back',
     { ...ON_A, target: target('b', 6) },
@@ -140,7 +150,7 @@ const CASES: readonly Case[] = [
   [
     'clients go to the primary that matriarchctl recover made, even on the same timeline as the lost primary',
     LOST,
-    [seen('a', 5, { isHeard: false, recoveredAt: 0 }), seen('b', 5, { recoveredAt: 9 })],
+    [seen('a', 5, { isAnswering: false, recoveredAt: 0 }), seen('b', 5, { recoveredAt: 9 })],
     'point',
   ],
   [
@@ -152,7 +162,7 @@ const CASES: readonly Case[] = [
   [
     'clients do not go to a primary of the lost hosts on a later timeline, even while the recovered primary is silent',
     ON_A,
-    [seen('a', 5, { isHeard: false, recoveredAt: 9 }), seen('b', 7, { recoveredAt: 0 })],
+    [seen('a', 5, { isAnswering: false, recoveredAt: 9 }), seen('b', 7, { recoveredAt: 0 })],
     null,
   ],
   [
@@ -164,7 +174,7 @@ const CASES: readonly Case[] = [
   [
     'after a disaster recovery, clients follow a failover to a member whose older release reports no recovered_at',
     LOST,
-    [seen('a', 5, { isHeard: false, recoveredAt: 9 }), seen('b', 6)],
+    [seen('a', 5, { isAnswering: false, recoveredAt: 9 }), seen('b', 6)],
     'point',
   ],
   [
@@ -183,7 +193,7 @@ const CASES: readonly Case[] = [
   [
     'clients stay where they are if no agent answers, as long as no PostgreSQL refuses connections',
     ON_A,
-    [seen('a', 5, { isHeard: false }), seen('b', null, { isHeard: false })],
+    [seen('a', 5, { isAnswering: false }), seen('b', null, { isAnswering: false })],
     null,
   ],
   [
@@ -213,14 +223,14 @@ const CASES: readonly Case[] = [
   [
     'a router that has just started chooses a primary once its first request to the remaining member has failed',
     JUST_NOW,
-    [seen('b', 6), seen('a', null, { isHeard: false })],
+    [seen('b', 6), seen('a', null, { isAnswering: false })],
     'point',
   ],
 ]
 
 for (const [title, route, members, rule] of CASES)
   test(`${title} (${rule ? `by the rule "${rule}"` : 'no rule applies'})`, () => {
-    const decided = step({ members, route, now: at(100_000), holdLimitMs: HOLD_LIMIT_MS })
+    const decided = decideRoutingStep({ members, route, now: at(100_000), holdLimitMs: HOLD_LIMIT_MS })
     assert.equal(decided.rule, rule)
   })
 
@@ -239,10 +249,15 @@ test('when clients move to a new primary, their connections to the old one are c
     [LOST, stopped, true],
     [HELD, stopped, false],
     [HELD, frozenInHandover, true],
-    [HELD, { ...frozenInHandover, isHeard: false }, true],
+    [HELD, { ...frozenInHandover, isAnswering: false }, true],
     [ON_A, stopped, true],
   ] as const) {
-    const { action } = step({ members: [old, seen('b', 6)], route, now: at(100_000), holdLimitMs: HOLD_LIMIT_MS })
+    const { action } = decideRoutingStep({
+      members: [old, seen('b', 6)],
+      route,
+      now: at(100_000),
+      holdLimitMs: HOLD_LIMIT_MS,
+    })
     assert.deepEqual(action, { kind: 'point', to: target('b', 6), cut })
   }
 })
@@ -252,7 +267,7 @@ const anyMember = (name: string) =>
     .record({
       timeline: fc.option(fc.integer({ min: 1, max: 9 })),
       server: fc.constantFrom('writable' as const, 'standby' as const, 'away' as const),
-      isHeard: fc.boolean(),
+      isAnswering: fc.boolean(),
       refuses: fc.boolean(),
       handover: fc.option(fc.constantFrom(HANDOVER, { ...HANDOVER, id: 'h2' })),
     })
@@ -268,10 +283,10 @@ test('property: clients go to an older timeline only after the hold limit, are n
         now += ms
         for (let i = 0; i < 3; i += 1) {
           const before = route
-          const decided = step({ members, route, now: at(now), holdLimitMs: HOLD_LIMIT_MS })
+          const decided = decideRoutingStep({ members, route, now: at(now), holdLimitMs: HOLD_LIMIT_MS })
           route = decided.route
           const isOlder = (route.target?.timeline ?? 0) < (before.target?.timeline ?? 0)
-          assert.ok(!isOlder || (decided.rule === 'start over' && before.isSpent))
+          assert.ok(!isOlder || (decided.rule === 'start over' && before.isHoldExhausted))
         }
         assert.ok(!route.hold || now - route.hold.since < HOLD_LIMIT_MS)
       }
@@ -291,14 +306,14 @@ test('clients move to a cluster with another system identifier only after a majo
     now: at(91_000),
     holdLimitMs: HOLD_LIMIT_MS,
   })
-  const { action } = step(facts([seen('a', null), seen('b', 1, next)]))
+  const { action } = decideRoutingStep(facts([seen('a', null), seen('b', 1, next)]))
   assert.equal(action.kind === 'point' && action.to.member, 'b')
-  assert.equal(step(facts([seen('a', null), seen('b', 9, { systemIdentifier: '9' })])).action.kind, 'none')
+  assert.equal(decideRoutingStep(facts([seen('a', null), seen('b', 9, { systemIdentifier: '9' })])).action.kind, 'none')
 })
 
 test('a router follows a major upgrade even if it first saw the old primary before that primary reported a system identifier', () => {
   const after = (route: Route, ...members: MemberSeen[]): Route =>
-    step({ members, route, now: at(91_000), holdLimitMs: HOLD_LIMIT_MS }).route
+    decideRoutingStep({ members, route, now: at(91_000), holdLimitMs: HOLD_LIMIT_MS }).route
   const early = after(NEW, seen('a', 1, { systemIdentifier: null }))
   const moved = after(after(early, seen('a', 1)), seen('a', null), seen('b', 1, { systemIdentifier: '9', epoch: 3 }))
   assert.equal(moved.target?.member, 'b')
@@ -306,7 +321,8 @@ test('a router follows a major upgrade even if it first saw the old primary befo
 
 test('a router that starts while clients wait counts the hold limit from the start of their wait, and not from a later announcement', () => {
   const members = [seen('a', 5, { handover: HANDOVER })]
-  const next = (route: Route, ms: number) => step({ members, route, now: at(ms), holdLimitMs: HOLD_LIMIT_MS })
+  const next = (route: Route, ms: number) =>
+    decideRoutingStep({ members, route, now: at(ms), holdLimitMs: HOLD_LIMIT_MS })
   const found = { foundWaitingSince: at(85_000) }
   const { route } = next({ ...NEW, ...found }, 100_000)
   assert.deepEqual([next(route, 104_999).rule, next(route, 105_000).rule], [null, 'let go'])
@@ -315,7 +331,8 @@ test('a router that starts while clients wait counts the hold limit from the sta
 
 test("a router that restarts during a planned stop counts the hold limit from the primary's announcement", () => {
   const members = [seen('a', 5, { handover: { ...HANDOVER, ageMs: 15_000 } })]
-  const next = (route: Route, ms: number) => step({ members, route, now: at(ms), holdLimitMs: HOLD_LIMIT_MS })
+  const next = (route: Route, ms: number) =>
+    decideRoutingStep({ members, route, now: at(ms), holdLimitMs: HOLD_LIMIT_MS })
   const { route } = next(NEW, 100_000)
   assert.deepEqual([next(route, 104_999).rule, next(route, 105_000).rule], [null, 'let go'])
 })
@@ -323,9 +340,9 @@ test("a router that restarts during a planned stop counts the hold limit from th
 test('clients move to the partner site only if their own site is entirely silent, or has no primary and has become a standby cluster or a closed site', () => {
   const west = (timeline: number): MemberSeen => ({ ...seen('w', timeline), isOfPartner: true })
   const ledTo = (route: Route, ...members: MemberSeen[]): string | undefined =>
-    step({ members, route, now: at(100_000), holdLimitMs: HOLD_LIMIT_MS }).route.target?.member
+    decideRoutingStep({ members, route, now: at(100_000), holdLimitMs: HOLD_LIMIT_MS }).route.target?.member
   const away = seen('a', null, { server: 'away' })
-  assert.equal(ledTo(ON_A, seen('a', 5, { isHeard: false }), west(6)), 'w', 'a promotion')
+  assert.equal(ledTo(ON_A, seen('a', 5, { isAnswering: false }), west(6)), 'w', 'a promotion')
   assert.equal(ledTo(LOST, seen('a', null, { yieldsToPartner: true }), seen('b', null), west(6)), 'w', 'a swap')
   const stopping = seen('a', 5, { handover: HANDOVER, yieldsToPartner: true })
   assert.equal(ledTo(HELD, stopping, west(6)), 'w', 'a swap whose old primary still archives')
@@ -336,7 +353,7 @@ test('clients move to the partner site only if their own site is entirely silent
   assert.equal(ledTo(LOST, held, west(4)), 'a', 'a held site beside a lost one that has opened again')
   assert.equal(ledTo(ON_A, seen('a', 5), west(6)), 'a', 'a drill')
   assert.equal(ledTo(LOST, away, seen('b', null), west(6)), 'a', 'an election during a drill')
-  assert.equal(ledTo({ ...ON_A, isSpent: true }, away, west(6)), 'a', 'a long outage during a drill')
+  assert.equal(ledTo({ ...ON_A, isHoldExhausted: true }, away, west(6)), 'a', 'a long outage during a drill')
   assert.equal(ledTo(LOST, away, seen('b', 6), west(7)), 'b', 'a failover during a drill')
   const onWest: Route = { ...ON_A, target: { ...target('w', 6), isOfPartner: true } }
   assert.equal(ledTo(onWest, seen('a', 7), west(6)), 'w', 'the lost site has opened again')
@@ -345,7 +362,7 @@ test('clients move to the partner site only if their own site is entirely silent
 test('during a swap in which no site is promoted, clients are held until the hold limit, or until a rollback promotes the old primary again', () => {
   const west: MemberSeen = { ...seen('w', null, { yieldsToPartner: true }), isOfPartner: true }
   const ruleAt = (ms: number, east: MemberSeen) =>
-    step({ members: [east, west], route: HELD, now: at(ms), holdLimitMs: HOLD_LIMIT_MS }).rule
+    decideRoutingStep({ members: [east, west], route: HELD, now: at(ms), holdLimitMs: HOLD_LIMIT_MS }).rule
   const demoted = seen('a', null, { yieldsToPartner: true })
   assert.deepEqual(
     [ruleAt(109_999, demoted), ruleAt(110_000, demoted), ruleAt(100_000, seen('a', 6))],
@@ -359,13 +376,13 @@ test('after matriarchctl recover in one site, clients still follow a promotion, 
     isOfPartner: true,
   })
   const ledTo = (route: Route, ...members: MemberSeen[]): string | undefined =>
-    step({ members, route, now: at(100_000), holdLimitMs: HOLD_LIMIT_MS }).route.target?.member
+    decideRoutingStep({ members, route, now: at(100_000), holdLimitMs: HOLD_LIMIT_MS }).route.target?.member
   const standby = seen('a', null, { recoveredAt: 9, yieldsToPartner: true })
   const onWest: Route = { ...ON_A, target: { ...target('w', 6), isOfPartner: true } }
-  const lost = west('w', 6, { isHeard: false })
+  const lost = west('w', 6, { isAnswering: false })
   assert.deepEqual(
     {
-      promotion: ledTo(ON_A, seen('a', 5, { isHeard: false, recoveredAt: 9 }), west('w', 6)),
+      promotion: ledTo(ON_A, seen('a', 5, { isAnswering: false, recoveredAt: 9 }), west('w', 6)),
       swap: ledTo(LOST, standby, west('w', 6)),
       firstLook: ledTo(NEW, standby, west('w', 6)),
       failover: ledTo(onWest, standby, lost, west('x', 7)),
@@ -376,14 +393,16 @@ test('after matriarchctl recover in one site, clients still follow a promotion, 
 })
 
 test('clients follow the promotion of a standby cluster even if its timeline is not higher, because it has missed the last failovers of the lost site', () => {
-  const west = (timeline: number | null, more: Partial<RoutingPicture> = {}): MemberSeen => ({
+  const west = (timeline: number | null, more: Partial<RoutingState> = {}): MemberSeen => ({
     ...seen('w', timeline, more),
     isOfPartner: true,
   })
   const ledTo = (...worlds: Facts['members'][]): string | undefined =>
-    worlds.reduce((route, members) => step({ members, route, now: at(0), holdLimitMs: HOLD_LIMIT_MS }).route, ON_A)
-      .target?.member
-  const [east, lost] = [seen('a', 5), seen('a', 5, { isHeard: false })]
+    worlds.reduce(
+      (route, members) => decideRoutingStep({ members, route, now: at(0), holdLimitMs: HOLD_LIMIT_MS }).route,
+      ON_A,
+    ).target?.member
+  const [east, lost] = [seen('a', 5), seen('a', 5, { isAnswering: false })]
   const standby = [east, west(null, { yieldsToPartner: true })]
   assert.deepEqual(
     {
@@ -393,7 +412,7 @@ test('clients follow the promotion of a standby cluster even if its timeline is 
       drill: ledTo(standby, [east, west(4)], [lost, west(4)]),
       closedSiteOpens: ledTo([east, west(null, { server: 'away', yieldsToPartner: true })], [lost, west(4)]),
       lostSiteReturns: ledTo(standby, [lost, west(4)], [east, west(4)]),
-      returnsWhileWestIsSilent: ledTo(standby, [lost, west(6)], [east, { ...west(6), isHeard: false }]),
+      returnsWhileWestIsSilent: ledTo(standby, [lost, west(6)], [east, { ...west(6), isAnswering: false }]),
     },
     {
       lower: 'w',

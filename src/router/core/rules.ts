@@ -1,10 +1,10 @@
 /**
  * Decides what happens to a pooler's clients: they are sent to a new primary (`point`), made to wait (`hold`), continue on the same server
  * (`resume`), or are released without a primary (`let go`). The facts are each member's last answer to `GET /routing` (its `picture`). The `target`
- * is the server to which clients are sent now. A `handover` is a primary's announcement of a planned stop, and `isSpent` means that the clients
+ * is the server to which clients are sent now. A `handover` is a primary's announcement of a planned stop, and `isHoldExhausted` means that the clients
  * have already waited for the whole hold limit.
  */
-import type { RoutingPicture } from '../../cluster/reports/routing.ts'
+import type { RoutingState } from '../../cluster/reports/routing.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Action, Facts, MemberSeen, Route, Target } from './route.ts'
 
@@ -38,7 +38,7 @@ export const RULES: readonly Rule[] = [
       const best = betterTarget(facts)
       if (!best) return null
       // A primary that has announced its stop can still freeze before it stops, and then its connections must be cut.
-      const hasStopped = Boolean(hold?.handover) && (targetPicture(facts)?.server ?? 'writable') !== 'writable'
+      const hasStopped = Boolean(hold?.handover) && (targetMemberState(facts)?.server ?? 'writable') !== 'writable'
       return { kind: 'point', to: best, cut: target !== null && target.member !== best.member && !hasStopped }
     },
   },
@@ -57,7 +57,7 @@ export const RULES: readonly Rule[] = [
     without: 'clients never find the primary after a cluster was restored to an older timeline',
     judge: ({ members, route }) => {
       const [only, ...others] = writableTargets(eligibleMembers(members, route.target))
-      const isCertain = route.isSpent && members.every(({ isHeard }) => isHeard) && others.length === 0
+      const isCertain = route.isHoldExhausted && members.every(({ isAnswering }) => isAnswering) && others.length === 0
       return only && isCertain && only.member !== route.target?.member ? { kind: 'point', to: only, cut: false } : null
     },
   },
@@ -65,9 +65,9 @@ export const RULES: readonly Rule[] = [
     name: 'hold',
     without: 'a planned stop of the primary ends the transactions of its clients',
     judge: (facts) => {
-      const { handover } = targetPicture(facts) ?? {}
-      const { hold, isSpent, target } = facts.route
-      if (!handover || !target || isSpent || hold?.handover === handover.id) return null
+      const { handover } = targetMemberState(facts) ?? {}
+      const { hold, isHoldExhausted, target } = facts.route
+      if (!handover || !target || isHoldExhausted || hold?.handover === handover.id) return null
       return { kind: 'hold', of: target, handover }
     },
   },
@@ -75,7 +75,7 @@ export const RULES: readonly Rule[] = [
     name: 'back',
     without: 'clients wait although their primary did not go, or has come back',
     judge: (facts) => {
-      const picture = targetPicture(facts)
+      const picture = targetMemberState(facts)
       return facts.route.hold && picture?.server === 'writable' && !picture.handover ? { kind: 'resume' } : null
     },
   },
@@ -89,28 +89,28 @@ export const RULES: readonly Rule[] = [
     name: 'lost',
     without: 'clients see errors until there is a new primary, and the pooler refuses them for a while after that',
     judge: (facts) => {
-      const { hold, isSpent, target } = facts.route
-      if (hold || isSpent || !target) return null
+      const { hold, isHoldExhausted, target } = facts.route
+      if (hold || isHoldExhausted || !target) return null
       const member = facts.members.find(({ picture }) => picture?.member === target.member)
-      const isLost = member?.isHeard ? member.picture?.server !== 'writable' : member?.refuses === true
+      const isLost = member?.isAnswering ? member.picture?.server !== 'writable' : member?.refuses === true
       return isLost ? { kind: 'hold', of: target, handover: null } : null
     },
   },
 ]
 
 /** Returns the routing state of the member that clients are sent to now, or `null` if that member does not answer. */
-export function targetPicture({ members, route }: Facts): RoutingPicture | null {
+export function targetMemberState({ members, route }: Facts): RoutingState | null {
   return pictureOf(members, route.target)
 }
 
-function pictureOf(members: Facts['members'], target: Target | null): RoutingPicture | null {
-  return members.find(({ isHeard, picture }) => isHeard && picture?.member === target?.member)?.picture ?? null
+function pictureOf(members: Facts['members'], target: Target | null): RoutingState | null {
+  return members.find(({ isAnswering, picture }) => isAnswering && picture?.member === target?.member)?.picture ?? null
 }
 
 /** Returns the primary, if clients should move to it from their current target. */
 function betterTarget({ members, route, now }: Facts): Target | null {
   const { target, startedAt } = route
-  const areAllTried = members.every(({ isTried }) => isTried)
+  const areAllTried = members.every(({ hasBeenAsked }) => hasBeenAsked)
   if (target === null && !areAllTried && elapsedMs(startedAt, now) < FIRST_ANSWERS_MS) return null
   const candidates = eligibleMembers(members, target).filter((one) => !hasMissedRecovery(one, members, target))
   const best = writableTargets(candidates).toSorted(
@@ -137,7 +137,7 @@ function betterTarget({ members, route, now }: Facts): Target | null {
  * primary that appears there would be the old one.
  */
 export function isOtherSiteStandby(members: Facts['members'], { target, isOtherSiteStandby: was }: Route): boolean {
-  const others = members.filter(({ isHeard, isOfPartner }) => isHeard && isOfPartner !== target?.isOfPartner)
+  const others = members.filter(({ isAnswering, isOfPartner }) => isAnswering && isOfPartner !== target?.isOfPartner)
   if (writableTargets(others).length > 0) return was === true && pictureOf(members, target)?.server !== 'writable'
   return was === true || others.some(({ picture }) => picture?.yieldsToPartner && picture.server === 'standby')
 }
@@ -151,13 +151,13 @@ export function isOtherSiteStandby(members: Facts['members'], { target, isOtherS
 function eligibleMembers(members: Facts['members'], target: Target | null): Facts['members'] {
   if (target === null) return members
   const ownSite = members.filter(({ isOfPartner }) => isOfPartner === target.isOfPartner)
-  const answering = ownSite.filter(({ isHeard }) => isHeard)
+  const answering = ownSite.filter(({ isAnswering }) => isAnswering)
   const staying = ownSite.filter(({ picture }) => !(picture?.yieldsToPartner && picture.handover))
   const yields = writableTargets(staying).length === 0 && answering.some(({ picture }) => picture?.yieldsToPartner)
   return answering.length === 0 || yields ? members : ownSite
 }
 
-const recoveredAt = (picture: RoutingPicture | null): number => picture?.recoveredAt ?? 0
+const recoveredAt = (picture: RoutingState | null): number => picture?.recoveredAt ?? 0
 
 /**
  * Whether this member has missed a disaster recovery of its cluster: another member of its site reports a later `recovered_at`. Each site has its
@@ -174,14 +174,16 @@ function hasMissedRecovery(
   if (picture?.recoveredAt === undefined) return false
   return members
     .filter((other) => other.isOfPartner === isOfPartner)
-    .flatMap(({ isHeard, picture: other }) => (other && (isHeard || other.member === target?.member) ? [other] : []))
+    .flatMap(({ isAnswering, picture: other }) =>
+      other && (isAnswering || other.member === target?.member) ? [other] : [],
+    )
     .some((other) => other.systemIdentifier === picture.systemIdentifier && recoveredAt(other) > recoveredAt(picture))
 }
 
 /** Only a member itself can say that its server takes writes. */
 function writableTargets(members: Facts['members']): Target[] {
-  return members.flatMap(({ isHeard, picture, isOfPartner }) => {
-    if (!isHeard || picture?.server !== 'writable' || picture.timeline === null) return []
+  return members.flatMap(({ isAnswering, picture, isOfPartner }) => {
+    if (!isAnswering || picture?.server !== 'writable' || picture.timeline === null) return []
     const { member, host, port, timeline, systemIdentifier, epoch } = picture
     return [{ member, host, port, timeline, systemIdentifier, epoch, ...(isOfPartner && { isOfPartner }) }]
   })

@@ -8,7 +8,7 @@
  */
 import { type Instant, later } from '../../cluster/time.ts'
 import type { Action, Facts, Route } from './route.ts'
-import { isOtherSiteStandby, RULES, targetPicture } from './rules.ts'
+import { isOtherSiteStandby, RULES, targetMemberState } from './rules.ts'
 
 export interface Step {
   readonly action: Action
@@ -22,7 +22,7 @@ export interface Step {
  * Decides what happens to the clients of a pooler now. The route also remembers whether the other site was seen as a standby site, and forgets that
  * when the clients change sites.
  */
-export function step(facts: Facts): Step {
+export function decideRoutingStep(facts: Facts): Step {
   const decided = decide(facts)
   const { route } = decided
   const staysInSite = route.target !== null && route.target.isOfPartner === facts.route.target?.isOfPartner
@@ -36,11 +36,15 @@ function decide(facts: Facts): Step {
     if (action) return { action, rule: name, route: routeAfter(action, facts) }
   }
   const { route } = facts
-  const reported = targetPicture(facts)
-  // After a hold has run out of time (`isSpent`), clients may be held again only once the target member reports a writable server, and announces no
+  const reported = targetMemberState(facts)
+  // After a hold has run out of time (`isHoldExhausted`), clients may be held again only once the target member reports a writable server, and announces no
   // planned stop (`handover`).
-  const isSpent = route.isSpent && (reported?.server !== 'writable' || reported.handover !== null)
-  return { action: { kind: 'none' }, rule: null, route: isSpent === route.isSpent ? route : { ...route, isSpent } }
+  const isHoldExhausted = route.isHoldExhausted && (reported?.server !== 'writable' || reported.handover !== null)
+  return {
+    action: { kind: 'none' },
+    rule: null,
+    route: isHoldExhausted === route.isHoldExhausted ? route : { ...route, isHoldExhausted },
+  }
 }
 
 function routeAfter(action: Action, { route, now }: Facts): Route {
@@ -57,11 +61,11 @@ function routeAfter(action: Action, { route, now }: Facts): Route {
         },
       }
     case 'point':
-      return { ...route, target: action.to, hold: null, isSpent: false }
+      return { ...route, target: action.to, hold: null, isHoldExhausted: false }
     case 'resume':
-      return { ...route, hold: null, isSpent: false }
+      return { ...route, hold: null, isHoldExhausted: false }
     case 'let go':
-      return { ...route, hold: null, isSpent: true }
+      return { ...route, hold: null, isHoldExhausted: true }
   }
 }
 

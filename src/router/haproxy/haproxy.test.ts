@@ -87,7 +87,7 @@ test('new sessions go to the new primary at once, and sessions on the old primar
   ] as const) {
     const old = await session()
     const ended = new Promise((resolve) => old.client.once('close', resolve))
-    assert.equal(await haproxy.point({ host: '127.0.0.1', port: at, member }), true, log.lines.join('\n'))
+    assert.equal(await haproxy.routeTo({ host: '127.0.0.1', port: at, member }), true, log.lines.join('\n'))
     if (old.name !== member) await ended
     old.client.destroy()
     const { name, client } = await session()
@@ -98,7 +98,7 @@ test('new sessions go to the new primary at once, and sessions on the old primar
 
 test('the primary is matched to an HAProxy server by host name too, not only by IP address', { skip }, async () => {
   const haproxy = new Haproxy({ socket, backend: 'named' }, { clock: systemClock, log })
-  const isLed = await haproxy.point({ host: 'localhost', port: a, member: 'a' })
+  const isLed = await haproxy.routeTo({ host: 'localhost', port: a, member: 'a' })
   haproxy.close()
   assert.equal(isLed, true)
 })
@@ -107,10 +107,10 @@ test("the router logs it if the HAProxy backend does not list the primary, or if
   skip,
 }, async () => {
   const haproxy = new Haproxy({ socket, backend: 'primary' }, { clock: systemClock, log })
-  assert.equal(await haproxy.point({ host: '127.0.0.1', port: 1, member: 'c' }), false)
+  assert.equal(await haproxy.routeTo({ host: '127.0.0.1', port: 1, member: 'c' }), false)
   assert.ok(log.has('none of its servers is c at 127.0.0.1:1'))
   const away = new Haproxy({ socket: `${socket}.not`, backend: 'primary' }, { clock: systemClock, log })
-  assert.equal(await away.point({ host: '127.0.0.1', port: a, member: 'a' }), false)
+  assert.equal(await away.routeTo({ host: '127.0.0.1', port: a, member: 'a' }), false)
   assert.ok(log.has('ENOENT'))
   haproxy.close()
   away.close()

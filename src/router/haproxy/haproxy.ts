@@ -1,7 +1,7 @@
 import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Target } from '../core/route.ts'
-import { Insistence } from '../insistence.ts'
+import { RetryingQueue } from '../insistence.ts'
 import { parseServers, runtimeCommand } from './runtime.ts'
 
 export interface HaproxyConfig {
@@ -17,19 +17,19 @@ export interface HaproxyConfig {
  */
 export class Haproxy {
   readonly #config: HaproxyConfig
-  readonly #retries: Insistence
+  readonly #retries: RetryingQueue
 
   constructor(config: HaproxyConfig, parts: { readonly clock: Clock; readonly log: Log }) {
     this.#config = config
-    this.#retries = new Insistence(`${config.socket} ${config.backend}`, parts)
+    this.#retries = new RetryingQueue(`${config.socket} ${config.backend}`, parts)
   }
 
   /**
    * Sends new sessions to this server, and ends those on the others.
    * @returns false if the first attempt failed and retries go on
    */
-  point({ host, port, member }: Pick<Target, 'host' | 'port' | 'member'>): Promise<boolean> {
-    return this.#retries.carryOut(async () => {
+  routeTo({ host, port, member }: Pick<Target, 'host' | 'port' | 'member'>): Promise<boolean> {
+    return this.#retries.runWithRetries(async () => {
       const { socket, backend } = this.#config
       const answer = await runtimeCommand(socket, `show servers state ${backend}`)
       const servers = parseServers(answer)

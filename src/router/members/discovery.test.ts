@@ -4,12 +4,12 @@ import type { Clock } from '../../ports/clock.ts'
 import { discover, fallBackToHosts } from './discovery.ts'
 
 /** Runs six rounds of discovery against `url`, and returns the URL schemes that are tried in each round. */
-async function rounds(url: string, isHeard: boolean): Promise<readonly string[]> {
+async function rounds(url: string, isAnswering: boolean): Promise<readonly string[]> {
   const tried: string[] = []
   const end = new AbortController()
   const members = {
-    seen: [{ picture: null, isHeard, isTried: true, refuses: false }],
-    found: (urls: readonly string[]): void => {
+    seen: [{ picture: null, isAnswering, hasBeenAsked: true, refuses: false }],
+    setDnsAddresses: (urls: readonly string[]): void => {
       if (tried.push([...new Set(urls.map((one) => new URL(one).protocol))].join('')) === 6) end.abort()
     },
   }
@@ -24,11 +24,11 @@ test('an http address that stops answering is tried with https too, but an https
 })
 
 test('if no configured member answers, the router asks the hosts to which it last sent clients', async () => {
-  const asked = async (isHeard: boolean): Promise<readonly string[]> => {
+  const asked = async (isAnswering: boolean): Promise<readonly string[]> => {
     const urls: string[] = []
     const members = {
-      seen: [{ picture: null, isHeard, isTried: true, refuses: false }],
-      found: (more: readonly string[]) => void urls.push(...more),
+      seen: [{ picture: null, isAnswering, hasBeenAsked: true, refuses: false }],
+      setDnsAddresses: (more: readonly string[]) => void urls.push(...more),
     }
     const places = { seeds: ['https://192.0.2.11:8008'], hosts: ['192.0.2.14', '2001:db8::e'] }
     const clock = { sleep: async () => undefined } as unknown as Clock

@@ -20,7 +20,7 @@ const TLS_AFTER_LOOKUPS = 4
  */
 export async function discover(
   url: string,
-  members: Pick<Members, 'seen' | 'found'>,
+  members: Pick<Members, 'seen' | 'setDnsAddresses'>,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> {
@@ -31,8 +31,8 @@ export async function discover(
     if (signal.aborted) return
     const schemes = lookupsWithoutAnswer >= TLS_AFTER_LOOKUPS && port !== '' ? [protocol, 'https:'] : [protocol]
     const hosts = addresses.map(({ address, family }) => (family === 6 ? `[${address}]` : address))
-    members.found(schemes.flatMap((scheme) => hosts.map((host) => `${scheme}//${host}:${port}`)))
-    lookupsWithoutAnswer = members.seen.some(({ isHeard }) => isHeard) ? 0 : lookupsWithoutAnswer + 1
+    members.setDnsAddresses(schemes.flatMap((scheme) => hosts.map((host) => `${scheme}//${host}:${port}`)))
+    lookupsWithoutAnswer = members.seen.some(({ isAnswering: isHeard }) => isHeard) ? 0 : lookupsWithoutAnswer + 1
     await clock.sleep(lookupsWithoutAnswer === 0 ? SLOW_LOOKUP_MS : FAST_LOOKUP_MS, signal)
   }
 }
@@ -46,16 +46,16 @@ const SEEDS_MS = 3000
  */
 export async function fallBackToHosts(
   { seeds, hosts }: { readonly seeds: readonly string[]; readonly hosts: readonly string[] },
-  members: Pick<Members, 'seen' | 'found'>,
+  members: Pick<Members, 'seen' | 'setDnsAddresses'>,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<void> {
   if (hosts.length === 0) return
   await clock.sleep(SEEDS_MS, signal)
-  if (signal.aborted || members.seen.some(({ isHeard }) => isHeard)) return
+  if (signal.aborted || members.seen.some(({ isAnswering: isHeard }) => isHeard)) return
   const urls = seeds.flatMap((seed) => {
     const { protocol, port } = new URL(seed)
     return hosts.map((host) => `${protocol}//${joinHostPort(host, port)}`)
   })
-  members.found(urls.filter((url) => URL.canParse(url)))
+  members.setDnsAddresses(urls.filter((url) => URL.canParse(url)))
 }

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogBook, systemClock } from '../../../test/support/real.ts'
-import { printRoutingPicture, type RoutingPicture } from '../../cluster/reports/routing.ts'
+import { printRoutingPicture, type RoutingState } from '../../cluster/reports/routing.ts'
 import type { HttpClient } from '../../http/client.ts'
 import { MemberListener } from './listener.ts'
 
-const ROUTING: RoutingPicture = {
+const ROUTING: RoutingState = {
   seq: 'a-1',
   scope: 'orders',
   member: 'db2',
@@ -56,14 +56,14 @@ test('a router tries its next password when a member refuses one, and only then'
 for (const status of [401, 403])
   test(`if a member refuses the credentials with ${status}, the router reads its state without them, and warns once`, async () => {
     const { seen, log, sent } = await listen([status, status, status], PICTURE)
-    assert.deepEqual([seen.isHeard, seen.picture, sent.length], [true, ROUTING, 3])
+    assert.deepEqual([seen.isAnswering, seen.picture, sent.length], [true, ROUTING, 3])
     assert.equal(log.lines.length, 1)
     assert.match(log.lines.join(), /not let in/)
   })
 
 test('a member that refuses the credentials is treated as silent if its agent is too old for /routing-status, or it belongs to another cluster', async () => {
-  assert.equal((await listen([401, 401], OF_OLDER_AGENT)).seen.isHeard, false)
-  assert.equal((await listen([401, 401], PICTURE, 'another')).seen.isHeard, false)
+  assert.equal((await listen([401, 401], OF_OLDER_AGENT)).seen.isAnswering, false)
+  assert.equal((await listen([401, 401], PICTURE, 'another')).seen.isAnswering, false)
 })
 
 test('a router that is being removed tells the member so at once, with leaving=true in a separate request, and repeats that in each later request', async () => {

@@ -3,7 +3,7 @@ import {
   type HoldAnswer,
   parseRoutingPicture,
   printHoldAnswer,
-  type RoutingPicture,
+  type RoutingState,
 } from '../../cluster/reports/routing.ts'
 import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { later } from '../../cluster/time.ts'
@@ -57,7 +57,7 @@ export class MemberListener {
   readonly #parts: ListenerParts
   readonly #url: string
   readonly #patroni: PatroniMember
-  #seen: MemberSeen = { picture: null, isHeard: false, isTried: false, refuses: false }
+  #seen: MemberSeen = { picture: null, isAnswering: false, hasBeenAsked: false, refuses: false }
   #lastError = ''
   /** Each refusal of the password moves on to the next authorization. */
   #passwordRefusals = 0
@@ -86,7 +86,7 @@ export class MemberListener {
         this.#acceptPicture(picture)
         continue
       }
-      if (answer.kind === 'response' && this.#patroni.isOne(answer)) {
+      if (answer.kind === 'response' && this.#patroni.isPatroniAnswer(answer)) {
         this.#logChange('')
         await this.#patroni.listen(signal)
         continue
@@ -110,11 +110,11 @@ export class MemberListener {
     const picture = isRefused ? await this.#askWithoutCredentials(signal) : null
     if (signal.aborted) return
     if (picture) return this.#acceptPicture(picture)
-    this.#set({ ...this.#seen, isHeard: false, isTried: true })
+    this.#set({ ...this.#seen, isAnswering: false, hasBeenAsked: true })
     await this.#probePostgres(signal)
   }
 
-  async #askWithoutCredentials(signal: AbortSignal): Promise<RoutingPicture | null> {
+  async #askWithoutCredentials(signal: AbortSignal): Promise<RoutingState | null> {
     const { clock, http } = this.#parts
     const answer = await http.request(
       { method: 'GET', url: new URL('/routing-status', this.#url) },
@@ -129,7 +129,7 @@ export class MemberListener {
   }
 
   /** Polls a Patroni member at once, because Patroni does not report changes by itself. */
-  hurry(): void {
+  pollPatroniNow(): void {
     this.#patroni.wake()
   }
 
@@ -137,18 +137,18 @@ export class MemberListener {
    * Holds the clients because this Patroni member is about to stop.
    * @returns `null` if the member is not a Patroni primary
    */
-  announce(limitMs: number): Promise<HoldAnswer | null> {
+  holdForPatroniStop(limitMs: number): Promise<HoldAnswer | null> {
     return this.#patroni.announce(limitMs)
   }
 
   /** Tells a primary that has announced its stop whether the clients now wait. */
-  async answer(answer: HoldAnswer): Promise<void> {
-    if (this.#patroni.hears(answer)) return
+  async reportHold(answer: HoldAnswer): Promise<void> {
+    if (this.#patroni.acceptHoldAnswer(answer)) return
     await this.#post(printHoldAnswer(answer), 'clients wait')
   }
 
   /** Tells the primary that this router now sends clients to its cluster, which the cutover of a logical upgrade waits to hear. */
-  arrive(arrival: Arrival): Promise<void> {
+  reportArrival(arrival: Arrival): Promise<void> {
     return this.#post({ ...arrival }, 'clients have arrived')
   }
 
@@ -164,7 +164,7 @@ export class MemberListener {
   /** With `since`, the member answers only when its state differs from that sequence number, or after `wait` seconds. */
   #poll(signal: AbortSignal, waits = true): Promise<HttpResponse | HttpFailure> {
     const { clock, http, router, scope } = this.#parts
-    const { picture, isHeard } = this.#seen
+    const { picture, isAnswering: isHeard } = this.#seen
     const since = waits && picture && isHeard ? `&since=${encodeURIComponent(picture.seq)}` : ''
     const cluster = scope === null ? '' : `&scope=${encodeURIComponent(scope)}`
     const isFailing = this.#parts.isPoolerFailing()
@@ -184,7 +184,7 @@ export class MemberListener {
     return authorization === undefined ? {} : { authorization }
   }
 
-  #parseAnswer(answer: HttpResponse | HttpFailure): RoutingPicture | null {
+  #parseAnswer(answer: HttpResponse | HttpFailure): RoutingState | null {
     if (answer.kind !== 'response' || answer.status !== 200) return null
     const picture = parseRoutingPicture(parseJson(answer.body))
     const { scope } = this.#parts
@@ -198,8 +198,8 @@ export class MemberListener {
     this.#set({ ...this.#seen, refuses: await refusesConnections(picture, this.#parts.clock, signal) })
   }
 
-  #acceptPicture(picture: RoutingPicture): void {
-    this.#set({ picture, isHeard: true, isTried: true, refuses: false })
+  #acceptPicture(picture: RoutingState): void {
+    this.#set({ picture, isAnswering: true, hasBeenAsked: true, refuses: false })
   }
 
   #set(seen: MemberSeen): void {

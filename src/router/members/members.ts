@@ -39,7 +39,7 @@ export class Members {
   }
 
   /** @param urls all addresses that DNS returns now */
-  found(urls: readonly string[]): void {
+  setDnsAddresses(urls: readonly string[]): void {
     this.#dnsOrigins = new Set(urls.map(originOf))
     for (const origin of this.#dnsOrigins) this.#listen(origin)
   }
@@ -50,9 +50,9 @@ export class Members {
   }
 
   /** Starts listening to new members, and forgets those that have gone. */
-  follow(): void {
-    this.#partner?.follow()
-    const answers = this.#own.flatMap(({ picture, isHeard }) => (picture && isHeard ? [picture] : []))
+  updateListeners(): void {
+    this.#partner?.updateListeners()
+    const answers = this.#own.flatMap(({ picture, isAnswering: isHeard }) => (picture && isHeard ? [picture] : []))
     if (answers.length === 0) return
     const answering = new Set(answers.map(({ member }) => member))
     const reportedUrls = answers.flatMap(({ members }) => Object.entries(members))
@@ -61,7 +61,12 @@ export class Members {
     for (const [name, url] of reportedUrls)
       if (!answering.has(name) && URL.canParse(url) && /^https?:/.test(url)) this.#listen(originOf(url))
     for (const [origin, { listener, end }] of this.#listeners) {
-      if (this.#configured.has(origin) || this.#dnsOrigins.has(origin) || known.has(origin) || listener.seen.isHeard)
+      if (
+        this.#configured.has(origin) ||
+        this.#dnsOrigins.has(origin) ||
+        known.has(origin) ||
+        listener.seen.isAnswering
+      )
         continue
       end.abort()
       this.#listeners.delete(origin)
@@ -69,13 +74,13 @@ export class Members {
   }
 
   /** Tells a primary that has announced its stop whether the clients now wait. */
-  async answer(member: string, answer: HoldAnswer): Promise<void> {
-    await this.#listenerOf(member)?.answer(answer)
+  async reportHold(member: string, answer: HoldAnswer): Promise<void> {
+    await this.#listenerOf(member)?.reportHold(answer)
   }
 
   /** Tells the primary that this router now sends clients to its cluster, after the cutover of a logical upgrade. */
-  async arrive(member: string, arrival: Arrival): Promise<void> {
-    await this.#listenerOf(member)?.arrive(arrival)
+  async reportArrival(member: string, arrival: Arrival): Promise<void> {
+    await this.#listenerOf(member)?.reportArrival(arrival)
   }
 
   /** Tells all members that this router is being removed on purpose. */
@@ -85,24 +90,24 @@ export class Members {
   }
 
   /** Polls the members that run Patroni at once, because they do not report changes by themselves. */
-  hurry(): void {
-    this.#partner?.hurry()
-    for (const { listener } of this.#listeners.values()) listener.hurry()
+  pollPatroniNow(): void {
+    this.#partner?.pollPatroniNow()
+    for (const { listener } of this.#listeners.values()) listener.pollPatroniNow()
   }
 
   /**
    * Holds the clients because a Patroni member is about to stop.
    * @returns the outcome of the hold, or `null` if none was needed
    */
-  async announce(member: string, limitMs: number): Promise<HoldAnswer | null> {
-    return (await this.#listenerOf(member)?.announce(limitMs)) ?? null
+  async holdForPatroniStop(member: string, limitMs: number): Promise<HoldAnswer | null> {
+    return (await this.#listenerOf(member)?.holdForPatroniStop(limitMs)) ?? null
   }
 
   #listenerOf(member: string): MemberListener | undefined {
     const found = [...this.#listeners.values()].filter(({ listener }) => listener.seen.picture?.member === member)
     if (found.length === 0 && this.#partner) return this.#partner.#listenerOf(member)
     // A member that has moved to TLS has a listener for its old URL too, so the listener that gets answers is preferred.
-    return (found.find(({ listener }) => listener.seen.isHeard) ?? found[0])?.listener
+    return (found.find(({ listener }) => listener.seen.isAnswering) ?? found[0])?.listener
   }
 
   #listen(origin: string): void {

@@ -1,15 +1,15 @@
-import type { Handover, HoldAnswer, RoutingPicture } from '../../cluster/reports/routing.ts'
+import type { Handover, HoldAnswer, RoutingState } from '../../cluster/reports/routing.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { HttpClient, HttpResponse } from '../../http/client.ts'
 import type { Clock } from '../../ports/clock.ts'
-import { News } from '../../ports/news.ts'
+import { Notifier } from '../../ports/news.ts'
 import {
-  isBesideLeader,
+  isPrimaryWithoutLock,
   type PatroniCluster,
   type PatroniStatus,
   parsePatroniCluster,
   parsePatroniStatus,
-  pictureOf,
+  routingDocumentOf,
 } from './patroni.ts'
 
 interface Parts {
@@ -44,30 +44,30 @@ const BODY_MAX = 1024 * 1024
 const CALLED_OFF_MS = 3000
 
 /**
- * Polls a member that runs Patroni, which knows nothing of routers, and converts its answers to the `RoutingPicture` that a Matriarch member would
+ * Polls a member that runs Patroni, which knows nothing of routers, and converts its answers to the `RoutingState` that a Matriarch member would
  * send. A stop that its `before_stop` script announces is added as the picture's `handover`, which makes the router hold the clients.
  */
 export class PatroniMember {
   readonly #parts: Parts
   readonly #url: string
-  readonly #onPicture: (picture: RoutingPicture) => void
+  readonly #onPicture: (picture: RoutingState) => void
   #status: PatroniStatus | null = null
   #cluster: PatroniCluster | null = null
   #clusterAt: Instant = LONG_AGO
   #announced: Announced | null = null
   #announcements = 0
   /** Lets `wake` end the pause between two polls. */
-  readonly #news: News
+  readonly #news: Notifier
 
-  constructor(url: string, parts: Parts, onPicture: (picture: RoutingPicture) => void) {
+  constructor(url: string, parts: Parts, onPicture: (picture: RoutingState) => void) {
     this.#url = url
     this.#parts = parts
     this.#onPicture = onPicture
-    this.#news = new News(parts.clock)
+    this.#news = new Notifier(parts.clock)
   }
 
   /** Recognizes Patroni by its answer to a path that it does not know. */
-  isOne({ status, body }: Pick<HttpResponse, 'status' | 'body'>): boolean {
+  isPatroniAnswer({ status, body }: Pick<HttpResponse, 'status' | 'body'>): boolean {
     return status === 503 && this.#parseStatus(body) !== null
   }
 
@@ -82,12 +82,12 @@ export class PatroniMember {
       // A primary that is not the cached leader may just have been promoted, so `/cluster` is read again at once.
       if (
         !this.#cluster ||
-        isBesideLeader(status, this.#cluster.leader) ||
+        isPrimaryWithoutLock(status, this.#cluster.leader) ||
         elapsedMs(this.#clusterAt, clock.now()) > CLUSTER_REFRESH_MS
       )
         await this.#readCluster(signal)
       this.#endAnnouncement(status)
-      const picture = this.#cluster && pictureOf(status, this.#cluster, this.#announced?.handover ?? null)
+      const picture = this.#cluster && routingDocumentOf(status, this.#cluster, this.#announced?.handover ?? null)
       if (picture) this.#onPicture(picture)
       const isQuick = this.#announced !== null || this.#parts.areClientsWaiting()
       await this.#news.next(isQuick ? QUICK_POLL_MS : POLL_MS, signal)
@@ -98,7 +98,7 @@ export class PatroniMember {
 
   /** Polls at once. */
   wake(): void {
-    this.#news.tell()
+    this.#news.notifyAll()
   }
 
   /**
@@ -128,7 +128,7 @@ export class PatroniMember {
    * Passes the router's answer that it holds its clients to the `before_stop` script that waits for it.
    * @returns whether `answer` belongs to the stop that this member has announced
    */
-  hears(answer: HoldAnswer): boolean {
+  acceptHoldAnswer(answer: HoldAnswer): boolean {
     if (this.#announced?.handover.id !== answer.handover) return false
     this.#announced.answer(answer)
     return true

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parsePatroniCluster, parsePatroniStatus, pictureOf } from './patroni.ts'
+import { parsePatroniCluster, parsePatroniStatus, routingDocumentOf } from './patroni.ts'
 
 const PRIMARY = {
   state: 'running',
@@ -46,7 +46,7 @@ test("a Patroni member's host and port come from the cluster's member list, and 
   const row = { name: 'db1', host: '10.0.0.11', port: 5432, api_url: 'http://10.0.0.11:8008/patroni' }
   const pictureFrom = (member: object) => {
     const cluster = parsePatroniCluster(JSON.stringify({ members: [{ name: 'x' }, member] }))
-    return cluster && pictureOf(status, cluster, null)
+    return cluster && routingDocumentOf(status, cluster, null)
   }
   const { host, port, members } = pictureFrom(row) ?? {}
   assert.deepEqual({ host, port, members }, { host: '10.0.0.11', port: 5432, members: { db1: row.api_url } })
@@ -58,6 +58,6 @@ test('a Patroni primary gets no writing clients while another member has the lea
   const status = parsePatroniStatus(JSON.stringify(PRIMARY))
   assert.ok(status)
   const cluster = { addresses: { db1: { host: 'db1', port: 5432 } }, members: {} }
-  const servers = ['db1', null, 'db2'].map((leader) => pictureOf(status, { ...cluster, leader }, null)?.server)
+  const servers = ['db1', null, 'db2'].map((leader) => routingDocumentOf(status, { ...cluster, leader }, null)?.server)
   assert.deepEqual(servers, ['writable', 'writable', 'standby'])
 })

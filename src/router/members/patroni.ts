@@ -1,12 +1,12 @@
 // Lets the router work with members that still run Patroni, which has no `GET /routing`. This file parses Patroni's `GET /patroni` and `GET
-// /cluster`, and builds from them the routing document (`RoutingPicture`) that a Matriarch member would send.
+// /cluster`, and builds from them the routing document (`RoutingState`) that a Matriarch member would send.
 
 import { isNoloadbalance } from '../../cluster/keys/tags.ts'
 import {
   type Handover,
   parseRoutingPicture,
   printRoutingPicture,
-  type RoutingPicture,
+  type RoutingState,
   type ServerSeen,
 } from '../../cluster/reports/routing.ts'
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
@@ -85,23 +85,29 @@ export function parsePatroniCluster(body: string): PatroniCluster | null {
 }
 
 /** Whether the server is a primary while another member has the lock. What clients write there will be discarded. */
-export function isBesideLeader({ server, member }: PatroniStatus, leader: string | null): boolean {
+export function isPrimaryWithoutLock({ server, member }: PatroniStatus, leader: string | null): boolean {
   return server === 'writable' && leader !== null && leader !== member
 }
 
 const NOT_FOR_WRITERS = { server: 'standby', timeline: null } as const
 
 /** Converts Patroni's answers to the document that a Matriarch member would send for `GET /routing`. */
-export function pictureOf(
+export function routingDocumentOf(
   status: PatroniStatus,
   { addresses, members, leader }: PatroniCluster,
   handover: Handover | null,
-): RoutingPicture | null {
+): RoutingState | null {
   const address = addresses[status.member]
   if (!address) return null
   const { scope, member, systemIdentifier, server, timeline, reads } = status
   const own = { seq: '', scope, member, systemIdentifier, epoch: 0, server, timeline, reads }
-  const picture = { ...own, ...(isBesideLeader(status, leader) ? NOT_FOR_WRITERS : {}), ...address, members, handover }
+  const picture = {
+    ...own,
+    ...(isPrimaryWithoutLock(status, leader) ? NOT_FOR_WRITERS : {}),
+    ...address,
+    members,
+    handover,
+  }
   // The addresses end up in a pooler's configuration, so they pass the same validation as those from Matriarch.
   return parseRoutingPicture(printRoutingPicture(picture))
 }

@@ -34,7 +34,7 @@ const SILENT_MS = 3000
  * Whether the PostgreSQL at this address fails to answer a request. A TCP connection is no test, because the kernel still accepts it for a frozen
  * server.
  */
-export function isSilent(
+export function isServerFrozen(
   { host, port }: { readonly host: string; readonly port: number },
   clock: Clock,
 ): Promise<boolean> {

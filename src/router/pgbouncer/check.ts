@@ -8,7 +8,7 @@ import type { Target } from '../core/route.ts'
 import { Console, type ConsoleRow, setting } from './console.ts'
 import { readIniFiles } from './ini-files.ts'
 import { checkLookup } from './lookup.ts'
-import { type PoolerConfig, placesOfWriters } from './pooler.ts'
+import { type PoolerConfig, writerAddresses } from './pooler.ts'
 
 export type CheckFinding = Pick<Problem, 'severity' | 'text'>
 
@@ -111,7 +111,7 @@ export async function checkPooler(
   try {
     const console = await Console.open(pooler.socket)
     try {
-      const addresses = await placesOfWriters(console, pooler)
+      const addresses = await writerAddresses(console, pooler)
       const rows = await console.ask('SHOW CONFIG')
       const settings = [
         ...(await checkFiles(setting(rows, 'conffile') ?? '', pooler)),

@@ -50,7 +50,7 @@ export class Console {
    * Works like `ask`, for a command that may be refused without harm.
    * @returns the reason for a refusal, or `null` on success
    */
-  async tell(command: string): Promise<string | null> {
+  async tryCommand(command: string): Promise<string | null> {
     try {
       await this.#client.query(command)
       return null

@@ -8,7 +8,7 @@ import type { Console } from './console.ts'
  * @param isForReaders only these databases are touched
  * @returns how many clients waited for that replica
  */
-export async function cutReaders(
+export async function disconnectReplicaClients(
   console: Console,
   { host, port }: Reader,
   isForReaders: (database: string) => boolean,
@@ -22,14 +22,14 @@ export async function cutReaders(
   const databases = new Set<string>()
   for (const { id, database } of clients) {
     if (id === undefined || id === null) databases.add(quoteIdentifier(String(database)))
-    else await console.tell(`KILL_CLIENT ${Number(id)}`)
+    else await console.tryCommand(`KILL_CLIENT ${Number(id)}`)
   }
   // Before PgBouncer 1.24 only a whole database can be disconnected, and KILL leaves it paused.
   for (const database of databases) {
     try {
       await console.ask(`KILL ${database}`)
     } finally {
-      await console.tell(`RESUME ${database}`)
+      await console.tryCommand(`RESUME ${database}`)
     }
   }
   return clients.length

@@ -3,7 +3,7 @@
 
 import type { Clock } from '../../ports/clock.ts'
 import { pollUntil } from '../../ports/clock.ts'
-import { isSilent, refusesConnections } from '../members/probe.ts'
+import { isServerFrozen, refusesConnections } from '../members/probe.ts'
 import { type Console, type ConsoleRow, setting } from './console.ts'
 
 /** Connections get this long to end by themselves before they are killed. */
@@ -43,7 +43,7 @@ export async function cutConnections(console: Console, clock: Clock, isLost: Ser
   await clock.sleep(GRACE_MS, NEVER_ABORTED)
   const links = new Set((await outdatedConnections(console, isLost)).map(({ link }) => String(link)))
   for (const { id, ptr } of await console.ask('SHOW CLIENTS'))
-    if (links.has(String(ptr))) await console.tell(`KILL_CLIENT ${Number(id)}`)
+    if (links.has(String(ptr))) await console.tryCommand(`KILL_CLIENT ${Number(id)}`)
   return links.size
 }
 
@@ -58,7 +58,7 @@ export async function deadServers(console: Console, clock: Clock): Promise<Serve
     [...new Map(rows.map((row) => [addressOf(row), row]))].map(async ([address, { addr, port }]) => {
       const server = { host: String(addr), port: Number(port) }
       const isDead =
-        (await refusesConnections(server, clock, NEVER_ABORTED, CONNECT_MS)) || (await isSilent(server, clock))
+        (await refusesConnections(server, clock, NEVER_ABORTED, CONNECT_MS)) || (await isServerFrozen(server, clock))
       return isDead ? address : null
     }),
   )
@@ -76,7 +76,7 @@ async function endByTimeouts(console: Console, clock: Clock, isLost: ServerFilte
   const changed: string[] = []
   const set = (key: string, value: number): Promise<unknown> => {
     changed.push(key)
-    return console.tell(`SET ${key} = '${value}'`)
+    return console.tryCommand(`SET ${key} = '${value}'`)
   }
   try {
     // The hung connections may fill the pool, so it is enlarged. A size of 1 is left alone: the router has set it for a PAUSE, and it must not be
@@ -87,7 +87,7 @@ async function endByTimeouts(console: Console, clock: Clock, isLost: ServerFilte
     for (const limit of ['query_timeout', 'idle_transaction_timeout']) await set(limit, HUNG_S)
     await waitWhile(async () => (await outdatedConnections(console, isLost)).length > 0, LIMIT_MS)
   } finally {
-    for (const key of changed) await console.tell(`SET ${key} = '${setting(settings, key) ?? '0'}'`)
+    for (const key of changed) await console.tryCommand(`SET ${key} = '${setting(settings, key) ?? '0'}'`)
   }
 }
 

@@ -20,7 +20,7 @@ const RENEW_MS = 3000
  * A dead man's switch for a paused PgBouncer, whose clients would go on waiting if the router died. A detached shell script resumes the pooler after
  * some seconds, and a working router keeps replacing that script before its time is up.
  */
-export class DeadMan {
+export class DeadManSwitch {
   readonly #socket: string
   readonly #clock: Clock
   #child: ChildProcess | null = null
@@ -49,7 +49,7 @@ export class DeadMan {
   }
 
   /** Stops postponing the resume, so that the signals release the clients if the console does not accept RESUME. */
-  runOut(): void {
+  stopPostponing(): void {
     this.#armed.abort()
   }
 

@@ -11,7 +11,7 @@ import { freePorts, LogBook, systemClock } from '../../../test/support/real.ts'
 import type { Target } from '../core/route.ts'
 import { checkPooler } from './check.ts'
 import { Console, setting } from './console.ts'
-import { type Held, Pooler } from './pooler.ts'
+import { type HoldResult, Pooler } from './pooler.ts'
 
 const skip = spawnSync('pgbouncer', ['--version']).status === 0 ? false : 'pgbouncer is not installed'
 
@@ -88,7 +88,7 @@ server_login_retry = 0.1
     i++
   )
     await sleep(50)
-  await pooler.lead(targetOf(primary))
+  await pooler.routeTo(targetOf(primary))
   server = primary
 })
 
@@ -105,7 +105,7 @@ async function client(database = 'postgres'): Promise<Client> {
 }
 
 /** Holds the clients, and waits only a moment for transactions. On a busy machine PAUSE may not have begun by then, so the hold is retried. */
-async function holdBriefly(triesLeft = 100): Promise<Held> {
+async function holdBriefly(triesLeft = 100): Promise<HoldResult> {
   const held = await pooler.hold({ because: 'test', answerMs: 200, limitMs: 60_000 })
   return held.outcome === 'failed' && triesLeft > 0 ? holdBriefly(triesLeft - 1) : held
 }
@@ -129,7 +129,7 @@ async function untilOneWaits(): Promise<void> {
 test('sending read-only clients to another server logs no error', { skip }, async () => {
   const log = new LogBook()
   const one = new Pooler({ ...pooler.config, readers: { reports: 'postgres' } }, { clock: systemClock, log })
-  assert.equal(await one.lead(targetOf(primary), [{ member: 'r', host: '127.0.0.1', port: standby.port }]), true)
+  assert.equal(await one.routeTo(targetOf(primary), [{ member: 'r', host: '127.0.0.1', port: standby.port }]), true)
   assert.deepEqual(log.lines, [])
   one.close()
 })
@@ -144,15 +144,15 @@ test('the router, which sets server_login_retry to 0 for a moment when it releas
   const one = new Pooler(pooler.config, { clock: { ...systemClock, sleep: () => pause }, log: new LogBook() })
   const console = await Console.open(pooler.config.socket)
   const retry = async () => setting(await console.ask('SHOW CONFIG'), 'server_login_retry')
-  // Each call of `lead()` in an earlier test restores `server_login_retry` after a second, and would race with this test.
+  // Each call of `routeTo()` in an earlier test restores `server_login_retry` after a second, and would race with this test.
   await sleep(2500)
   await until('earlier tests have set it back', async () => (await retry()) === '0.1')
-  await one.lead(targetOf(primary))
-  await console.tell("SET server_login_retry = '0.2'")
+  await one.routeTo(targetOf(primary))
+  await console.tryCommand("SET server_login_retry = '0.2'")
   endPause()
   await sleep(300)
   assert.equal(await retry(), '0.2')
-  await console.tell('RELOAD')
+  await console.tryCommand('RELOAD')
   console.close()
   one.close()
 })
@@ -169,7 +169,7 @@ test('a query waits while the router holds the clients with PAUSE, and completes
   })
   await untilOneWaits()
   assert.equal(isDone, false)
-  await pooler.lead(targetOf(primary))
+  await pooler.routeTo(targetOf(primary))
   await query
   await one.end()
 })
@@ -182,7 +182,7 @@ test('if a transaction stays open during a hold, the hold answers "busy" with th
   assert.deepEqual(await holdBriefly(), { outcome: 'busy', open: 1 })
   const waiting = other.query('SELECT 1')
   await open.query('COMMIT')
-  await pooler.lead(targetOf(primary))
+  await pooler.routeTo(targetOf(primary))
   await waiting
   await Promise.all([open.end(), other.end()])
 })
@@ -193,7 +193,7 @@ test('clients are released even if the router is asked to release them before it
 }, async () => {
   const one = await client()
   const held = pooler.hold({ because: 'test', answerMs: 1000, limitMs: 5000 })
-  await pooler.lead(targetOf(primary))
+  await pooler.routeTo(targetOf(primary))
   await held
   assert.deepEqual((await one.query('SELECT 1 AS answer')).rows, [{ answer: 1 }])
   await one.end()
@@ -223,7 +223,7 @@ test('when the router points PgBouncer at another server, connected clients move
   })
   ctl(primary, '-m', 'fast', 'stop')
   ctl(standby, 'promote')
-  await pooler.lead(targetOf(standby, 2))
+  await pooler.routeTo(targetOf(standby, 2))
   server = standby
   const before = last
   await until('clients write again', () => last > before + 50)
@@ -279,17 +279,17 @@ test('a new router ends the helper process that a killed router left to resume P
   await killHoldingRouter()
   assert.notDeepEqual(thoseThatLetGo(), [])
   const next = new Pooler(pooler.config, { clock: systemClock, log: new LogBook() })
-  await next.lead(targetOf(server))
+  await next.routeTo(targetOf(server))
   await nobodyLetsGo()
   assert.deepEqual(await next.hold({ because: 'test', answerMs: 1000, limitMs: 60_000 }), { outcome: 'held', open: 0 })
   assert.notDeepEqual(thoseThatLetGo(), [])
-  await next.lead(targetOf(server))
+  await next.routeTo(targetOf(server))
   await nobodyLetsGo()
 })
 
 test('a RESUME that PgBouncer did not receive is sent again', { skip }, async (t) => {
   let isLost = true
-  t.mock.method(Console.prototype, 'tell', function (this: Console, command: string) {
+  t.mock.method(Console.prototype, 'tryCommand', function (this: Console, command: string) {
     const isThisLost = command === 'RESUME' && isLost
     isLost &&= !isThisLost
     return isThisLost ? Promise.resolve('Query read timeout') : this.ask(command).then(() => null, String)
@@ -298,7 +298,7 @@ test('a RESUME that PgBouncer did not receive is sent again', { skip }, async (t
     outcome: 'held',
     open: 0,
   })
-  assert.equal(await pooler.lead(targetOf(server)), false)
+  assert.equal(await pooler.routeTo(targetOf(server)), false)
   assert.notDeepEqual(thoseThatLetGo(), [])
   const one = await client()
   await one.query('SELECT 1')
@@ -317,7 +317,7 @@ test('losing the connection to the admin console during a hold neither ends the 
   try {
     const held = await holdBriefly().then(({ outcome }) => outcome, String)
     await open.query('COMMIT')
-    await pooler.lead(targetOf(server))
+    await pooler.routeTo(targetOf(server))
     const end = await Promise.race([
       other.query('SELECT 1').then(() => 'went on'),
       sleep(40_000, 'waits', { ref: false }),
@@ -325,20 +325,20 @@ test('losing the connection to the admin console during a hold neither ends the 
     assert.deepEqual([held, end], ['busy', 'went on'])
   } finally {
     renameSync(`${socket}.away`, socket)
-    await pooler.lead(targetOf(server))
+    await pooler.routeTo(targetOf(server))
     await Promise.all([open.end(), other.end()])
   }
 })
 
 test('the retries of an earlier attempt to release the clients do not end a later hold', { skip }, async (t) => {
   let isLost = true
-  t.mock.method(Console.prototype, 'tell', function (this: Console, command: string) {
+  t.mock.method(Console.prototype, 'tryCommand', function (this: Console, command: string) {
     const isThisLost = command === 'RESUME' && isLost
     isLost &&= !isThisLost
     return isThisLost ? Promise.resolve('Query read timeout') : this.ask(command).then(() => null, String)
   })
   const one = await client()
-  assert.equal(await pooler.lead(targetOf(server)), false)
+  assert.equal(await pooler.routeTo(targetOf(server)), false)
   assert.deepEqual(await pooler.hold({ because: 'test', answerMs: 5000, limitMs: 60_000 }), {
     outcome: 'held',
     open: 0,
@@ -349,7 +349,7 @@ test('the retries of an earlier attempt to release the clients do not end a late
   })
   await sleep(1000)
   assert.equal(isDone, false)
-  await pooler.lead(targetOf(server))
+  await pooler.routeTo(targetOf(server))
   await query
   await one.end()
 })
@@ -361,7 +361,7 @@ test('a hold succeeds even if PgBouncer is busy, as it is when many clients log 
   await sleep(1500)
   bouncer?.kill('SIGCONT')
   assert.deepEqual(await held, { outcome: 'held', open: 0 })
-  await pooler.lead(targetOf(server))
+  await pooler.routeTo(targetOf(server))
   await one.query('SELECT 1')
   await one.end()
 })
@@ -386,7 +386,7 @@ test('a hold that begins while PgBouncer is logging in to PostgreSQL causes no e
     outcome: 'held',
     open: 0,
   })
-  await pooler.lead(targetOf(server))
+  await pooler.routeTo(targetOf(server))
   await late.query('SELECT 1')
   await first
   await delay(0)
@@ -403,7 +403,7 @@ test("if the router cannot write PgBouncer's include file, the hold fails and no
     { clock: systemClock, log },
   )
   assert.deepEqual(await one.hold({ because: 'test', answerMs: 1000, limitMs: 5000 }), { outcome: 'failed', open: 0 })
-  assert.equal(await one.lead(targetOf(primary)), false)
+  assert.equal(await one.routeTo(targetOf(primary)), false)
   assert.match(log.lines.join(), /clients are not led to the primary: ENOENT/)
   const waiting = await client()
   await waiting.query('SELECT 1')
@@ -418,19 +418,19 @@ test("if the router cannot write PgBouncer's include file, the hold fails and no
 test('with pool_mode = session a hold fails at once, and the log says why', { skip }, async () => {
   const log = new LogBook()
   const console = await Console.open(pooler.config.socket)
-  await console.tell('SET pool_mode = session')
+  await console.tryCommand('SET pool_mode = session')
   const one = new Pooler(pooler.config, { clock: systemClock, log })
   assert.deepEqual(await one.hold({ because: 'test', answerMs: 60_000, limitMs: 60_000 }), {
     outcome: 'failed',
     open: 0,
   })
   assert.match(log.lines.join(), /pool_mode = session/)
-  await console.tell('SET pool_mode = transaction')
+  await console.tryCommand('SET pool_mode = transaction')
   console.close()
 })
 
 test('checkPooler reports it if PgBouncer sends clients to a server that is not the primary', { skip }, async () => {
-  await pooler.lead(targetOf(standby, 2))
+  await pooler.routeTo(targetOf(standby, 2))
   const primaryAt = async (cluster: TestCluster) =>
     (await checkPooler(pooler.config, targetOf(cluster))).map(({ text }) => text).join()
   assert.doesNotMatch(await primaryAt(standby), /clients are led/)
@@ -447,7 +447,7 @@ test("if PgBouncer's admin console is unreachable, a hold fails at once, and the
     outcome: 'failed',
     open: 0,
   })
-  assert.equal(await one.lead(targetOf(standby, 2)), false)
+  assert.equal(await one.routeTo(targetOf(standby, 2)), false)
   await sleep(700)
   one.close()
   assert.equal(log.lines.filter((line) => line.includes('are not led')).length, 1)
@@ -458,7 +458,7 @@ test('a client that hangs on a frozen primary is disconnected when the others go
   timeout: 60_000,
 }, async () => {
   await primary.start()
-  await pooler.lead(targetOf(standby, 2))
+  await pooler.routeTo(targetOf(standby, 2))
   const [frozen, other] = [await client(), await client()]
   await frozen.query('BEGIN')
   const { rows } = await frozen.query<{ pid: number }>('SELECT pg_backend_pid() AS pid')
@@ -467,8 +467,8 @@ test('a client that hangs on a frozen primary is disconnected when the others go
   process.kill(pid, 'SIGSTOP')
   try {
     const hanging = frozen.query('SELECT 1')
-    await pooler.lead(targetOf(primary, 3))
-    await Promise.all([pooler.cut('writers'), assert.rejects(hanging)])
+    await pooler.routeTo(targetOf(primary, 3))
+    await Promise.all([pooler.disconnectClients('writers'), assert.rejects(hanging)])
     await other.query('SELECT 1')
     await other.end()
   } finally {
@@ -481,12 +481,12 @@ test('neither a failover nor the start of a router disconnects a client on a hea
     { ...pooler.config, readers: { reports: 'postgres' } },
     { clock: systemClock, log: new LogBook() },
   )
-  await one.lead(targetOf(primary), [targetOf(standby)])
+  await one.routeTo(targetOf(primary), [targetOf(standby)])
   const reader = await client('reports')
   await reader.query('BEGIN; SELECT 1')
-  await one.lead(targetOf(primary), [targetOf(primary)])
-  await one.cut('writers')
-  await one.cut('on dead servers')
+  await one.routeTo(targetOf(primary), [targetOf(primary)])
+  await one.disconnectClients('writers')
+  await one.disconnectClients('on dead servers')
   await reader.query('COMMIT')
   await reader.end()
 })
@@ -496,13 +496,13 @@ test('a restarted router learns from PgBouncer for how long the held clients hav
   timeout: 60_000,
 }, async () => {
   const next = new Pooler(pooler.config, { clock: systemClock, log: new LogBook() })
-  await pooler.lead(targetOf(server))
+  await pooler.routeTo(targetOf(server))
   const one = await client()
   assert.equal(await next.longestWaitMs(), 0)
   await pooler.hold({ because: 'test', answerMs: 10_000, limitMs: 60_000 })
   const query = one.query('SELECT 1')
   while ((await next.longestWaitMs()) < 100) await sleep(20)
-  await pooler.lead(targetOf(server))
+  await pooler.routeTo(targetOf(server))
   await query
   assert.equal(await next.longestWaitMs(), 0)
   await one.end()

@@ -9,11 +9,11 @@ import { pollUntil } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Reader } from '../core/readers.ts'
 import type { Target } from '../core/route.ts'
-import { Insistence } from '../insistence.ts'
+import { RetryingQueue } from '../insistence.ts'
 import { Console, type ConsoleRow, setting } from './console.ts'
 import { cutConnections, deadServers } from './cut.ts'
-import { cutReaders } from './cut-readers.ts'
-import { DeadMan } from './dead-man.ts'
+import { disconnectReplicaClients } from './cut-readers.ts'
+import { DeadManSwitch } from './dead-man.ts'
 import { type Databases, includeText, putIncludeFile } from './include-file.ts'
 import type { Lookup } from './lookup.ts'
 
@@ -32,7 +32,7 @@ export interface PoolerConfig {
 }
 
 /** The result of a hold: `held` if all clients wait, `busy` if some transactions still run, and `failed` if the pooler could not be paused. */
-export interface Held {
+export interface HoldResult {
   readonly outcome: HoldOutcome
   /** Transactions that have not ended. */
   readonly open: number
@@ -67,7 +67,7 @@ const AT_LEAST_ONE = 1
 const NEVER = new AbortController().signal
 
 /**
- * Controls one PgBouncer through its admin console. `hold` pauses it while the primary moves, so that clients wait instead of seeing errors. `lead`
+ * Controls one PgBouncer through its admin console. `hold` pauses it while the primary moves, so that clients wait instead of seeing errors. `routeTo`
  * writes the new address into the included file, and then reloads and resumes it.
  */
 export class Pooler {
@@ -75,18 +75,18 @@ export class Pooler {
   readonly #clock: Clock
   readonly #log: Log
   /** Resumes the pooler if this router dies during a pause. */
-  readonly #deadMan: DeadMan
+  readonly #deadMan: DeadManSwitch
   /** The PAUSE that is in force or being sent. It resolves to `null` if PAUSE could not begin. */
   #pause: Promise<Pause | null> | null = null
   /** Runs the commands to this pooler one at a time, and retries the latest. */
-  readonly #commands: Insistence
+  readonly #commands: RetryingQueue
 
   constructor(config: PoolerConfig, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
     this.config = config
     this.#clock = clock
     this.#log = log
-    this.#commands = new Insistence(config.socket, { clock, log })
-    this.#deadMan = new DeadMan(config.socket, clock)
+    this.#commands = new RetryingQueue(config.socket, { clock, log })
+    this.#deadMan = new DeadManSwitch(config.socket, clock)
   }
 
   /** Whether the last command to PgBouncer has failed, or PgBouncer has stopped since. */
@@ -95,7 +95,7 @@ export class Pooler {
   }
 
   /** Holds the clients. Running transactions may finish, and new ones wait. */
-  async hold(order: HoldOrder): Promise<Held> {
+  async hold(order: HoldOrder): Promise<HoldResult> {
     const limit = this.#clock.deadline(later(this.#clock.now(), order.answerMs ?? order.limitMs))
     const late = new Promise<'late'>((resolve) =>
       limit.signal.addEventListener('abort', () => resolve('late'), { once: true }),
@@ -117,7 +117,7 @@ export class Pooler {
 
   #begin(order: HoldOrder): Promise<Pause | null> {
     const pause = this.#commands
-      .carryOutOnce(() => this.#beginPause(order))
+      .runOnce(() => this.#beginPause(order))
       .catch((error: unknown) => {
         this.#log.error(`${this.config.socket}: clients do not wait: ${errorText(error)}`)
         if (this.#pause === pause) this.#pause = null
@@ -137,7 +137,7 @@ export class Pooler {
       await access(dirname(this.config.include), constants.W_OK)
       await this.#armDeadMan(settings)
       await this.#drainServerLogins(console, answerMs === null ? LOST_PRIMARY_DRAIN_MS : answerMs / 2)
-      const ended = console.tell('PAUSE')
+      const ended = console.tryCommand('PAUSE')
       this.#log.info(`${this.config.socket}: clients wait: ${because}`)
       return { console, ended }
     } catch (error) {
@@ -152,7 +152,7 @@ export class Pooler {
    */
   async #drainServerLogins(console: Console, limitMs: number): Promise<void> {
     const deadline = later(this.#clock.now(), limitMs)
-    await console.tell('SET default_pool_size = 1')
+    await console.tryCommand('SET default_pool_size = 1')
     const polling = { everyMs: LOGINS_POLL_MS, limitMs: deadline - this.#clock.now(), signal: NEVER }
     await pollUntil(this.#clock, polling, async () => (await countOf(console, 'sv_login')) === 0)
   }
@@ -162,15 +162,15 @@ export class Pooler {
    * @param readers the servers for the read-only databases
    * @returns false if the first attempt failed and retries go on
    */
-  lead(target: Target, readers: readonly Reader[] = []): Promise<boolean> {
+  routeTo(target: Target, readers: readonly Reader[] = []): Promise<boolean> {
     const pause = this.#pause
     this.#pause = null
-    return this.#commands.carryOut(async () => {
+    return this.#commands.runWithRetries(async () => {
       const { include } = this.config
       const written = putIncludeFile(include, includeText(this.config, target, readers))
       // Clients are released even if the file cannot be written. They then see errors, as they would without a router.
       await written.catch(() => undefined)
-      this.#deadMan.runOut()
+      this.#deadMan.stopPostponing()
       await this.#reloadAndResume((await pause)?.console)
       await written
       await this.#verify(target)
@@ -204,7 +204,7 @@ export class Pooler {
   async #verify({ host, port }: Target): Promise<void> {
     const console = await Console.open(this.config.socket)
     try {
-      const places = await placesOfWriters(console, this.config)
+      const places = await writerAddresses(console, this.config)
       if (places.length > 0 && !places.includes(`${host}:${port}`))
         throw new Error(`PgBouncer has not read ${this.config.include}: it needs "%include", and the right to read it`)
     } finally {
@@ -217,7 +217,7 @@ export class Pooler {
    * @param clients `writers` spares the read-only clients, which were on other servers and may finish there. `on dead servers` is for a
    * router that has just started, and does not know where the clients were
    */
-  async cut(clients: 'writers' | 'all' | 'on dead servers'): Promise<void> {
+  async disconnectClients(clients: 'writers' | 'all' | 'on dead servers'): Promise<void> {
     const console = await Console.open(this.config.socket)
     try {
       const isLost =
@@ -238,7 +238,7 @@ export class Pooler {
       Object.hasOwn(readers, name) || ('*' in readers && !Object.hasOwn(databases, name))
     const console = await Console.open(socket)
     try {
-      const count = await cutReaders(console, replica, isForReaders)
+      const count = await disconnectReplicaClients(console, replica, isForReaders)
       if (count > 0)
         this.#log.warning(`${socket}: ended ${count} clients that hung on ${replica.member}, which does not answer`)
     } finally {
@@ -251,11 +251,11 @@ export class Pooler {
     const console = await Console.open(this.config.socket)
     try {
       // RELOAD reads the include file, and undoes the settings that were made for the PAUSE, even those of a router that was killed.
-      const refusal = await console.tell('RELOAD')
+      const refusal = await console.tryCommand('RELOAD')
       if (refusal !== null) this.#log.error(`${this.config.socket}: RELOAD was refused: ${refusal}`)
       const retry = setting(await console.ask('SHOW CONFIG'), 'server_login_retry')
-      await console.tell('SET server_login_retry = 0')
-      const reason = await console.tell('RESUME')
+      await console.tryCommand('SET server_login_retry = 0')
+      const reason = await console.tryCommand('RESUME')
       // PgBouncer refuses RESUME if it is not paused. After any other refusal the clients may still be waiting.
       if (reason !== null && !/not paused/.test(reason)) throw new Error(`RESUME was refused: ${reason}`)
       this.#deadMan.disarm()
@@ -272,7 +272,7 @@ export class Pooler {
       const console = await Console.open(this.config.socket)
       // A value other than the router's temporary 0 means that PgBouncer has reloaded its file since, which may have a newer setting.
       if (setting(await console.ask('SHOW CONFIG'), 'server_login_retry') === '0')
-        await console.tell(`SET server_login_retry = '${retry.replaceAll("'", '')}'`)
+        await console.tryCommand(`SET server_login_retry = '${retry.replaceAll("'", '')}'`)
       console.close()
     } catch {
       // The pooler has exited, and will read `server_login_retry` from its configuration when it starts again.
@@ -297,7 +297,7 @@ export class Pooler {
 }
 
 /** Lists the addresses to which PgBouncer sends writing clients. With the database entry "*" it may not know any database yet. */
-export async function placesOfWriters(
+export async function writerAddresses(
   console: Console,
   { readers }: Pick<PoolerConfig, 'readers'>,
 ): Promise<readonly string[]> {

@@ -4,8 +4,8 @@
  */
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
-import { ORIGINS } from '../core/capacity.ts'
-import type { Capacity, DatabaseFacts, Named, SourceFacts } from '../core/facts.ts'
+import { MAX_ORIGINS_PARAMETER } from '../core/capacity.ts'
+import type { Capacity, CountedNames, DatabaseFacts, SourceFacts } from '../core/facts.ts'
 import { type Server, ServerRefused } from '../server.ts'
 import { PATH_FUNCTIONS, VERSION_DEPENDENT } from './stored-expressions.ts'
 
@@ -37,7 +37,7 @@ const CAPACITY_SQL = `SELECT json_build_object(
   'workers', current_setting('max_logical_replication_workers')::int,
   'processes', current_setting('max_worker_processes')::int,
   'used_processes', (SELECT count(*) FROM pg_catalog.pg_stat_activity WHERE backend_type !~ '${CORE_BACKEND_TYPES}'),
-  'origins', current_setting('${ORIGINS}', true)::int)`
+  'origins', current_setting('${MAX_ORIGINS_PARAMETER}', true)::int)`
 
 const CLUSTER_SQL = `SELECT json_build_object(
   'version', current_setting('server_version_num')::int,
@@ -204,7 +204,7 @@ async function queryJson(server: Server, database: string, sql: string): Promise
   return answer
 }
 
-function namedOf(value: Json | undefined): Named {
+function namedOf(value: Json | undefined): CountedNames {
   const { count, names } = isObject(value) ? value : {}
   return { count: number(count), names: texts(names).slice(0, NAMES_MAX) }
 }

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { runTool } from '../../pg-tools/tool.ts'
-import { ORIGINS } from '../core/capacity.ts'
-import { DDL_SETTING } from '../following/guard.ts'
+import { MAX_ORIGINS_PARAMETER } from '../core/capacity.ts'
+import { ALLOW_DDL_SETTING } from '../following/guard.ts'
 import type { Server } from '../server.ts'
 import { MAINTENANCE_DATABASE } from './inspect.ts'
 import { type Installation, missingLibraries } from './target.ts'
@@ -20,7 +20,7 @@ const LIMIT_MS = 60_000
 const LIBRARY_SETTINGS = `name = '${SHARED_PRELOAD}' OR name ~ '[.]' AND context = 'postmaster' AND source <> 'default'`
 /** pg_upgrade's servers need the cluster's values of these limits. So do the standbys, if the upgrade is aborted and the old version goes on. */
 const LIMITS = `name IN ('max_connections', 'max_locks_per_transaction', 'max_prepared_transactions', 'max_replication_slots',
-  'max_wal_senders', 'wal_level', 'wal_log_hints', 'track_commit_timestamp', 'dynamic_shared_memory_type', '${ORIGINS}')`
+  'max_wal_senders', 'wal_level', 'wal_log_hints', 'track_commit_timestamp', 'dynamic_shared_memory_type', '${MAX_ORIGINS_PARAMETER}')`
 const where = (condition: string): string => `SELECT name, setting FROM pg_catalog.pg_settings WHERE ${condition}`
 const asObject = (pairs: string): string => `SELECT json_object_agg(name, setting)::text FROM (${pairs}) AS pairs`
 
@@ -53,7 +53,7 @@ export function librarySettings(server: Server): Promise<Settings> {
  * Returns the preloaded libraries that the new version lacks. Without one of them, it would not start or would refuse every session.
  * @throws {ServerRefused}
  */
-export async function lackedLibraries(server: Server, target: Installation): Promise<readonly string[]> {
+export async function missingPreloadLibraries(server: Server, target: Installation): Promise<readonly string[]> {
   const lists = await querySettings(
     server,
     asObject(where(`name IN ('${SHARED_PRELOAD}', 'session_preload_libraries', 'dynamic_library_path')`)),
@@ -72,9 +72,13 @@ export async function forTemporaryServer(
   { binDir, dataDir }: { readonly binDir: string; readonly dataDir: string },
   signal: AbortSignal,
 ): Promise<Settings> {
-  const { [ORIGINS]: origins = settings['max_replication_slots'], [PLUGINS]: plugins, ...others } = settings
+  const {
+    [MAX_ORIGINS_PARAMETER]: origins = settings['max_replication_slots'],
+    [PLUGINS]: plugins,
+    ...others
+  } = settings
   const versionDependent: Record<string, string> = {}
-  for (const [name, value] of Object.entries({ [ORIGINS]: origins, [PLUGINS]: plugins })) {
+  for (const [name, value] of Object.entries({ [MAX_ORIGINS_PARAMETER]: origins, [PLUGINS]: plugins })) {
     if (value === undefined) continue
     // This only tests whether the version knows the parameter. The data directory need not have a postgresql.conf.
     const argv = [join(binDir, 'postgres'), '-C', name, '-D', dataDir, '--config-file=/dev/null']
@@ -85,7 +89,13 @@ export async function forTemporaryServer(
   const libraries = wanted.filter((name) => !missing.includes(name)).join()
   // The event trigger that refuses DDL during a logical upgrade is restored with the schema. Unless it is bypassed, it refuses what is restored
   // after it, such as the event triggers of an extension.
-  return { ...others, ...versionDependent, [SHARED_PRELOAD]: libraries, max_worker_processes: '0', [DDL_SETTING]: 'on' }
+  return {
+    ...others,
+    ...versionDependent,
+    [SHARED_PRELOAD]: libraries,
+    max_worker_processes: '0',
+    [ALLOW_DDL_SETTING]: 'on',
+  }
 }
 
 async function querySettings(server: Server, sql: string): Promise<Settings> {

@@ -61,7 +61,7 @@ export const PATH_FUNCTIONS = `WITH RECURSIVE reached(id) AS (
  * Lists the functions of `PATH_FUNCTIONS`. The check is repeated during replication, because a new index can bring such a function into use.
  * @throws {ServerRefused}
  */
-export async function pathFunctions(server: Server, database: string): Promise<readonly PathFunction[]> {
+export async function searchPathFunctions(server: Server, database: string): Promise<readonly PathFunction[]> {
   const rows = await server.rows(database, `SET LOCAL jit = off; ${PATH_FUNCTIONS}`)
   return rows.map(([name, schemas]) => ({ name: String(name), schemas: String(schemas) }))
 }

@@ -2,7 +2,7 @@ import type { TargetFacts } from '../core/facts.ts'
 import type { Server } from '../server.ts'
 import { MAINTENANCE_DATABASE } from './inspect.ts'
 import { type Login, trySchema } from './schema-trial.ts'
-import { lackedLibraries, librarySettings } from './server-settings.ts'
+import { librarySettings, missingPreloadLibraries } from './server-settings.ts'
 import { availableExtensions, collationVersion, type Installation } from './target.ts'
 
 /** pg_upgrade restores templates too. -2 marks a database whose DROP was interrupted. */
@@ -26,7 +26,7 @@ export async function targetFacts(
     major: target.major,
     release: target.release,
     extensions: await availableExtensions(target),
-    missingLibraries: await lackedLibraries(server, target),
+    missingLibraries: await missingPreloadLibraries(server, target),
     collationVersion: await collationVersion(signal),
     trial: trial && (await trySchema(trial.login, databases, target, signal, { ...trial, libraries })),
   }

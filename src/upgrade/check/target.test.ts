@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { lackedLibraries } from './server-settings.ts'
+import { missingPreloadLibraries } from './server-settings.ts'
 import { findInstallation } from './target.ts'
 
 const { signal } = new AbortController()
@@ -28,7 +28,10 @@ test("a preloaded library is reported as missing only if the new version's libra
       session_preload_libraries: 'gone,later',
       dynamic_library_path: path,
     }
-    return lackedLibraries({ rows: async () => [[JSON.stringify(settings)]] }, { binDir, major: 19, release: '19.1' })
+    return missingPreloadLibraries(
+      { rows: async () => [[JSON.stringify(settings)]] },
+      { binDir, major: 19, release: '19.1' },
+    )
   }
   assert.deepEqual(await lacked('$libdir'), [], 'the folder of the libraries is not known')
   for (const name of ['plpgsql', 'here']) writeFileSync(join(root, 'lib', `${name}.so`), '')

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { type Amount, parseBaseBackupLine } from '../../cluster/reports/work-progress.ts'
 import { later } from '../../cluster/time.ts'
 import { appendFile, writeFile } from '../../files/write.ts'
-import type { CopyPlace } from '../../pg-tools/copy.ts'
+import type { CopyServer } from '../../pg-tools/copy.ts'
 import { startIsolated } from '../../pg-tools/isolation.ts'
 import { escapeSetting } from '../../pg-tools/recovery-settings.ts'
 import { runTool } from '../../pg-tools/tool.ts'
@@ -26,7 +26,7 @@ const SIGNAL_FILES = ['standby.signal', 'recovery.signal']
  */
 export async function takeBaseCopy(
   from: Login,
-  { binDir, dataDir }: Pick<CopyPlace, 'binDir' | 'dataDir'>,
+  { binDir, dataDir }: Pick<CopyServer, 'binDir' | 'dataDir'>,
   clock: Pick<Clock, 'now' | 'sleep'>,
   signal: AbortSignal,
   onAmount?: (amount: Amount) => void,
@@ -69,7 +69,7 @@ const NO_WORKERS = 'max_worker_processes = 0\n'
 export async function recoverTo(
   position: string,
   from: Login,
-  place: CopyPlace,
+  place: CopyServer,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<string | null> {
@@ -96,7 +96,7 @@ export async function recoverTo(
 }
 
 /** @returns whether the directory is empty or missing, so that using it destroys no data */
-export async function isFree(path: string): Promise<boolean> {
+export async function isEmptyOrMissing(path: string): Promise<boolean> {
   const names = await readdir(path).catch((error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? [] : ['?']))
   return names.length === 0
 }

@@ -1,14 +1,14 @@
 /*
- * Runs initdb and `pg_upgrade --link`. `convert` does both for the copy from which a logical upgrade makes its new cluster. An upgrade in place uses
- * `initdbLike` and `runPgUpgrade` on the leader's own data.
+ * Runs initdb and `pg_upgrade --link`. `upgradeCopy` does both for the copy from which a logical upgrade makes its new cluster. An upgrade in place uses
+ * `runMatchingInitdb` and `runPgUpgrade` on the leader's own data.
  */
 import { join } from 'node:path'
 import type { ReportProgress } from '../../cluster/reports/work-progress.ts'
 import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { writeFile } from '../../files/write.ts'
-import { askCopy, type CopyPlace, stopCopy } from '../../pg-tools/copy.ts'
-import { markUpgraded } from '../../pg-tools/copy-mark.ts'
+import { type CopyServer, queryCopy, stopCopy } from '../../pg-tools/copy.ts'
+import { carryMarkToUpgradedData } from '../../pg-tools/copy-mark.ts'
 import { whileMeasuring } from '../../pg-tools/measuring.ts'
 import { printSettings } from '../../pg-tools/recovery-settings.ts'
 import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
@@ -19,18 +19,18 @@ import type { Installation } from '../check/target.ts'
 import { firstError, logFiles, refusedObjects } from './logs.ts'
 import { PgUpgradeProgress } from './pg-upgrade-progress.ts'
 
-export interface Watch {
+export interface ProgressReporting {
   readonly clock: Clock
   readonly onProgress: ReportProgress
 }
 
 export interface Conversion {
   /** The copy under the old version, which runs and accepts connections. The conversion makes its files unusable. */
-  readonly old: CopyPlace
+  readonly old: CopyServer
   readonly target: Installation
   /** The data directory of the new version. */
   readonly dataDir: string
-  readonly watch?: Watch | undefined
+  readonly watch?: ProgressReporting | undefined
 }
 
 /** `superuser` is the bootstrap superuser of the old cluster, and therefore of the new one. */
@@ -47,7 +47,7 @@ const FAILED_CHECK = /^(?!Performing |-+$|.* ok$|If pg_upgrade fails|new cluster
  * Selects what pg_upgrade requires the new cluster to share with the old one: the bootstrap superuser, checksums, WAL segment size, encoding and
  * locale.
  */
-export const LIKENESS = `SELECT json_build_object(
+export const INITDB_OPTIONS_SQL = `SELECT json_build_object(
   'owner', (SELECT rolname FROM pg_catalog.pg_roles WHERE oid = 10),
   'checksums', current_setting('data_checksums'),
   'segment', (SELECT bytes_per_wal_segment / 1048576 FROM pg_catalog.pg_control_init()),
@@ -59,24 +59,24 @@ export const LIKENESS = `SELECT json_build_object(
  * Converts the copy of a server to the new major version, with hard links to the same files. The result has the settings of a temporary server
  * until `dropTemporarySettings` is called.
  */
-export async function convert(
+export async function upgradeCopy(
   { old, target, dataDir, watch }: Conversion,
   user: string,
   signal: AbortSignal,
 ): Promise<Converted> {
-  const optionsAnswer = await askCopy(old, user, LIKENESS, signal)
+  const optionsAnswer = await queryCopy(old, user, INITDB_OPTIONS_SQL, signal)
   const initdbFacts = 'rows' in optionsAnswer ? parseJson(optionsAnswer.rows.join('')) : undefined
   if (!isObject(initdbFacts))
     return failed('problem' in optionsAnswer ? optionsAnswer.problem : 'the copy does not say how it was made')
   const superuser = textForm(initdbFacts['owner'] ?? '')
-  const settingsAnswer = await askCopy(old, user, SERVER_SETTINGS, signal)
+  const settingsAnswer = await queryCopy(old, user, SERVER_SETTINGS, signal)
   const settings = 'rows' in settingsAnswer ? parseSettings(settingsAnswer.rows.join('')) : null
   if (!settings)
     return failed('problem' in settingsAnswer ? settingsAnswer.problem : 'the copy does not show its settings')
   if (!(await stopCopy(old, 'fast'))) return failed(`the copy in ${old.dataDir} does not stop`)
   const { socketDir } = old
   const run = { old, new: { binDir: target.binDir, dataDir }, superuser, socketDir, workDir: socketDir, options: [] }
-  const refusal = await initdbLike(initdbFacts, target, dataDir, signal)
+  const refusal = await runMatchingInitdb(initdbFacts, target, dataDir, signal)
   if (refusal !== null) return failed(refusal)
   await writeFile(join(dataDir, SETTINGS_FILE), printSettings(await forTemporaryServer(settings, run.new, signal)))
   const problem = await runPgUpgrade({ ...run, watch }, signal)
@@ -88,10 +88,10 @@ export function dropTemporarySettings(dataDir: string): Promise<void> {
 }
 
 /**
- * @param initdbFacts the result of `LIKENESS`
+ * @param initdbFacts the result of `INITDB_OPTIONS_SQL`
  * @returns the reason why initdb failed, or `null` on success
  */
-export async function initdbLike(
+export async function runMatchingInitdb(
   initdbFacts: JsonObject,
   target: Installation,
   dataDir: string,
@@ -104,8 +104,8 @@ export async function initdbLike(
 }
 
 export interface PgUpgradeRun {
-  readonly old: Pick<CopyPlace, 'binDir' | 'dataDir'>
-  readonly new: Pick<CopyPlace, 'binDir' | 'dataDir'>
+  readonly old: Pick<CopyServer, 'binDir' | 'dataDir'>
+  readonly new: Pick<CopyServer, 'binDir' | 'dataDir'>
   readonly superuser: string
   /** Sockets need a short path. */
   readonly socketDir: string
@@ -113,7 +113,7 @@ export interface PgUpgradeRun {
   readonly workDir: string
   readonly options: readonly string[]
   readonly env?: Readonly<Record<string, string>>
-  readonly watch?: Watch | undefined
+  readonly watch?: ProgressReporting | undefined
 }
 
 /** @returns the reason why pg_upgrade failed, or `null` on success */
@@ -130,7 +130,7 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
   const env = { ...(await sessionEnvironmentOf(old.dataDir)), ...run.env, LC_ALL: 'C' }
   const work = (): Promise<ToolOutcome> =>
     runTool(command, { limitMs: DAY_MS, signal, env, reasonAt: FAILED_CHECK, onOutputLine })
-  await markUpgraded(old.dataDir, next.dataDir)
+  await carryMarkToUpgradedData(old.dataDir, next.dataDir)
   const upgraded = await (watch && progress
     ? whileMeasuring(watch.clock, (ended) => progress.measure(ended), work)
     : work())

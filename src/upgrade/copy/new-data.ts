@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { ReportProgress } from '../../cluster/reports/work-progress.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { writeFile } from '../../files/write.ts'
-import { type CopyPlace, makeFolder, stopCopy, withSocketFolder } from '../../pg-tools/copy.ts'
+import { type CopyServer, makeFolder, stopCopy, withSocketFolder } from '../../pg-tools/copy.ts'
 import { startIsolated } from '../../pg-tools/isolation.ts'
 import { sessionEnvironment } from '../../pg-tools/session-environment.ts'
 import { runTool } from '../../pg-tools/tool.ts'
@@ -17,7 +17,7 @@ import type { Login } from '../check/schema-trial.ts'
 import type { Installation } from '../check/target.ts'
 import type { Server } from '../server.ts'
 import { recoverTo, takeBaseCopy } from './base-copy.ts'
-import { convert, dropTemporarySettings } from './convert.ts'
+import { dropTemporarySettings, upgradeCopy } from './convert.ts'
 import { logFiles, withKeptLogs } from './logs.ts'
 import { withPrivateServer } from './private-server.ts'
 
@@ -39,7 +39,7 @@ export interface NewDataRequest {
   readonly position: (() => Promise<{ readonly lsn: string; readonly primary: Login }>) | null
   /** Is called as the last step, while the new server runs and no other client can connect to it. */
   readonly finish: (
-    place: Pick<CopyPlace, 'binDir' | 'socketDir' | 'port'>,
+    place: Pick<CopyServer, 'binDir' | 'socketDir' | 'port'>,
     superuser: string,
   ) => Promise<string | null>
   /** The indexes must be rebuilt, because text may sort differently on this host. */
@@ -77,7 +77,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
   const accessFile = join(workDir, 'pg_hba.conf')
   await writeFile(accessFile, 'local all all trust\n')
   return withSocketFolder(async (socketDir) => {
-    const copy: CopyPlace = {
+    const copy: CopyServer = {
       dataDir: join(workDir, 'data'),
       binDir: old.binDir,
       port: PORT,
@@ -101,7 +101,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
       [
         'pg_upgrade',
         async () => {
-          const converted = await convert(
+          const converted = await upgradeCopy(
             { old: copy, target, dataDir, watch: onProgress && { clock, onProgress } },
             user,
             signal,

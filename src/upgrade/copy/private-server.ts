@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { type CopyPlace, signalCopy } from '../../pg-tools/copy.ts'
+import { type CopyServer, signalCopy } from '../../pg-tools/copy.ts'
 import { runTool, type ToolOutcome } from '../../pg-tools/tool.ts'
 import { firstError } from './logs.ts'
 
@@ -17,7 +17,7 @@ export async function withPrivateServer(
     socketDir,
     port,
     logFile,
-  }: Pick<CopyPlace, 'dataDir' | 'binDir' | 'socketDir' | 'port' | 'logFile'>,
+  }: Pick<CopyServer, 'dataDir' | 'binDir' | 'socketDir' | 'port' | 'logFile'>,
   signal: AbortSignal,
   work: () => Promise<void>,
   flags = '',

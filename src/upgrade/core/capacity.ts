@@ -1,19 +1,19 @@
 /**
  * Checks before an upgrade that the server's limits suffice: slots, WAL senders, workers, replication origins and
- * locks. The functions return findings for `upgrade check`, in which `stops` makes an error and `differs` a warning.
+ * locks. The functions return findings for `upgrade check`, in which `blocker` makes an error and `caveat` a warning.
  * Their first argument is the database, or `null` for the whole cluster.
  */
 import { configuredLocks, MAX_LOCKS, needsMoreLocks } from '../../cluster/settings/lock-table.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
 import type { Capacity, SourceFacts, TargetFacts } from './facts.ts'
-import { count, differs, type Finding, stops } from './finding.ts'
+import { blocker, caveat, count, type Finding } from './finding.ts'
 
 // Each database needs a slot and a WAL sender on the publisher, and a worker and a replication origin on the subscriber.
 
 /** From 18 on, this parameter limits the replication origins. Before that, max_replication_slots did. */
-export const ORIGINS = 'max_active_replication_origins'
-export const ORIGINS_FROM = 18
+export const MAX_ORIGINS_PARAMETER = 'max_active_replication_origins'
+export const ORIGINS_FIRST_MAJOR = 18
 const DEFAULT_ORIGINS = 10
 /** The number of WAL senders that the base backup for the new cluster needs. */
 const BASE_BACKUP_SENDERS = 2
@@ -23,59 +23,67 @@ const BASE_BACKUP_SENDERS = 2
 const SPARE_ORIGINS = 4
 
 /** Checks the replication limits of the old cluster. It needs room as a publisher and as a subscriber, because it subscribes after the cutover. */
-export function ofCapacity(source: SourceFacts): readonly Finding[] {
+export function capacityFindings(source: SourceFacts): readonly Finding[] {
   const wanted = source.databases.length
   const slots = source.maxSlots - source.usedSlots
   const senders = source.maxSenders - source.usedSenders
   const found: Finding[] = []
   if (slots < wanted)
     found.push(
-      stops(null, `${count(slots, 'replication slot is', 'replication slots are')} free, the upgrade needs ${wanted}`, [
-        raiseAdvice('max_replication_slots', source.usedSlots + wanted),
-      ]),
+      blocker(
+        null,
+        `${count(slots, 'replication slot is', 'replication slots are')} free, the upgrade needs ${wanted}`,
+        [raiseAdvice('max_replication_slots', source.usedSlots + wanted)],
+      ),
     )
   if (senders < wanted + BASE_BACKUP_SENDERS)
     found.push(
-      stops(
+      blocker(
         null,
         `${count(senders, 'wal sender is', 'wal senders are')} free, the upgrade needs ${wanted + BASE_BACKUP_SENDERS}`,
         [raiseAdvice('max_wal_senders', source.usedSenders + wanted + BASE_BACKUP_SENDERS)],
       ),
     )
-  return [...found, ...ofFollower(source, wanted)]
+  return [...found, ...subscriberLimitFindings(source, wanted)]
 }
 
 /** Checks the limits of a server that is to subscribe. A subscription beyond them never starts, and only the server's log says so. */
-export function ofFollower(server: Capacity, databases: number): readonly Finding[] {
+export function subscriberLimitFindings(server: Capacity, databases: number): readonly Finding[] {
   const limits = [
     ['max_logical_replication_workers', server.maxWorkers, databases],
     // The launcher of the workers needs one more process.
     ['max_worker_processes', server.maxProcesses, databases + server.usedProcesses + 1],
-    [ORIGINS, server.maxOrigins ?? databases, databases],
+    [MAX_ORIGINS_PARAMETER, server.maxOrigins ?? databases, databases],
   ] as const
   return limits
     .filter(([, current, needed]) => current < needed)
     .map(([name, current, needed]) =>
-      stops(null, `${name} is ${current}, the upgrade needs ${needed}`, [raiseAdvice(name, needed)]),
+      blocker(null, `${name} is ${current}, the upgrade needs ${needed}`, [raiseAdvice(name, needed)]),
     )
 }
 
-/** Returns the value of `ORIGINS` for a server with this many subscriptions. */
+/** Returns the value of `MAX_ORIGINS_PARAMETER` for a server with this many subscriptions. */
 export function originsFor(subscriptions: number): number {
   return Math.max(DEFAULT_ORIGINS, subscriptions + SPARE_ORIGINS)
 }
 
 /** pg_upgrade migrates the replication origins, and a server with more of them than its limit does not start. */
-export function ofOriginsInPlace(source: SourceFacts, target: TargetFacts, parameters: JsonObject): readonly Finding[] {
-  if (source.maxOrigins !== null || target.major < ORIGINS_FROM) return []
+export function inPlaceOriginFindings(
+  source: SourceFacts,
+  target: TargetFacts,
+  parameters: JsonObject,
+): readonly Finding[] {
+  if (source.maxOrigins !== null || target.major < ORIGINS_FIRST_MAJOR) return []
   const needed = source.databases.reduce((sum, { subscriptions }) => sum + subscriptions.count, 0)
-  const newLimit = parseInteger(parameters[ORIGINS]) ?? DEFAULT_ORIGINS
+  const newLimit = parseInteger(parameters[MAX_ORIGINS_PARAMETER]) ?? DEFAULT_ORIGINS
   if (newLimit >= needed) return []
   return [
-    stops(
+    blocker(
       null,
-      `${ORIGINS} would be ${newLimit} on PostgreSQL ${target.major}, and the cluster has ${needed} subscriptions`,
-      [`Set postgresql.parameters.${ORIGINS} to ${originsFor(needed)}. The agents apply it only to the new version`],
+      `${MAX_ORIGINS_PARAMETER} would be ${newLimit} on PostgreSQL ${target.major}, and the cluster has ${needed} subscriptions`,
+      [
+        `Set postgresql.parameters.${MAX_ORIGINS_PARAMETER} to ${originsFor(needed)}. The agents apply it only to the new version`,
+      ],
     ),
   ]
 }
@@ -84,11 +92,15 @@ export function ofOriginsInPlace(source: SourceFacts, target: TargetFacts, param
  * Warns if the user has set `max_locks_per_transaction` and the new version holds fewer locks with that value. PostgreSQL 19 needs about twice
  * the value. The agents double the default, but not a value that the user has set, because the user may have doubled it already.
  */
-export function ofLocksInPlace(source: SourceFacts, target: TargetFacts, parameters: JsonObject): readonly Finding[] {
+export function inPlaceLockFindings(
+  source: SourceFacts,
+  target: TargetFacts,
+  parameters: JsonObject,
+): readonly Finding[] {
   const locks = configuredLocks(parameters)
   if (!locks || !needsMoreLocks(Math.floor(source.version / 10_000), target.major)) return []
   return [
-    differs(
+    caveat(
       null,
       `${MAX_LOCKS} is ${locks.value}, and with that value PostgreSQL ${target.major} holds about half as many locks`,
       [

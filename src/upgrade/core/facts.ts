@@ -15,7 +15,7 @@ export interface TableWithoutKey {
 }
 
 /** A list of names that may be cut short, with its full count. */
-export interface Named {
+export interface CountedNames {
   readonly count: number
   readonly names: readonly string[]
 }
@@ -33,27 +33,27 @@ export interface DatabaseFacts {
   readonly bytes: number
   readonly tablesWithoutKey: readonly TableWithoutKey[]
   readonly largeObjects: number
-  readonly unloggedTables: Named
-  readonly materializedViews: Named
+  readonly unloggedTables: CountedNames
+  readonly materializedViews: CountedNames
   /** Triggers that fire for replicated rows too. */
-  readonly eagerTriggers: Named
+  readonly eagerTriggers: CountedNames
   /** Tables whose row-level security also applies to their owner. */
-  readonly forcedPolicies: Named
+  readonly forcedPolicies: CountedNames
   /** Tables with a generated column in their key. */
-  readonly generatedKeys: Named
+  readonly generatedKeys: CountedNames
   /** Tables with a generated column and `REPLICA IDENTITY FULL`. */
-  readonly generatedInFull: Named
+  readonly generatedInFull: CountedNames
   readonly pathFunctions: readonly PathFunction[]
   /** Columns and indexes with results of functions that change between major versions. */
-  readonly versionDependent: Named
+  readonly versionDependent: CountedNames
   /** Tables to which a foreign key of a partitioned table refers. */
-  readonly referredByPartitioned: Named
+  readonly referredByPartitioned: CountedNames
   readonly extensions: readonly string[]
-  readonly subscriptions: Named
+  readonly subscriptions: CountedNames
   /** Indexes whose order depends on a collation of the operating system. */
   readonly sortedIndexes: number
   /** Indexes whose order depends on ICU. */
-  readonly icuIndexes: Named
+  readonly icuIndexes: CountedNames
 }
 
 /** The limits on the number of databases that a server can publish and subscribe to. */
@@ -76,14 +76,14 @@ export interface SourceFacts extends Capacity {
   /** `150020` is 15.20. */
   readonly version: number
   readonly walLevel: string
-  readonly tablespaces: Named
+  readonly tablespaces: CountedNames
   /** The logical slots of other consumers, such as Debezium. */
-  readonly consumers: Named
-  readonly preparedTransactions: Named
+  readonly consumers: CountedNames
+  readonly preparedTransactions: CountedNames
   /** The age of the oldest open transaction of a client. */
   readonly oldestTransactionSeconds: number
   /** The superuser roles under which clients are connected over the network. */
-  readonly superusers: Named
+  readonly superusers: CountedNames
   /** The version of the C library that sorts the text of the databases, or `null` if the server reports none. */
   readonly collationVersion: string | null
   readonly icuVersion: string | null

@@ -2,7 +2,7 @@
  * The results of `upgrade check`, and helpers that build and word them.
  */
 import type { Problem } from '../../cluster/reports/problem.ts'
-import type { Named } from './facts.ts'
+import type { CountedNames } from './facts.ts'
 
 /** An `error` has to be fixed before the upgrade. A `warning` means that the upgrade works, but something will be different. */
 export interface Finding extends Pick<Problem<string, 'error' | 'warning'>, 'severity' | 'text'> {
@@ -14,11 +14,11 @@ export interface Finding extends Pick<Problem<string, 'error' | 'warning'>, 'sev
 
 const NAMES_SHOWN = 5
 
-export function stops(database: string | null, text: string, todo: readonly string[]): Finding {
+export function blocker(database: string | null, text: string, todo: readonly string[]): Finding {
   return { severity: 'error', database, text, todo }
 }
 
-export function differs(database: string | null, text: string, todo: readonly string[]): Finding {
+export function caveat(database: string | null, text: string, todo: readonly string[]): Finding {
   return { severity: 'warning', database, text, todo }
 }
 
@@ -26,7 +26,7 @@ export function count(number: number, one: string, many: string): string {
   return `${number} ${number === 1 ? one : many}`
 }
 
-export function named({ count: all, names }: Named): string {
+export function nameListText({ count: all, names }: CountedNames): string {
   const shown = names.slice(0, NAMES_SHOWN)
   return all > shown.length ? `${shown.join(', ')} and ${all - shown.length} more` : shown.join(', ')
 }

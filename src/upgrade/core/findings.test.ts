@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { DatabaseFacts, Named, SlotFacts, SourceFacts, TargetFacts } from './facts.ts'
+import type { CountedNames, DatabaseFacts, SlotFacts, SourceFacts, TargetFacts } from './facts.ts'
 import { findingsInPlace, findingsOf } from './findings.ts'
 
-const NONE: Named = { count: 0, names: [] }
-const some = (...names: readonly string[]): Named => ({ count: names.length, names })
+const NONE: CountedNames = { count: 0, names: [] }
+const some = (...names: readonly string[]): CountedNames => ({ count: names.length, names })
 
 const APP: DatabaseFacts = {
   name: 'app',

@@ -1,11 +1,11 @@
 /*
  * Turns the facts about a cluster and the new major version into the findings of `upgrade check`. Each `of…` function judges one subject. `stops`
- * makes an error, which blocks the upgrade, and `differs` makes a warning.
+ * makes an error, which blocks the upgrade, and `caveat` makes a warning.
  */
-import { ofCapacity, ofLocksInPlace, ofOriginsInPlace } from './capacity.ts'
+import { capacityFindings, inPlaceLockFindings, inPlaceOriginFindings } from './capacity.ts'
 import type { DatabaseFacts, InPlaceFacts, SourceFacts, TargetFacts, TrialError } from './facts.ts'
-import { count, differs, type Finding, named, stops } from './finding.ts'
-import { ofCarriedSlots, ofLostSlots, SLOTS_CARRIED_FROM } from './slots.ts'
+import { blocker, caveat, count, type Finding, nameListText } from './finding.ts'
+import { lostSlotFindings, migratedSlotFindings, SLOTS_CARRIED_FROM } from './slots.ts'
 
 const OLD_TRANSACTION_S = 300
 /** With `REPLICA IDENTITY FULL` each changed row is searched for in the whole table. */
@@ -47,29 +47,34 @@ export function findingsInPlace(source: SourceFacts, target: TargetFacts, more: 
     ...ofCollation(source, target, 'Rebuild them: reindexdb --all --concurrently'),
     ...ofLibraries(target, 'error', 'Install them on every host, or stop preloading them and restart the members'),
     ...ofCommonBlockers(source),
-    ...(source.version < SLOTS_CARRIED_FROM ? ofLostSlots(source) : ofCarriedSlots(more.slots)),
-    ...ofOriginsInPlace(source, target, more.parameters),
-    ...ofLocksInPlace(source, target, more.parameters),
+    ...(source.version < SLOTS_CARRIED_FROM ? lostSlotFindings(source) : migratedSlotFindings(more.slots)),
+    ...inPlaceOriginFindings(source, target, more.parameters),
+    ...inPlaceLockFindings(source, target, more.parameters),
     ...source.databases.flatMap((database) => ofExtensions(database, target)),
     ...source.databases.flatMap(ofStoredResults),
     ...(target.major < 17 ? [] : source.databases).flatMap((database) =>
       ofSearchPath(database, 'warning', 'From PostgreSQL 17 on, ANALYZE'),
     ),
     ...subscribers.map(({ name, subscriptions }) =>
-      differs(name, `pg_upgrade keeps the state of subscriptions only from PostgreSQL 17 on: ${named(subscriptions)}`, [
-        'Stop the writes at their publisher first. Afterwards: ALTER SUBSCRIPTION ... ENABLE, and REFRESH PUBLICATION',
-      ]),
+      caveat(
+        name,
+        `pg_upgrade keeps the state of subscriptions only from PostgreSQL 17 on: ${nameListText(subscriptions)}`,
+        [
+          'Stop the writes at their publisher first. Afterwards: ALTER SUBSCRIPTION ... ENABLE, and REFRESH PUBLICATION',
+        ],
+      ),
     ),
   ]
 }
 
 function ofTarget(source: SourceFacts, target: TargetFacts): readonly Finding[] {
   const own = Math.floor(source.version / 10_000)
-  if (own >= target.major) return [stops(null, `The cluster has PostgreSQL ${own} already`, ['Name a newer one: --to'])]
-  if (own < 10) return [stops(null, `PostgreSQL ${own} cannot replicate tables`, ['Use pg_upgrade itself'])]
+  if (own >= target.major)
+    return [blocker(null, `The cluster has PostgreSQL ${own} already`, ['Name a newer one: --to'])]
+  if (own < 10) return [blocker(null, `PostgreSQL ${own} cannot replicate tables`, ['Use pg_upgrade itself'])]
   if (target.kind === 'missing')
     return [
-      stops(null, `PostgreSQL ${target.major} is not installed on this host: ${target.searched.join(', ')}`, [
+      blocker(null, `PostgreSQL ${target.major} is not installed on this host: ${target.searched.join(', ')}`, [
         `Install it, or name its directory: --bin-dir. On Debian: apt-get install postgresql-${target.major}`,
       ]),
     ]
@@ -79,10 +84,10 @@ function ofTarget(source: SourceFacts, target: TargetFacts): readonly Finding[] 
   if (trial?.kind === 'impossible')
     found.push(
       trial.isInitdbBroken
-        ? stops(null, `initdb of PostgreSQL ${target.major} fails on this host: ${trial.reason}`, [
+        ? blocker(null, `initdb of PostgreSQL ${target.major} fails on this host: ${trial.reason}`, [
             'Repair that installation, or name another: --bin-dir',
           ])
-        : differs(null, `The schema restore was not tested: ${trial.reason}`, []),
+        : caveat(null, `The schema restore was not tested: ${trial.reason}`, []),
     )
   return found
 }
@@ -100,13 +105,13 @@ function ofLibraries(target: TargetFacts, severity: Finding['severity'], todo: s
 function ofTrial(errors: readonly TrialError[], release: string): readonly Finding[] {
   const unknown = errors.filter(({ message }) => message.startsWith('unrecognized parameter '))
   const messages = [...new Set(unknown.map(({ message }) => message))].join('; ')
-  const tooOld = stops(null, `PostgreSQL ${release} is too old for the release that the cluster runs: ${messages}`, [
+  const tooOld = blocker(null, `PostgreSQL ${release} is too old for the release that the cluster runs: ${messages}`, [
     'Install a newer minor release of the new version. If you set this option yourself, RESET it',
   ])
   const others = errors
     .filter((error) => !unknown.includes(error))
     .map(({ database, message }) =>
-      stops(database, `Schema restore failed on PostgreSQL ${release}: ${message}`, [
+      blocker(database, `Schema restore failed on PostgreSQL ${release}: ${message}`, [
         'Change or drop what it names. If it names nothing that you have made, install a newer minor release',
       ]),
     )
@@ -117,9 +122,9 @@ function ofTrial(errors: readonly TrialError[], release: string): readonly Findi
 function ofStoredResults({ name, versionDependent }: DatabaseFacts): readonly Finding[] {
   if (versionDependent.count === 0) return []
   return [
-    differs(
+    caveat(
       name,
-      `Text search, unaccent and Unicode functions can give other results in the new version. Stored results: ${named(versionDependent)}`,
+      `Text search, unaccent and Unicode functions can give other results in the new version. Stored results: ${nameListText(versionDependent)}`,
       ['After the upgrade, compute these columns again with UPDATE, and REINDEX these indexes'],
     ),
   ]
@@ -132,9 +137,9 @@ function ofStoredResults({ name, versionDependent }: DatabaseFacts): readonly Fi
 function ofTruncate({ name, referredByPartitioned }: DatabaseFacts): readonly Finding[] {
   if (referredByPartitioned.count === 0) return []
   return [
-    differs(
+    caveat(
       name,
-      `TRUNCATE stops replication if a partitioned table refers to the table: ${named(referredByPartitioned)}`,
+      `TRUNCATE stops replication if a partitioned table refers to the table: ${nameListText(referredByPartitioned)}`,
       ['Until the upgrade is finished, use TRUNCATE ... CASCADE or DELETE'],
     ),
   ]
@@ -147,9 +152,9 @@ function ofCollation(source: SourceFacts, target: TargetFacts, todo: string): re
   for (const { name, icuIndexes } of source.databases)
     if (trial?.kind === 'tried' && trial.icuVersion !== source.icuVersion && icuIndexes.count > 0)
       found.push(
-        differs(
+        caveat(
           name,
-          `Text sorts by ICU ${source.icuVersion} now, and by ${trial.icuVersion} then. These indexes may be wrong: ${named(icuIndexes)}`,
+          `Text sorts by ICU ${source.icuVersion} now, and by ${trial.icuVersion} then. These indexes may be wrong: ${nameListText(icuIndexes)}`,
           [todo],
         ),
       )
@@ -160,7 +165,7 @@ function ofCollation(source: SourceFacts, target: TargetFacts, todo: string): re
     source.collationVersion !== target.collationVersion
   if (isSortedAnew && indexes > 0)
     found.push(
-      differs(
+      caveat(
         null,
         `Text sorts differently on this host (C library ${source.collationVersion} there, ${target.collationVersion} here): ${count(indexes, 'index', 'indexes')} would be wrong`,
         [todo],
@@ -173,20 +178,20 @@ function ofServer(source: SourceFacts): readonly Finding[] {
   const found: Finding[] = []
   if (source.walLevel !== 'logical')
     found.push(
-      stops(null, `wal_level is ${source.walLevel}`, [
+      blocker(null, `wal_level is ${source.walLevel}`, [
         'matriarchctl edit-config -s postgresql.parameters.wal_level=logical, then restart the members: matriarchctl restart CLUSTER_NAME --pending',
       ]),
     )
-  found.push(...ofCapacity(source), ...ofCommonBlockers(source), ...ofLostSlots(source))
+  found.push(...capacityFindings(source), ...ofCommonBlockers(source), ...lostSlotFindings(source))
   if (source.superusers.count > 0)
     found.push(
-      differs(null, `Clients are connected as superusers: ${named(source.superusers)}`, [
+      caveat(null, `Clients are connected as superusers: ${nameListText(source.superusers)}`, [
         'Nothing keeps a superuser out of the closed cluster. Give applications roles of their own',
       ]),
     )
   if (source.oldestTransactionSeconds > OLD_TRANSACTION_S)
     found.push(
-      differs(null, `A transaction has been open for ${source.oldestTransactionSeconds} s`, [
+      caveat(null, `A transaction has been open for ${source.oldestTransactionSeconds} s`, [
         'Preparing waits for its end, and so would clients during the switch',
       ]),
     )
@@ -198,13 +203,13 @@ function ofCommonBlockers(source: SourceFacts): readonly Finding[] {
   const found: Finding[] = []
   if (source.tablespaces.count > 0)
     found.push(
-      stops(null, `The copy cannot have tablespaces: ${named(source.tablespaces)}`, [
+      blocker(null, `The copy cannot have tablespaces: ${nameListText(source.tablespaces)}`, [
         'ALTER TABLE ... SET TABLESPACE pg_default, or use pg_upgrade itself',
       ]),
     )
   if (source.preparedTransactions.count > 0)
     found.push(
-      stops(null, `Prepared transactions wait for their end: ${named(source.preparedTransactions)}`, [
+      blocker(null, `Prepared transactions wait for their end: ${nameListText(source.preparedTransactions)}`, [
         'COMMIT PREPARED or ROLLBACK PREPARED',
       ]),
     )
@@ -217,7 +222,7 @@ function ofDatabase(database: DatabaseFacts): readonly Finding[] {
   const found: Finding[] = []
   if (tablesWithoutKey.length > 0) {
     found.push(
-      stops(
+      blocker(
         name,
         `${count(tablesWithoutKey.length, 'table has', 'tables have')} no primary key, or a deferrable one, so changed rows cannot be followed`,
         tablesWithoutKey.map(({ name: table, incomparableColumn }) =>
@@ -230,34 +235,36 @@ function ofDatabase(database: DatabaseFacts): readonly Finding[] {
     const slow = tablesWithoutKey.filter(({ bytes, changes }) => bytes > LARGE_BYTES && changes > MANY_CHANGES)
     if (slow.length > 0)
       found.push(
-        differs(name, `Large tables without a key have many changes: ${slow.map((table) => table.name).join(', ')}`, [
+        caveat(name, `Large tables without a key have many changes: ${slow.map((table) => table.name).join(', ')}`, [
           'The new version may not keep up. Give them a primary key',
         ]),
       )
   }
   if (largeObjects > 0)
     found.push(
-      stops(name, `${count(largeObjects, 'large object', 'large objects')}: these are not replicated`, [
+      blocker(name, `${count(largeObjects, 'large object', 'large objects')}: these are not replicated`, [
         'Upgrade in place, or move them into a column: SELECT lo_get(oid). Orphans: vacuumlo',
       ]),
     )
   if (eagerTriggers.count > 0)
     found.push(
-      stops(name, `Triggers would fire a second time for replicated rows: ${named(eagerTriggers)}`, [
+      blocker(name, `Triggers would fire a second time for replicated rows: ${nameListText(eagerTriggers)}`, [
         'ALTER TABLE ... ENABLE TRIGGER, or ALTER EVENT TRIGGER ... ENABLE, without ALWAYS or REPLICA',
       ]),
     )
   if (subscriptions.count > 0)
     found.push(
-      stops(name, `It follows another database: ${named(subscriptions)}`, [
+      blocker(name, `It follows another database: ${nameListText(subscriptions)}`, [
         'Both clusters would apply these changes. End the subscription first, or upgrade in place',
       ]),
     )
   if (unloggedTables.count > 0)
-    found.push(differs(name, `Unlogged tables will be empty: ${named(unloggedTables)}`, ['Fill them after the switch']))
+    found.push(
+      caveat(name, `Unlogged tables will be empty: ${nameListText(unloggedTables)}`, ['Fill them after the switch']),
+    )
   if (materializedViews.count > 0)
     found.push(
-      differs(name, `Materialized views will be as old as the copy: ${named(materializedViews)}`, [
+      caveat(name, `Materialized views will be as old as the copy: ${nameListText(materializedViews)}`, [
         'REFRESH MATERIALIZED VIEW after the switch',
       ]),
     )
@@ -269,9 +276,9 @@ function ofGenerated({ name, generatedKeys, generatedInFull }: DatabaseFacts, ta
   return [generatedKeys, ...(target.major < 18 ? [] : [generatedInFull])]
     .filter((tables) => tables.count > 0)
     .map((tables) =>
-      stops(
+      blocker(
         name,
-        `A generated column is part of the replica identity, so changed rows cannot be followed: ${named(tables)}`,
+        `A generated column is part of the replica identity, so changed rows cannot be followed: ${nameListText(tables)}`,
         ['Upgrade in place, or ALTER TABLE ... REPLICA IDENTITY USING INDEX with a unique index on other columns'],
       ),
     )
@@ -281,9 +288,13 @@ function ofGenerated({ name, generatedKeys, generatedInFull }: DatabaseFacts, ta
 function ofPolicies({ name, forcedPolicies }: DatabaseFacts, target: TargetFacts): readonly Finding[] {
   if (target.major < 16 || forcedPolicies.count === 0) return []
   return [
-    stops(name, `Rows cannot be replicated into tables with FORCE ROW LEVEL SECURITY: ${named(forcedPolicies)}`, [
-      'Upgrade in place. Or give these tables to a role with NOLOGIN BYPASSRLS, and GRANT the former owner its privileges',
-    ]),
+    blocker(
+      name,
+      `Rows cannot be replicated into tables with FORCE ROW LEVEL SECURITY: ${nameListText(forcedPolicies)}`,
+      [
+        'Upgrade in place. Or give these tables to a role with NOLOGIN BYPASSRLS, and GRANT the former owner its privileges',
+      ],
+    ),
   ]
 }
 
@@ -305,7 +316,7 @@ function ofExtensions({ name, extensions }: DatabaseFacts, target: TargetFacts):
     const missing = extensions.filter((extension) => !available.includes(extension))
     if (missing.length > 0)
       found.push(
-        stops(name, `PostgreSQL ${target.major} on this host lacks the extensions ${missing.join(', ')}`, [
+        blocker(name, `PostgreSQL ${target.major} on this host lacks the extensions ${missing.join(', ')}`, [
           `Install them, or DROP EXTENSION. On Debian: apt-cache search postgresql-${target.major}`,
         ]),
       )
@@ -318,18 +329,18 @@ function ofJobs({ name, extensions }: DatabaseFacts): readonly Finding[] {
   const managers = extensions.filter((extension) => PARTITION_MANAGERS.includes(extension))
   if (managers.length > 0)
     found.push(
-      differs(name, `${managers.join(', ')} makes tables by itself`, [
+      caveat(name, `${managers.join(', ')} makes tables by itself`, [
         'Make the partitions of the next days ahead: no table can be made between prepare and finish',
       ]),
     )
   if (extensions.includes('pg_cron'))
     found.push(
-      differs(name, 'pg_cron runs jobs only on the cluster that has the clients, and each job stores its port', [
+      caveat(name, 'pg_cron runs jobs only on the cluster that has the clients, and each job stores its port', [
         'If the clusters have different ports, after each cutover: UPDATE cron.job SET nodeport = PORT',
         'Before pg_cron 1.6.1, restart the leader after a rollback or an aborted cutover, or no job runs',
       ]),
     )
   if (extensions.includes('pg_timetable'))
-    found.push(differs(name, 'pg_timetable runs jobs', ['Switch the jobs off on the new version until the switch']))
+    found.push(caveat(name, 'pg_timetable runs jobs', ['Switch the jobs off on the new version until the switch']))
   return found
 }

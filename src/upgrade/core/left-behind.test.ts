@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { leftBehind, type Setup } from './left-behind.ts'
+import { notCarriedOver, type Setup } from './left-behind.ts'
 
 const BARE: Setup = {
   scope: 'new',
@@ -16,14 +16,17 @@ const OLD: Setup = {
 }
 
 test('backups, slots, callbacks and settings that only the old cluster has are reported until the new cluster has them too', () => {
-  const warnings = leftBehind(OLD, BARE, { virtual_ip: { ip: '192.0.2.1/24' }, watchdog: { mode: 'off' } })
+  const warnings = notCarriedOver(OLD, BARE, { virtual_ip: { ip: '192.0.2.1/24' }, watchdog: { mode: 'off' } })
   assert.match(
     warnings.join('\n'),
     /^old has backups and new has none.*\n.*: cdc\n.*: on_start\n.*: work_mem\n.*copy virtual_ip\. .*$/,
   )
-  assert.deepEqual(leftBehind(OLD, OLD, {}), [])
+  assert.deepEqual(notCarriedOver(OLD, OLD, {}), [])
 })
 
 test('if only the old cluster archives its WAL, that is reported even if Matriarch makes no backups of it', () => {
-  assert.match(leftBehind({ ...OLD, hasBackups: false }, BARE, {})[0] ?? '', /old archives its WAL and new does not/)
+  assert.match(
+    notCarriedOver({ ...OLD, hasBackups: false }, BARE, {})[0] ?? '',
+    /old archives its WAL and new does not/,
+  )
 })

@@ -20,7 +20,7 @@ export interface Setup {
  * status`, `switch` and `finish` print them.
  * @param file the configuration file of an old member. It is empty if this host has none
  */
-export function leftBehind(old: Setup, next: Setup, file: JsonObject): readonly string[] {
+export function notCarriedOver(old: Setup, next: Setup, file: JsonObject): readonly string[] {
   const warnings: string[] = []
   if (old.hasBackups && !next.hasBackups)
     warnings.push(

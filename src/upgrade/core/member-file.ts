@@ -6,7 +6,7 @@ import { needsMoreLocks, withDoubledLocks } from '../../cluster/settings/lock-ta
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { sectionOf } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
-import { ORIGINS, ORIGINS_FROM, originsFor } from './capacity.ts'
+import { MAX_ORIGINS_PARAMETER, ORIGINS_FIRST_MAJOR, originsFor } from './capacity.ts'
 import { slotSection } from './settings.ts'
 
 export interface NewMember {
@@ -92,7 +92,7 @@ function newDynamicConfig({ dynamic: before, old, slots, parameters, from, to }:
   const dynamic = needsMoreLocks(from, to) ? withDoubledLocks(before, 'any value') : before
   const { backup: _backup, pause: _pause, slots: _slots, upgrade_in_place: _inPlace, ...others } = dynamic
   const postgresql = withoutOldClusterKeys(sectionOf(dynamic, 'postgresql'))
-  const origins = to < ORIGINS_FROM ? {} : { [ORIGINS]: originsFor(Object.keys(slots).length) }
+  const origins = to < ORIGINS_FIRST_MAJOR ? {} : { [MAX_ORIGINS_PARAMETER]: originsFor(Object.keys(slots).length) }
   return {
     ...others,
     postgresql: {

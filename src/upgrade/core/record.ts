@@ -33,11 +33,11 @@ export interface UpgradeRecord {
   /** The `step` at which the clients came to their present cluster. Earlier releases drop this field whenever they write the record. */
   readonly clientsSince?: number
   /** How open transactions are treated in the present cutover or rollback, or were in the last one. */
-  readonly patience?: Patience
+  readonly patience?: OpenTransactionPolicy
 }
 
 /** How a cutover or rollback treats transactions that are open at the poolers. */
-export interface Patience {
+export interface OpenTransactionPolicy {
   readonly waitMs: number
   /** Transactions that are still open after `waitMs` are terminated. If this is false, they make the cutover or rollback be called off. */
   readonly endsThem: boolean

@@ -1,17 +1,17 @@
 /*
- * The findings of `upgrade check` about the logical slots of other consumers, such as Debezium. `stops` makes an error, and `differs` a warning.
+ * The findings of `upgrade check` about the logical slots of other consumers, such as Debezium. `stops` makes an error, and `caveat` a warning.
  */
 import type { SlotFacts, SourceFacts } from './facts.ts'
-import { differs, type Finding, named, stops } from './finding.ts'
+import { blocker, caveat, type Finding, nameListText } from './finding.ts'
 
 /** pg_upgrade migrates the logical slots of a cluster of this version or later. It refuses any slot that has unread changes. */
 export const SLOTS_CARRIED_FROM = 170_000
 
 /** Warns that the slots will be gone, as they are after a logical upgrade or after pg_upgrade of a version before 17. */
-export function ofLostSlots({ consumers }: SourceFacts): readonly Finding[] {
+export function lostSlotFindings({ consumers }: SourceFacts): readonly Finding[] {
   if (consumers.count === 0) return []
   return [
-    differs(null, `Other consumers use logical slots: ${named(consumers)}`, [
+    caveat(null, `Other consumers use logical slots: ${nameListText(consumers)}`, [
       'They do not move. Recreate them on the new version after the switch, before clients write',
     ]),
   ]
@@ -21,27 +21,27 @@ export function ofLostSlots({ consumers }: SourceFacts): readonly Finding[] {
  * Reports problems with the logical slots in advance, because pg_upgrade itself finds unread changes only after the primary has stopped. An idle
  * slot that is read to its end causes only a warning. One that has unread changes, is invalid or could not be tested blocks the upgrade.
  */
-export function ofCarriedSlots(slots: readonly SlotFacts[]): readonly Finding[] {
+export function migratedSlotFindings(slots: readonly SlotFacts[]): readonly Finding[] {
   return slots.map(({ name, database, state, reason }) => {
     const slot = `The logical slot ${name}`
     const todo = 'Start its consumer, and leave it connected. Dropping the slot loses the changes that it holds'
     switch (state) {
       case 'read':
-        return differs(database, `${slot} is kept. The primary stops only when its consumer has read everything`, [
+        return caveat(database, `${slot} is kept. The primary stops only when its consumer has read everything`, [
           'Leave the consumer connected, and let it catch up first',
         ])
       case 'caught up':
-        return differs(
+        return caveat(
           database,
           `${slot} is kept, but has no consumer: any commit in this database aborts the upgrade`,
           ['Start its consumer, or stop all writes to this database'],
         )
       case 'unread':
-        return stops(database, `${slot} has unread changes and no consumer, so pg_upgrade would refuse it`, [todo])
+        return blocker(database, `${slot} has unread changes and no consumer, so pg_upgrade would refuse it`, [todo])
       case 'unknown':
-        return stops(database, `${slot} has no consumer, and may have unread changes: ${reason}`, [todo])
+        return blocker(database, `${slot} has no consumer, and may have unread changes: ${reason}`, [todo])
       case 'invalid':
-        return stops(database, `${slot} is invalid (${reason}), so pg_upgrade would refuse it`, [
+        return blocker(database, `${slot} is invalid (${reason}), so pg_upgrade would refuse it`, [
           `No consumer can read it any more: SELECT pg_drop_replication_slot('${name}')`,
         ])
     }

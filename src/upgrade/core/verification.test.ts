@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseJson } from '../../cluster/text/json.ts'
-import { newVerification, parseVerification, replaces, verificationText, withVerdict } from './verification.ts'
+import {
+  newVerification,
+  parseVerification,
+  supersedesVerification,
+  verificationText,
+  withVerdict,
+} from './verification.ts'
 
 const PASSED = withVerdict(newVerification(0), 'a', { kind: 'equal', rows: 2 })
 const DIFFERENT = withVerdict(PASSED, 'b', { kind: 'different', reason: 'a secret key' })
@@ -9,7 +15,11 @@ const INCOMPLETE = withVerdict(PASSED, 'b', { kind: 'unchecked', reason: 'lock t
 
 test('a saved result of upgrade verify that found a difference is replaced by a complete run, but not by an incomplete one', () => {
   assert.deepEqual(
-    [replaces(PASSED, DIFFERENT), replaces(INCOMPLETE, DIFFERENT), replaces(INCOMPLETE, PASSED)],
+    [
+      supersedesVerification(PASSED, DIFFERENT),
+      supersedesVerification(INCOMPLETE, DIFFERENT),
+      supersedesVerification(INCOMPLETE, PASSED),
+    ],
     [true, false, true],
   )
 })

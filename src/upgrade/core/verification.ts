@@ -4,8 +4,8 @@
  */
 import { isObject, type Json } from '../../cluster/text/json.ts'
 import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
-import type { Named } from './facts.ts'
-import { count, named } from './finding.ts'
+import type { CountedNames } from './facts.ts'
+import { count, nameListText } from './finding.ts'
 
 /** The result of `upgrade verify`. Both clusters store it where any role can read it, so it has names of tables and indexes but no values. */
 export interface Verification {
@@ -15,24 +15,24 @@ export interface Verification {
   readonly rows: number
   readonly indexes: number
   /** The tables and indexes that differ or are damaged: their number, and the first few names. `unchecked` has those that could not be checked. */
-  readonly different: Named
-  readonly unchecked: Named
+  readonly different: CountedNames
+  readonly unchecked: CountedNames
 }
 
 /** The result for one table or index. */
-export type Verdict =
+export type RelationVerdict =
   | { readonly kind: 'equal'; readonly rows: number }
   | { readonly kind: 'intact' }
   | { readonly kind: 'different' | 'unchecked'; readonly reason: string }
 
 const NAMES_KEPT = 5
-const NONE: Named = { count: 0, names: [] }
+const NONE: CountedNames = { count: 0, names: [] }
 
 export function newVerification(atMs: number): Verification {
   return { atMs, tables: 0, rows: 0, indexes: 0, different: NONE, unchecked: NONE }
 }
 
-export function withVerdict(summary: Verification, name: string, verdict: Verdict): Verification {
+export function withVerdict(summary: Verification, name: string, verdict: RelationVerdict): Verification {
   if (verdict.kind === 'equal') return { ...summary, tables: summary.tables + 1, rows: summary.rows + verdict.rows }
   if (verdict.kind === 'intact') return { ...summary, indexes: summary.indexes + 1 }
   const list = summary[verdict.kind]
@@ -51,7 +51,7 @@ export function hasDifference(verification: Verification | null): boolean {
  * Whether the result `next` replaces the stored result `last`. A run of `upgrade verify` that could not check everything does not replace one that
  * found a difference.
  */
-export function replaces(next: Verification, last: Verification | null): boolean {
+export function supersedesVerification(next: Verification, last: Verification | null): boolean {
   return hasPassed(next) || hasDifference(next) || !hasDifference(last)
 }
 
@@ -62,7 +62,7 @@ export function parseVerification(value: Json | undefined): Verification | null 
   return { atMs, tables, rows, indexes, different: parseNamed(different), unchecked: parseNamed(unchecked) }
 }
 
-function parseNamed(value: Json | undefined): Named {
+function parseNamed(value: Json | undefined): CountedNames {
   const { count: all, names } = isObject(value) ? value : {}
   if (typeof all !== 'number' || !Array.isArray(names)) return NONE
   return { count: all, names: (names as readonly Json[]).filter((name) => typeof name === 'string') }
@@ -70,8 +70,10 @@ function parseNamed(value: Json | undefined): Named {
 
 export function verificationText({ tables, rows, indexes, different, unchecked }: Verification): string {
   return [
-    ...(different.count > 0 ? [`${count(different.count, 'difference', 'differences')} (${named(different)})`] : []),
-    ...(unchecked.count > 0 ? [`${unchecked.count} not checked (${named(unchecked)})`] : []),
+    ...(different.count > 0
+      ? [`${count(different.count, 'difference', 'differences')} (${nameListText(different)})`]
+      : []),
+    ...(unchecked.count > 0 ? [`${unchecked.count} not checked (${nameListText(unchecked)})`] : []),
     `${count(tables, 'table', 'tables')} with ${count(rows, 'row', 'rows')} equal`,
     `${count(indexes, 'index', 'indexes')} intact`,
   ].join(', ')

@@ -5,9 +5,9 @@
 import { type Json, parseJson } from '../../cluster/text/json.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { type Definition, type Differences, differencesOf, lookalikes, unmatched } from '../core/differences.ts'
-import { SAME_TEXT, type Server, versionOf } from '../server.ts'
-import { clusterDefinitions, databaseDefinitions, MEANINGS, USER_SCHEMA } from './definitions.ts'
-import { defineTheSame } from './reprint.ts'
+import { COMPARISON_SETTINGS, type Server, versionOf } from '../server.ts'
+import { clusterDefinitions, databaseDefinitions, SEMANTIC_SETTINGS, USER_SCHEMA } from './definitions.ts'
+import { areDefinitionsEqual } from './reprint.ts'
 import { UPGRADE_ROLE } from './side.ts'
 
 const DATABASES = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate'
@@ -15,7 +15,7 @@ const TEMPLATES = `SELECT datname FROM pg_catalog.pg_database WHERE datallowconn
 
 /** The parameters in which the old and the new cluster have to agree. @throws {ServerRefused} */
 export async function sharedParameters(server: Server): Promise<Readonly<Record<string, string>>> {
-  const rows = await server.rows(MAINTENANCE_DATABASE, MEANINGS)
+  const rows = await server.rows(MAINTENANCE_DATABASE, SEMANTIC_SETTINGS)
   return Object.fromEntries(rows.flatMap(([name, value]) => (name && value ? [[name, value]] : [])))
 }
 
@@ -48,7 +48,7 @@ export async function compareSides(
     // are compared as it prints them.
     const pairs = lookalikes(onlyThere, onlyHere)
     const probes = pairs.map(([first, second]) => [first.probe ?? '', second.probe ?? ''] as const)
-    const verdicts = await defineTheSame(versionThere > versionHere ? there : here, where, probes)
+    const verdicts = await areDefinitionsEqual(versionThere > versionHere ? there : here, where, probes)
     const same = new Set(pairs.filter((_, i) => verdicts[i]).flat())
     const lines = (all: readonly Definition[]): readonly string[] =>
       all.filter((own) => !same.has(own)).map(({ line }) => line)
@@ -60,12 +60,12 @@ export async function compareSides(
     found.push(differencesOf(name, [`rows of database ${name}, which is newer than the upgrade`], []))
   for (const database of new Set([...databases, ...(await sharedTemplates(there, here))]))
     found.push(await compare(database, () => databaseDefinitions(agents)))
-  for (const database of databases) found.push(differencesOf(database, [], await unfollowedTables(here, database)))
+  for (const database of databases) found.push(differencesOf(database, [], await unreplicatedTables(here, database)))
   return found.filter((one) => one !== null)
 }
 
 /** @returns a line for each table that the subscription on this server does not know */
-export async function unfollowedTables(server: Server, database: string): Promise<readonly string[]> {
+export async function unreplicatedTables(server: Server, database: string): Promise<readonly string[]> {
   return texts(await server.rows(database, UNREPLICATED_TABLES))
 }
 
@@ -79,7 +79,7 @@ export async function sharedTemplates(there: Server, here: Server): Promise<read
 }
 
 async function definitionsOf(server: Server, database: string, sql: string): Promise<readonly Definition[]> {
-  return (await server.rows(database, `${SAME_TEXT}; ${sql}`)).map(([line, printed, probe]) => {
+  return (await server.rows(database, `${COMPARISON_SETTINGS}; ${sql}`)).map(([line, printed, probe]) => {
     const list = parseJson(printed ?? '[]')
     const pieces = Array.isArray(list) ? (list as readonly Json[]).filter((piece) => typeof piece === 'string') : []
     return { line: String(line), pieces, probe: probe ?? null }

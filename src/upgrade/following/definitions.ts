@@ -199,7 +199,7 @@ export function databaseDefinitions(agents: readonly string[]): string {
  * Selects the parameters that change what the statements of clients mean, as the server's files have them. initdb sets some of them by the
  * host's locale.
  */
-export const MEANINGS = `SELECT lower(name) AS name, coalesce((SELECT setting FROM pg_catalog.pg_file_settings AS file
+export const SEMANTIC_SETTINGS = `SELECT lower(name) AS name, coalesce((SELECT setting FROM pg_catalog.pg_file_settings AS file
     WHERE lower(file.name) = lower(known.name) AND applied ORDER BY seqno DESC LIMIT 1), boot_val) AS value
   FROM pg_catalog.pg_settings AS known WHERE name IN ('DateStyle', 'IntervalStyle', 'TimeZone', 'lc_monetary', 'lc_numeric', 'lc_time',
     'default_text_search_config', 'default_transaction_isolation', 'bytea_output', 'standard_conforming_strings')`
@@ -227,7 +227,7 @@ export function clusterDefinitions(agents: readonly string[], version: number): 
     FROM pg_db_role_setting LEFT JOIN pg_database ON oid = setdatabase, unnest(setconfig) AS setting, lower(split_part(setting, '=', 1)) AS name
     WHERE CASE setrole WHEN 0 THEN setdatabase <> 0 AND name <> 'default_transaction_read_only' ELSE pg_get_userbyid(setrole) <> '${UPGRADE_ROLE}' END
   UNION ALL
-  SELECT format('parameter %s = %s', name, lower(value)) FROM (${MEANINGS}) AS meanings
+  SELECT format('parameter %s = %s', name, lower(value)) FROM (${SEMANTIC_SETTINGS}) AS meanings
   UNION ALL
   SELECT format('%sdatabase %I (owner %s, connection limit %s, %s, %s, %s)', CASE WHEN datistemplate THEN 'template ' END, datname,
       datdba::regrole, datconnlimit, pg_encoding_to_char(encoding), datcollate, datctype)

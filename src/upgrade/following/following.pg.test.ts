@@ -6,9 +6,9 @@ import { inspectSource } from '../check/inspect.ts'
 import { SESSION_OPTIONS, type Server } from '../server.ts'
 import { compareSides } from './compare.ts'
 import { prepareSource, setPassword } from './following.ts'
-import { defineTheSame } from './reprint.ts'
+import { areDefinitionsEqual } from './reprint.ts'
 import { readSequences, setSequences } from './sequences.ts'
-import { carryRights, lastPosition, setSide } from './side.ts'
+import { copyDatabasePrivileges, finalClientLsn, setSide } from './side.ts'
 
 let clusters: TestCluster[] = []
 
@@ -129,7 +129,7 @@ test('a client that is logging in while the cluster is being closed to clients i
     isIn || (await old.rows('postgres', "SELECT FROM pg_locks WHERE locktype = 'object'")).length > 0
   while (!(await isUnderWay())) t.signal.throwIfAborted()
   await whileClosed(old, async () => {
-    while ((await lastPosition(old, 1)) === null) t.signal.throwIfAborted()
+    while ((await finalClientLsn(old, 1)) === null) t.signal.throwIfAborted()
     const client = await login
     if (client) await assert.rejects(client.query('SELECT')).finally(() => void client.end())
   })
@@ -150,10 +150,10 @@ test('a cluster that is closed to clients reports no final LSN while a prepared 
 }, async (t) => {
   await old.rows('shop', "BEGIN; PREPARE TRANSACTION 'promised'")
   await whileClosed(old, async () => {
-    assert.equal(await lastPosition(old, 1), null)
+    assert.equal(await finalClientLsn(old, 1), null)
     await old.rows('shop', "COMMIT PREPARED 'promised'")
     // Sessions of earlier tests may still be ending, so the final LSN is polled.
-    while ((await lastPosition(old, 1)) === null) t.signal.throwIfAborted()
+    while ((await finalClientLsn(old, 1)) === null) t.signal.throwIfAborted()
   })
 })
 
@@ -254,7 +254,7 @@ test('the comparison of the two clusters finds an object that has the same name 
 test('when the new cluster opens to clients, it gets the CONNECT privileges and read-only settings that the old cluster had', async () => {
   await whileClosed(next, async () => {
     await old.rows('postgres', 'REVOKE CONNECT ON DATABASE shop FROM PUBLIC; ALTER DATABASE frozen RESET ALL')
-    await carryRights(old, next)
+    await copyDatabasePrivileges(old, next)
   })
   await assert.rejects(serverOf(1, { user: 'reader' }).rows('shop', 'SELECT'), /permission denied/)
   await serverOf(1, { user: 'app' }).rows('shop', 'SELECT')
@@ -277,7 +277,7 @@ test('the two clusters are compared without md5(), which raises an error in FIPS
       [probe('1'), probe('(1)')],
       [probe('1'), probe('2')],
     ] as const
-    assert.deepEqual(await defineTheSame(old, 'shop', pairs), [true, false])
+    assert.deepEqual(await areDefinitionsEqual(old, 'shop', pairs), [true, false])
   } finally {
     for (const database of ['postgres', 'shop']) await onBoth(database, rename('forbidden', 'md5'))
   }

@@ -7,8 +7,8 @@ import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { type Server } from '../server.ts'
-import { GUARD, NO_GUARD } from './guard.ts'
-import { SIDE_COMMENT, SIDE_LOCK, UPGRADE_ROLE, unlessOver } from './side.ts'
+import { CREATE_DDL_GUARD, DROP_DDL_GUARD } from './guard.ts'
+import { SIDE_COMMENT, SIDE_LOCK, stepGuardSql, UPGRADE_ROLE } from './side.ts'
 
 /** The publication and the subscription have this name in every database. */
 const NAME = UPGRADE_ROLE
@@ -26,14 +26,14 @@ const TEXT_SETTINGS = [
 type Slots = Readonly<Record<string, string>>
 
 /** The addresses and the login for the members of the other cluster of the upgrade. */
-export interface Hosts {
+export interface PeerClusterAccess {
   readonly hosts: readonly { readonly host: string; readonly port: string }[]
   readonly password: string
   /** The replication user's libpq keywords for TLS and authentication. */
   readonly security?: Readonly<Record<string, string>>
 }
 
-export function serversOf({ members }: ClusterView): Hosts['hosts'] {
+export function serversOf({ members }: ClusterView): PeerClusterAccess['hosts'] {
   return members.flatMap((member) => {
     const { host, port } = memberAddress(member)
     return host === null || port === null ? [] : [{ host, port: String(port) }]
@@ -41,7 +41,7 @@ export function serversOf({ members }: ClusterView): Hosts['hosts'] {
 }
 
 /** The state of the subscription of one database, as the publisher sees it. */
-export interface Follower {
+export interface SubscriptionState {
   readonly database: string
   /** The subscription is connected to its slot. */
   readonly isActive: boolean
@@ -67,7 +67,7 @@ END $role$`,
   for (const database of databases)
     await server.rows(
       database,
-      `${GUARD}; DO $publication$ BEGIN
+      `${CREATE_DDL_GUARD}; DO $publication$ BEGIN
   IF NOT EXISTS (SELECT FROM pg_catalog.pg_publication WHERE pubname = '${NAME}') THEN
     CREATE PUBLICATION ${NAME} FOR ALL TABLES;
   END IF;
@@ -127,7 +127,7 @@ export async function setPassword(server: Server, password: string): Promise<voi
 }
 
 /** @returns the databases that have no subscription yet */
-export async function unsubscribed(server: Server, slots: Slots): Promise<readonly string[]> {
+export async function databasesWithoutSubscription(server: Server, slots: Slots): Promise<readonly string[]> {
   const sql = `SELECT datname FROM pg_catalog.pg_subscription JOIN pg_catalog.pg_database ON pg_database.oid = subdbid WHERE subname = '${NAME}'`
   const existing = new Set((await server.rows(MAINTENANCE_DATABASE, sql)).map(([name]) => name))
   return Object.keys(slots).filter((database) => !existing.has(database))
@@ -137,8 +137,8 @@ export async function unsubscribed(server: Server, slots: Slots): Promise<readon
  * Creates the subscriptions in the disabled state, or changes the address of existing ones.
  * @throws {ServerRefused}
  */
-export async function subscribe(server: Server, slots: Slots, from: Hosts): Promise<void> {
-  const missing = await unsubscribed(server, slots)
+export async function subscribe(server: Server, slots: Slots, from: PeerClusterAccess): Promise<void> {
+  const missing = await databasesWithoutSubscription(server, slots)
   for (const [database, slot] of Object.entries(slots)) {
     const connection = quoteLiteral(connectionString(database, from))
     const change = missing.includes(database)
@@ -160,7 +160,7 @@ export async function subscribe(server: Server, slots: Slots, from: Hosts): Prom
  * request could make both clusters replicate from each other.
  * @throws {ServerRefused}
  */
-export async function setFollowing(
+export async function setSubscriptionsEnabled(
   server: Server,
   databases: readonly string[],
   { step, follows }: { readonly step: number; readonly follows: boolean },
@@ -179,18 +179,18 @@ END $following$`
  * a standby.
  * @throws {ServerRefused}
  */
-export async function followFrom(server: Server, step: number, position: string): Promise<void> {
+export async function advanceSubscriptionsTo(server: Server, step: number, position: string): Promise<void> {
   // txid_current() assigns a transaction ID, without which the commit would not wait until its WAL is on disk.
   const sql = `SELECT pg_catalog.pg_replication_origin_advance('pg_' || oid, '${position}'), pg_catalog.txid_current()
     FROM pg_catalog.pg_subscription WHERE subname = '${NAME}'`
-  await server.rows(MAINTENANCE_DATABASE, `${unlessOver(step)}; ${sql}`)
+  await server.rows(MAINTENANCE_DATABASE, `${stepGuardSql(step)}; ${sql}`)
 }
 
 /**
  * Gives the subscriptions the present addresses of the other cluster's members, because a member that has joined later may become the leader.
  * @throws {ServerRefused}
  */
-export async function setHosts(server: Server, slots: Slots, hosts: Hosts['hosts']): Promise<void> {
+export async function setHosts(server: Server, slots: Slots, hosts: PeerClusterAccess['hosts']): Promise<void> {
   // The server edits the connection string itself, so that the password never leaves it.
   const body = `DECLARE known text; wanted text; BEGIN
   SELECT subconninfo INTO known FROM pg_catalog.pg_subscription JOIN pg_catalog.pg_database ON pg_database.oid = subdbid
@@ -229,7 +229,7 @@ END $anew$`
 }
 
 /** Returns the state of each subscription. It must be called on the publishing cluster. */
-export async function followers(server: Server, slots: Slots): Promise<readonly Follower[]> {
+export async function subscriptionStates(server: Server, slots: Slots): Promise<readonly SubscriptionState[]> {
   const sql = `SELECT slot_name, active::text, pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_current_wal_flush_lsn(), confirmed_flush_lsn)::text AS lag
     FROM pg_catalog.pg_replication_slots`
   const rows = new Map((await server.rows(MAINTENANCE_DATABASE, sql)).map(([name, ...rest]) => [name, rest]))
@@ -244,7 +244,10 @@ export async function followers(server: Server, slots: Slots): Promise<readonly 
  * @throws {ServerRefused}
  */
 export async function unsubscribe(server: Server, databases: readonly string[]): Promise<void> {
-  const missing = await unsubscribed(server, Object.fromEntries(databases.map((database) => [database, ''])))
+  const missing = await databasesWithoutSubscription(
+    server,
+    Object.fromEntries(databases.map((database) => [database, ''])),
+  )
   for (const database of databases.filter((one) => !missing.includes(one)))
     for (const change of ['DISABLE', 'SET (slot_name = NONE)', null])
       await server.rows(
@@ -257,17 +260,17 @@ export async function unsubscribe(server: Server, databases: readonly string[]):
  * Removes everything that an upgrade has created, but no data. It is idempotent.
  * @throws {ServerRefused}
  */
-export async function removeTraces(server: Server): Promise<void> {
+export async function removeUpgradeObjects(server: Server): Promise<void> {
   // Databases may have been dropped, renamed or copied since the upgrade began. -2 marks one whose DROP was interrupted.
   const sql = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2'
   const databases = (await server.rows(MAINTENANCE_DATABASE, sql)).map(([name]) => String(name))
   await unsubscribe(server, databases)
-  for (const database of databases) await server.rows(database, `DROP PUBLICATION IF EXISTS ${NAME}; ${NO_GUARD}`)
+  for (const database of databases) await server.rows(database, `DROP PUBLICATION IF EXISTS ${NAME}; ${DROP_DDL_GUARD}`)
   await server.rows(MAINTENANCE_DATABASE, `DROP ROLE IF EXISTS ${NAME}`)
 }
 
 /** The string names all members, so that the subscription finds the primary by itself after a failover. */
-function connectionString(database: string, { hosts, password, security = {} }: Hosts): string {
+function connectionString(database: string, { hosts, password, security = {} }: PeerClusterAccess): string {
   // The client certificate is left out, because it names another user.
   const { sslcert: _cert, sslkey: _key, sslpassword: _passphrase, ...securityKeywords } = security
   return printConninfo({
@@ -281,7 +284,7 @@ function connectionString(database: string, { hosts, password, security = {} }: 
   })
 }
 
-function addressKeywords(hosts: Hosts['hosts']): Readonly<Record<string, string>> {
+function addressKeywords(hosts: PeerClusterAccess['hosts']): Readonly<Record<string, string>> {
   return { host: hosts.map(({ host }) => host).join(','), port: hosts.map(({ port }) => port).join(',') }
 }
 

@@ -8,9 +8,9 @@ const HARMLESS = ['CREATE INDEX', 'ALTER INDEX', 'REINDEX', 'REFRESH MATERIALIZE
 const ALLOWED = HARMLESS.map((tag) => `'${tag}'`).join(', ')
 
 /** A session that turns this setting on bypasses the guard against DDL. The sessions of the upgrade do so. */
-export const DDL_SETTING = `${UPGRADE_ROLE}.ddl`
+export const ALLOW_DDL_SETTING = `${UPGRADE_ROLE}.ddl`
 
-export const NO_GUARD = `DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_ddl;
+export const DROP_DDL_GUARD = `DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_ddl;
 DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_drop;
 DROP EVENT TRIGGER IF EXISTS ${UPGRADE_ROLE}_index;
 DROP SCHEMA IF EXISTS ${UPGRADE_ROLE} CASCADE`
@@ -20,13 +20,13 @@ DROP SCHEMA IF EXISTS ${UPGRADE_ROLE} CASCADE`
  * tables and indexes are allowed, but a replica identity cannot be dropped, because a published table without one accepts no UPDATE or DELETE. The
  * event triggers and their function are always dropped and created anew, because a function that is only replaced keeps its former owner.
  */
-export const GUARD = `${NO_GUARD};
+export const CREATE_DDL_GUARD = `${DROP_DDL_GUARD};
 CREATE SCHEMA ${UPGRADE_ROLE};
 CREATE FUNCTION ${UPGRADE_ROLE}.refuse_changes() RETURNS event_trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $guard$
 DECLARE
   named text;
 BEGIN
-  IF current_setting('${DDL_SETTING}', true) = 'on' OR tg_tag IN (${ALLOWED}) THEN RETURN; END IF;
+  IF current_setting('${ALLOW_DDL_SETTING}', true) = 'on' OR tg_tag IN (${ALLOWED}) THEN RETURN; END IF;
   IF tg_event = 'ddl_command_start' THEN
     -- CONCURRENTLY commits before any later event, and at this one only the text says which index is meant.
     SELECT 'the replica identity of ' || indrelid::regclass INTO named FROM pg_index JOIN pg_class ON oid = indexrelid

@@ -1,11 +1,11 @@
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { LIFT_TIMEOUTS, type Rows, type Server, ServerRefused, versionOf } from '../server.ts'
-import { closedPosition, note, notedLsn, SIDE_COMMENT, UPGRADE_ROLE } from './side.ts'
+import { closedPosition, SIDE_COMMENT, storedLsnSql, storeInSideComment, UPGRADE_ROLE } from './side.ts'
 
 // During a major upgrade by logical replication, one of the two clusters is closed to clients. A superuser can still write to it, and no
 // subscription carries such a local write to the other cluster. The slots that are kept for a rollback reveal it, because its transaction has no
-// replication origin. The writes are recorded (`note`) in a JSON comment in that cluster's catalog (`SIDE_COMMENT`).
+// replication origin. The writes are recorded (`storeInSideComment`) in a JSON comment in that cluster's catalog (`SIDE_COMMENT`).
 
 /** Maps each database to its logical slot. */
 type Slots = Readonly<Record<string, string>>
@@ -33,7 +33,7 @@ export async function skipOwnWal(server: Server, slots: Slots, step: number): Pr
     const writes = await decodeLocalWrites(server, database, slot, position)
     if (writes === null) continue
     if (Object.keys(writes).length > 0)
-      await note(
+      await storeInSideComment(
         server,
         'local_writes',
         `(SELECT jsonb_object_agg(key, value) FROM (SELECT * FROM jsonb_each_text(${RECORDED_WRITES} || ${quoteLiteral(JSON.stringify(writes))}::jsonb)
@@ -61,7 +61,7 @@ export async function localWrites(server: Server, slots: Slots, step: number): P
     for (const [database, slot] of await slotsBehind(server, slots, position))
       tables.push(...Object.keys((await decodeLocalWrites(server, database, slot, position)) ?? {}))
   // The recorded writes are read last, because the agent may have advanced a slot in the meantime.
-  const sql = `SELECT key FROM jsonb_each_text(${RECORDED_WRITES}) WHERE value::pg_lsn > ${notedLsn('verified_lsn')}`
+  const sql = `SELECT key FROM jsonb_each_text(${RECORDED_WRITES}) WHERE value::pg_lsn > ${storedLsnSql('verified_lsn')}`
   const noted = (await server.rows(MAINTENANCE_DATABASE, sql)).map(([table]) => String(table))
   return [...new Set([...tables, ...noted])].sort()
 }
@@ -71,7 +71,7 @@ export async function localWrites(server: Server, slots: Slots, step: number): P
  * @throws {ServerRefused}
  */
 export async function clearLocalWrites(server: Server, position: string): Promise<void> {
-  await note(server, 'verified_lsn', quoteLiteral(position))
+  await storeInSideComment(server, 'verified_lsn', quoteLiteral(position))
 }
 
 async function slotsBehind(
@@ -97,7 +97,7 @@ async function decodeLocalWrites(
   const sql = `WITH messages AS (
       SELECT xid, lsn, chr(get_byte(data, 0)) AS kind, substr(data, CASE chr(get_byte(data, 0)) WHEN 'T' THEN 7 ELSE 2 END, 4) AS relation
       FROM pg_logical_slot_peek_binary_changes('${slot}', '${position}', NULL, 'proto_version', '1', 'publication_names', '${UPGRADE_ROLE}'${onlyLocal})),
-    commits AS (SELECT xid, lsn FROM messages AS own WHERE kind = 'C' AND lsn > greatest(${notedLsn('closed_lsn')}, ${notedLsn('verified_lsn')})
+    commits AS (SELECT xid, lsn FROM messages AS own WHERE kind = 'C' AND lsn > greatest(${storedLsnSql('closed_lsn')}, ${storedLsnSql('verified_lsn')})
       AND NOT EXISTS (SELECT FROM messages WHERE kind = 'O' AND xid = own.xid))
     SELECT * FROM (SELECT DISTINCT ON (relation) ('x' || encode(relation, 'hex'))::bit(32)::bigint::regclass::text AS name, commits.lsn
       FROM commits JOIN messages USING (xid) WHERE kind IN ('I', 'U', 'D', 'T') ORDER BY relation, commits.lsn DESC) AS tables
@@ -116,5 +116,5 @@ async function decodeLocalWrites(
 
 function queryUnderReaderLock(server: Server, database: string, sql: string): Promise<Rows> {
   const whole = `${TAKE_READER_LOCK}; ${sql}`
-  return server.rowsApart?.(database, whole) ?? server.rows(database, whole)
+  return server.rowsInOwnSession?.(database, whole) ?? server.rows(database, whole)
 }

@@ -3,7 +3,7 @@
  * versions print the same definition differently, and so does one version after a dump and a restore.
  */
 import { quoteLiteral } from '../../cluster/text/sql.ts'
-import { SAME_TEXT, type Server } from '../server.ts'
+import { COMPARISON_SETTINGS, type Server } from '../server.ts'
 import { digest } from './definitions.ts'
 
 /** Each statement is a subtransaction, and more than 64 of them in one transaction slow the standbys down. */
@@ -16,7 +16,7 @@ const PAIRS_AT_ONCE = 25
  * @returns for each pair whether both define the same. It is also false if the server refuses one
  * @throws {ServerRefused}
  */
-export async function defineTheSame(
+export async function areDefinitionsEqual(
   server: Server,
   database: string,
   pairs: readonly (readonly [string, string])[],
@@ -39,7 +39,7 @@ export async function defineTheSame(
 END`
     const rows = await server.rows(
       database,
-      `${SAME_TEXT}; SET LOCAL check_function_bodies = off; SET LOCAL synchronous_commit = off; DO ${quoteLiteral(body)};
+      `${COMPARISON_SETTINGS}; SET LOCAL check_function_bodies = off; SET LOCAL synchronous_commit = off; DO ${quoteLiteral(body)};
       SELECT unnest(current_setting('matriarch_upgrade.digests')::text[])`,
     )
     const digests = rows.map(([one]) => one)

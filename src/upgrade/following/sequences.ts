@@ -1,6 +1,6 @@
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import type { Server } from '../server.ts'
-import { unlessOver } from './side.ts'
+import { stepGuardSql } from './side.ts'
 
 /** Maps the SQL name of each sequence to its value, as arguments of `setval`. Logical replication does not carry sequences. */
 export type Sequences = ReadonlyMap<string, string>
@@ -31,5 +31,5 @@ export async function readSequences(server: Server, database: string): Promise<S
 export async function setSequences(server: Server, database: string, values: Sequences, step: number): Promise<void> {
   const calls = [...values].map(([name, value]) => `pg_catalog.setval(${quoteLiteral(name)}, ${value})`)
   for (let at = 0; at < calls.length; at += AT_ONCE)
-    await server.rows(database, `${unlessOver(step)}; SELECT ${calls.slice(at, at + AT_ONCE).join(', ')}`)
+    await server.rows(database, `${stepGuardSql(step)}; SELECT ${calls.slice(at, at + AT_ONCE).join(', ')}`)
 }

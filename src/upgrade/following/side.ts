@@ -21,7 +21,7 @@ export interface SideState {
 }
 
 /** The state that was read from a server. */
-export interface SideFound extends SideState {
+export interface ObservedSideState extends SideState {
   /** Whether its subscriptions are enabled, or `null` if it has none. */
   readonly follows: boolean | null
 }
@@ -30,7 +30,7 @@ export interface SideFound extends SideState {
  * Selects the timeline of a primary, which the name of its WAL file shows from the moment of a promotion. It is needed inside DO blocks, so
  * SQL has to parse the eight hexadecimal digits. It does so by reading them as the low half of an LSN.
  */
-export const TIMELINE = `pg_catalog.pg_wal_lsn_diff(
+export const CURRENT_TIMELINE_SQL = `pg_catalog.pg_wal_lsn_diff(
   pg_catalog.format('0/%s', pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn()), 8))::pg_lsn, '0/0')::int`
 
 export const SIDE_COMMENT = `(SELECT pg_catalog.shobj_description(oid, 'pg_authid') FROM pg_catalog.pg_roles WHERE rolname = '${UPGRADE_ROLE}')`
@@ -38,7 +38,7 @@ export const SIDE_COMMENT = `(SELECT pg_catalog.shobj_description(oid, 'pg_authi
 export const SIDE_LOCK = 'pg_catalog.pg_advisory_xact_lock(5527, 1)'
 
 /** A statement that ends its transaction with an error if the cluster has seen a later `step` of the upgrade record. */
-export function unlessOver(step: number): string {
+export function stepGuardSql(step: number): string {
   return `DO $step$ BEGIN
   PERFORM ${SIDE_LOCK};
   IF (${SIDE_COMMENT}::jsonb->>'step')::bigint > ${step} THEN RAISE EXCEPTION 'step ${step} is over'; END IF;
@@ -46,7 +46,7 @@ END $step$`
 }
 
 /** @returns `null` if this cluster is not prepared for an upgrade */
-export async function sideState(server: Server): Promise<SideFound | null> {
+export async function sideState(server: Server): Promise<ObservedSideState | null> {
   const follows = `(SELECT bool_and(subenabled)::text FROM pg_catalog.pg_subscription WHERE subname = '${UPGRADE_ROLE}')`
   const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT ${SIDE_COMMENT} AS state, ${follows} AS follows`)
   const [text, following] = row ?? []
@@ -57,11 +57,11 @@ export async function sideState(server: Server): Promise<SideFound | null> {
 }
 
 /**
- * Whether this cluster has another primary than the one that `acceptLeader` has recorded. The promoted server may lack rows that its predecessor
+ * Whether this cluster has another primary than the one that `recordPrimaryIsComplete` has recorded. The promoted server may lack rows that its predecessor
  * had received from the other cluster and confirmed, and those rows are never sent again.
  */
 export async function hasNewLeader(server: Server): Promise<boolean> {
-  const sql = `SELECT ((${SIDE_COMMENT})::jsonb->>'timeline')::int <> ${TIMELINE} AS changed`
+  const sql = `SELECT ((${SIDE_COMMENT})::jsonb->>'timeline')::int <> ${CURRENT_TIMELINE_SQL} AS changed`
   const [row] = await server.rows(MAINTENANCE_DATABASE, sql)
   return row?.[0]?.startsWith('t') === true
 }
@@ -70,15 +70,15 @@ export async function hasNewLeader(server: Server): Promise<boolean> {
  * Records that this primary lacks no replicated rows, because it is the first primary of the new cluster or came by a planned switchover.
  * @throws {ServerRefused}
  */
-export async function acceptLeader(server: Server): Promise<void> {
-  await note(server, 'timeline', TIMELINE)
+export async function recordPrimaryIsComplete(server: Server): Promise<void> {
+  await storeInSideComment(server, 'timeline', CURRENT_TIMELINE_SQL)
 }
 
 /**
  * Stores a value in the comment of the upgrade's role.
  * @param value an SQL expression
  */
-export async function note(server: Server, key: string, value: string): Promise<void> {
+export async function storeInSideComment(server: Server, key: string, value: string): Promise<void> {
   await server.rows(MAINTENANCE_DATABASE, storeInCommentSql(key, value))
 }
 
@@ -90,7 +90,7 @@ END`)}`
 }
 
 /** Builds SQL for the LSN at which the clients of this cluster last stopped writing, or at which it was last found equal to the other cluster. */
-export function notedLsn(key: 'closed_lsn' | 'verified_lsn'): string {
+export function storedLsnSql(key: 'closed_lsn' | 'verified_lsn'): string {
   return `coalesce(${SIDE_COMMENT}::jsonb->>'${key}', '0/0')::pg_lsn`
 }
 
@@ -127,13 +127,13 @@ const READ_ONLY_DATABASES = `SELECT jsonb_agg(datname) FROM pg_catalog.pg_db_rol
  * change those privileges on the closed cluster.
  * @throws {ServerRefused}
  */
-export async function carryRights(open: Server, closed: Server): Promise<void> {
+export async function copyDatabasePrivileges(open: Server, closed: Server): Promise<void> {
   const sql = `SELECT encode(convert_to(jsonb_object_agg(datname, datacl::text)::text, 'UTF8'), 'hex'), (${READ_ONLY_DATABASES}) FROM pg_catalog.pg_database
     WHERE datallowconn AND (${SIDE_COMMENT}::jsonb->>'open')::boolean`
   const [row] = await open.rows(MAINTENANCE_DATABASE, sql)
   if (!row?.[0]) return
-  await note(closed, 'rights', `convert_from(decode('${row[0]}', 'hex'), 'UTF8')::jsonb`)
-  await note(closed, 'read_only', `${quoteLiteral(row[1] ?? '[]')}::jsonb`)
+  await storeInSideComment(closed, 'rights', `convert_from(decode('${row[0]}', 'hex'), 'UTF8')::jsonb`)
+  await storeInSideComment(closed, 'read_only', `${quoteLiteral(row[1] ?? '[]')}::jsonb`)
 }
 
 /**
@@ -141,7 +141,7 @@ export async function carryRights(open: Server, closed: Server): Promise<void> {
  * keeps its OID.
  * @throws {ServerRefused}
  */
-export async function attemptOf(server: Server): Promise<string | null> {
+export async function upgradeAttemptId(server: Server): Promise<string | null> {
   const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT pg_catalog.to_regrole('${UPGRADE_ROLE}')::oid::text`)
   return row?.[0] ?? null
 }
@@ -181,7 +181,7 @@ BEGIN
   END IF;
   IF NOT ${isOpen} THEN PERFORM pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE ${IS_CLIENT_SESSION}; END IF;
   EXECUTE format('COMMENT ON ROLE ${UPGRADE_ROLE} IS %L', known || jsonb_build_object(
-    'step', ${step}, 'open', ${isOpen}, 'rights', kept, 'timeline', coalesce(leads, ${TIMELINE})));
+    'step', ${step}, 'open', ${isOpen}, 'rights', kept, 'timeline', coalesce(leads, ${CURRENT_TIMELINE_SQL})));
 END $upgrade$`
 }
 
@@ -189,12 +189,12 @@ END $upgrade$`
  * Records in a copy of the old cluster the LSN up to which it has all commits of that cluster.
  * @throws {ServerRefused}
  */
-export async function notePosition(server: Server, position: string): Promise<void> {
-  await note(server, 'position', `'${position}'`)
+export async function recordCopyPosition(server: Server, position: string): Promise<void> {
+  await storeInSideComment(server, 'position', `'${position}'`)
 }
 
-/** @returns the LSN that `notePosition` has recorded, or `null` if the server is not a copy */
-export async function notedPosition(server: Server): Promise<string | null> {
+/** @returns the LSN that `recordCopyPosition` has recorded, or `null` if the server is not a copy */
+export async function readCopyPosition(server: Server): Promise<string | null> {
   const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT ${SIDE_COMMENT}::jsonb->>'position' AS position`)
   return row?.[0] ?? null
 }
@@ -204,7 +204,7 @@ export async function notedPosition(server: Server): Promise<string | null> {
  * @returns a flushed LSN after everything that they have written. It is `null` if some sessions have not ended yet, if a prepared transaction
  * waits, or if the cluster is not closed at this `step`
  */
-export async function lastPosition(server: Server, step: number): Promise<string | null> {
+export async function finalClientLsn(server: Server, step: number): Promise<string | null> {
   // pg_locks must be checked before pg_stat_activity. A session that is logging in holds a lock on its database until it appears in
   // pg_stat_activity, so in this order one of the two checks sees it.
   const sql = `SELECT CASE
@@ -217,7 +217,7 @@ export async function lastPosition(server: Server, step: number): Promise<string
   if (position === null) return null
   // Commits after `closed_lsn` count as writes that bypassed the replication. The LSN is saved with an asynchronous commit, so that clients do not
   // wait for it. The next step of the cutover or rollback flushes that commit.
-  const storeClosedLsn = storeInCommentSql('closed_lsn', `greatest('${position}', ${notedLsn('closed_lsn')})`)
+  const storeClosedLsn = storeInCommentSql('closed_lsn', `greatest('${position}', ${storedLsnSql('closed_lsn')})`)
   await server.rows(MAINTENANCE_DATABASE, `SET LOCAL synchronous_commit = off; ${storeClosedLsn}`)
   return position
 }

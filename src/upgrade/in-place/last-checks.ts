@@ -8,9 +8,9 @@ import { carriedSlots } from '../check/slots.ts'
 import { targetFacts } from '../check/target-facts.ts'
 import type { Finding } from '../core/finding.ts'
 import { findingsInPlace } from '../core/findings.ts'
-import { ofCarriedSlots } from '../core/slots.ts'
+import { migratedSlotFindings } from '../core/slots.ts'
 import type { Server } from '../server.ts'
-import type { Prepared } from './pg-upgrade.ts'
+import type { PreparedUpgrade } from './pg-upgrade.ts'
 
 /**
  * Makes the checks of `upgrade check --in-place`.
@@ -20,7 +20,7 @@ import type { Prepared } from './pg-upgrade.ts'
  */
 export async function checkCluster(
   server: Server,
-  { target, place }: Prepared,
+  { target, place }: PreparedUpgrade,
   { login, parameters }: { readonly login: Login | null; readonly parameters: JsonObject },
   signal: AbortSignal,
 ): Promise<string | null> {
@@ -36,7 +36,7 @@ export async function checkCluster(
  * @throws {Error}
  */
 export async function checkSlots(server: Server): Promise<void> {
-  refuseBlockers(ofCarriedSlots(await carriedSlots(withDedicatedSession(server))))
+  refuseBlockers(migratedSlotFindings(await carriedSlots(withDedicatedSession(server))))
 }
 
 /**
@@ -44,7 +44,7 @@ export async function checkSlots(server: Server): Promise<void> {
  * be left with an open session in every database.
  */
 function withDedicatedSession(server: Server): Server {
-  return { rows: (database, sql) => server.rowsApart?.(database, sql) ?? server.rows(database, sql) }
+  return { rows: (database, sql) => server.rowsInOwnSession?.(database, sql) ?? server.rows(database, sql) }
 }
 
 function refuseBlockers(findings: readonly Finding[]): void {

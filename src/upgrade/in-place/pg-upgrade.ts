@@ -13,7 +13,13 @@ import { runTool } from '../../pg-tools/tool.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { forTemporaryServer, serverSettings } from '../check/server-settings.ts'
 import type { Installation } from '../check/target.ts'
-import { initdbLike, LIKENESS, type PgUpgradeRun, runPgUpgrade, type Watch } from '../copy/convert.ts'
+import {
+  INITDB_OPTIONS_SQL,
+  type PgUpgradeRun,
+  type ProgressReporting,
+  runMatchingInitdb,
+  runPgUpgrade,
+} from '../copy/convert.ts'
 import { logFiles, withKeptLogs } from '../copy/logs.ts'
 import type { Server } from '../server.ts'
 
@@ -25,7 +31,7 @@ export interface WorkPlace {
 }
 
 /** An empty cluster of the new version that is ready for pg_upgrade. */
-export interface Prepared {
+export interface PreparedUpgrade {
   readonly place: WorkPlace
   readonly old: Installation
   readonly target: Installation
@@ -47,14 +53,14 @@ const NO_LOGIN = /^pg_upgrade: (?:connection to (?:server|database)|could not co
 export async function prepareNewCluster(
   server: Server,
   dataDir: string,
-  { place, old, target, logDir }: Omit<Prepared, 'superuser'>,
+  { place, old, target, logDir }: Omit<PreparedUpgrade, 'superuser'>,
   signal: AbortSignal,
-): Promise<Prepared> {
+): Promise<PreparedUpgrade> {
   const queryText = async (sql: string): Promise<string> =>
     (await server.rows(MAINTENANCE_DATABASE, sql)).flat().join('\n')
-  const initdbOptions = parseJson(await queryText(`SELECT (${LIKENESS})::text`))
+  const initdbOptions = parseJson(await queryText(`SELECT (${INITDB_OPTIONS_SQL})::text`))
   if (!isObject(initdbOptions)) throw new Error('the server does not say how it was made')
-  const problem = await initdbLike(initdbOptions, target, place.newData, signal)
+  const problem = await runMatchingInitdb(initdbOptions, target, place.newData, signal)
   if (problem !== null) throw new Error(problem)
   // The new version's `postgres` reads the user's settings now, so that one that it refuses does not fail the upgrade during the outage.
   const trial = join(place.path, 'trial.conf')
@@ -79,8 +85,8 @@ export async function prepareNewCluster(
  * allow
  * @throws {Error} with the first reason for which the upgrade would fail
  */
-export async function checkRunning(
-  prepared: Prepared,
+export async function checkAgainstRunningServer(
+  prepared: PreparedUpgrade,
   { dataDir, port, password }: { readonly dataDir: string; readonly port: string; readonly password: string | null },
   signal: AbortSignal,
 ): Promise<string | null> {
@@ -99,17 +105,21 @@ export async function checkRunning(
  * Links the files of the stopped server into the new cluster. The old data stays usable until the new server has run.
  * @returns the reason why it failed, or `null` once the result is on disk
  */
-export async function convertInPlace(prepared: Prepared, signal: AbortSignal, watch?: Watch): Promise<string | null> {
+export async function convertInPlace(
+  prepared: PreparedUpgrade,
+  signal: AbortSignal,
+  watch?: ProgressReporting,
+): Promise<string | null> {
   const problem = await pgUpgrade(prepared, { options: ['-j', String(availableParallelism())], watch }, signal)
   return problem === null ? null : withKeptLogs(problem, await logsOf(prepared), prepared.logDir)
 }
 
-function logsOf({ place }: Prepared): Promise<readonly string[]> {
+function logsOf({ place }: PreparedUpgrade): Promise<readonly string[]> {
   return logFiles([place.path], place.newData)
 }
 
 function pgUpgrade(
-  { place, old, target, superuser }: Prepared,
+  { place, old, target, superuser }: PreparedUpgrade,
   more: Pick<PgUpgradeRun, 'options' | 'env' | 'watch'>,
   signal: AbortSignal,
 ): Promise<string | null> {

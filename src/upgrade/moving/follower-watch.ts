@@ -1,5 +1,5 @@
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import type { Follower } from '../following/following.ts'
+import type { SubscriptionState } from '../following/following.ts'
 
 /** After a cutover, a rollback, a restart or a failover, a subscription reconnects within this time. */
 const AWAY_MS = 60_000
@@ -11,7 +11,7 @@ export class FollowerWatch {
   #awaySince: Instant | null = null
 
   /** @returns the problem that the user has to fix, or `null` if there is none */
-  see(followers: readonly Follower[], isSubscribed: boolean, now: Instant): string | null {
+  findProblem(followers: readonly SubscriptionState[], isSubscribed: boolean, now: Instant): string | null {
     const away = followers.filter(
       ({ isActive, lagBytes }) => !isActive && (isSubscribed || (lagBytes ?? 0) > COPY_BYTES),
     )

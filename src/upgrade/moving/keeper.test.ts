@@ -88,21 +88,21 @@ function agent(section: JsonObject, scope: string) {
 test('in a cutover the old cluster holds its clients before it closes to them, and subscribes to the new cluster once they have moved', async () => {
   const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
   world.record = moveBegun(RECORD)
-  assert.deepEqual(await keeper.follow(signal), { ok: true, text: 'step 2: this cluster is closed' })
+  assert.deepEqual(await keeper.applyRecord(signal), { ok: true, text: 'step 2: this cluster is closed' })
   assert.deepEqual(done, ['hold', 'close'])
   world.record = moveDone(world.record)
   world.follows = false
-  await keeper.follow(signal)
+  await keeper.applyRecord(signal)
   assert.deepEqual(done.slice(2), ['close', 'follow', 'release'])
   assert.deepEqual([keeper.routed?.isOpen, keeper.routed?.step], [false, 3])
 })
 
 test("the new cluster opens to clients when the upgrade record says that they have moved, and reports the old cluster's name to routers", async () => {
   const { keeper, world, done } = agent({ of: 'orders' }, 'orders-17')
-  await keeper.follow(signal)
+  await keeper.applyRecord(signal)
   assert.equal(keeper.routed?.isOpen, false)
   world.record = moveDone(moveBegun(RECORD))
-  await keeper.follow(signal)
+  await keeper.applyRecord(signal)
   assert.ok(done.includes('open'))
   assert.deepEqual([keeper.routed?.scope, keeper.routed?.isOpen], ['orders', true])
 })
@@ -110,12 +110,12 @@ test("the new cluster opens to clients when the upgrade record says that they ha
 test('if a cutover makes no progress for 10 s, the agent calls it off and opens the old cluster to clients again, but no sooner', async () => {
   const { keeper, world, time, done } = agent(printUpgradeRecord(RECORD), 'orders')
   world.record = moveBegun(RECORD)
-  await keeper.follow(signal)
+  await keeper.applyRecord(signal)
   time.ms += 9000
-  await keeper.follow(signal)
+  await keeper.applyRecord(signal)
   assert.equal(world.isOpen, false)
   time.ms += 1000
-  await keeper.follow(signal)
+  await keeper.applyRecord(signal)
   assert.match(done.find((one) => one.startsWith('write')) ?? '', /"step":3,"clients":"old","moving":false/)
   assert.equal(world.isOpen, true)
 })
@@ -124,24 +124,24 @@ test('an agent changes nothing if it cannot read the upgrade record or is not th
   const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
   world.record = moveBegun(RECORD)
   world.storeAnswers = false
-  assert.deepEqual(await keeper.follow(signal), { ok: false, text: 'the DCS does not answer: timed out' })
+  assert.deepEqual(await keeper.applyRecord(signal), { ok: false, text: 'the DCS does not answer: timed out' })
   world.storeAnswers = true
   world.leads = false
-  assert.equal((await keeper.follow(signal)).ok, true)
+  assert.equal((await keeper.applyRecord(signal)).ok, true)
   assert.deepEqual(done, [])
 })
 
 test('in a second upgrade, the new cluster reports the original cluster name to routers, not the name of the cluster that it replaces', async () => {
   const { keeper, world } = agent({ of: 'orders-17' }, 'orders-17-18')
   world.record = { ...RECORD, routedAs: 'orders' }
-  await keeper.follow(signal)
+  await keeper.applyRecord(signal)
   assert.equal(keeper.routed?.scope, 'orders')
 })
 
 test('an agent that starts after the upgrade record is gone routes no clients to a cluster that is closed to them', async () => {
   const { keeper, world } = agent({ of: 'orders' }, 'orders-17')
   world.record = { ...RECORD, peer: '' }
-  await keeper.follow(signal)
+  await keeper.applyRecord(signal)
   assert.equal(keeper.routed?.isOpen, false)
 })
 
@@ -150,8 +150,8 @@ test('an open transaction keeps the old cluster from being closed to clients, un
     const { keeper, world, done } = agent(printUpgradeRecord(RECORD), 'orders')
     world.record = { ...moveBegun(RECORD), patience: { waitMs: 500, endsThem } }
     world.transactions = 1
-    keeper.notice()
-    assert.equal((await keeper.follow(signal)).ok, endsThem)
+    keeper.afterCycle()
+    assert.equal((await keeper.applyRecord(signal)).ok, endsThem)
     assert.deepEqual(done, endsThem ? ['hold', 'close'] : ['hold'])
   }
 })
@@ -186,10 +186,10 @@ test('if a standby of the old cluster is to be promoted during a cutover, the cu
 
 test("the old cluster's agent does not hold clients merely because the upgrade record shows that a cutover has begun; it waits for matriarchctl's request", async () => {
   const { keeper, world, time, done } = agent(printUpgradeRecord(RECORD), 'orders')
-  await keeper.follow(signal)
+  await keeper.applyRecord(signal)
   world.record = moveBegun(RECORD)
   time.ms += 1000
-  keeper.notice()
+  keeper.afterCycle()
   await new Promise(setImmediate)
   assert.deepEqual([done.includes('hold'), keeper.routed?.isOpen], [false, true])
 })
@@ -198,7 +198,7 @@ test('the leader reports a problem when a subscription has been disconnected for
   const { keeper, world, time } = agent(printUpgradeRecord(RECORD), 'orders')
   for (const ms of [0, 59_000, 60_000]) {
     time.ms = ms
-    keeper.notice()
+    keeper.afterCycle()
     await new Promise(setImmediate)
     assert.equal(keeper.problem !== null, ms === 60_000)
   }

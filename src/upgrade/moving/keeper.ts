@@ -10,7 +10,7 @@ import {
   closedSince,
   isOpen,
   moveCalledOff,
-  type Patience,
+  type OpenTransactionPolicy,
   parseUpgradePointer,
   parseUpgradeRecord,
   type Side,
@@ -42,7 +42,7 @@ export interface KeeperParts {
 }
 
 /** What routers have to know of this cluster during a logical upgrade. */
-export interface Routed {
+export interface UpgradeRouting {
   /** The name under which clients know both clusters. */
   readonly scope: string
   readonly step: number
@@ -62,7 +62,7 @@ const CTL_QUIET_MS = 500
 /** An unfinished cutover or rollback is called off after this time, because `matriarchctl` or its host must have died. */
 const ABANDONED_MS = 10_000
 /** How open transactions are treated if the upgrade record does not say. */
-const DEFAULT_TRANSACTION_POLICY: Patience = { waitMs: 1000, endsThem: false }
+const DEFAULT_TRANSACTION_POLICY: OpenTransactionPolicy = { waitMs: 1000, endsThem: false }
 const CHECK_LIMIT_MS = 5000
 /**
  * The slots of a cluster that is closed to clients are advanced this often, because a slot without a reader retains all WAL. That WAL is decoded
@@ -78,7 +78,7 @@ const SKIP_EVERY_MS = 60_000
  */
 export class UpgradeKeeper {
   readonly #parts: KeeperParts
-  #routed: Routed | null = null
+  #routed: UpgradeRouting | null = null
   #checkQueue: Promise<unknown> = Promise.resolve()
   #pendingChecks = 0
   readonly #followers = new FollowerWatch()
@@ -100,7 +100,7 @@ export class UpgradeKeeper {
   }
 
   /** It is `null` if this cluster is not being upgraded. */
-  get routed(): Routed | null {
+  get routed(): UpgradeRouting | null {
     return this.#routed
   }
 
@@ -110,7 +110,7 @@ export class UpgradeKeeper {
   }
 
   /** Must be called in each cycle. It never waits. */
-  notice(): void {
+  afterCycle(): void {
     const { section } = this.#parts.facts()
     if (section === undefined || section === null) {
       if (this.#routed) this.#publishRouting(null)
@@ -121,7 +121,7 @@ export class UpgradeKeeper {
   }
 
   /** Applies the present upgrade record to this cluster, and resolves when that is done. */
-  follow(signal: AbortSignal): Promise<RequestAnswer> {
+  applyRecord(signal: AbortSignal): Promise<RequestAnswer> {
     this.#ctlAskedAt = this.#parts.clock.now()
     return this.#queueCheck('tool', signal)
   }
@@ -229,7 +229,7 @@ export class UpgradeKeeper {
     if (!read.value) return this.#withoutRecord(pointer?.of ?? scope)
     const { record, view } = read.value
     const isOpenHere = isOpen(record, side)
-    const routed = (members: Routed['members']): Routed => ({
+    const routed = (members: UpgradeRouting['members']): UpgradeRouting => ({
       scope: record.routedAs ?? pointer?.of ?? scope,
       step: record.step,
       isOpen: isOpenHere,
@@ -378,10 +378,10 @@ export class UpgradeKeeper {
   async #checkSubscribers(record: UpgradeRecord, isOpenHere: boolean): Promise<void> {
     const { server, clock } = this.#parts
     const followers = isOpenHere && !record.isFinished ? await server.followers(record) : []
-    this.#problem = this.#followers.see(followers, this.#isSubscribed, clock.now())
+    this.#problem = this.#followers.findProblem(followers, this.#isSubscribed, clock.now())
   }
 
-  #publishRouting(routed: Routed | null): void {
+  #publishRouting(routed: UpgradeRouting | null): void {
     if (JSON.stringify(routed) === JSON.stringify(this.#routed)) return
     this.#routed = routed
     this.#parts.onChange()

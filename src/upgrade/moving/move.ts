@@ -16,7 +16,7 @@ export interface MovingSide {
    * Makes the agent of this cluster's leader apply the present upgrade record.
    * @returns the reason why it has not, or `null` if it has
    */
-  readonly follow: () => Promise<string | null>
+  readonly applyRecord: () => Promise<string | null>
 }
 
 export interface Move {
@@ -40,7 +40,7 @@ export interface MoveStep {
  * `heldMs` is how long clients have waited. `not open yet`: the move is recorded and final, but the other cluster's leader has not yet opened it to
  * clients.
  */
-export type Moved =
+export type MoveOutcome =
   | { readonly kind: 'moved'; readonly heldMs: number; readonly steps: readonly MoveStep[] }
   | { readonly kind: 'called off'; readonly reason: string }
   | { readonly kind: 'not open yet'; readonly reason: string }
@@ -66,7 +66,7 @@ class Obstacle extends Error {}
  * continue there. If anything fails before the upgrade record says that they have moved, they continue where they were. If anything fails
  * afterwards, the agents complete the move.
  */
-export async function moveClients(move: Move, stored: StoredRecord): Promise<Moved> {
+export async function moveClients(move: Move, stored: StoredRecord): Promise<MoveOutcome> {
   const { clock, tree, sides, limitMs } = move
   const { record } = stored
   const [from, to] = [sides[record.clients], sides[otherSide(record.clients)]]
@@ -97,7 +97,7 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
     const begunStored = await step('ready', prepareHold(move, to, begun))
     heldSince = clock.now()
     const deadline = later(heldSince, limitMs)
-    const holdProblem = await step('hold', from.follow())
+    const holdProblem = await step('hold', from.applyRecord())
     if (holdProblem !== null) throw new Obstacle(holdProblem)
     const position = await step('close', awaitLastWrite(move, from.primary, begun.step, deadline))
     await step(
@@ -127,11 +127,11 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
       return { kind: 'called off', reason: error.message }
     }
   }
-  const problem = await step('open', to.follow())
+  const problem = await step('open', to.applyRecord())
   const heldMs = elapsedMs(heldSince, clock.now())
   // The cluster that clients have left begins to subscribe only after they have had time to log in to the other one.
   await clock.sleep(SETTLE_MS, move.signal)
-  await from.follow()
+  await from.applyRecord()
   if (problem !== null) return { kind: 'not open yet', reason: problem }
   return { kind: 'moved', heldMs, steps }
 }
@@ -141,7 +141,7 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
  * @returns the upgrade record that has begun this cutover or rollback, with its version
  */
 async function prepareHold(move: Move, to: MovingSide, begun: UpgradeRecord): Promise<StoredRecord> {
-  const problem = await to.follow()
+  const problem = await to.applyRecord()
   if (problem !== null) throw new Obstacle(problem)
   // The new record has woken the agents of the old cluster, and their work should end before clients are held.
   await move.clock.sleep(SETTLE_MS, move.signal)
@@ -153,7 +153,7 @@ async function prepareHold(move: Move, to: MovingSide, begun: UpgradeRecord): Pr
 
 /** @returns the reason why one cluster's leader has not applied the upgrade record, or `null` if both have */
 async function applyRecordOnBoth(from: MovingSide, to: MovingSide): Promise<string | null> {
-  const problems = await Promise.all([from.follow(), to.follow()])
+  const problems = await Promise.all([from.applyRecord(), to.applyRecord()])
   return problems.find((one) => one !== null) ?? null
 }
 

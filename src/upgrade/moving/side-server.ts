@@ -1,20 +1,20 @@
 import type { UpgradeRecord } from '../core/record.ts'
 import {
-  type Follower,
-  followers,
-  followFrom,
-  type Hosts,
+  advanceSubscriptionsTo,
   laggards,
-  setFollowing,
+  type PeerClusterAccess,
+  type SubscriptionState,
   setHosts,
+  setSubscriptionsEnabled,
+  subscriptionStates,
 } from '../following/following.ts'
 import { skipOwnWal } from '../following/local-writes.ts'
 import { readSequences, type Sequences, setSequences } from '../following/sequences.ts'
 import {
   closedPosition,
+  finalClientLsn,
   hasNewLeader,
-  lastPosition,
-  type SideFound,
+  type ObservedSideState,
   type SideState,
   setSide,
   sideState,
@@ -28,7 +28,7 @@ import type { Server } from '../server.ts'
  */
 export interface SideServer {
   /** Whether this cluster is open to clients, and at which `step`. It is `null` if the cluster is not prepared for an upgrade. */
-  state(): Promise<SideFound | null>
+  state(): Promise<ObservedSideState | null>
   set(state: SideState): Promise<void>
   /** Whether the cluster has had a change of primary that was not accepted yet. The new primary may lack replicated rows. */
   hasNewLeader(): Promise<boolean>
@@ -37,7 +37,7 @@ export interface SideServer {
   /** Makes the disabled subscriptions continue at this LSN of the other cluster. */
   followFrom(record: UpgradeRecord, position: string): Promise<void>
   /** Gives the subscriptions the present addresses of the other cluster's members. */
-  setHosts(record: UpgradeRecord, hosts: Hosts['hosts']): Promise<void>
+  setHosts(record: UpgradeRecord, hosts: PeerClusterAccess['hosts']): Promise<void>
   /** Advances the slots of a closed cluster past its WAL so far, so that what it has received is not sent back. */
   skipOwnWal(record: UpgradeRecord): Promise<void>
   /** An LSN before which this closed cluster has written only what it received from the other one; `null` if that is not certain. */
@@ -47,7 +47,7 @@ export interface SideServer {
   /** Names the subscriptions and standbys that have not reached this LSN; `null` if all have. */
   laggards(record: UpgradeRecord, position: string): Promise<string | null>
   /** The state of each subscription, as the publishing cluster sees it. */
-  followers(record: UpgradeRecord): Promise<readonly Follower[]>
+  followers(record: UpgradeRecord): Promise<readonly SubscriptionState[]>
   sequences(database: string): Promise<Sequences>
   setSequences(database: string, values: Sequences, step: number): Promise<void>
 }
@@ -58,14 +58,14 @@ export function sideServer(server: Server): SideServer {
     state: () => sideState(server),
     set: (state) => setSide(server, state),
     hasNewLeader: () => hasNewLeader(server),
-    setFollowing: ({ step, slots }, follows) => setFollowing(server, Object.keys(slots), { step, follows }),
-    followFrom: ({ step }, position) => followFrom(server, step, position),
+    setFollowing: ({ step, slots }, follows) => setSubscriptionsEnabled(server, Object.keys(slots), { step, follows }),
+    followFrom: ({ step }, position) => advanceSubscriptionsTo(server, step, position),
     setHosts: ({ slots }, hosts) => setHosts(server, slots, hosts),
     skipOwnWal: ({ step, slots }) => skipOwnWal(server, slots, step),
     closedPosition: (step) => closedPosition(server, step),
-    lastPosition: (step) => lastPosition(server, step),
+    lastPosition: (step) => finalClientLsn(server, step),
     laggards: ({ slots }, position) => laggards(server, slots, position),
-    followers: ({ slots }) => followers(server, slots),
+    followers: ({ slots }) => subscriptionStates(server, slots),
     sequences: (database) => readSequences(server, database),
     setSequences: (database, values, step) => setSequences(server, database, values, step),
   }

@@ -2,9 +2,9 @@
  * `upgrade verify` checks the B-tree indexes with amcheck, because pg_upgrade keeps the index files while the new version may sort text differently.
  */
 import { quoteLiteral } from '../../cluster/text/sql.ts'
-import type { Verdict } from '../core/verification.ts'
+import type { RelationVerdict } from '../core/verification.ts'
 import { USER_SCHEMA } from '../following/definitions.ts'
-import { SAME_TEXT, type Server, ServerRefused } from '../server.ts'
+import { COMPARISON_SETTINGS, type Server, ServerRefused } from '../server.ts'
 
 export interface Index {
   readonly name: string
@@ -23,7 +23,7 @@ export async function indexesOf(server: Server, database: string): Promise<reado
   const sql = `SELECT indexrelid::regclass::text, pg_relation_size(indexrelid) + pg_relation_size(indrelid)
     FROM pg_index JOIN pg_class AS class ON class.oid = indexrelid JOIN pg_namespace AS schema ON schema.oid = relnamespace
     WHERE relkind = 'i' AND relpersistence = 'p' AND indisvalid AND relam = (SELECT oid FROM pg_am WHERE amname = 'btree') AND ${USER_SCHEMA} ORDER BY 1`
-  return (await server.rows(database, `${SAME_TEXT}; ${sql}`)).map(([name, bytes]) => ({
+  return (await server.rows(database, `${COMPARISON_SETTINGS}; ${sql}`)).map(([name, bytes]) => ({
     name: String(name),
     bytes: Number(bytes),
   }))
@@ -46,7 +46,7 @@ export async function loadAmcheck(server: Server, database: string): Promise<str
 }
 
 /** Checks that the index is in order and has every row of its table. The check does not block writers. */
-export async function checkIndex(server: Server, database: string, { name }: Index): Promise<Verdict> {
+export async function checkIndex(server: Server, database: string, { name }: Index): Promise<RelationVerdict> {
   try {
     await server.rows(database, `SELECT pg_temp.bt_index_check(${quoteLiteral(name)}, true)`)
     return { kind: 'intact' }

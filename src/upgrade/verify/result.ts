@@ -1,17 +1,17 @@
 /*
  * `upgrade verify` compares the rows of the two clusters of a logical upgrade. This file stores its result, and clears the warnings that equal rows
- * disprove. `note` keeps such values as JSON in the comment of the upgrade's database role.
+ * disprove. `storeInSideComment` keeps such values as JSON in the comment of the upgrade's database role.
  */
 import { parseJson } from '../../cluster/text/json.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
 import { parseVerification, type Verification } from '../core/verification.ts'
 import { clearLocalWrites } from '../following/local-writes.ts'
-import { note, SIDE_COMMENT, TIMELINE, UPGRADE_ROLE } from '../following/side.ts'
+import { CURRENT_TIMELINE_SQL, SIDE_COMMENT, storeInSideComment, UPGRADE_ROLE } from '../following/side.ts'
 import { type Server } from '../server.ts'
 
 /** The WAL position and timeline of one cluster when the comparison began. */
-export interface Start {
+export interface VerificationStart {
   readonly server: Server
   readonly position: string
   readonly timeline: number
@@ -23,7 +23,9 @@ export interface Start {
  */
 export async function saveVerification(servers: readonly Server[], verification: Verification): Promise<void> {
   await Promise.all(
-    servers.map((server) => note(server, 'verification', `${quoteLiteral(JSON.stringify(verification))}::jsonb`)),
+    servers.map((server) =>
+      storeInSideComment(server, 'verification', `${quoteLiteral(JSON.stringify(verification))}::jsonb`),
+    ),
   )
 }
 
@@ -37,8 +39,8 @@ export async function lastVerification(servers: readonly Server[]): Promise<Veri
 }
 
 /** @throws {ServerRefused} */
-export async function startOf(server: Server): Promise<Start> {
-  const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT pg_current_wal_flush_lsn(), ${TIMELINE}`)
+export async function positionBeforeVerify(server: Server): Promise<VerificationStart> {
+  const [row] = await server.rows(MAINTENANCE_DATABASE, `SELECT pg_current_wal_flush_lsn(), ${CURRENT_TIMELINE_SQL}`)
   return { server, position: String(row?.[0]), timeline: Number(row?.[1]) }
 }
 
@@ -62,7 +64,7 @@ export async function isFollowerAhead(source: Server, follower: Server): Promise
  * has left a difference.
  * @throws {ServerRefused}
  */
-export async function clearDoubts({ server, position, timeline }: Start): Promise<void> {
+export async function markVerifiedUpTo({ server, position, timeline }: VerificationStart): Promise<void> {
   await clearLocalWrites(server, position)
-  await note(server, 'timeline', String(timeline))
+  await storeInSideComment(server, 'timeline', String(timeline))
 }

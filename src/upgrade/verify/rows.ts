@@ -4,9 +4,9 @@
  */
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { addTo, areEqual, BUCKETS, type Bucket, type Checksum, extraHashes, rowCount } from '../core/checksums.ts'
-import type { Verdict } from '../core/verification.ts'
+import type { RelationVerdict } from '../core/verification.ts'
 import { USER_SCHEMA } from '../following/definitions.ts'
-import { SAME_TEXT, type Server, ServerRefused } from '../server.ts'
+import { COMPARISON_SETTINGS, type Server, ServerRefused } from '../server.ts'
 import { beginConsistentSnapshots, beginSnapshots, type DatabasePair, endSnapshots } from './snapshots.ts'
 
 export interface Table {
@@ -49,7 +49,7 @@ export async function tablesOf(server: Server, database: string): Promise<readon
   const sql = `SELECT class.oid::regclass::text, pg_table_size(class.oid), ${quoted('nspname')} || '.' || ${quoted('relname')}, (${COLUMNS}),
       (${COLUMNS} AND attnum IN (SELECT unnest(indkey) FROM pg_index WHERE indrelid = class.oid AND (indisprimary OR indisreplident)))
     FROM pg_class AS class JOIN pg_namespace AS schema ON schema.oid = relnamespace WHERE relkind = 'r' AND relpersistence = 'p' AND ${USER_SCHEMA} ORDER BY 1`
-  return (await server.rows(database, `${SAME_TEXT}; ${sql}`)).map(([name, bytes, inSql, columns, key]) => ({
+  return (await server.rows(database, `${COMPARISON_SETTINGS}; ${sql}`)).map(([name, bytes, inSql, columns, key]) => ({
     name: String(name),
     bytes: Number(bytes),
     quoted: String(inSql),
@@ -62,7 +62,7 @@ export async function tablesOf(server: Server, database: string): Promise<readon
  * Compares one table in the two clusters by its checksums. Equal checksums count even if the snapshots were taken at different moments, so most
  * tables need no lock. Different checksums prove a difference only if both snapshots saw the same commits, which takes a short lock.
  */
-export async function compareRows(pair: DatabasePair, table: Table, report: RowReport): Promise<Verdict> {
+export async function compareRows(pair: DatabasePair, table: Table, report: RowReport): Promise<RelationVerdict> {
   let reason = ''
   // There are two attempts. `isConsistent` is the one with the lock, in which both snapshots see the same commits.
   for (const isConsistent of table.bytes < SMALL_BYTES ? [false, true] : [true, false])

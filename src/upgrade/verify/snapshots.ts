@@ -5,7 +5,7 @@
 import { backoff, later } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { SIDE_COMMENT, UPGRADE_ROLE } from '../following/side.ts'
-import { SAME_TEXT, type Server, ServerRefused } from '../server.ts'
+import { COMPARISON_SETTINGS, type Server, ServerRefused } from '../server.ts'
 
 /** One database in both clusters of the upgrade. Each server stands for one session that stays open. */
 export interface DatabasePair {
@@ -34,7 +34,7 @@ const POLL_MAX_MS = 100
  * @throws {ServerRefused}
  */
 export async function beginSnapshots({ database, source, follower }: DatabasePair, table: string): Promise<void> {
-  const sql = `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ${SAME_TEXT}; SET LOCAL enable_sort = off;
+  const sql = `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; ${COMPARISON_SETTINGS}; SET LOCAL enable_sort = off;
     SET LOCAL max_parallel_workers_per_gather = 0; LOCK ONLY ${table} IN ACCESS SHARE MODE; SELECT 1`
   await Promise.all([source.rows(database, sql), follower.rows(database, sql)])
 }

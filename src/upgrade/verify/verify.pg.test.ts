@@ -3,13 +3,13 @@ import { after, before, test } from 'node:test'
 import pg from 'pg'
 import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/postgres.ts'
 import { systemClock } from '../../system/clock.ts'
-import type { Verdict } from '../core/verification.ts'
-import { prepareSource, setFollowing, subscribe } from '../following/following.ts'
+import type { RelationVerdict } from '../core/verification.ts'
+import { prepareSource, setSubscriptionsEnabled, subscribe } from '../following/following.ts'
 import { localWrites, skipOwnWal } from '../following/local-writes.ts'
-import { lastPosition, setSide } from '../following/side.ts'
+import { finalClientLsn, setSide } from '../following/side.ts'
 import { SESSION_OPTIONS, type Server, ServerRefused } from '../server.ts'
 import { checkIndex, indexesOf, loadAmcheck } from './indexes.ts'
-import { clearDoubts, isFollowerAhead, startOf } from './result.ts'
+import { isFollowerAhead, markVerifiedUpTo, positionBeforeVerify } from './result.ts'
 import { compareRows, tablesOf } from './rows.ts'
 import { awaitFollower, type DatabasePair } from './snapshots.ts'
 
@@ -46,7 +46,7 @@ async function session(side: number): Promise<Server> {
   }
 }
 
-async function compare(name: string, limitMs = pair.limitMs): Promise<Verdict> {
+async function compare(name: string, limitMs = pair.limitMs): Promise<RelationVerdict> {
   const table = (await tablesOf(pair.source, DB)).find((one) => one.name === name)
   assert.ok(table)
   return compareRows({ ...pair, limitMs }, table, { names: { source: 'old', follower: 'new' }, onProgress: () => {} })
@@ -80,7 +80,7 @@ before(async () => {
   }
   await setSide(follower, { step: 1, isOpen: false })
   await subscribe(follower, SLOTS, { hosts: [{ host: '127.0.0.1', port: String(clusters[0]?.port) }], password: '' })
-  await setFollowing(follower, [DB], { step: 1, follows: true })
+  await setSubscriptionsEnabled(follower, [DB], { step: 1, follows: true })
 })
 
 after(async () => {
@@ -109,12 +109,12 @@ test('a table that is written to all the time is found equal on publisher and su
 test('a direct write to the subscriber is still reported after the slot that detects such writes has advanced past it, until a later comparison finds the clusters equal', async () => {
   const { follower } = pair
   assert.deepEqual(await localWrites(follower, SLOTS, 1), ['postgres: public.hot'])
-  const start = await startOf(follower)
+  const start = await positionBeforeVerify(follower)
   await follower.rows(DB, `TRUNCATE ${ODD}`)
   await follower.rows(DB, 'BEGIN; DELETE FROM public.long WHERE id = 1; ROLLBACK')
   await skipOwnWal(follower, SLOTS, 1)
   assert.deepEqual(await localWrites(follower, {}, 1), [`postgres: ${ODD}`, 'postgres: public.hot'])
-  await clearDoubts(start)
+  await markVerifiedUpTo(start)
   assert.deepEqual(await localWrites(follower, SLOTS, 1), [`postgres: ${ODD}`])
 })
 
@@ -167,11 +167,11 @@ test('once a cluster has been closed to clients, only later writes are reported 
   timeout: 120_000,
 }, async (t) => {
   const { source, follower } = pair
-  await setFollowing(follower, [DB], { step: 1, follows: false })
+  await setSubscriptionsEnabled(follower, [DB], { step: 1, follows: false })
   while ((await source.rows(DB, 'SELECT FROM pg_replication_slots WHERE active')).length > 0) t.signal.throwIfAborted()
   await source.rows(DB, 'UPDATE public.hot SET n = 0')
   await setSide(source, { step: 2, isOpen: false })
-  while ((await lastPosition(source, 2)) === null) t.signal.throwIfAborted()
+  while ((await finalClientLsn(source, 2)) === null) t.signal.throwIfAborted()
   await source.rows(DB, 'DELETE FROM public.long WHERE id = 1')
   assert.deepEqual(await localWrites(source, SLOTS, 2), ['postgres: public.long'])
 })

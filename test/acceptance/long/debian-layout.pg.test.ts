@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { cp, mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { askCopy, stopCopy } from '../../../src/pg-tools/copy.ts'
+import { queryCopy, stopCopy } from '../../../src/pg-tools/copy.ts'
 import { startIsolated } from '../../../src/pg-tools/isolation.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { forTemporaryServer } from '../../../src/upgrade/check/server-settings.ts'
@@ -41,7 +41,7 @@ test('a restored copy of a data directory that has no postgresql.conf starts, wi
   t.after(() => stopCopy(place, 'immediate'))
   assert.equal(await startIsolated(place, systemClock, never), null)
   const sql = "SELECT gid, current_setting('shared_preload_libraries') FROM pg_prepared_xacts"
-  assert.deepEqual(await askCopy(place, 'postgres', sql, never), { rows: ['open|pg_stat_statements'] })
+  assert.deepEqual(await queryCopy(place, 'postgres', sql, never), { rows: ['open|pg_stat_statements'] })
 })
 
 test('the temporary server of an upgrade gets the same settings whether or not its data directory has a postgresql.conf', async () => {
@@ -54,7 +54,7 @@ test('the temporary server of an upgrade gets the same settings whether or not i
 })
 
 test('single-user crash recovery succeeds when the configuration files are in config_dir instead of the data directory', async () => {
-  assert.equal(await member.recovery.recoverAlone(never), 'done', member.log.lines.join('\n'))
+  assert.equal(await member.recovery.recoverSingleUser(never), 'done', member.log.lines.join('\n'))
   assert.equal((await member.dataDirectory.controlData(never))?.clusterState, 'shut down')
 })
 

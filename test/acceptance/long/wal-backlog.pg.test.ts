@@ -68,7 +68,7 @@ test('a hanging archive_command does not hold up the rewind of a former primary,
 
 test('a crash recovery in single-user mode leaves the unarchived WAL in pg_wal, marked for the archiver', async () => {
   const { old, wal, backlog } = await crashedWithBacklog()
-  assert.equal(await old.recovery.recoverAlone(never), 'done')
+  assert.equal(await old.recovery.recoverSingleUser(never), 'done')
   const ready = await readySegments(wal)
   for (const name of backlog) assert.ok(ready.includes(name) && (await exists(join(wal, name))), name)
   assert.equal(await old.recovery.countUnarchived(never), ready.length)
@@ -92,13 +92,13 @@ test('a former primary is allowed to start as a replica even if saving its unarc
     await (await open(pipe, constants.O_RDONLY | constants.O_NONBLOCK)).close()
     await waited
   }
-  assert.equal(await old.backlog.secure(never), null)
+  assert.equal(await old.backlog.archiveOrCopy(never), null)
   assert.deepEqual(await readySegments(folder), backlog)
 })
 
 test('a crashed primary that has no leader to follow starts without waiting for its unarchived WAL to be saved, and still has that WAL when it is promoted', async () => {
   const { old, wal, backlog } = await crashedWithBacklog()
-  assert.equal(await old.recovery.recoverAlone(never), 'done')
+  assert.equal(await old.recovery.recoverSingleUser(never), 'done')
   const save = mock.method(old.backlog.copies, 'save', () => new Promise(() => {}))
   const request = { upstream: null, role: 'replica', timeoutMs: null, reload: false } as const
   assert.equal(await old.lifecycle.follow(request, never), 'running')
@@ -120,8 +120,8 @@ test('a rewind is postponed while unarchived WAL can be neither archived nor sav
   assert.match(problem(old), /neither archived nor saved/)
 
   await rm(join(old.root, 'archive.sh'))
-  await until(async () => (await old.backlog.secure(never)) === null, 'it is archived', LIMIT_MS)
-  assert.equal(await old.recovery.recoverAlone(never), 'done')
+  await until(async () => (await old.backlog.archiveOrCopy(never)) === null, 'it is archived', LIMIT_MS)
+  assert.equal(await old.recovery.recoverSingleUser(never), 'done')
   assert.ok(!(await readySegments(wal)).some((name) => backlog.includes(name)), 'nothing is archived twice')
   assert.equal(problem(old), '')
 
@@ -140,14 +140,14 @@ test('when the agents manage backups, a member does not report unarchived WAL th
   const reports = (text: RegExp): Promise<unknown> => until(async () => text.test(problem(old)), String(text), LIMIT_MS)
   old.change({ dynamic })
   await writeFile(dir, 'no directory')
-  assert.match(String(await old.backlog.secure(never)), /neither archived nor saved/)
+  assert.match(String(await old.backlog.archiveOrCopy(never)), /neither archived nor saved/)
   assert.match(problem(old), /neither archived nor saved/)
   for (const name of backlog) await rm(join(wal, name))
   await reports(/^$/)
 
   await rm(dir)
   old.change({ dynamic: { ...dynamic, standby_cluster: { restore_command: 'false' } } })
-  await old.backlog.copies.noteMissing(backlog)
+  await old.backlog.copies.markMissing(backlog)
   void old.backlog.copies.archive()
   // In a standby cluster the member reports the loss itself, because the leader there takes no backups and does not read the archive.
   await reports(/the archive may lack/)

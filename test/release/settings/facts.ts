@@ -1,7 +1,7 @@
 // What a DBA can see of one server's configuration, without this machine's paths, ports and passwords.
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { unwrapped } from '../../../src/postgres/restore-command/wrapper.ts'
+import { unwrapRestoreCommand } from '../../../src/postgres/restore-command/wrapper.ts'
 import type { Member } from '../../harness/member.ts'
 
 export type Facts = Readonly<Record<string, string>>
@@ -94,7 +94,7 @@ function keywordsInOrder(conninfo: string): string {
 }
 
 function plainCommand(command: string): string {
-  return unwrapped(command) === command ? command : `wrapped: ${unwrapped(command)}`
+  return unwrapRestoreCommand(command) === command ? command : `wrapped: ${unwrapRestoreCommand(command)}`
 }
 
 function portable(value: string, { folder, names }: Surroundings): string {

@@ -2,9 +2,9 @@
  * Compares the incidents that `matriarchctl why` reports with what really happened. An incident may be missing if the journals that record it could
  * not be read. But whatever is reported must be true, whichever journals were read.
  */
-import { storyText, storyTitle } from '../../../src/diagnostics/incidents/print.ts'
+import { incidentText, incidentTitle } from '../../../src/diagnostics/incidents/print.ts'
 import { reasonWords, storyTimes } from '../../../src/diagnostics/incidents/reasons.ts'
-import type { Story } from '../../../src/diagnostics/incidents/story.ts'
+import type { Incident } from '../../../src/diagnostics/incidents/story.ts'
 import { REWRITE_MS } from '../../../src/ports/journal-records.ts'
 import { type Checks, during, failed, hasLedLast, type Truth } from './truth.ts'
 
@@ -12,7 +12,7 @@ import { type Checks, during, failed, hasLedLast, type Truth } from './truth.ts'
 export const UNSYNCED_MS = 30_000
 
 export interface Telling {
-  readonly stories: readonly Story[]
+  readonly stories: readonly Incident[]
   /** When the journals were read. */
   readonly at: number
   /** For each member whose journal was read: the time since which that journal is complete. */
@@ -36,7 +36,7 @@ interface Taking {
 }
 
 interface Facts {
-  readonly story: Story
+  readonly story: Incident
   /** The times of the reported incident, converted to the clock of the recorded `truths`. */
   readonly from: number
   readonly until: number
@@ -148,10 +148,10 @@ export function falseStories({ stories, at, wholeSince }: Telling, past: Past): 
       !judged.some((facts) => takingOf(facts) === taking),
   )
   return [
-    ...judged.flatMap((facts) => failed(CHECKS, facts).map((claim) => `${claim}\n${storyText(facts.story)}`)),
+    ...judged.flatMap((facts) => failed(CHECKS, facts).map((claim) => `${claim}\n${incidentText(facts.story)}`)),
     ...untold.map(
       (one) =>
-        `unknown: the journal of ${one.member} has a change of leader\nat ${Math.round(one.at)} ms, among:\n${stories.map(storyTitle).join('\n')}`,
+        `unknown: the journal of ${one.member} has a change of leader\nat ${Math.round(one.at)} ms, among:\n${stories.map(incidentTitle).join('\n')}`,
     ),
   ]
 }

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Problem, Way } from '../../../src/cluster/reports/problem.ts'
+import type { Problem, Remedy } from '../../../src/cluster/reports/problem.ts'
 import { useLightAbortSignals } from '../engine/light-abort.ts'
 import { playIncident } from './incident-run.ts'
 
@@ -50,7 +50,7 @@ test('in simulated incidents, "status" and "why" say nothing false, and followin
     )
 })
 
-function withWays(change: (ways: readonly Way[]) => readonly Way[]): (first: Problem) => Problem {
+function withWays(change: (ways: readonly Remedy[]) => readonly Remedy[]): (first: Problem) => Problem {
   return (first) => ({ ...first, ways: change(first.ways) })
 }
 

@@ -1,15 +1,15 @@
 /**
  * A simulated DBA who knows only the first problem that `status` lists, and which hosts and disks are gone for good. The DBA carries out the first
- * possible remedy (a `Way`) of that problem, waits, and runs `status` again. To teach the DBA a further action, add it to `STEPS`.
+ * possible remedy (a `Remedy`) of that problem, waits, and runs `status` again. To teach the DBA a further action, add it to `STEPS`.
  */
 import { printStatus } from '../../../src/cluster/keys/status.ts'
 import { KEYS, viewFromKeys } from '../../../src/cluster/keys/view.ts'
 import type { Action } from '../../../src/cluster/reports/advice-codes.ts'
-import type { Problem, Way } from '../../../src/cluster/reports/problem.ts'
+import type { Problem, Remedy } from '../../../src/cluster/reports/problem.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../../src/cluster/settings/settings.ts'
 import { printJson } from '../../../src/cluster/text/json.ts'
 import { lsn } from '../../../src/cluster/wal/lsn.ts'
-import { leadingKeys } from '../../../src/ctl/recovery/new-group.ts'
+import { keysForSolePrimary } from '../../../src/ctl/recovery/new-group.ts'
 import { returnWaitMs } from '../../../src/ha/leadership/rules/returning-members.ts'
 import { reinitialize } from '../../../src/ha/requests/reinitialize.ts'
 import type { Rng } from '../engine/random.ts'
@@ -85,7 +85,7 @@ const STEPS: { readonly [A in Action]?: Step } = {
       status: { leader: _leader, shutdownLsn: _shutdownLsn, ...status },
     } = viewFromKeys(tree.keys)
     const keys = {
-      ...leadingKeys(survivor.name, initialize ?? '', { ...config?.document, synchronous_mode_strict: false }),
+      ...keysForSolePrimary(survivor.name, initialize ?? '', { ...config?.document, synchronous_mode_strict: false }),
       [KEYS.status]: printJson(
         printStatus({ ...status, lastLsn: lsn(Math.min(status.lastLsn, survivor.server.files.position.lsn)) }),
       ),
@@ -147,7 +147,7 @@ function best(outcomes: readonly Outcome[]): Outcome {
  * Carries out the first possible remedy. If a remedy turns out to be needless, the DBA knows that its host or disk is not lost, and stops before any
  * later remedy that loses data.
  */
-function takeWay(night: Night, item: Problem): Way | undefined {
+function takeWay(night: Night, item: Problem): Remedy | undefined {
   let isCareful = false
   // The remedies of the problem's consequences are tried too. `status` lists those only if they work while the cause lasts.
   for (const way of [item, ...(item.consequences ?? [])].flatMap(({ ways }) => ways)) {
@@ -204,7 +204,7 @@ export async function followAdvice({
   await world.run(automaticTakeoverMs(world))
   const losses = new Losses(world, night.gone)
   const forgotten = new Set<string>()
-  const taken: Way[] = []
+  const taken: Remedy[] = []
   const log = [`gone for good: ${[...night.gone].join() || 'nothing'}`]
   /** The last output of `status` in which no remedy was possible. */
   let screen = ''
@@ -245,7 +245,7 @@ export async function followAdvice({
 function automaticTakeoverMs(world: World): number {
   const view = viewFromKeys(world.store.tree.keys)
   const settings = clusterSettings(view.config?.document ?? {}, DEFAULT_TIMING)
-  return holderOf(world) ? 0 : returnWaitMs({ view, settings, isFirstVacancy: true })
+  return holderOf(world) ? 0 : returnWaitMs({ view, settings, mayFollowFullOutage: true })
 }
 
 /** @returns `null` if commits succeed, and every server that is left streams and can be asked */

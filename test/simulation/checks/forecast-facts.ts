@@ -5,7 +5,7 @@ import { voteOf } from '../../../src/cluster/reports/vote.ts'
 import { waitJson } from '../../../src/cluster/reports/waits.ts'
 import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { elapsedMs } from '../../../src/cluster/time.ts'
-import { answerOf, type ClusterFacts, type SeenMember } from '../../../src/diagnostics/status/facts.ts'
+import { type ClusterFacts, readMemberAnswer, type SeenMember } from '../../../src/diagnostics/status/facts.ts'
 import { needsFreshView } from '../../../src/diagnostics/status/verdict.ts'
 import { voterFacts } from '../../../src/ha/leadership/gathering/own-position.ts'
 import { previewStandbys, previewSuccession } from '../../../src/ha/leadership/succession/preview.ts'
@@ -74,7 +74,7 @@ export async function factsSeenBy(
     void Promise.all([peers.statuses([address], budget), peers.isAlive(address.apiUrl, budget)]).then(
       ([answers, isAlive]) => {
         const { agent } = world.host(reached)
-        const answer = answerOf(name, agent?.servesStatus && isAlive ? documentOf(agent) : undefined)
+        const answer = readMemberAnswer(name, agent?.servesStatus && isAlive ? documentOf(agent) : undefined)
         if (answer.report) heard.push(...answers)
         members.push({ ...address, ...answer, raftAddress: name, silentForMs: null })
       },

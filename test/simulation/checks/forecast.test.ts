@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Forecast } from '../../../src/diagnostics/status/forecast/forecast.ts'
-import { type ClusterState, stateOf } from '../../../src/diagnostics/status/state.ts'
+import { type ClusterState, clusterStateOf } from '../../../src/diagnostics/status/state.ts'
 import { Rng } from '../engine/random.ts'
 import { CATALOGUE } from '../faults/catalogue.ts'
 import type { FaultKind } from '../faults/fault.ts'
@@ -165,7 +165,7 @@ async function loseOneHost(seed: string): Promise<Sample | null> {
     )
     const before = walEnds(stage)
     const facts = agents.length === 0 ? null : await factsSeenBy(world, rng.pick(agents), group)
-    const state = facts && stateOf(facts)
+    const state = facts && clusterStateOf(facts)
     if (!state?.forecasts.length) return
     const ofLeader = state.forecasts.find(({ host }) => host === state.lockOwner)
     const told = ofLeader && rng.chance(0.5) ? ofLeader : rng.pick(state.forecasts)

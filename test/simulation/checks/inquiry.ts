@@ -1,8 +1,8 @@
 import { LostMembers } from '../../../src/agent/tasks/lost-members.ts'
 import { KEYS } from '../../../src/cluster/keys/view.ts'
 import { mergedEvents } from '../../../src/diagnostics/incidents/events.ts'
-import { findStories } from '../../../src/diagnostics/incidents/stories.ts'
-import { type ClusterState, stateOf } from '../../../src/diagnostics/status/state.ts'
+import { findIncidents } from '../../../src/diagnostics/incidents/stories.ts'
+import { type ClusterState, clusterStateOf } from '../../../src/diagnostics/status/state.ts'
 import { withoutRemoved } from '../../../src/diagnostics/status/store/raft-group.ts'
 import { waitingState } from '../../../src/diagnostics/status/store/raft-wait.ts'
 import type { RaftGroup } from '../../../src/ports/insight.ts'
@@ -78,7 +78,7 @@ export class Inquiry {
     if (hadNoView && memory.store.view !== null) return this.status(teller)
     const group = this.#group()
     if (!facts) return group && waitingState({ name, scope: 'forecast', group, at: 0, waitedMs: 0 })
-    const state = stateOf(withoutRemoved(facts))
+    const state = clusterStateOf(withoutRemoved(facts))
     const reachable = running.filter((one) => one === name || isReached(one))
     this.#hearings.push({ state, askedAt, answeredAt: this.#look().at, reachable })
     return state
@@ -104,7 +104,7 @@ export class Inquiry {
 
   #why(names: readonly string[]): void {
     const disks = [...this.#damage.journals].filter(([member]) => names.includes(member))
-    const stories = findStories(mergedEvents(disks.map(([member, { records }]) => ({ member, records }))))
+    const stories = findIncidents(mergedEvents(disks.map(([member, { records }]) => ({ member, records }))))
     const wholeSince = new Map(disks.map(([member, { wholeSinceMs }]) => [member, wholeSinceMs - EPOCH_MS]))
     this.#tellings.push({ stories, at: this.#world.scheduler.now, wholeSince })
   }

@@ -6,7 +6,7 @@
  * leader had not yet published in the DCS, because `status` could have reported all the rest. claims.ts checks that a lower bound is not too high.
  */
 import { viewFromKeys } from '../../../src/cluster/keys/view.ts'
-import type { Way } from '../../../src/cluster/reports/problem.ts'
+import type { Remedy } from '../../../src/cluster/reports/problem.ts'
 import { type Branch, sharedUpTo, type WalPosition } from '../pg/wal.ts'
 import type { World } from '../world/world.ts'
 
@@ -29,7 +29,7 @@ export class Losses {
   /** The newest acknowledged commit of each branch that was on a disk which is not gone for good. */
   readonly #saved: Commits = new Map()
   /** The last failover that the DBA ordered, and the leader's position in the DCS then. */
-  #order: { readonly way: Way; readonly publishedLsn: number } | null = null
+  #order: { readonly way: Remedy; readonly publishedLsn: number } | null = null
 
   constructor(world: World, gone: ReadonlySet<string>) {
     this.#world = world
@@ -46,7 +46,7 @@ export class Losses {
     }
   }
 
-  accept(way: Way): void {
+  accept(way: Remedy): void {
     if (way.action !== 'failover' && way.action !== 'recover') return
     // `recover` is advised only when the DCS does not answer, so that advice cannot know the leader's position. The command shows it before it asks
     // for confirmation.

@@ -111,7 +111,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
   [
     'consents that were given before a disarm can still revoke the leader key',
     'disarmedUnseen',
-    ['src/dcs/tree/leader-key.js', ', asRead(LEADER, version)', ''],
+    ['src/dcs/tree/leader-key.js', ', unchangedSince(LEADER, version)', ''],
   ],
   [
     "a voter ignores the statements of the primary's guard",

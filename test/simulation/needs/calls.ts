@@ -75,7 +75,7 @@ export async function deny(call: Call, way: Way, hung: (() => void)[]): Promise<
     disk.hang()
     hung.push(() => disk.recover())
   }
-  const goesOn = await callWorld<boolean>(
+  const shouldContinue = await callWorld<boolean>(
     host.agent.process,
     host.clock,
     limitOf(call, way === 'fails' ? FAILURE_MS : failure.hang),
@@ -84,6 +84,6 @@ export async function deny(call: Call, way: Way, hung: (() => void)[]): Promise<
       if (way === 'hangs') hung.push(() => finish(true))
     },
   )
-  if (goesOn) return call.proceed()
+  if (shouldContinue) return call.proceed()
   return way === 'fails' ? failure.result(...given) : (failure.late ?? failure.result(...given))
 }

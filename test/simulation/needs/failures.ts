@@ -88,7 +88,7 @@ export const FAILURES: Failures<Ports> = {
     close: gives(undefined, 'never'),
   },
   lock: { ping: READ, rewriteLock: WRITE, revokeLock: WRITE },
-  handOnRaft: gives(undefined, 'never'),
+  transferRaftLeadership: gives(undefined, 'never'),
   peers: {
     statuses: { result: (members) => members.map(({ name }) => ({ kind: 'unreachable', name })), hang: 'signal' },
     askFailsafe: {
@@ -120,13 +120,13 @@ export const FAILURES: Failures<Ports> = {
   },
   echoes: {
     open: gives(reason, 15_000),
-    look: gives({ kind: 'unknown' }, STATEMENT_MS),
+    inspect: gives({ kind: 'unknown' }, STATEMENT_MS),
     terminate: gives(undefined, STATEMENT_MS),
   },
-  timeGuard: gives(reason, GUARD_START_MS),
+  measureGuardMs: gives(reason, GUARD_START_MS),
   sql: {
     observe: OBSERVATION,
-    look: OBSERVATION,
+    observeNow: OBSERVATION,
     identifyTimeline: gives(null, 4000),
     checkpoint: gives('failed', 'signal'),
     openTransactions: gives(null, STATEMENT_MS),
@@ -162,7 +162,7 @@ export const FAILURES: Failures<Ports> = {
   },
   slots: { sync: gives([], STATEMENT_MS), copyLogical: gives(false, 'file'), recordsAtShutdown: gives({}, 'file') },
   dataDirectory: {
-    look: gives({ kind: 'inaccessible', reason }, 'file'),
+    inspect: gives({ kind: 'inaccessible', reason }, 'file'),
     controlData: gives(null, 'signal'),
     // The identifier is cached. An agent lacks it if it was itself restarted when its server ended.
     systemIdentifier: { ...gives(null, 'signal'), isKnown: ({ server }) => server.postmaster !== null },
@@ -187,8 +187,8 @@ export const FAILURES: Failures<Ports> = {
     rewindObstacle: gives(reason, 'signal'),
     localPosition: gives(null, 4000),
     measureWal: gives(null, 'signal'),
-    readDoubt: gives(null, 'file'),
-    writeDoubt: throws('file'),
+    readIncompleteWalMarker: gives(null, 'file'),
+    writeIncompleteWalMarker: throws('file'),
     suspectFile: gives(null, 'file'),
     shutdownCheckpointEnd: gives(ZERO_LSN, 'signal'),
     lastChange: gives(null, 'signal'),
@@ -199,16 +199,16 @@ export const FAILURES: Failures<Ports> = {
     roleAfterPause: gives('unknown', OTHER_SERVER_MS),
     saveDivergedWal: gives(null, 'signal'),
     rewind: gives({ kind: 'postponed', reason }, 'signal'),
-    recoverAlone: gives('failed', 'signal'),
+    recoverSingleUser: gives('failed', 'signal'),
     countUnarchived: gives(0, 'file'),
     archiveBacklog: gives(undefined, 'signal'),
     isArchiving: gives(false, 'signal'),
     archiveLatestCheckpoint: gives(false, 'signal'),
-    unfinished: {
+    startGuard: {
       isMarked: gives(false, 'file'),
       isHalfRewound: gives(false, 'file'),
       giveUpRewind: gives(false, 'file'),
-      settle: gives(null, 'file'),
+      cleanUp: gives(null, 'file'),
     },
   },
 }

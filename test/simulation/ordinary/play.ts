@@ -1,5 +1,5 @@
 import type { JsonObject } from '../../../src/cluster/text/json.ts'
-import { stateOf } from '../../../src/diagnostics/status/state.ts'
+import { clusterStateOf } from '../../../src/diagnostics/status/state.ts'
 import { factsSeenBy } from '../checks/forecast-facts.ts'
 import { USUAL_TEMPO } from '../pg/surroundings.ts'
 import { FAST, perform, type Stage } from '../scenario.ts'
@@ -50,7 +50,7 @@ export async function playRow(row: Row, { seed = '', traceLines = 0 } = {}): Pro
     leader.agent.wake()
     await stage.run(500)
     const facts = await factsSeenBy(world, leader.agent, () => world.quorum?.raftGroup(leader.name) ?? null)
-    const status = facts && stateOf(facts)
+    const status = facts && clusterStateOf(facts)
     const told = status?.forecasts.find(({ host }) => host === leader.name)
     if (!status || !told) return stage.expect(false, 'status has a forecast')
     const able = status.members.filter(({ takeover }) => takeover?.can).map(({ name }) => name)

@@ -5,9 +5,9 @@ import type { ClusterSettings } from '../../../src/cluster/settings/settings.ts'
 import type { CallbackName, Callbacks, LocalServer, PostgresPorts } from '../../../src/ports/postgres.ts'
 import type { ServerConfiguration } from '../../../src/ports/postgres-settings.ts'
 import {
-  differenceOf,
   mustRestartToFollow,
-  recoveryByLines,
+  recoveryDifferenceOf,
+  recoverySettingsFromLines,
   withInheritedFile,
 } from '../../../src/postgres/core/recovery-difference.ts'
 import { wantedSlots } from '../../../src/postgres/core/wanted-slots.ts'
@@ -65,7 +65,7 @@ export function simPostgres(local: Local, settingsInForce: () => ClusterSettings
       copyLogical: async () => true,
       scheduleReload: () => {},
       states: null,
-      records: (known) => known,
+      recordsToPublish: (known) => known,
     },
     configuration: simConfiguration(local, postgres, names, release),
     adopt: (signal) => lifecycle.adopt(signal),
@@ -144,8 +144,8 @@ function simConfiguration(
       const lines = (from: string | null, hasSlot: boolean) =>
         new Map(Object.entries({ primary_conninfo: from ?? '', primary_slot_name: hasSlot ? server.member : '' }))
       const wanted = Array.from(lines(host, usesSlot(upstream)), ([name, value]) => ({ name, value }))
-      const present = recoveryByLines(lines(files.upstream, files.usesSlot), VERSION)
-      return withInheritedFile(differenceOf(wanted, present, VERSION), names.isInherited)
+      const present = recoverySettingsFromLines(lines(files.upstream, files.usesSlot), VERSION)
+      return withInheritedFile(recoveryDifferenceOf(wanted, present, VERSION), names.isInherited)
     },
     isInManualRecovery: async () => names.isInManualRecovery(),
     syncOverride: null,

@@ -50,7 +50,7 @@ export class SimCommitRelease {
     for (;;) {
       await pause(this.#local, LOOK_EVERY_MS, signal)
       if (signal.aborted || server.postmaster !== postmaster) return
-      const look = await this.#others.sql.look(signal)
+      const look = await this.#others.sql.observeNow(signal)
       if (look.kind !== 'observed') continue
       if (signal.aborted || !this.#isNeeded(look.observation)) return
       if (postmaster?.phase === 'ready') postmaster.commits.releaseUpTo(look.observation.primaryLsn)

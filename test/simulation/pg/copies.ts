@@ -1,5 +1,5 @@
 import type { Bootstrap, Copies } from '../../../src/ports/postgres-data.ts'
-import { fateByRoom, worthOf } from '../../../src/postgres/core/old-data-fate.ts'
+import { fateByFreeSpace, worthOf } from '../../../src/postgres/core/old-data-fate.ts'
 import type { SimLocalServer } from './adapter.ts'
 import { type Local, pause, serverOf } from './context.ts'
 import { baseBackup, canReach, initdb } from './copying.ts'
@@ -11,9 +11,9 @@ export function simBootstrap(local: Local, postgres: SimLocalServer, lifecycle: 
     isConfigured: () => true,
     listedMembers: () => [],
     async create(signal) {
-      postgres.enters('initializing new cluster')
+      postgres.setState('initializing new cluster')
       const made = await initdb(local, signal)
-      if (!made) postgres.enters('initdb failed')
+      if (!made) postgres.setState('initdb failed')
       return made && (await lifecycle.start({ timeoutMs: null }, null, signal)) === 'running'
     },
     async finish(signal) {
@@ -27,7 +27,7 @@ export function simBootstrap(local: Local, postgres: SimLocalServer, lifecycle: 
 
 export function simCopies(local: Local, postgres: SimLocalServer, dataDirectory: SimDataDirectory): Copies {
   return {
-    areMadeWithoutSource: () => false,
+    needNoSource: () => false,
     async obstacle({ source: upstream }, signal) {
       const source = serverOf(local, upstream)
       await pause(local, 3, signal)
@@ -44,15 +44,15 @@ export function simCopies(local: Local, postgres: SimLocalServer, dataDirectory:
         isInputOfMethod: false,
       })
       // A simulated disk always has room.
-      return worth === 'disposable' || !local.server.files ? { kind: 'overwritten' } : fateByRoom(worth, null)
+      return worth === 'disposable' || !local.server.files ? { kind: 'overwritten' } : fateByFreeSpace(worth, null)
     },
     setOldDataAside: () => dataDirectory.moveAside(),
     async make(request, signal) {
-      postgres.enters('creating replica')
+      postgres.setState('creating replica')
       dataDirectory.forgetSystemIdentifier()
       const made = request.source !== null && (await baseBackup(local, request.source, signal))
-      postgres.enters('stopped')
-      if (made) postgres.becomes('replica')
+      postgres.setState('stopped')
+      if (made) postgres.setRole('replica')
       return made
     },
   }

@@ -81,9 +81,9 @@ function work(
       let left = ms
       const step = (): void => {
         if (!process.isAlive || signal.aborted) return
-        const goesOn = possible()
-        if (!goesOn || server.disk.isHung) return finish(false)
-        if (goesOn === 'waits') return void around.scheduler.after(LOOK_MS, step)
+        const shouldContinue = possible()
+        if (!shouldContinue || server.disk.isHung) return finish(false)
+        if (shouldContinue === 'waits') return void around.scheduler.after(LOOK_MS, step)
         if (left > 0) {
           // When a slow disk recovers, the rest of the work goes faster.
           const { factor } = server.disk

@@ -23,7 +23,7 @@ export class SimDataDirectory implements DataDirectory {
     this.#postgres = postgres
   }
 
-  async look(): Promise<DataDirectoryContent> {
+  async inspect(): Promise<DataDirectoryContent> {
     const { files, unmounted } = this.#local.server
     if (unmounted) return { kind: 'inaccessible', reason: 'no such file or directory' }
     return files === null ? { kind: 'empty' } : { kind: 'present' }
@@ -72,7 +72,7 @@ export class SimDataDirectory implements DataDirectory {
   async remove(): Promise<void> {
     if (this.#postgres.isAlive()) return
     this.#local.server.files = null
-    this.#postgres.becomes('uninitialized')
+    this.#postgres.setRole('uninitialized')
   }
 
   moveAside(): Promise<void> {

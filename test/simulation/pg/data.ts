@@ -1,6 +1,6 @@
 import { type Lsn, ZERO_LSN } from '../../../src/cluster/wal/lsn.ts'
 import type { Timeline } from '../../../src/cluster/wal/timeline.ts'
-import type { WalDoubt } from '../../../src/cluster/wal/wal-end.ts'
+import type { IncompleteWalMarker } from '../../../src/cluster/wal/wal-end.ts'
 import type { ControlData } from '../../../src/ports/postgres-data.ts'
 import { type Branch, FIRST_LSN, type WalPosition } from './wal.ts'
 
@@ -32,7 +32,7 @@ export interface DataFiles {
   /** `primary_slot_name` is set. */
   usesSlot: boolean
   /** The agent's marker that this member's WAL may be incomplete. */
-  doubt: WalDoubt | null
+  doubt: IncompleteWalMarker | null
   synchronousStandbyNames: string
   /** The highest timeline whose history file is known here. */
   newestTimeline: Timeline

@@ -12,7 +12,7 @@ import type {
   StopRequest,
 } from '../../../src/ports/postgres.ts'
 import { adoptedRole, roleAtStart } from '../../../src/postgres/core/start-role.ts'
-import { planTurn } from '../../../src/postgres/core/turn.ts'
+import { planFollowMethod } from '../../../src/postgres/core/turn.ts'
 import type { SimCallbacks, SimLocalServer } from './adapter.ts'
 import { type Local, pause, upstreamHost, usesSlot } from './context.ts'
 import type { ManagedNames } from './managed-names.ts'
@@ -62,14 +62,14 @@ export class SimLifecycle implements ServerLifecycle {
     const takeRole = (role: Role): void => {
       // A real agent learns this from a marker that the previous agent wrote when it requested the promotion. The model asks the postmaster instead.
       const wasToldToPromote = server.postmaster?.isPromoting === true
-      this.#postgres.becomes(adoptedRole({ role, isAlive: server.postmaster !== null, wasToldToPromote }))
+      this.#postgres.setRole(adoptedRole({ role, isAlive: server.postmaster !== null, wasToldToPromote }))
     }
     takeRole(this.#roleOfFiles())
     if (server.postmaster === null) return
-    this.#postgres.enters('starting')
+    this.#postgres.setState('starting')
     await this.resolveStarting(signal)
     if (this.#postgres.state !== 'running') return
-    const seen = await this.#sql.look(signal)
+    const seen = await this.#sql.observeNow(signal)
     if (seen.kind === 'observed') takeRole(seen.observation.inRecovery ? 'replica' : 'primary')
     this.#names.isInherited = this.#postgres.role === 'replica'
   }
@@ -84,7 +84,7 @@ export class SimLifecycle implements ServerLifecycle {
     if (!files || this.#isUnfinished(request.upstream !== null)) return 'failed'
     const isStandby = this.#postgres.role === 'replica' || this.#postgres.role === 'standby_leader'
     if (server.postmaster && isStandby && this.#names.isPromotedByHand()) return 'failed'
-    const { means, callback } = planTurn(
+    const { means, callback } = planFollowMethod(
       { isAlive: server.postmaster !== null, role: this.#postgres.role, isRoleKnown: this.#callbacks.attempted },
       request,
     )
@@ -95,7 +95,7 @@ export class SimLifecycle implements ServerLifecycle {
     if (means === 'reload') {
       this.#names.write(request.role, 'takeover')
       reloadServer(this.#local)
-      if (callback === 'on_role_change') this.#postgres.becomes(request.role)
+      if (callback === 'on_role_change') this.#postgres.setRole(request.role)
       this.#callbacks.fire(callback)
       return 'running'
     }
@@ -108,14 +108,14 @@ export class SimLifecycle implements ServerLifecycle {
     let isSignalled = false
     const begins = (): void => {
       isSignalled = true
-      if (!forRestart) this.#postgres.enters('stopping')
+      if (!forRestart) this.#postgres.setState('stopping')
     }
     const checkpoint = request.checkpoint && !isStarting(this.#postgres.state)
     const stopped = await stopServer(
       { local: this.#local, request: { ...request, checkpoint }, settings: this.#settings(), signal },
       begins,
     )
-    if (!forRestart) this.#postgres.enters(stopped ? 'stopped' : 'stop failed')
+    if (!forRestart) this.#postgres.setState(stopped ? 'stopped' : 'stop failed')
     if (!forRestart && stopped && isSignalled) this.#callbacks.fire('on_stop')
     return stopped ? 'stopped' : 'failed'
   }
@@ -131,7 +131,7 @@ export class SimLifecycle implements ServerLifecycle {
   ): Promise<StartOutcome> {
     const launch = newLaunch(request)
     this.#launch = launch
-    this.#postgres.enters('restarting')
+    this.#postgres.setState('restarting')
     const hook = beforeSignal ? { beforeSignal } : {}
     const stop: StopRequest = { mode: 'fast', checkpoint: true, limitMs: null, stallLimitMs, forRestart: true, ...hook }
     const mayStart = (await this.stop(stop, signal)) === 'stopped' && !launch.cancelled
@@ -139,7 +139,7 @@ export class SimLifecycle implements ServerLifecycle {
     const { files } = this.#local.server
     if (mayStart && files && request.role !== undefined) files.standbySignal = true
     const outcome = mayStart ? await this.start(request, callback, signal, launch) : 'failed'
-    if (outcome === 'failed') this.#postgres.enters('restart failed')
+    if (outcome === 'failed') this.#postgres.setState('restart failed')
     return outcome
   }
 
@@ -161,9 +161,9 @@ export class SimLifecycle implements ServerLifecycle {
     const answer = await isReady(this.#local, signal)
     if (!isStarting(postgres.state)) return
     if (answer === 'accepting') {
-      postgres.enters('running')
+      postgres.setState('running')
       this.#callbacks.fire('on_start')
-    } else if (!postgres.isAlive()) postgres.enters('start failed')
+    } else if (!postgres.isAlive()) postgres.setState('start failed')
   }
 
   hasPrePromoteScript(): boolean {
@@ -179,10 +179,10 @@ export class SimLifecycle implements ServerLifecycle {
 
   async promote(waitMs: number, signal: AbortSignal, begins?: Timeline): Promise<'promoted' | 'failed'> {
     if (!this.#postgres.isAlive()) return 'failed'
-    this.#postgres.becomes('promoted')
+    this.#postgres.setRole('promoted')
     this.#callbacks.fire('on_role_change')
     const promoted = await promoteServer(this.#local, waitMs, signal, begins ?? UNKNOWN_TIMELINE)
-    if (promoted) this.#postgres.becomes('primary')
+    if (promoted) this.#postgres.setRole('primary')
     return promoted ? 'promoted' : 'failed'
   }
 
@@ -193,20 +193,20 @@ export class SimLifecycle implements ServerLifecycle {
     launch = newLaunch(request),
   ): Promise<StartOutcome> {
     this.#launch = launch
-    this.#postgres.becomes(request.role ?? roleAtStart(this.#roleOfFiles(), this.#postgres.role))
-    this.#postgres.enters('starting')
+    this.#postgres.setRole(request.role ?? roleAtStart(this.#roleOfFiles(), this.#postgres.role))
+    this.#postgres.setState('starting')
     await pause(this.#local, 10, signal)
     if (launch.cancelled || signal.aborted || !launch.mayLaunch() || this.#isUnfinished(false)) {
-      this.#postgres.enters('start failed')
+      this.#postgres.setState('start failed')
       return 'failed'
     }
     this.#names.write(this.#postgres.role, 'start')
     const outcome = await startServer(this.#local, request.timeoutMs, signal, () => launch.isWaitOver)
     if (outcome === 'running') {
-      this.#postgres.enters('running')
+      this.#postgres.setState('running')
       if (callback) this.#callbacks.fire(callback)
     }
-    if (!this.#postgres.isAlive()) this.#postgres.enters('start failed')
+    if (!this.#postgres.isAlive()) this.#postgres.setState('start failed')
     return outcome
   }
 

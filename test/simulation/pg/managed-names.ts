@@ -7,9 +7,9 @@ import {
   writeScope,
 } from '../../../src/postgres/core/hands-off.ts'
 import {
+  effectiveSyncNames,
   inheritsSyncNames,
   type ManagedSyncNames,
-  namesOf,
   type SyncNamesFacts,
 } from '../../../src/postgres/core/sync-names.ts'
 import type { DataFiles } from './data.ts'
@@ -20,14 +20,14 @@ import type { SimSql } from './sql.ts'
 export class ManagedNames {
   readonly #server: PgServer
   readonly #settings: () => ClusterSettings
-  readonly #sql: Pick<SimSql, 'noteNamesEmptied'>
+  readonly #sql: Pick<SimSql, 'onSyncNamesEmptied'>
   #written: string | null = null
   /** This agent found a standby already running, and has not written that standby's configuration files yet. */
   isInherited = false
   chosen: ManagedSyncNames = undefined
   hasOtherStandbys = false
 
-  constructor(server: PgServer, sql: Pick<SimSql, 'noteNamesEmptied'>, settings: () => ClusterSettings) {
+  constructor(server: PgServer, sql: Pick<SimSql, 'onSyncNamesEmptied'>, settings: () => ClusterSettings) {
     this.#sql = sql
     this.#server = server
     this.#settings = settings
@@ -75,12 +75,12 @@ export class ManagedNames {
     this.#written = this.#wanted(files, believed)
     if (this.#written === files.synchronousStandbyNames) return
     files.synchronousStandbyNames = this.#written
-    if (this.#written === '') this.#sql.noteNamesEmptied()
+    if (this.#written === '') this.#sql.onSyncNamesEmptied()
     postmaster?.reload()
   }
 
   #wanted(files: DataFiles, believed: Role): string {
-    return namesOf(this.facts(files, believed))
+    return effectiveSyncNames(this.facts(files, believed))
   }
 
   facts(files: DataFiles, believed: Role): SyncNamesFacts {

@@ -1,4 +1,4 @@
-import type { Replacements } from '../../../src/ports/postgres-recovery.ts'
+import type { NewDataSource } from '../../../src/ports/postgres-recovery.ts'
 import { judgeInterruption } from '../../../src/postgres/core/rewind-outcome.ts'
 import { type StartVerdict, startVerdict } from '../../../src/postgres/core/start-verdict.ts'
 import type { PgServer } from './server.ts'
@@ -20,7 +20,7 @@ export function rewindState({ files }: PgServer): ReturnType<typeof judgeInterru
  */
 export function stepForDamaged(
   server: PgServer,
-  replacements: Replacements,
+  replacements: NewDataSource,
   isStartAsked: boolean,
 ): StartVerdict['step'] {
   const rewind = rewindState(server) ?? 'resumable'

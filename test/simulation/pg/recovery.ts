@@ -24,9 +24,9 @@ export function simRecovery(local: Local, postgres: LocalServer, dataDirectory: 
   return {
     rewindObstacle: async () => (server.canRewind ? null : 'use_pg_rewind is off'),
     ...server.removal,
-    unfinished: {
+    startGuard: {
       isMarked: async () => Boolean(server.files?.damaged),
-      settle: async (replacements) => (stepForDamaged(server, replacements, false) === 'leave' ? 'rewind' : null),
+      cleanUp: async (replacements) => (stepForDamaged(server, replacements, false) === 'leave' ? 'rewind' : null),
       // As on a real disk, only the agent's marker file shows that a rewind was interrupted.
       isHalfRewound: async () =>
         Boolean(server.files?.damaged) && stepForDamaged(server, 'hands off', false) !== 'forget the marker',
@@ -58,8 +58,8 @@ export function simRecovery(local: Local, postgres: LocalServer, dataDirectory: 
           : null
       }),
     suspectFile: async () => null,
-    readDoubt: async () => server.files?.doubt ?? null,
-    async writeDoubt(doubt) {
+    readIncompleteWalMarker: async () => server.files?.doubt ?? null,
+    async writeIncompleteWalMarker(doubt) {
       if (server.files) server.files.doubt = doubt
     },
     shutdownCheckpointEnd: async () => (server.files?.state === 'shut down' ? server.files.checkpoint.end : ZERO_LSN),
@@ -105,7 +105,7 @@ export function simRecovery(local: Local, postgres: LocalServer, dataDirectory: 
       if (data === 'move aside') await dataDirectory.moveAside()
       return outcome
     },
-    recoverAlone: async (signal) => ((await recoverAlone(local, signal)) ? 'done' : 'failed'),
+    recoverSingleUser: async (signal) => ((await recoverAlone(local, signal)) ? 'done' : 'failed'),
     countUnarchived: async () => 0,
     archiveBacklog: async () => {},
     isArchiving: async () => false,

@@ -25,7 +25,7 @@ export class SimSql implements ServerSql {
   }
 
   observe(signal: AbortSignal): Promise<ObservationOutcome> {
-    this.#seen ??= this.look(signal).then((outcome) => {
+    this.#seen ??= this.observeNow(signal).then((outcome) => {
       if (outcome.kind === 'observed') this.onObserved(outcome.observation)
       return outcome
     })
@@ -36,19 +36,19 @@ export class SimSql implements ServerSql {
     this.#seen = null
   }
 
-  noteNamesEmptied(): void {
-    this.#enforcement.noteEmptied()
+  onSyncNamesEmptied(): void {
+    this.#enforcement.recordNamesEmptied()
     this.forgetObservation()
   }
 
-  async look(signal: AbortSignal): Promise<ObservationOutcome> {
+  async observeNow(signal: AbortSignal): Promise<ObservationOutcome> {
     const at = this.#local.clock.now()
     if (this.#local.server.connectionsFull && this.#local.server.isWritable)
       return { kind: 'unreachable', reason: 'sorry, too many clients already', sqlState: '53300' }
     const seen = await this.#ask(signal, (pm) => observation(pm, at))
-    if (seen) return { kind: 'observed', observation: this.#enforcement.mark(seen, this.#local.clock.now()) }
+    if (seen) return { kind: 'observed', observation: this.#enforcement.annotate(seen, this.#local.clock.now()) }
     const { postmaster } = this.#local.server
-    if (postmaster?.phase === 'starting' && this.#postgres.state === 'running') this.#postgres.enters('starting')
+    if (postmaster?.phase === 'starting' && this.#postgres.state === 'running') this.#postgres.setState('starting')
     return {
       kind: 'unreachable',
       reason: postmaster ? 'the server does not answer' : 'no server is running',

@@ -1,15 +1,15 @@
 import { elapsedMs, later } from '../../../src/cluster/time.ts'
 import type { StopRequest } from '../../../src/ports/postgres.ts'
 import {
-  ageSince,
   blocksWritesNow,
   killAfterMs,
   planStop,
-  STOP_LOOK_MS,
+  STOP_POLL_MS,
   type StopFacts,
   type StopLimits,
   type StopPhase,
   SUSPECT_HOOK_MS,
+  unchangedTimer,
 } from '../../../src/postgres/core/stop-plan.ts'
 import { type Local, pause, waitUntil } from './context.ts'
 import type { Postmaster } from './postmaster.ts'
@@ -84,7 +84,7 @@ function workMark({ local }: Stop, postmaster: Postmaster): string {
 }
 
 async function nextLook({ local }: Stop, over: AbortSignal): Promise<boolean> {
-  await pause(local, STOP_LOOK_MS, over)
+  await pause(local, STOP_POLL_MS, over)
   return !over.aborted
 }
 
@@ -98,7 +98,7 @@ function checkpointHangs(stop: Stop, postmaster: Postmaster): Promise<boolean> {
   }
   const stalls = async (over: AbortSignal): Promise<boolean> => {
     const since = local.clock.now()
-    const age = ageSince(since)
+    const age = unchangedTimer(since)
     while (await nextLook(stop, over)) {
       const now = local.clock.now()
       if (checkpointLimitMs !== undefined && elapsedMs(since, now) >= checkpointLimitMs) break
@@ -140,7 +140,7 @@ async function shutDownInOrder(
 async function watchStop(stop: Stop, postmaster: Postmaster, isSuspect: boolean, over: AbortSignal): Promise<void> {
   const { local, request, settings } = stop
   const limits = { ...settings, stallMs: request.stallLimitMs ?? null, isSuspect }
-  const [phaseAge, progressAge] = [ageSince(local.clock.now()), ageSince(local.clock.now())]
+  const [phaseAge, progressAge] = [unchangedTimer(local.clock.now()), unchangedTimer(local.clock.now())]
   while (await nextLook(stop, over)) {
     const phase = phaseOf(postmaster)
     const { lsn } = postmaster.files.position

@@ -80,7 +80,7 @@ export class Checker {
     const kvs = member.replica?.kvs
     if (!kvs || kvs.index % 40 !== 0) return
     member.watcher?.compare()
-    const image = kvs.image()
+    const image = kvs.snapshot()
     const known = this.#images.get(kvs.index)
     if (known !== undefined && known !== image) {
       throw new Violation('state machine safety', `${member.id} has other keys than others after entry ${kvs.index}`)

@@ -1,7 +1,7 @@
 import type { NodeId } from '../../../src/raft/core/types.ts'
 import type { KeyChange } from '../../../src/raft/kv/history.ts'
 import { APPEND_BYTES_MAX } from '../../../src/raft/node/options.ts'
-import { admission, makeNodeId } from '../../../src/raft/replica/identity.ts'
+import { makeNodeId, nextJoinStep } from '../../../src/raft/replica/identity.ts'
 import { Rng } from '../engine/random.ts'
 import { Scheduler } from '../engine/scheduler.ts'
 import { Checker, Violation } from './checks.ts'
@@ -169,7 +169,7 @@ export class RaftWorld {
       const leader = this.leader()
       const raft = leader?.replica?.raft
       if (leader && raft) {
-        const next = admission(raft.log.membership, member.id)
+        const next = nextJoinStep(raft.log.membership, member.id)
         if (next.kind === 'voter') return
         if (next.kind === 'change') raft.proposeMembership(next.change)
         leader.pump()

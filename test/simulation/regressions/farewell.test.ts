@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { walEnd } from '../../../src/cluster/wal/wal-end.ts'
-import { hasPromised, receiveFarewell } from '../../../src/ha/lease/failsafe.ts'
-import type { Farewell } from '../../../src/ports/peers.ts'
+import { hasGivenFailsafeConsent, receiveFarewell } from '../../../src/ha/lease/failsafe.ts'
+import type { FailsafeRelease } from '../../../src/ports/peers.ts'
 import { Rng } from '../engine/random.ts'
 import { cutFrom } from '../fast-failover/incidents.ts'
 import { CATALOGUE } from '../faults/catalogue.ts'
@@ -45,7 +45,7 @@ async function leadByConsent(stage: Stage): Promise<() => void> {
 }
 
 const promised = ({ world }: Stage): readonly Host[] =>
-  [...world.hosts.values()].filter(({ agent }) => agent && hasPromised(agent.ha))
+  [...world.hosts.values()].filter(({ agent }) => agent && hasGivenFailsafeConsent(agent.ha))
 
 function freshConsent(stage: Stage, { agent }: Host): Promise<void> {
   const { clock, memory } = agent?.ha ?? assert.fail('no agent')
@@ -63,7 +63,7 @@ async function expectSuccessor(stage: Stage, old: Host, limitMs: number): Promis
 }
 
 /** @param arrives whether the farewell to this member is delivered */
-const delivering = (arrives: (member: string, farewell: Farewell) => boolean): Partial<Filters> => ({
+const delivering = (arrives: (member: string, farewell: FailsafeRelease) => boolean): Partial<Filters> => ({
   peers: (peers) =>
     overriding(peers, {
       endFailsafe: async (member, farewell, budget) =>
@@ -134,8 +134,8 @@ for (const [mode, config] of Object.entries(MODES))
   })
 
 /** The farewell is held up until its sender has started again and leads by a new consent. @param outageOf the number that then arrives */
-function lateFarewell(outageOf: (late: Farewell, current: number) => number): Promise<string> {
-  const held: Farewell[] = []
+function lateFarewell(outageOf: (late: FailsafeRelease, current: number) => number): Promise<string> {
+  const held: FailsafeRelease[] = []
   return broken({
     name: 'late farewell',
     filters: delivering((_, farewell) => held.push(farewell) < 0),

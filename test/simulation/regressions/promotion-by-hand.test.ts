@@ -55,7 +55,7 @@ test('in a pause, a diverged standby that a DBA promotes just before the agent w
       async stop(...asked) {
         if (host === diverged) {
           host.server.postmaster?.promote()
-          await ports.sql.look(asked[1])
+          await ports.sql.observeNow(asked[1])
         }
         return ports.lifecycle.stop(...asked)
       },

@@ -58,7 +58,7 @@ const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: s
     'a returning site takes writes although its partner has a primary on a timeline that forked earlier than its own',
     3,
     'one writable primary',
-    [FINDING, 'hasLeftFirst(source, own)', 'false'],
+    [FINDING, 'hasPartnerForkedEarlier(source, own)', 'false'],
   ],
   [
     'a rejoining site does not set its old data directories aside',

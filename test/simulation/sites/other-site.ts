@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { OtherSite } from '../../../src/agent/tasks/other-site.ts'
-import type { Problem, Way } from '../../../src/cluster/reports/problem.ts'
+import type { Problem, Remedy } from '../../../src/cluster/reports/problem.ts'
 import { Fields } from '../../../src/diagnostics/status/reading/fields.ts'
 import { otherSiteDocument, readOtherSiteReport } from '../../../src/diagnostics/status/sites/other-site-report.ts'
-import { type ClusterState, stateOf } from '../../../src/diagnostics/status/state.ts'
+import { type ClusterState, clusterStateOf } from '../../../src/diagnostics/status/state.ts'
 import type { OtherSiteReport, SiteAnswer, SiteServers } from '../../../src/ports/other-site.ts'
 import { factsSeenBy } from '../checks/forecast-facts.ts'
 import { holderOf } from '../faults/fault.ts'
@@ -121,7 +121,7 @@ class Night {
     this.wrong.push(`dba: ${way ? 'gives up a site that could return' : 'no way is possible'}`)
   }
 
-  async #promote({ loses }: Way): Promise<void> {
+  async #promote({ loses }: Remedy): Promise<void> {
     const { west } = this.sites
     const { leaderLag } = this.#look()
     if (leaderLag > 0) this.judged.add('dba loss')
@@ -184,7 +184,7 @@ class Night {
         const otherSite = own ? readOtherSiteReport(new Fields(otherSiteDocument(this.#misreport(own)))) : null
         return { ...member, report: member.report && { ...member.report, otherSite } }
       })
-      const state = stateOf({ ...facts, members })
+      const state = clusterStateOf({ ...facts, members })
       this.wrong.push(...[...this.#falseClaims(site, state)].map((claim) => `${claim}: ${state.otherSite?.text}`))
       states.push(state)
     }

@@ -1,4 +1,4 @@
-import { type ClusterState, stateOf } from '../../../src/diagnostics/status/state.ts'
+import { type ClusterState, clusterStateOf } from '../../../src/diagnostics/status/state.ts'
 import { factsSeenBy } from '../checks/forecast-facts.ts'
 import type { World } from '../world/world.ts'
 import { hostsOf } from './two-sites.ts'
@@ -12,5 +12,5 @@ export async function statusIn(site: World, member?: string): Promise<ClusterSta
   const hosts = member === undefined ? hostsOf(site) : [site.host(member)]
   const teller = hosts.find(({ agent }) => agent?.ha.memory.store.view ?? agent?.ha.memory.store.lockedView)?.agent
   const facts = teller && (await factsSeenBy(site, teller, () => null))
-  return facts ? stateOf(facts) : null
+  return facts ? clusterStateOf(facts) : null
 }

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isObject } from '../../../src/cluster/text/json.ts'
 import { mergedEvents } from '../../../src/diagnostics/incidents/events.ts'
-import { storyText, storyTitle } from '../../../src/diagnostics/incidents/print.ts'
-import { findStories } from '../../../src/diagnostics/incidents/stories.ts'
-import type { Story } from '../../../src/diagnostics/incidents/story.ts'
+import { incidentText, incidentTitle } from '../../../src/diagnostics/incidents/print.ts'
+import { findIncidents } from '../../../src/diagnostics/incidents/stories.ts'
+import type { Incident } from '../../../src/diagnostics/incidents/story.ts'
 import { JournalDisk } from '../checks/journals.ts'
 import { Rng } from '../engine/random.ts'
 import { holderOf } from '../faults/fault.ts'
@@ -31,19 +31,19 @@ class JournalledSites {
   }
 
   /** Returns the incidents that begin between `act` and some time after `isDone`. */
-  async after(site: World, act: () => void, isDone: () => boolean): Promise<readonly Story[]> {
+  async after(site: World, act: () => void, isDone: () => boolean): Promise<readonly Incident[]> {
     const since = Math.min(...hostsOf(site).map(({ clock }) => clock.wallMs()))
     act()
     assert.ok(await site.until(isDone, LIMIT_MS))
     await site.run(REST_MS)
     const journals = hostsOf(site).map((host) => ({ member: host.name, records: this.#disks.get(host)?.records ?? [] }))
-    return findStories(mergedEvents(journals)).filter(({ from }) => from >= since)
+    return findIncidents(mergedEvents(journals)).filter(({ from }) => from >= since)
   }
 }
 
-function assertTitles(stories: readonly Story[], wanted: RegExp): void {
-  const titles = stories.map((story) => storyTitle(story).replace(/ at .*/, ''))
-  assert.match(titles.join(', '), wanted, stories.map(storyText).join('\n'))
+function assertTitles(stories: readonly Incident[], wanted: RegExp): void {
+  const titles = stories.map((story) => incidentTitle(story).replace(/ at .*/, ''))
+  assert.match(titles.join(', '), wanted, stories.map(incidentText).join('\n'))
 }
 
 function demote(site: World, more: { readonly rejoined?: readonly string[] } = {}): void {

@@ -1,13 +1,13 @@
 import type { StoredValue, Version } from '../../../src/cluster/keys/stored.ts'
 import { KEYS } from '../../../src/cluster/keys/view.ts'
 import { later } from '../../../src/cluster/time.ts'
-import { holds } from '../../../src/dcs/tree/one-step.ts'
+import { conditionHolds } from '../../../src/dcs/tree/one-step.ts'
 import type { StartOutcome } from '../../../src/dcs/tree/store.ts'
 import type {
   Atomic,
-  Beside,
   Condition,
-  Held,
+  ExtraWrite,
+  HeldKey,
   KeepOutcome,
   Keys,
   Tree,
@@ -151,7 +151,7 @@ class SimTree implements Tree {
     return this.#ask<WriteOutcome | 'held back'>(budget, isLock ? 'renewal' : 'other', (tree) => {
       const keys = withoutLock(tree.keys, over)
       const isMet = (one: Condition): boolean =>
-        this.#looksPast(one, key) || holds(one, keys) || (strictVersion === true && isOnlyRenewed(one, keys))
+        this.#looksPast(one, key) || conditionHolds(one, keys) || (strictVersion === true && isOnlyRenewed(one, keys))
       if (!when.some((conditions) => conditions.every(isMet))) {
         return { kind: 'not-applied', present: keys.get(key) ?? null, lease }
       }
@@ -169,7 +169,7 @@ class SimTree implements Tree {
     })
   }
 
-  async keep({ key, text }: Held, budget: Budget, beside?: Beside): Promise<KeepOutcome> {
+  async prolong({ key, text }: HeldKey, budget: Budget, beside?: ExtraWrite): Promise<KeepOutcome> {
     const { clock, incarnation } = this.#client
     const lease: Lease = { sentAt: clock.now(), lastsMs: this.#grantedMs }
     const over = this.#observer?.overVersion ?? null

@@ -104,7 +104,7 @@ export class UpgradeWorld {
     })
     this.#agents.set(side, { process, keeper })
     const cycle = (): void => {
-      if (!this.#plant.agentsOnlyAnswer) keeper.notice()
+      if (!this.#plant.agentsOnlyAnswer) keeper.afterCycle()
       process.after(LOOP_WAIT_MS, cycle)
     }
     process.after(0, cycle)
@@ -121,8 +121,8 @@ export class UpgradeWorld {
     const sides = { old: this.#movingSide(process, 'old'), new: this.#movingSide(process, 'new') }
     await moveClients({ clock, tree, sides, limitMs: 300, endsTransactions: false, signal }, read.value).catch(
       (error: unknown) => {
-        const isTold = error instanceof ServerRefused || String(error).includes('The DCS does not answer')
-        if (!isTold) this.checks.violations.add(String(error))
+        const isFromNotification = error instanceof ServerRefused || String(error).includes('The DCS does not answer')
+        if (!isFromNotification) this.checks.violations.add(String(error))
       },
     )
     if (this.#tool === process) this.#tool = null
@@ -133,10 +133,13 @@ export class UpgradeWorld {
       this.#send<string | null>(tool, { name: 'follow', late: 'no answer' }, (answer) => {
         const agent = this.#agents.get(side)
         agent?.process.deliver(
-          () => void agent.keeper.follow(new AbortController().signal).then(({ ok, text }) => answer(ok ? null : text)),
+          () =>
+            void agent.keeper
+              .applyRecord(new AbortController().signal)
+              .then(({ ok, text }) => answer(ok ? null : text)),
         )
       })
-    return { primary: this.#server(tool, side), follow }
+    return { primary: this.#server(tool, side), applyRecord: follow }
   }
 
   #server(from: Process, side: Side): SideServer {

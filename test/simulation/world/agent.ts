@@ -127,14 +127,14 @@ export class Agent {
       lock: this.dcs,
       guard: startingSlowly(host.peerGuard, clock),
       echoes: simEchoes(local, host, () => `${incarnation}/${++tickets}`),
-      timeGuard: async () => host.peerGuard.takesMs,
+      measureGuardMs: async () => host.peerGuard.takesMs,
       send: peers.sendPeerLease,
       newTicket: () => `${incarnation}/${++tickets}`,
       raftGroup: () =>
         world.quorum?.raftGroup(host.name) ??
         (world.options.witness ? groupWithWitness(host.name, world.options.members) : null),
       storeServers: () => world.quorum?.servers(host.name) ?? null,
-      handOnRaft: async () => void this.raftHandOvers++,
+      transferRaftLeadership: async () => void this.raftHandOvers++,
       isDcsRestorable: world.store.style.isEmbedded !== true,
       localObstacle: () => (world.options.fence ? null : 'there is no lease guard'),
     }

@@ -1,7 +1,7 @@
-import type { Handover, HoldAnswer, RoutingPicture } from '../../../src/cluster/reports/routing.ts'
+import type { Handover, HoldAnswer, RoutingState } from '../../../src/cluster/reports/routing.ts'
 import type { Instant } from '../../../src/cluster/time.ts'
 import type { Action, MemberSeen, Route } from '../../../src/router/core/route.ts'
-import { step } from '../../../src/router/core/step.ts'
+import { decideRoutingStep } from '../../../src/router/core/step.ts'
 import { Process } from '../engine/process.ts'
 import type { Rng } from '../engine/random.ts'
 import type { Timer } from '../engine/scheduler.ts'
@@ -23,7 +23,7 @@ const RESTART_MS = 5000
 /** The chance that the router cannot confirm a hold in time, because a client's transaction lasts longer than the primary waits. */
 const BUSY = 0.05
 
-const UNKNOWN: MemberSeen = { picture: null, isHeard: false, isTried: false, refuses: false }
+const UNKNOWN: MemberSeen = { picture: null, isAnswering: false, hasBeenAsked: false, refuses: false }
 
 /** The host of an application: a pooler with clients, and the router that directs them. */
 export class Application {
@@ -63,7 +63,13 @@ export class Application {
 
   #newRoute(): Route {
     const found = this.#waitingSince === null ? {} : { foundWaitingSince: this.#waitingSince as Instant }
-    return { target: null, hold: null, isSpent: false, startedAt: this.#world.scheduler.now as Instant, ...found }
+    return {
+      target: null,
+      hold: null,
+      isHoldExhausted: false,
+      startedAt: this.#world.scheduler.now as Instant,
+      ...found,
+    }
   }
 
   #look(): void {
@@ -98,7 +104,7 @@ export class Application {
         now: scheduler.now as Instant,
         holdLimitMs: HOLD_LIMIT_MS,
       }
-      const { action, route } = step(facts)
+      const { action, route } = decideRoutingStep(facts)
       this.#route = route
       if (action.kind === 'none') return
       this.#perform(action)
@@ -110,8 +116,18 @@ export class Application {
     const before = this.#seen.get(host.name) ?? UNKNOWN
     const isReachable = host.isUp && network.isOpenBothWays(NAME, host.name)
     if (isReachable && host.agent?.process.isRunning && !this.#rng.chance(UNHEARD))
-      return { picture: pictureOf(host, host.agent.routers.handover), isHeard: true, isTried: true, refuses: false }
-    return { ...before, isHeard: false, isTried: true, refuses: !isReachable || host.server.postmaster === null }
+      return {
+        picture: pictureOf(host, host.agent.routers.handover),
+        isAnswering: true,
+        hasBeenAsked: true,
+        refuses: false,
+      }
+    return {
+      ...before,
+      isAnswering: false,
+      hasBeenAsked: true,
+      refuses: !isReachable || host.server.postmaster === null,
+    }
   }
 
   #perform(action: Exclude<Action, { kind: 'none' }>): void {
@@ -151,7 +167,7 @@ export class Application {
   }
 }
 
-function pictureOf(host: Host, handover: Handover | null): RoutingPicture {
+function pictureOf(host: Host, handover: Handover | null): RoutingState {
   const { server } = host
   const { postmaster } = server
   const { isWritable } = server

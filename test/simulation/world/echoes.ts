@@ -1,5 +1,5 @@
 import { type Instant, LONG_AGO, later } from '../../../src/cluster/time.ts'
-import type { Echo, EchoLook, EchoSessions, EchoTerms } from '../../../src/ports/peer-lease.ts'
+import type { Echo, EchoSessionState, EchoSessions, EchoTerms } from '../../../src/ports/peer-lease.ts'
 import { callWorld } from '../engine/call.ts'
 import { askServer, type Local, limit } from '../pg/context.ts'
 import type { Postmaster } from '../pg/postmaster.ts'
@@ -39,9 +39,9 @@ export function simEchoes(local: Local, host: Host, newName: () => string): Echo
         ? startEcho(host, target, newName(), terms)
         : 'timeout expired'
     },
-    async look({ name }, signal) {
+    async inspect({ name }, signal) {
       if (!server.postmaster || !echoSessionsOn(server.postmaster).has(name)) return { kind: 'gone' }
-      const look = await askServer<EchoLook>(local, limit(local, signal), 1, (postmaster) => {
+      const look = await askServer<EchoSessionState>(local, limit(local, signal), 1, (postmaster) => {
         const statements = echoSessionsOn(postmaster).get(name)
         if (statements === undefined) return { kind: 'gone' }
         return server.hidesActivity ? { kind: 'unknown' } : { kind: 'seen', mark: String(statements) }

@@ -38,7 +38,7 @@ export class SimPeerGuard implements PeerGuard {
     return this.#bound && { terms: this.terms }
   }
 
-  keep(terms: LeaseTerms): void {
+  saveTerms(terms: LeaseTerms): void {
     this.terms = terms
   }
 

@@ -6,13 +6,13 @@ import { walEnd } from '../../../src/cluster/wal/wal-end.ts'
 import { voterFacts } from '../../../src/ha/leadership/gathering/own-position.ts'
 import { isFailsafeActive, receiveFarewell } from '../../../src/ha/lease/failsafe.ts'
 import { Witness } from '../../../src/ha/progress/witness.ts'
-import { offeredRecord } from '../../../src/ha/site/watch.ts'
+import { offeredPartnerRecord } from '../../../src/ha/site/watch.ts'
 import type { Budget } from '../../../src/ports/clock.ts'
 import type { SendPeerLease } from '../../../src/ports/peer-lease.ts'
 import type {
   FailsafeAnswer,
   FailsafeBody,
-  Farewell,
+  FailsafeRelease,
   PeerAddress,
   PeerStatus,
   Peers,
@@ -59,7 +59,7 @@ export class SimPeers implements Peers {
     )
   }
 
-  endFailsafe({ apiUrl }: PeerAddress, farewell: Farewell, budget: Budget): Promise<boolean> {
+  endFailsafe({ apiUrl }: PeerAddress, farewell: FailsafeRelease, budget: Budget): Promise<boolean> {
     return this.#request<boolean>(apiUrl, budget, false, (agent, reply) => reply(receiveFarewell(agent.ha, farewell)))
   }
 
@@ -93,7 +93,7 @@ export class SimPeers implements Peers {
   #status({ name, apiUrl }: PeerAddress, budget: Budget): Promise<PeerStatus> {
     const unreachable: PeerStatus = { kind: 'unreachable', name }
     return this.#request<PeerStatus>(apiUrl, budget, unreachable, (agent, send) => {
-      const partnerRecord = offeredRecord(agent.ha.memory)
+      const partnerRecord = offeredPartnerRecord(agent.ha.memory)
       const reply = (status: PeerStatus): void => {
         const isPrimary = status.kind === 'reachable' && !status.inRecovery
         const heardTimeline = isPrimary ? undefined : voterFacts(agent.ha).heardTimeline

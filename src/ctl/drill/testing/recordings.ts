@@ -1,4 +1,4 @@
-import { check } from '../checker.ts'
+import { analyseRecording } from '../checker.ts'
 import type { Attempt, Outcome, Recording } from '../record.ts'
 import { type Circumstances, type Report, reportOf } from '../report.ts'
 
@@ -71,5 +71,5 @@ export function reported(recording: Recording, more: Partial<Circumstances> = {}
     limits: { outageMs: null, lost: null, recoveryMs: null },
     ...more,
   }
-  return reportOf(circumstances, check(recording))
+  return reportOf(circumstances, analyseRecording(recording))
 }

@@ -5,9 +5,9 @@
 
 import { leaderMember } from '../../../cluster/keys/view.ts'
 import { MAINTENANCE_DATABASE } from '../../../upgrade/check/inspect.ts'
-import { type Finding, stops } from '../../../upgrade/core/finding.ts'
+import { blocker, type Finding } from '../../../upgrade/core/finding.ts'
 import { planInPlace } from '../../../upgrade/core/in-place/plan.ts'
-import { inPlaceRecordOf, isOver, nextStep } from '../../../upgrade/core/in-place/record.ts'
+import { inPlaceRecordOf, isInPlaceUpgradeOver, nextStep } from '../../../upgrade/core/in-place/record.ts'
 import { parseUpgradePointer } from '../../../upgrade/core/record.ts'
 import { ServerRefused } from '../../../upgrade/server.ts'
 import { readSnapshot } from '../../dcs/reading.ts'
@@ -17,9 +17,9 @@ import { awaitCommits, strictModeText } from '../../recovery/ending.ts'
 import type { Session } from '../../session.ts'
 import { ProgressDisplay } from '../../term/progress-display.ts'
 import { confirm } from '../../term/prompts.ts'
-import { checkText, checkUpgrade, standsInTheWay } from '../check.ts'
+import { checkText, checkUpgrade, hasBlockingFinding } from '../check.ts'
 import { leaderServer } from '../leader-server.ts'
-import { awaitPrimary, type InPlace, inPlaceText, partnerText, readInPlace, writeInPlace } from './progress.ts'
+import { awaitPrimary, type InPlaceState, inPlaceText, partnerText, readInPlace, writeInPlace } from './progress.ts'
 
 export interface InPlaceOptions {
   readonly to: number
@@ -36,19 +36,19 @@ export function refusalsInPlace(
   { view, settings }: Group,
   keep: string | null,
 ): readonly Finding[] {
-  if (config.citus) return [stops(null, NO_CITUS, [])]
+  if (config.citus) return [blocker(null, NO_CITUS, [])]
   const record = inPlaceRecordOf(view.config?.document)
-  if (record && !isOver(record))
-    return [stops(null, 'An in-place upgrade is not finished', ['matriarchctl upgrade status CLUSTER_NAME'])]
+  if (record && !isInPlaceUpgradeOver(record))
+    return [blocker(null, 'An in-place upgrade is not finished', ['matriarchctl upgrade status CLUSTER_NAME'])]
   const plan = planInPlace(view, settings, keep)
-  return plan.kind === 'refused' ? [stops(null, plan.reason, [])] : []
+  return plan.kind === 'refused' ? [blocker(null, plan.reason, [])] : []
 }
 
 /** Has the agents upgrade the cluster on its own disks. A second run resumes an unfinished upgrade. */
 export async function upgradeInPlace(session: Session, scope: string, options: InPlaceOptions): Promise<void> {
   if (session.config.citus) throw new CtlError(NO_CITUS)
   const existing = await readInPlace(session, scope)
-  if (!existing || isOver(existing.record) || existing.group.settings.standbyCluster)
+  if (!existing || isInPlaceUpgradeOver(existing.record) || existing.group.settings.standbyCluster)
     await begin(session, scope, options)
   else if (existing.record.new.major !== options.to)
     throw new CtlError(`Another upgrade is not finished. ${inPlaceText(existing).trim()}`)
@@ -82,7 +82,7 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
     server.close(),
   )
   terminal.write(checkText(scope, checked))
-  if (standsInTheWay(checked)) throw new CtlError('Nothing was changed')
+  if (hasBlockingFinding(checked)) throw new CtlError('Nothing was changed')
   // `kept` is the replica that keeps the old data, and the `copied` ones are reinitialized from the upgraded leader.
   const { leader, kept, copied } = plan
   // The check can take minutes, so the cluster is read again.
@@ -122,7 +122,7 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
  * Runs ANALYZE in every database. A first pass gathers rough statistics, which take only seconds and prevent the worst plans.
  * From PostgreSQL 18 on that pass is skipped, because pg_upgrade carries better statistics over.
  */
-async function analyze(session: Session, { scope, group, record }: InPlace): Promise<void> {
+async function analyze(session: Session, { scope, group, record }: InPlaceState): Promise<void> {
   const server = leaderServer(session, scope, group)
   try {
     const sql = 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate'

@@ -5,7 +5,12 @@
  */
 
 import { lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
-import { canBeCalledOff, type InPlaceRecord, isOver, nextStep } from '../../../upgrade/core/in-place/record.ts'
+import {
+  canBeCalledOff,
+  type InPlaceRecord,
+  isInPlaceUpgradeOver,
+  nextStep,
+} from '../../../upgrade/core/in-place/record.ts'
 import { parseUpgradeRecord } from '../../../upgrade/core/record.ts'
 import { CtlError } from '../../errors.ts'
 import { awaitCommits, strictModeText } from '../../recovery/ending.ts'
@@ -13,7 +18,7 @@ import type { Session } from '../../session.ts'
 import { confirmName } from '../../term/prompts.ts'
 import {
   awaitPrimary,
-  type InPlace,
+  type InPlaceState,
   inPlaceText,
   partnerText,
   primaryRuns,
@@ -25,14 +30,14 @@ import {
  * Returns the in-place upgrade that `status`, `back`, `finish` and `abort` refer to, or `null` if they refer to an
  * upgrade with two clusters.
  */
-export async function latestInPlace(session: Session, scope: string): Promise<InPlace | null> {
+export async function latestInPlace(session: Session, scope: string): Promise<InPlaceState | null> {
   const found = await readInPlace(session, scope)
   const hasLogicalUpgrade = parseUpgradeRecord(found?.group.view.config?.document['upgrade']) !== null
-  return found && isOver(found.record) && hasLogicalUpgrade ? null : found
+  return found && isInPlaceUpgradeOver(found.record) && hasLogicalUpgrade ? null : found
 }
 
 /** Rolls the upgrade back: the replica that kept the old version's data takes over. It has nothing of what was written on the new version. */
-export async function backInPlace(session: Session, upgrade: InPlace, force: boolean): Promise<void> {
+export async function rollBackInPlace(session: Session, upgrade: InPlaceState, force: boolean): Promise<void> {
   const { terminal } = session
   const { scope, record, group } = upgrade
   const { phase, kept } = record
@@ -60,7 +65,7 @@ export async function backInPlace(session: Session, upgrade: InPlace, force: boo
 }
 
 /** Ends the upgrade for good: the replica that kept the old version's data is reinitialized, so no rollback is possible afterwards. */
-export async function finishInPlace(session: Session, upgrade: InPlace, force: boolean): Promise<void> {
+export async function finishInPlace(session: Session, upgrade: InPlaceState, force: boolean): Promise<void> {
   const { record, scope, group } = upgrade
   if (record.phase === 'finished') return session.terminal.write(inPlaceText(upgrade))
   if (record.phase !== 'upgraded' || !primaryRuns(group.view)) throw refusal('It cannot be finished now', upgrade)
@@ -75,7 +80,7 @@ export async function finishInPlace(session: Session, upgrade: InPlace, force: b
   session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.new.major}${copy}\n${partnerText(upgrade)}`)
 }
 
-export async function abortInPlace(session: Session, upgrade: InPlace): Promise<void> {
+export async function abortInPlace(session: Session, upgrade: InPlaceState): Promise<void> {
   const { record, scope } = upgrade
   if (record.phase === 'called off') return session.terminal.write(inPlaceText(upgrade))
   if (!canBeCalledOff(record)) throw refusal('It is too late for abort; see upgrade back', upgrade)
@@ -83,10 +88,10 @@ export async function abortInPlace(session: Session, upgrade: InPlace): Promise<
   session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.old.major}\n`)
 }
 
-function writeNextPhase(session: Session, upgrade: InPlace, changes: Partial<InPlaceRecord>): Promise<void> {
+function writeNextPhase(session: Session, upgrade: InPlaceState, changes: Partial<InPlaceRecord>): Promise<void> {
   return writeInPlace(session, { ...upgrade, record: nextStep(upgrade.record, changes) })
 }
 
-function refusal(text: string, upgrade: InPlace): CtlError {
+function refusal(text: string, upgrade: InPlaceState): CtlError {
   return new CtlError(`${text}. ${inPlaceText(upgrade).trim()}`)
 }

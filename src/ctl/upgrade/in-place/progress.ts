@@ -19,7 +19,7 @@ import { ProgressDisplay } from '../../term/progress-display.ts'
 import { openTree } from '../sides.ts'
 
 /** A cluster and the record of its in-place upgrade. */
-export interface InPlace {
+export interface InPlaceState {
   readonly scope: string
   readonly group: Group
   readonly record: InPlaceRecord
@@ -30,14 +30,14 @@ const ASK_EVERY_MS = 1000
 const LIMIT_MS = 3_600_000
 
 /** Returns `null` if the cluster has never begun an in-place upgrade. */
-export async function readInPlace(session: Session, scope: string): Promise<InPlace | null> {
+export async function readInPlace(session: Session, scope: string): Promise<InPlaceState | null> {
   const group = (await readSnapshot(session, scope, null)).groups[0]
   const record = inPlaceRecordOf(group.view.config?.document)
   return record && { scope, group, record }
 }
 
 /** @throws {CtlError} if the configuration has changed since `group` was read */
-export async function writeInPlace(session: Session, { scope, group, record }: InPlace): Promise<void> {
+export async function writeInPlace(session: Session, { scope, group, record }: InPlaceState): Promise<void> {
   const { config } = group.view
   if (!config) throw new CtlError(`${scope} has no dynamic configuration`)
   const tree = await openTree(session, scope)
@@ -50,7 +50,7 @@ export async function writeInPlace(session: Session, { scope, group, record }: I
 }
 
 /** Prints each phase until the agents have finished and a primary runs. The agents do not depend on this command. */
-export async function awaitPrimary(session: Session, scope: string): Promise<InPlace> {
+export async function awaitPrimary(session: Session, scope: string): Promise<InPlaceState> {
   const display = new ProgressDisplay(session)
   const showWork = leaderWorkDisplay(session, display)
   let shown = ''
@@ -71,7 +71,7 @@ export async function awaitPrimary(session: Session, scope: string): Promise<InP
 }
 
 /** Shows what the leader is working on. The poll does not wait for the leader, so a slow answer cannot delay the next phase. */
-function leaderWorkDisplay(session: Session, display: ProgressDisplay): (upgrade: InPlace) => void {
+function leaderWorkDisplay(session: Session, display: ProgressDisplay): (upgrade: InPlaceState) => void {
   const { clock } = session
   const began = clock.now()
   let nextAt = later(began, ASK_EVERY_MS)
@@ -99,7 +99,7 @@ function leaderWorkDisplay(session: Session, display: ProgressDisplay): (upgrade
   }
 }
 
-function isSettled({ record: { phase }, group }: InPlace): boolean {
+function isSettled({ record: { phase }, group }: InPlaceState): boolean {
   return phase === 'called off' || (['upgraded', 'finished', 'returned'].includes(phase) && primaryRuns(group.view))
 }
 
@@ -109,7 +109,7 @@ export function primaryRuns(view: ClusterView): boolean {
 }
 
 /** Describes the phase, and the problems that block members. */
-export function inPlaceText(upgrade: InPlace): string {
+export function inPlaceText(upgrade: InPlaceState): string {
   const stuck = upgrade.group.view.members.flatMap(({ name, data }) =>
     data.problems
       .filter(({ code }) => code === 'upgrade_stuck' || code === 'cannot_start')
@@ -119,7 +119,7 @@ export function inPlaceText(upgrade: InPlace): string {
 }
 
 /** Tells the user what to do in the partner site, if there is one. This cluster does not know whether that has been done already. */
-export function partnerText({ group, record }: InPlace): string {
+export function partnerText({ group, record }: InPlaceState): string {
   const partner = parsePartnerSite(group.view.config?.document['partner_site'])
   if (!partner || group.settings.standbyCluster) return ''
   const site = `the standby cluster at ${partner.host}`
@@ -129,7 +129,7 @@ export function partnerText({ group, record }: InPlace): string {
     : `Unless ${site} has followed the upgrade already, it gets no WAL. Install PostgreSQL ${record.new.major} there, and ${step}\n`
 }
 
-function phaseText({ scope, record, group: { view, settings } }: InPlace): string {
+function phaseText({ scope, record, group: { view, settings } }: InPlaceState): string {
   // `kept` is the replica that keeps the old version's data for a rollback.
   const { leader, kept, phase } = record
   const [old, next] = [`PostgreSQL ${record.old.major}`, `PostgreSQL ${record.new.major}`]

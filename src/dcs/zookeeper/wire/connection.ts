@@ -5,8 +5,8 @@ import { failureReason } from '../../../http/failure.ts'
 import type { TlsSettings } from '../../../http/tls.ts'
 import type { Budget, Clock } from '../../../ports/clock.ts'
 import { Frames } from './frames.ts'
-import { JuteReader, JuteWriter, Malformed } from './jute.ts'
-import { FAULT, type Hello, hello, REQUEST, readWelcome, type Welcome } from './protocol.ts'
+import { JuteReader, JuteWriter, MalformedAnswerError } from './jute.ts'
+import { type Hello, hello, REQUEST, readWelcome, type Welcome, ZK_ERROR } from './protocol.ts'
 
 /** One address of one server. */
 export interface Server {
@@ -113,7 +113,7 @@ export class Connection {
   }
 
   /** Since when the server owes an answer; `null`: it owes none. */
-  get owesSince(): Instant | null {
+  get unansweredSince(): Instant | null {
     const owed = [this.#pendingRequests[0]?.sentAt, this.#pings[0], this.#auth?.sentAt].filter((at) => at !== undefined)
     return owed.length > 0 ? (Math.min(...owed) as Instant) : null
   }
@@ -196,7 +196,7 @@ export class Connection {
         } else this.#handleFrame(new JuteReader(frame))
       }
     } catch (error) {
-      if (!(error instanceof Malformed)) throw error
+      if (!(error instanceof MalformedAnswerError)) throw error
       this.close(`the server has sent ${error.message}`)
     }
   }
@@ -212,8 +212,8 @@ export class Connection {
       return
     }
     const sentAt = xid === XID.ping ? this.#pings.shift() : this.#resolveRequest(xid, { fault, zxid, body })
-    if (sentAt === undefined) throw new Malformed(`an answer to nothing that was asked: ${xid}`)
-    if (fault !== FAULT.sessionExpired) this.#onAnswer?.(this, zxid, sentAt)
+    if (sentAt === undefined) throw new MalformedAnswerError(`an answer to nothing that was asked: ${xid}`)
+    if (fault !== ZK_ERROR.sessionExpired) this.#onAnswer?.(this, zxid, sentAt)
   }
 
   #resolveRequest(

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { Frames } from './frames.ts'
-import { JuteReader, JuteWriter, Malformed } from './jute.ts'
+import { JuteReader, JuteWriter, MalformedAnswerError } from './jute.ts'
 import { readMulti, readStat, readWelcome } from './protocol.ts'
 
 test('property: length-prefixed records are reassembled correctly wherever the network splits the stream', () => {
@@ -26,7 +26,7 @@ test('property: length-prefixed records are reassembled correctly wherever the n
 
 test('a record of an impossible length is refused before it is buffered', () => {
   for (const length of [-1, 2 ** 31 - 1]) {
-    assert.throws(() => new Frames().push(new JuteWriter().int(length).bytes()), Malformed)
+    assert.throws(() => new Frames().push(new JuteWriter().int(length).bytes()), MalformedAnswerError)
   }
 })
 
@@ -37,13 +37,13 @@ test('property: arbitrary bytes from a server are either parsed or refused as Ma
         try {
           read(new JuteReader(Buffer.from(bytes)))
         } catch (error) {
-          assert.ok(error instanceof Malformed, String(error))
+          assert.ok(error instanceof MalformedAnswerError, String(error))
         }
       }
       try {
         readWelcome(Buffer.from(bytes))
       } catch (error) {
-        assert.ok(error instanceof Malformed, String(error))
+        assert.ok(error instanceof MalformedAnswerError, String(error))
       }
     }),
   )

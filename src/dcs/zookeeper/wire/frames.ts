@@ -1,4 +1,4 @@
-import { Malformed } from './jute.ts'
+import { MalformedAnswerError } from './jute.ts'
 
 /** The longest record that is accepted. Real answers are far shorter, because by default a server stores no value above 1 MiB. */
 const LONGEST = 16 * 1024 * 1024
@@ -17,7 +17,7 @@ export class Frames {
       if (this.#size < 4) return records
       if ((this.#pieces[0]?.length ?? 0) < 4) this.#join()
       const length = this.#pieces[0]?.readInt32BE() ?? 0
-      if (length < 0 || length > LONGEST) throw new Malformed(`an answer of ${length} bytes`)
+      if (length < 0 || length > LONGEST) throw new MalformedAnswerError(`an answer of ${length} bytes`)
       if (this.#size < 4 + length) return records
       const all = this.#join()
       this.#pieces = [all.subarray(4 + length)]

@@ -1,5 +1,5 @@
 /** An answer that is not what the protocol says. The connection that it came on is of no use any more. */
-export class Malformed extends Error {}
+export class MalformedAnswerError extends Error {}
 
 /** Writes the records that ZooKeeper speaks: big-endian numbers, texts and buffers with their length before them. */
 export class JuteWriter {
@@ -80,7 +80,7 @@ export class JuteReader {
   /** A length of -1 stands for no buffer, which is as good as an empty one. */
   buffer(): Buffer {
     const length = this.int()
-    if (length < -1) throw new Malformed(`a length of ${length}`)
+    if (length < -1) throw new MalformedAnswerError(`a length of ${length}`)
     return length === -1 ? Buffer.alloc(0) : this.#take(length)
   }
 
@@ -91,13 +91,13 @@ export class JuteReader {
   /** The count is checked against the record's size, because each text takes at least four bytes. */
   texts(): string[] {
     const count = this.int()
-    if (count > this.#bytes.length / 4) throw new Malformed(`a list of ${count}`)
+    if (count > this.#bytes.length / 4) throw new MalformedAnswerError(`a list of ${count}`)
     return Array.from({ length: Math.max(0, count) }, () => this.text())
   }
 
   #take(length: number): Buffer {
     const end = this.#at + length
-    if (end > this.#bytes.length) throw new Malformed('an answer that ends too early')
+    if (end > this.#bytes.length) throw new MalformedAnswerError('an answer that ends too early')
     const part = this.#bytes.subarray(this.#at, end)
     this.#at = end
     return part

@@ -2,7 +2,7 @@
  * Encodes and decodes the messages of ZooKeeper's client protocol, whose binary format is called Jute. A zxid is ZooKeeper's ID of a transaction. A
  * reader call whose result is unused skips a field that the agent does not need.
  */
-import { JuteReader, JuteWriter, Malformed } from './jute.ts'
+import { JuteReader, JuteWriter, MalformedAnswerError } from './jute.ts'
 
 /** Kinds of requests (spec dcs.md 3.5, stores.md 5.3). */
 export const REQUEST = {
@@ -23,7 +23,7 @@ export const REQUEST = {
 } as const
 
 /** The error codes of a server. */
-export const FAULT = {
+export const ZK_ERROR = {
   inconsistency: -2,
   unimplemented: -6,
   noNode: -101,
@@ -38,10 +38,10 @@ export const FAULT = {
   sessionMoved: -118,
 } as const
 
-const NAMES = new Map<number, string>(Object.entries(FAULT).map(([name, code]) => [code, name]))
+const NAMES = new Map<number, string>(Object.entries(ZK_ERROR).map(([name, code]) => [code, name]))
 
 /** Prints an error code for the log, as in `noAuth (-102)`. */
-export function faultText(code: number): string {
+export function zkErrorText(code: number): string {
   return `${NAMES.get(code) ?? 'error'} (${code})`
 }
 
@@ -71,7 +71,7 @@ export function readStat(reader: JuteReader): Stat {
   return { createdBy, writtenBy, version, owner }
 }
 
-export interface Right {
+export interface AclEntry {
   /** Bits: read 1, write 2, create 4, delete 8, admin 16. */
   readonly permissions: number
   readonly scheme: string
@@ -87,7 +87,7 @@ export type Step =
       readonly path: string
       readonly text: string
       readonly ephemeral: boolean
-      readonly acl: readonly Right[]
+      readonly acl: readonly AclEntry[]
     }
   | { readonly kind: 'delete'; readonly path: string; readonly version: number }
   | { readonly kind: 'set'; readonly path: string; readonly text: string; readonly version: number }
@@ -112,7 +112,7 @@ export function multi(steps: readonly Step[]): Buffer {
   return writer.int(-1).bool(true).int(-1).bytes()
 }
 
-function writeRights(writer: JuteWriter, acl: readonly Right[]): JuteWriter {
+function writeRights(writer: JuteWriter, acl: readonly AclEntry[]): JuteWriter {
   writer.int(acl.length)
   for (const { permissions, scheme, id } of acl) writer.int(permissions).text(scheme).text(id)
   return writer
@@ -136,11 +136,12 @@ export function readMulti(reader: JuteReader): MultiOutcome {
     if (type === -1) faults.push(reader.int())
     else if (type === REQUEST.create) reader.text()
     else if (type === REQUEST.setData) written.push(readStat(reader))
-    else if (type !== REQUEST.delete && type !== REQUEST.check) throw new Malformed(`a result of type ${type}`)
+    else if (type !== REQUEST.delete && type !== REQUEST.check)
+      throw new MalformedAnswerError(`a result of type ${type}`)
   }
-  const step = faults.findIndex((fault) => fault !== 0 && fault !== FAULT.inconsistency)
+  const step = faults.findIndex((fault) => fault !== 0 && fault !== ZK_ERROR.inconsistency)
   if (step >= 0) return { kind: 'refused', step, fault: faults[step] ?? 0 }
-  if (faults.length > 0) return { kind: 'refused', step: 0, fault: FAULT.inconsistency }
+  if (faults.length > 0) return { kind: 'refused', step: 0, fault: ZK_ERROR.inconsistency }
   return { kind: 'applied', written }
 }
 

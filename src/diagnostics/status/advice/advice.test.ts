@@ -4,7 +4,7 @@ import { PROBLEM_CODES } from '../../../cluster/reports/member-problem.ts'
 import { type Problem, rootCauses } from '../../../cluster/reports/problem.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import type { ClusterFacts } from '../facts.ts'
-import { stateOf } from '../state.ts'
+import { clusterStateOf } from '../state.ts'
 import { unsafeAdvice } from '../testing/advice-rules.ts'
 import { INCIDENTS, pair, withRaft } from '../testing/incidents.ts'
 import { factsOf, leader, NOW, replica, WAL } from '../testing/scenes.ts'
@@ -17,7 +17,7 @@ const COPYING = replica({ ...STOPPED, state: 'creating replica', role: 'uninitia
 const NO_WAL = 'it does not stream, and nothing shows that WAL is missing: n1: '
 
 const reports = (code: string, text: string): JsonObject => ({ problems: [{ code, text }] })
-const itemsOf = (facts: ClusterFacts): readonly Problem[] => rootCauses(stateOf(facts).problems)
+const itemsOf = (facts: ClusterFacts): readonly Problem[] => rootCauses(clusterStateOf(facts).problems)
 const firstWith = (n3: JsonObject): Problem => itemsOf(factsOf({ members: { n3 } }))[0] ?? assert.fail('no item')
 const actionsOf = (facts: ClusterFacts): readonly string[] =>
   itemsOf(facts).flatMap((one) =>
@@ -31,7 +31,7 @@ test('a risky step names its risk and follows the safe ones, with any problem on
     others.flatMap((n3) => sick.map((n2) => ({ members: { n1: leader({}, WAITS), n2, n3 }, config, fit: [] }))),
   )
   const all = [...Object.values(INCIDENTS), ...scenes.map(withRaft)]
-  assert.deepEqual(new Set(all.flatMap((facts) => [...unsafeAdvice(stateOf(facts))])), new Set())
+  assert.deepEqual(new Set(all.flatMap((facts) => [...unsafeAdvice(clusterStateOf(facts))])), new Set())
 })
 
 test('a strict pair is told how to accept its size before it is told to turn strict mode off', () => {
@@ -174,6 +174,6 @@ test('a failover from a stalled synchronous primary names a loss if some commits
 test('a standby is not called streaming while neither the agent nor the PostgreSQL of its sender answers', () => {
   const members = { n1: null, n2: replica({}, { upstream: 'n1:5432' }) }
   const state = (silentOwner: 'unknown' | 'primary'): unknown =>
-    stateOf(factsOf({ members, facts: { silentOwner } })).members[1]?.state
+    clusterStateOf(factsOf({ members, facts: { silentOwner } })).members[1]?.state
   assert.deepEqual([state('unknown'), state('primary')], ['running', 'streaming'])
 })

@@ -11,13 +11,18 @@ import {
 } from '../../../cluster/reports/problem-reason.ts'
 import { parseBool } from '../../../cluster/text/values.ts'
 import { knownRemedy, needsRestart, remedyText } from '../../remedy.ts'
-import { type ClusterFacts, hearsStore, isPrimary, leaderOf } from '../facts.ts'
+import { type ClusterFacts, hasRecentDcsContact, isPrimary, leaderOf } from '../facts.ts'
 import { otherFilesWays } from '../problems/disks.ts'
-import { awaitedStandbys, isFirstCopy, suspensionWays, upgradeWays } from '../problems/planned-work.ts'
+import {
+  awaitedStandbys,
+  isNewSmallCluster,
+  suspendedStrictRemedies,
+  unfinishedUpgradeRemedies,
+} from '../problems/planned-work.ts'
 import { Fields } from '../reading/fields.ts'
 import { heldSiteAdvice, replacedSiteAdvice } from '../sites/closed-site.ts'
 import { commandLine } from './command-line.ts'
-import { type Advice, commitLoss, type FoundWay, unknownLoss, way } from './ways.ts'
+import { type Advice, commitLoss, type FoundWay, proposeRemedy, unknownLoss } from './ways.ts'
 
 /*
  * Chooses what `matriarchctl status` advises for a problem. An `Advice` lists its remedies in `ways`, each with its command and the data that it
@@ -28,33 +33,33 @@ import { type Advice, commitLoss, type FoundWay, unknownLoss, way } from './ways
 type ClusterLocation = Pick<ClusterFacts, 'scope' | 'isOnKubernetes' | 'view'>
 
 /** Returns the systemd unit of a member's agent. A member whose key has expired is assumed to run Patroni only if all others do. */
-export function unitOf({ view }: ClusterLocation, member: string): string {
+export function systemdUnitOf({ view }: ClusterLocation, member: string): string {
   const key = memberNamed(view, member)
   const keys = key ? [key] : view.members
   return keys.length > 0 && keys.every(({ data }) => agentKind(data) === 'patroni') ? 'patroni' : 'matriarch'
 }
 
 /** Returns the remedy for an agent that does not answer: to check its host or its pod. */
-export function agentWay(place: ClusterLocation, member: string): FoundWay {
+export function checkAgentRemedy(place: ClusterLocation, member: string): FoundWay {
   const [what, command] = place.isOnKubernetes
     ? ['its pod and its node', commandLine`kubectl describe pod ${member}`]
-    : ['its host and its agent', `systemctl status ${unitOf(place, member)}`]
-  return way('start_host', `Check ${what}. It rejoins automatically when they are back.`, { command })
+    : ['its host and its agent', `systemctl status ${systemdUnitOf(place, member)}`]
+  return proposeRemedy('start_host', `Check ${what}. It rejoins automatically when they are back.`, { command })
 }
 
 /** Returns the remedy of starting an absent member that the cluster needs. */
-export function startWay(place: ClusterLocation, member: string, more: string): FoundWay {
+export function startMemberRemedy(place: ClusterLocation, member: string, more: string): FoundWay {
   const [text, command] = place.isOnKubernetes
     ? [`Start ${member}: check its pod and its node.`, commandLine`kubectl describe pod ${member}`]
-    : [`Start ${member} and its agent.`, `systemctl start ${unitOf(place, member)}`]
-  return way('start_host', `${text} ${more}`, { member, command })
+    : [`Start ${member} and its agent.`, `systemctl start ${systemdUnitOf(place, member)}`]
+  return proposeRemedy('start_host', `${text} ${more}`, { member, command })
 }
 
 /** Returns the command that shows the agent's output, which includes PostgreSQL's log unless `logging_collector` is on. */
 function outputCommand(place: ClusterLocation, member: string): string {
   return place.isOnKubernetes
     ? commandLine`kubectl logs ${member} --tail 100`
-    : `journalctl -u ${unitOf(place, member)} -n 100`
+    : `journalctl -u ${systemdUnitOf(place, member)} -n 100`
 }
 
 /** Returns the command that shows the log which the member's PostgreSQL writes. */
@@ -66,8 +71,8 @@ export function logCommand(facts: ClusterFacts, member: string): string {
     : commandLine`tail -n 100 ${path}`
 }
 
-export function logWay(facts: ClusterFacts, member: string, text = 'Look for the cause in its log.'): FoundWay {
-  return way('inspect', text, { command: logCommand(facts, member) })
+export function readLogRemedy(facts: ClusterFacts, member: string, text = 'Look for the cause in its log.'): FoundWay {
+  return proposeRemedy('inspect', text, { command: logCommand(facts, member) })
 }
 
 /** Returns what a standby's log says about its missing stream, as `words` to append to the problem's text, and the remedy that fits. */
@@ -78,14 +83,14 @@ export function loggedCause(facts: ClusterFacts, member: string): Advice & { rea
     return { words: `: ${error.text}`, ways }
   }
   const words = error?.kind === 'unreadable' ? `. Its agent cannot read the log: ${error.reason}` : ''
-  return { words, ways: [logWay(facts, member, 'If this lasts, look for the cause in its PostgreSQL log.')] }
+  return { words, ways: [readLogRemedy(facts, member, 'If this lasts, look for the cause in its PostgreSQL log.')] }
 }
 
 /** On Kubernetes the advice names the manifest, because the operator would undo a change of the dynamic configuration. */
 export function strictModeAdvice(facts: ClusterFacts): Advice {
   const { isOnKubernetes, scope } = facts
   const awaited = awaitedStandbys(facts)
-  if (awaited && isFirstCopy(facts)) return { ways: [awaited] }
+  if (awaited && isNewSmallCluster(facts)) return { ways: [awaited] }
   const command = isOnKubernetes
     ? null
     : commandLine`matriarchctl edit-config ${scope} --set synchronous_mode_strict=false`
@@ -94,8 +99,8 @@ export function strictModeAdvice(facts: ClusterFacts): Advice {
   const text = `To accept writes that are lost with the disk of the primary, set synchronous_mode_strict to false${where}.`
   return {
     ways: [
-      awaited ?? way('repair_standby', 'Start or repair a standby.', { member: null }),
-      way('disable_strict_mode', text, { member: null, command, loses }),
+      awaited ?? proposeRemedy('repair_standby', 'Start or repair a standby.', { member: null }),
+      proposeRemedy('disable_strict_mode', text, { member: null, command, loses }),
     ],
     command,
   }
@@ -128,20 +133,24 @@ export function withoutAdvice(problem: Problem): Problem {
 /** The remedies for problems with these values of `reason`, which replace the usual remedy of the problem's code. */
 const REMEDIES_BY_REASON: Readonly<Partial<Record<ProblemReason, readonly FoundWay[]>>> = {
   members_absent: [
-    way('start_host', 'Start the absent agents.'),
-    way('bootstrap', 'Only if a host is gone for good and had no data that you need, create the cluster without it.', {
-      command: 'matriarchctl bootstrap',
-      loses: unknownLoss('any data on that host'),
-    }),
+    proposeRemedy('start_host', 'Start the absent agents.'),
+    proposeRemedy(
+      'bootstrap',
+      'Only if a host is gone for good and had no data that you need, create the cluster without it.',
+      {
+        command: 'matriarchctl bootstrap',
+        loses: unknownLoss('any data on that host'),
+      },
+    ),
   ],
   old_data_immovable: [
-    way(
+    proposeRemedy(
       'repair',
       'The old data are in the way of a new copy. Let the agent write to the data directory and its parent, or stop it and move the data to a safe place. It then makes the copy.',
     ),
   ],
   preload_library_refused: [
-    way('repair', 'Install the missing library on every host, or take it out of the parameter.'),
+    proposeRemedy('repair', 'Install the missing library on every host, or take it out of the parameter.'),
   ],
 }
 
@@ -159,9 +168,10 @@ export function adviceOn(
   if (code === 'site_replaced') return replacedSiteAdvice(facts)
   if (code === 'site_held') return heldSiteAdvice(facts)
   if (code === 'writes_refused' && problem.text.startsWith(READ_ONLY)) return readOnlyAdvice(facts)
-  if (code === 'strict_mode_suspended') return { text: firstSentence(problem.text), ways: suspensionWays(facts) }
+  if (code === 'strict_mode_suspended')
+    return { text: firstSentence(problem.text), ways: suspendedStrictRemedies(facts) }
   // `way_back`: this replica stays stopped with the old version's data, for the rollback of an in-place upgrade.
-  if (code === 'way_back') return { text: firstSentence(problem.text), ways: upgradeWays(facts) }
+  if (code === 'way_back') return { text: firstSentence(problem.text), ways: unfinishedUpgradeRemedies(facts) }
   const reasons = reasonsOf(problem)
   const byReason = reasons.map((reason) => REMEDIES_BY_REASON[reason]).find((ways) => ways !== undefined)
   if (byReason) return { ways: byReason }
@@ -169,7 +179,7 @@ export function adviceOn(
     // Half-rewound data are of no use, so nothing is lost by a new copy.
     const text =
       'pg_rewind did not finish, so these data cannot be started. Once another member leads, replace them with a new copy.'
-    return { ways: [way('reinit', text, { command: reinitCommand(facts, member) })] }
+    return { ways: [proposeRemedy('reinit', text, { command: reinitCommand(facts, member) })] }
   }
   const hasMissedTimeline = reasons.includes('earlier_timeline')
   if (member !== null && (hasMissedTimeline || reasons.includes('new_copy_helps'))) {
@@ -180,7 +190,7 @@ export function adviceOn(
     // Only the first sentence of the agent's text is kept, because the rest advises a new copy, for which no source is known now.
     return {
       text: firstSentence(problem.text),
-      ways: [way('wait', 'Keep its data until another member is known to lead.')],
+      ways: [proposeRemedy('wait', 'Keep its data until another member is known to lead.')],
     }
   }
   const quotesLog = code === 'cannot_reach_leader' && reasons.includes('cause_in_log') && !laterSentences(problem.text)
@@ -190,11 +200,11 @@ export function adviceOn(
   )
     return { ways: [remedyForError(problem, facts, member)] }
   const needsLog = reasons.includes('cause_in_log') || (code === 'cannot_start' && isUnknownFatal(problem))
-  const log = member !== null && needsLog ? logWay(facts, member) : null
+  const log = member !== null && needsLog ? readLogRemedy(facts, member) : null
   const text = remedyOf(problem, facts)
-  if (code !== 'disk_full') return { ways: [way('repair', text, { command: log?.command ?? null })] }
+  if (code !== 'disk_full') return { ways: [proposeRemedy('repair', text, { command: log?.command ?? null })] }
   const disks = facts.members.find(({ name }) => name === member)?.report?.disks ?? []
-  return { ways: [way('free_space', text), ...disks.flatMap(otherFilesWays)] }
+  return { ways: [proposeRemedy('free_space', text), ...disks.flatMap(otherFilesWays)] }
 }
 
 const CODES_QUOTING_AN_ERROR: readonly ProblemCode[] = ['cannot_log_in', 'cannot_copy']
@@ -203,13 +213,13 @@ const CODES_QUOTING_AN_ERROR: readonly ProblemCode[] = ['cannot_log_in', 'cannot
 function remedyForError({ code, text }: MemberProblem, facts: ClusterFacts, member: string): FoundWay {
   if (code === 'cannot_reach_leader' && needsRestart(text)) {
     const todo = 'PostgreSQL was updated while it ran, or its installation is damaged. Restart this standby.'
-    return way('restart', todo, { command: commandLine`matriarchctl restart ${facts.scope} ${member}` })
+    return proposeRemedy('restart', todo, { command: commandLine`matriarchctl restart ${facts.scope} ${member}` })
   }
   const known = knownRemedy(code, text)
-  if (known !== null) return way(code === 'cannot_reach_leader' ? 'repair_network' : 'repair', known)
+  if (known !== null) return proposeRemedy(code === 'cannot_reach_leader' ? 'repair_network' : 'repair', known)
   return code === 'cannot_copy'
-    ? way('repair', "Correct what the error names. The agent's log has the rest, and the agent retries.")
-    : logWay(facts, member)
+    ? proposeRemedy('repair', "Correct what the error names. The agent's log has the rest, and the agent retries.")
+    : readLogRemedy(facts, member)
 }
 
 /** Whether PostgreSQL fails to start with an error for which neither the agent's text nor the table of known errors has a remedy. */
@@ -240,15 +250,15 @@ const READ_ONLY = 'default_transaction_read_only'
 function readOnlyAdvice({ view, scope, isOnKubernetes }: ClusterLocation): Advice {
   const parameters = new Fields(view.config?.document).in('postgresql').object('parameters')
   const edit = isOnKubernetes
-    ? way('edit_config', 'The dynamic configuration sets it. With the operator, turn it off in the manifest.')
-    : way('edit_config', 'The dynamic configuration sets it, so turn it off there.', {
+    ? proposeRemedy('edit_config', 'The dynamic configuration sets it. With the operator, turn it off in the manifest.')
+    : proposeRemedy('edit_config', 'The dynamic configuration sets it, so turn it off there.', {
         command: commandLine`matriarchctl edit-config ${scope} --pg ${READ_ONLY}=off`,
       })
   const elsewhere = [
-    way('inspect', 'Ask that server which file sets it.', {
+    proposeRemedy('inspect', 'Ask that server which file sets it.', {
       command: `SELECT source, sourcefile FROM pg_settings WHERE name = '${READ_ONLY}'`,
     }),
-    way('repair', 'If that is postgresql.auto.conf, reset it there, and then run SELECT pg_reload_conf().', {
+    proposeRemedy('repair', 'If that is postgresql.auto.conf, reset it there, and then run SELECT pg_reload_conf().', {
       command: `ALTER SYSTEM RESET ${READ_ONLY}`,
     }),
   ]
@@ -266,15 +276,15 @@ function reinitCommand({ scope }: ClusterLocation, member: string): string {
  */
 function hasSourceForCopy(facts: ClusterFacts, member: string): boolean {
   const leader = leaderOf(facts)
-  if (!leader || leader.name === member || !hearsStore(facts)) return false
+  if (!leader || leader.name === member || !hasRecentDcsContact(facts)) return false
   return facts.settings.standbyCluster ? leader.report.state === 'running' : isPrimary(leader)
 }
 
 function reinitRemedy({ code }: MemberProblem, facts: ClusterFacts, member: string): FoundWay {
   const command = reinitCommand(facts, member)
-  if (code !== 'cannot_rewind') return way('reinit', 'Replace its data with a new copy.', { command })
+  if (code !== 'cannot_rewind') return proposeRemedy('reinit', 'Replace its data with a new copy.', { command })
   const text = 'Copy its data directory if you need its last commits. Then replace its data with a new copy.'
-  return way('reinit', text, { command, loses: divergedLoss(facts, member) })
+  return proposeRemedy('reinit', text, { command, loses: divergedLoss(facts, member) })
 }
 
 /**
@@ -289,7 +299,7 @@ function missedTimelineAdvice(
   const todo = 'Copy its data directory if you want to keep it. Then replace its data with a new copy.'
   return {
     text: text.replace(/\. Copy its data directory.*/, ''),
-    ways: [way('reinit', todo, { command: reinitCommand(facts, member) })],
+    ways: [proposeRemedy('reinit', todo, { command: reinitCommand(facts, member) })],
     command: null,
   }
 }

@@ -1,22 +1,22 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Problem, rootCauses, type Way } from '../../../cluster/reports/problem.ts'
+import { type Problem, type Remedy, rootCauses } from '../../../cluster/reports/problem.ts'
 import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { roleCell } from '../forecast/takeover-cell.ts'
 import { readState } from '../reading/read-state.ts'
-import { stateOf } from '../state.ts'
+import { clusterStateOf } from '../state.ts'
 import { INCIDENTS } from '../testing/incidents.ts'
 import { factsOf, leader, replica, type Scene } from '../testing/scenes.ts'
 
 type Incident = keyof typeof INCIDENTS
 
-function wayWords({ action, member, loses }: Way): string {
+function wayWords({ action, member, loses }: Remedy): string {
   const loss = loses && (loses.bytes === null ? 'loses' : `loses ${loses.bound} ${loses.bytes}`)
   return [action, member, loss].filter(Boolean).join(' ')
 }
 
 const outline = ({ reason, ways }: Problem): string => `${reason}: ${ways.map(wayWords).join(', ')}`
-const problemsIn = (incident: Incident): readonly Problem[] => stateOf(INCIDENTS[incident]).problems
+const problemsIn = (incident: Incident): readonly Problem[] => clusterStateOf(INCIDENTS[incident]).problems
 
 /**
  * For each incident, the expected reason and remedies of the problem that a script has to act on. That problem is the first in the list, unless a
@@ -74,14 +74,14 @@ for (const [incident, advice] of Object.entries(ADVICE))
       }
     }
     assert.deepEqual(
-      readState(JSON.parse(JSON.stringify(stateOf(INCIDENTS[incident as Incident]))))?.problems,
+      readState(JSON.parse(JSON.stringify(clusterStateOf(INCIDENTS[incident as Incident]))))?.problems,
       problems,
     )
   })
 
 test('a problem\'s field "command", which scripts may run, holds a command that can lose commits only for no_standby and disk_stalled', () => {
   const commands = Object.values(INCIDENTS).flatMap((facts) =>
-    stateOf(facts).problems.flatMap(({ reason, command, ways }) =>
+    clusterStateOf(facts).problems.flatMap(({ reason, command, ways }) =>
       ways.some((way) => way.loses && way.command !== null && way.command === command) ? [reason] : [],
     ),
   )
@@ -114,7 +114,7 @@ test('status warns when commits exist on only one server, but not in a cluster o
   const healthy = factsOf({ fit: [], facts: { teller: 'n1' } })
   const alone = (retained: readonly string[]): readonly Problem[] => {
     const facts = factsOf({ keys: { status: { retain_slots: retained } }, fit: [], facts: { teller: 'n1' } })
-    return stateOf({ ...facts, members: healthy.members.slice(0, 1) }).problems
+    return clusterStateOf({ ...facts, members: healthy.members.slice(0, 1) }).problems
   }
   assert.ok(says(problemsIn('one of two servers is off')))
   assert.ok(says(alone(['n1', 'n2'])), 'a standby that was shut down has left the list of members')
@@ -130,17 +130,17 @@ test('with one of three Raft hosts off, the forecast says that the loss of a sec
   const members = off.members.map((one) => (one.name === 'n2' ? { ...one, report: starting.report } : one))
   const withKey = { ...off, view: factsOf({}).view }
   assert.deepEqual(
-    stateOf({ ...off, members }).forecasts.map(({ writes }) => writes),
+    clusterStateOf({ ...off, members }).forecasts.map(({ writes }) => writes),
     ['stop', 'stop'],
   )
   assert.match(
-    stateOf(withKey).ifLeaderIsLost ?? '',
+    clusterStateOf(withKey).ifLeaderIsLost ?? '',
     /unknown, because n3 does not answer; .* would lose its quorum\.$/,
   )
 })
 
 test('a last leader that does not answer is shown as "last leader", and keeps the role that scripts know', () => {
-  const { members } = stateOf(INCIDENTS['the last leader and a standby are lost'])
+  const { members } = clusterStateOf(INCIDENTS['the last leader and a standby are lost'])
   assert.deepEqual(members.map(roleCell), ['last leader', 'replica', 'replica'])
   assert.deepEqual(
     members.map(({ role }) => role),
@@ -151,7 +151,7 @@ test('a last leader that does not answer is shown as "last leader", and keeps th
 const STOPPED = { state: 'stopped', xlog: null, replication_state: null }
 
 function firstCommands(scene: Scene): readonly (string | null)[] {
-  const [first = assert.fail()] = stateOf(factsOf(scene)).problems
+  const [first = assert.fail()] = clusterStateOf(factsOf(scene)).problems
   assert.equal(first.command, null, 'a script gets no new command to run')
   return first.ways.map(({ command }) => command)
 }
@@ -160,7 +160,10 @@ test('a last leader that was stopped in a pause is shown with the role "last lea
   const last = { name: 'n1', conn_url: 'postgres://n1', api_url: 'http://n1', version: '5.3.0', lease_ms: 30_000 }
   const members = { n1: leader(STOPPED, { holds_lock: false }) }
   const facts = factsOf({ members, config: { pause: true }, keys: { status: { optime: 1, last_leader: last } } })
-  assert.equal(stateOf({ ...facts, view: { ...facts.view, leader: null } }).members.map(roleCell)[0], 'last leader')
+  assert.equal(
+    clusterStateOf({ ...facts, view: { ...facts.view, leader: null } }).members.map(roleCell)[0],
+    'last leader',
+  )
 })
 
 test('in a pause, status suggests a command to start a stopped standby, but none to start a stopped second primary', () => {
@@ -198,7 +201,7 @@ test('if default_transaction_read_only is on, the advice is edit-config if the d
 
 test('the forecast is unknown while the leader is being promoted', () => {
   assert.equal(
-    stateOf(factsOf({ members: { n1: replica({}, { holds_lock: true }) } })).ifLeaderIsLost,
+    clusterStateOf(factsOf({ members: { n1: replica({}, { holds_lock: true }) } })).ifLeaderIsLost,
     'If n1 were lost now: unknown, because a change of leader is under way.',
   )
 })

@@ -3,12 +3,12 @@
  * screen are derived from `ways`, so a script and a person get the same advice. No drastic remedy comes before a safe one.
  */
 import type { Action, StatusReason } from '../../../cluster/reports/advice-codes.ts'
-import { type Loss, type Problem, shownWays, type Way } from '../../../cluster/reports/problem.ts'
+import { type Loss, type Problem, type Remedy, shownRemedies } from '../../../cluster/reports/problem.ts'
 import { bytesText } from '../../../cluster/text/quantities.ts'
 import type { StatusCode } from '../status-code.ts'
 
 /** One remedy of a problem. Without a `member`, it concerns the member that has the problem. */
-export type FoundWay = Omit<Way, 'member'> & Partial<Pick<Way, 'member'>>
+export type FoundWay = Omit<Remedy, 'member'> & Partial<Pick<Remedy, 'member'>>
 
 export interface Advice {
   readonly ways: readonly FoundWay[]
@@ -17,14 +17,18 @@ export interface Advice {
 }
 
 /** A problem as a check returns it. The caller adds the member. `code` defaults to `status`, and `reason` defaults to the code. */
-export type Found = Pick<Problem, 'severity' | 'text'> &
+export type FoundProblem = Pick<Problem, 'severity' | 'text'> &
   Advice &
   (
     | { readonly code: Exclude<StatusCode, 'status'>; readonly reason?: StatusReason }
     | { readonly code?: 'status'; readonly reason: StatusReason }
   )
 
-export function way(action: Action, text: string, more: Partial<Omit<Way, 'action' | 'text'>> = {}): FoundWay {
+export function proposeRemedy(
+  action: Action,
+  text: string,
+  more: Partial<Omit<Remedy, 'action' | 'text'>> = {},
+): FoundWay {
   return { action, text, command: null, loses: null, ...more }
 }
 
@@ -44,20 +48,20 @@ export function commitLoss(whose: string, bytes: number, bound: NonNullable<Loss
 }
 
 /** Whether a remedy loses something, or gives a host up. */
-export function isDrastic({ action, loses }: Pick<Way, 'action' | 'loses'>): boolean {
+export function isDrastic({ action, loses }: Pick<Remedy, 'action' | 'loses'>): boolean {
   return loses !== null || action === 'replace_member' || action === 'remove_member'
 }
 
-export function problemOf(member: string | null, found: Found): Problem<StatusCode> {
+export function problemOf(member: string | null, found: FoundProblem): Problem<StatusCode> {
   const { code = 'status', reason = code, severity, text } = found
   const ways = found.ways
     .toSorted((a, b) => Number(isDrastic(a)) - Number(isDrastic(b)))
-    .map(({ action, member: whose = member, ...rest }): Way => ({ action, member: whose, ...rest }))
+    .map(({ action, member: whose = member, ...rest }): Remedy => ({ action, member: whose, ...rest }))
   // Scripts may run `command`, so by default it is the first remedy's command only if that remedy loses no data. A few checks set a command that
   // loses data explicitly, to stay compatible with earlier releases.
   const command = found.command !== undefined ? found.command : ways[0]?.loses === null ? ways[0].command : null
   // `todo` is the remedies as one text. It quotes each remedy's command, except the one that is already in the field `command`.
-  const sentences = shownWays({ text, ways, todo: '', command: null }).map((one) =>
+  const sentences = shownRemedies({ text, ways, todo: '', command: null }).map((one) =>
     one.command === null || one.command === command ? one.text : `${one.text.replace(/\.$/, ':')} ${one.command}.`,
   )
   const todo = sentences.join(' ').trim()

@@ -4,15 +4,19 @@ import { isVersionBelow } from '../../../cluster/keys/member.ts'
 import { isVoter } from '../../../cluster/keys/sync-state.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import type { CommitSettings } from '../../../ports/postgres-sql.ts'
-import { type ClusterFacts, type HeardMember, heardMembers } from '../facts.ts'
+import { type AnsweringMember, answeringMembers, type ClusterFacts } from '../facts.ts'
 
 /* A synchronous mode alone does not prove that a failover loses no commit. This file checks the settings and versions on which that depends. */
 
 export const NO_LOSS = 'no commit is lost'
 
 /** What a failover to one of `successors` means for acknowledged commits, in a synchronous mode. */
-export function synchronousLossText(facts: ClusterFacts, leader: HeardMember, successors: readonly string[]): string {
-  const involved = [leader, ...heardMembers(facts).filter(({ name }) => successors.includes(name))]
+export function synchronousLossText(
+  facts: ClusterFacts,
+  leader: AnsweringMember,
+  successors: readonly string[],
+): string {
+  const involved = [leader, ...answeringMembers(facts).filter(({ name }) => successors.includes(name))]
   const withoutFsync = involved.filter(({ report }) => report.commitSettings?.fsync === false).map(({ name }) => name)
   const names = leader.report.commitSettings?.standbyNames
   const reasons = [
@@ -50,7 +54,7 @@ const NAMING_VERSIONS = [150000, 160000]
  * Whether the sync key, as last read, matches the primary's `synchronous_standby_names`. The key may have been read a cycle ago, and the leader may
  * have changed both since. Returns true if the leader does not report the parameter.
  */
-export function isSyncKeyInForce({ view: { sync }, settings }: Cluster, { report }: HeardMember): boolean {
+export function isSyncKeyInForce({ view: { sync }, settings }: Cluster, { report }: AnsweringMember): boolean {
   const live = report.commitSettings && parseStandbyNames(report.commitSettings.standbyNames)
   if (!live || syncMode(settings) === 'off' || report.inRecovery !== false) return true
   const listed = live.members.map((name) => name.toLowerCase())
@@ -73,7 +77,7 @@ function votersWithOldAgents({ view, settings }: Cluster): readonly string[] {
 }
 
 /** Warns of the defaults of `synchronous_commit` with which commits do not wait for the standbys. Returns `null` if none is known. */
-export function localCommitText({ report }: Pick<HeardMember, 'report'>): string | null {
+export function localCommitText({ report }: Pick<AnsweringMember, 'report'>): string | null {
   const sources = report.commitSettings?.localCommitSources ?? []
   return sources.length === 0 ? null : `synchronous_commit is off or local by ${sources.join(', ')}`
 }

@@ -7,7 +7,7 @@ import {
 } from '../../../cluster/keys/peer-lease.ts'
 import { memberNamed } from '../../../cluster/keys/view.ts'
 import { spanText } from '../../../cluster/text/quantities.ts'
-import { type Found, way } from '../advice/ways.ts'
+import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
 import { type ClusterFacts, leaderOf } from '../facts.ts'
 import type { NetworkDelay } from './network-delay.ts'
 
@@ -42,7 +42,7 @@ function stateOfLeader(facts: ClusterFacts): FastFailoverState | null {
  * Reports that fast failover is on but not armed, or armed with a longer timeout than configured. A standby cluster gets no such note: it inherits
  * the setting from its primary cluster, and needs it after a promotion.
  */
-export function fastFailoverNotArmed(facts: ClusterFacts): Found | null {
+export function fastFailoverNotArmed(facts: ClusterFacts): FoundProblem | null {
   const state = stateOfLeader(facts)
   if (!state || facts.settings.paused || facts.settings.standbyCluster) return null
   if (state.armed) {
@@ -51,14 +51,16 @@ export function fastFailoverNotArmed(facts: ClusterFacts): Found | null {
       reason: 'fast_failover_slower',
       severity: 'note',
       text: `Fast failover is armed with a timeout of ${state.fallback.timeout} s for now: ${state.fallback.reason}.`,
-      ways: [way('wait', 'The primary changes to the shorter fast_failover_timeout by itself when that can hold.')],
+      ways: [
+        proposeRemedy('wait', 'The primary changes to the shorter fast_failover_timeout by itself when that can hold.'),
+      ],
     }
   }
   return {
     reason: 'fast_failover_unarmed',
     severity: 'note',
     text: `Fast failover is not armed: ${state.reason}.`,
-    ways: [way('wait', `Until it is, a failover waits for ttl (${spanText(facts.settings.ttlMs)}).`)],
+    ways: [proposeRemedy('wait', `Until it is, a failover waits for ttl (${spanText(facts.settings.ttlMs)}).`)],
   }
 }
 

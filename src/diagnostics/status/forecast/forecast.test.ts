@@ -5,11 +5,11 @@ import { version } from '../../../cluster/keys/stored.ts'
 import { EMPTY_VIEW } from '../../../cluster/keys/view.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import type { Prospect } from '../../../ports/insight.ts'
+import type { ElectionProspect } from '../../../ports/insight.ts'
 import type { ClusterFacts } from '../facts.ts'
 import { readState } from '../reading/read-state.ts'
 import { readReport } from '../reading/report.ts'
-import { type ClusterState, stateOf } from '../state.ts'
+import { type ClusterState, clusterStateOf } from '../state.ts'
 import { withoutRemoved } from '../store/raft-group.ts'
 import { otherLosses, takeoverCell } from './takeover-cell.ts'
 
@@ -22,8 +22,8 @@ interface Scene {
   /** These members do not answer, but their keys have not expired. */
   readonly silent?: readonly string[]
   readonly config?: JsonObject
-  readonly candidate?: Partial<Prospect>
-  readonly verdicts?: Readonly<Record<string, Prospect['verdict']>>
+  readonly candidate?: Partial<ElectionProspect>
+  readonly verdicts?: Readonly<Record<string, ElectionProspect['verdict']>>
   readonly view?: Partial<ClusterFacts['view']>
   /** Extra fields: `says` for each member's answer, `leaderSays` for the part `dashboard` of the leader's answer, and `keys` for each member key. */
   readonly says?: Readonly<Record<string, JsonObject>>
@@ -85,7 +85,7 @@ function seen({ servers = ['n1', 'n2'], voters = servers, silent = [], ...scene 
     })),
     standbysOf: (...gone) => servers.filter((name) => !gone.includes(name)),
   }
-  const state = readState(JSON.parse(JSON.stringify(stateOf(withoutRemoved(facts)))))
+  const state = readState(JSON.parse(JSON.stringify(clusterStateOf(withoutRemoved(facts)))))
   assert.ok(state)
   return state
 }
@@ -160,7 +160,7 @@ test("the outcome of losing the leader is unknown while the sync key, as last re
 })
 
 test('whether a standby could take over is unknown while it streams but still reports the previous timeline, whatever the election rules say', () => {
-  const withTimeline = (timeline: number, verdict: Prospect['verdict']): ClusterState =>
+  const withTimeline = (timeline: number, verdict: ElectionProspect['verdict']): ClusterState =>
     seen({ ...WITH_WITNESS, says: { n1: { timeline: 2 }, n2: { timeline } }, candidate: { verdict } })
   for (const verdict of ['fit', 'too-few-votes', 'old-timeline'] as const)
     assert.match(withTimeline(1, verdict).forecasts[0]?.because ?? '', /^n2 streams, but has not reported/, verdict)

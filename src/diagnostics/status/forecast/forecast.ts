@@ -5,7 +5,12 @@
  */
 
 import { namesText } from '../../../cluster/text/quantities.ts'
-import { type Layout, type Obstacle, obstacleText, outcomeOf } from '../../../ha/leadership/succession/outcome.ts'
+import {
+  type Layout,
+  type Obstacle,
+  obstacleText,
+  outcomeOfHostLoss,
+} from '../../../ha/leadership/succession/outcome.ts'
 
 /** The outcome for a running cluster, as it is published. */
 export interface Forecast {
@@ -42,7 +47,7 @@ export function singlePointsOfFailure(
 ): readonly { readonly obstacle: Obstacle; readonly text: string; readonly todo: string }[] {
   const hosts = new Map<Obstacle, readonly string[]>()
   for (const host of hostsOf(layout)) {
-    const { obstacle } = outcomeOf(layout, host)
+    const { obstacle } = outcomeOfHostLoss(layout, host)
     if (obstacle !== null) hosts.set(obstacle, [...(hosts.get(obstacle) ?? []), host])
   }
   return [...hosts].map(([obstacle, names]) => ({

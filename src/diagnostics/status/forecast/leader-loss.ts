@@ -7,29 +7,34 @@ import { memberNamed } from '../../../cluster/keys/view.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { storeVoters } from '../../../cluster/store-servers.ts'
 import { bytesText, namesText } from '../../../cluster/text/quantities.ts'
-import { type Layout, obstacleText, outcomeOf, standbysNeeded } from '../../../ha/leadership/succession/outcome.ts'
 import {
+  type Layout,
+  obstacleText,
+  outcomeOfHostLoss,
+  standbysNeeded,
+} from '../../../ha/leadership/succession/outcome.ts'
+import {
+  type AnsweringMember,
+  answeringMembers,
   type ClusterFacts,
   followsHistory,
-  type HeardMember,
   hasDiverged,
-  heardMembers,
-  hearsStore,
+  hasRecentDcsContact,
   leaderOf,
   type SeenMember,
   successors,
 } from '../facts.ts'
 import { mayRealDataBeOutside } from '../problems/outsiders.ts'
-import { doubtAboutVersions } from '../problems/pending-restart.ts'
+import { outdatedStandbyRisk } from '../problems/pending-restart.ts'
 import { hostAt, votesOf } from '../store/raft-group.ts'
-import { storeCondition } from '../store/store-servers.ts'
+import { dcsQuorumCaveat } from '../store/store-servers.ts'
 import { verdictOf } from '../verdict.ts'
 import { isAsIntended } from '../verdict-codes.ts'
 import { NO_LOSS, synchronousLossText } from './commit-safety.ts'
 import { failoverDelay } from './fast-failover.ts'
 import { type Forecast, hostsOf } from './forecast.ts'
 import { networkDelay } from './network-delay.ts'
-import { cannotFollow, doubtAboutLogins, lockedOutText } from './rehearsal.ts'
+import { cannotFollow, lockedOutText, whyCommitsMayNotResume } from './rehearsal.ts'
 import { backlogText, brokenLinks, followsLate, lateStandbysText } from './slow-failover.ts'
 import {
   isLeaderChanging,
@@ -48,7 +53,7 @@ const PAUSED = 'the cluster is paused'
 export function layoutOf(facts: ClusterFacts): Layout | null {
   const leader = leaderOf(facts)
   if (leader === null) return null
-  const heard = heardMembers(facts)
+  const heard = answeringMembers(facts)
   const streams = (name: string): boolean => heard.some((one) => one.name === name && one.report.isStreaming)
   const isLate = (name: string): boolean => heard.some((one) => one.name === name && followsLate(one))
   const votes = votesOf(facts)
@@ -83,10 +88,10 @@ export function forecastsOf(facts: ClusterFacts): readonly Forecast[] {
   if (leader && layout)
     return hostsOf(layout).map((host) => {
       const forecast = forecastOf(facts, layout, leader, host)
-      return { ...forecast, provided: forecast.writes === 'continue' ? storeCondition(facts, layout) : null }
+      return { ...forecast, provided: forecast.writes === 'continue' ? dcsQuorumCaveat(facts, layout) : null }
     })
   const because = 'no member is known to lead'
-  return heardMembers(facts).map(({ name }) => ({
+  return answeringMembers(facts).map(({ name }) => ({
     host: name,
     leaders: [],
     writes: 'unknown',
@@ -99,12 +104,12 @@ export function forecastsOf(facts: ClusterFacts): readonly Forecast[] {
 function forecastOf(
   facts: ClusterFacts,
   layout: Layout,
-  leader: HeardMember,
+  leader: AnsweringMember,
   host: string,
 ): Omit<Forecast, 'provided'> {
   const isLeader = host === leader.name
   if (isLeader && facts.settings.paused) return { host, leaders: [], writes: 'stop', because: PAUSED, lostBytes: null }
-  const { leaders: possibleLeaders, writers, obstacle } = outcomeOf(layout, host)
+  const { leaders: possibleLeaders, writers, obstacle } = outcomeOfHostLoss(layout, host)
   const leaders = isLeader ? winners(facts).filter((name) => possibleLeaders.includes(name)) : possibleLeaders
   const blocked = possibleLeaders.filter((name) => !writers.includes(name))
   const doubt =
@@ -126,10 +131,17 @@ function forecastOf(
 }
 
 /** Returns why the forecast for the loss of this host may be wrong, or `null` if nothing casts doubt on it. */
-function whyForecastIsUnknown(facts: ClusterFacts, layout: Layout, leader: HeardMember, lost: string): string | null {
+function whyForecastIsUnknown(
+  facts: ClusterFacts,
+  layout: Layout,
+  leader: AnsweringMember,
+  lost: string,
+): string | null {
   const { members, settings } = facts
   const votes = votesOf(facts)
-  const isVoteUnknown = heardMembers(facts).some(({ name, raftAddress }) => name === lost && raftAddress === undefined)
+  const isVoteUnknown = answeringMembers(facts).some(
+    ({ name, raftAddress }) => name === lost && raftAddress === undefined,
+  )
   if (mayRealDataBeOutside(facts)) return 'a host outside the cluster may hold the real data'
   if (votes && votes.present.length === votes.needed && isVoteUnknown)
     return `the Raft group has no spare voter and ${lost} does not report whether it votes`
@@ -141,16 +153,18 @@ function whyForecastIsUnknown(facts: ClusterFacts, layout: Layout, leader: Heard
   const isSelfSufficient = leaderStays && !votes && standbysNeeded(settings) === 0
   const survivors = isSelfSufficient ? [leader] : members.filter(({ name }) => name !== lost)
   const doubts = survivors.flatMap((member) => {
-    const doubt = whyMemberIsUnsettled(facts, member) ?? (leaderStays ? null : doubtAboutVerdict(facts, member.name))
+    const doubt = whyMemberIsUnsettled(facts, member) ?? (leaderStays ? null : whyVerdictMayChange(facts, member.name))
     return doubt === null ? [] : [`${member.name} ${doubt}`]
   })
   return (
-    (hearsStore(facts) ? doubts[0] : null) ??
+    (hasRecentDcsContact(facts) ? doubts[0] : null) ??
     whyKeysAreUnsettled(facts, leader) ??
     // Broken connections between standbys matter only in a synchronous mode, because otherwise the new leader needs no other member.
     (leaderStays || syncMode(settings) === 'off'
       ? null
-      : (brokenLinks(facts)[0] ?? doubtAboutLogins(facts, leader.name) ?? doubtAboutVersions(facts, leader.name))) ??
+      : (brokenLinks(facts)[0] ??
+        whyCommitsMayNotResume(facts, leader.name) ??
+        outdatedStandbyRisk(facts, leader.name))) ??
     (!leaderStays || isAsIntended(verdictOf(facts)) ? null : `${leader.name} is not known to take writes now`)
   )
 }
@@ -163,12 +177,12 @@ function whyForecastIsUnknown(facts: ClusterFacts, layout: Layout, leader: Heard
 function isQuorumSurelyLost(facts: ClusterFacts, layout: Layout, lost: string): boolean {
   const mayRun = ({ name, report }: SeenMember): boolean =>
     report === null && (memberNamed(facts.view, name)?.data ?? { state: 'stopped' }).state !== 'stopped'
-  if (facts.settings.failsafeMode || !hearsStore(facts) || facts.members.some(mayRun)) return false
-  return outcomeOf(layout, lost).obstacle === 'no quorum'
+  if (facts.settings.failsafeMode || !hasRecentDcsContact(facts) || facts.members.some(mayRun)) return false
+  return outcomeOfHostLoss(layout, lost).obstacle === 'no quorum'
 }
 
 /** Returns why the election's verdict on a member that answers may not hold, as a phrase to follow its name. */
-export function doubtAboutVerdict(facts: ClusterFacts, name: string): string | null {
+export function whyVerdictMayChange(facts: ClusterFacts, name: string): string | null {
   const { candidates, members } = facts
   const candidate = candidates.find(({ member }) => member === name)
   const report = members.find((one) => one.name === name)?.report
@@ -185,7 +199,7 @@ export function doubtAboutVerdict(facts: ClusterFacts, name: string): string | n
 }
 
 /** Describes the loss of the leader. Returns `null` if no member leads or no replica could take over, because those are separate problems. */
-export function ifLeaderIsLost(facts: ClusterFacts): string | null {
+export function leaderLossText(facts: ClusterFacts): string | null {
   const [leader, layout] = [leaderOf(facts), layoutOf(facts)]
   if (!leader || !layout || mayRealDataBeOutside(facts)) return null
   const { leaders, writes, because } = forecastOf(facts, layout, leader, leader.name)
@@ -193,32 +207,32 @@ export function ifLeaderIsLost(facts: ClusterFacts): string | null {
   const start = `If ${leader.name} were lost now:`
   if (because === PAUSED) return `${start} no automatic failover, because ${because}.`
   const names = namesText(leaders, 'or')
-  const lacksStandby = outcomeOf(layout, leader.name).obstacle === 'no standby'
+  const lacksStandby = outcomeOfHostLoss(layout, leader.name).obstacle === 'no standby'
   const causes = lacksStandby ? [lockedOutText(facts, leader.name), lateStandbysText(facts, leader.name)] : []
   const remedy = causes.map((cause) => cause && ` ${cause}`).join('')
   if (writes === 'stop')
     return `${start} ${leaders.length === 0 ? 'no failover' : `${names} would lead but take no writes`}, because ${because}.${remedy}`
-  const condition = storeCondition(facts, layout)
+  const condition = dcsQuorumCaveat(facts, layout)
   const takeover = (): string =>
     `${condition ? `provided that ${condition}, ` : ''}${names} takes over, ${failoverDelay(facts, networkDelay(facts, leader.name, leaders))}${backlogText(facts, leader.name, leaders)}; ${lossOf(facts, leader, leaders).text}`
   if (writes === 'continue') return `${start} ${takeover()}.`
   // During a change of leader no likely outcome is given, because the former leader may have commits beyond all reported WAL positions.
-  const isCurrent = hearsStore(facts) && !isLeaderChanging(facts, leader)
-  const isLikely = isCurrent && leaders.length > 0 && outcomeOf(layout, leader.name).obstacle === null
+  const isCurrent = hasRecentDcsContact(facts) && !isLeaderChanging(facts, leader)
+  const isLikely = isCurrent && leaders.length > 0 && outcomeOfHostLoss(layout, leader.name).obstacle === null
   return `${start} unknown, because ${because}.${isLikely ? ` Otherwise ${takeover()}.` : remedy}`
 }
 
 /** Estimates which commits a failover to one of `leaders` would lose. `bytes` is `null` if the amount is unknown. */
 function lossOf(
   facts: ClusterFacts,
-  leader: HeardMember,
+  leader: AnsweringMember,
   leaders: readonly string[],
 ): { readonly bytes: number | null; readonly text: string } {
   if (syncMode(facts.settings) !== 'off') {
     const text = synchronousLossText(facts, leader, leaders)
     return { bytes: text === NO_LOSS ? 0 : null, text }
   }
-  const offHistory = heardMembers(facts).find(
+  const offHistory = answeringMembers(facts).find(
     ({ name, report }) => leaders.includes(name) && !followsHistory(facts, report, leader.report),
   )
   if (offHistory) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { stateOf } from '../state.ts'
+import { clusterStateOf } from '../state.ts'
 import { factsOf, replica } from '../testing/scenes.ts'
 import { networkDelay } from './network-delay.ts'
 
@@ -15,7 +15,7 @@ test('the forecast grows with the round trip between the survivors, whichever of
   const forecast = (n2: JsonObject, n3: JsonObject): number => {
     const keys = { 'members/n1': { fast_failover: { armed: true, voters: ['n2', 'n3'] } } }
     const facts = factsOf({ config: { fast_failover: true }, keys, members: { n2: at(96, n2), n3: at(96, n3) } })
-    return Number(/after about ([\d.]+) s/.exec(stateOf(facts).ifLeaderIsLost ?? '')?.[1])
+    return Number(/after about ([\d.]+) s/.exec(clusterStateOf(facts).ifLeaderIsLost ?? '')?.[1])
   }
   assert.equal(forecast({ n1: 200, n3: 0 }, { n1: 200, n2: 0 }), 2)
   assert.equal(forecast({ n3: 'far' }, { n2: -80 }), 2)

@@ -5,7 +5,7 @@
  */
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { bytesText } from '../../../cluster/text/quantities.ts'
-import { type ClusterFacts, type HeardMember, heardMembers } from '../facts.ts'
+import { type AnsweringMember, answeringMembers, type ClusterFacts } from '../facts.ts'
 import { followsLate } from './slow-failover.ts'
 
 /**
@@ -33,7 +33,7 @@ export interface NetworkDelay {
 
 /** The estimate is for the slowest of the possible winners. */
 export function networkDelay(facts: ClusterFacts, leader: string, winners: readonly string[]): NetworkDelay {
-  const survivors = heardMembers(facts).filter(({ name }) => name !== leader)
+  const survivors = answeringMembers(facts).filter(({ name }) => name !== leader)
   const delays = survivors
     .filter(({ name }) => winners.includes(name))
     .map((winner) => {
@@ -53,12 +53,12 @@ export function networkDelay(facts: ClusterFacts, leader: string, winners: reado
 }
 
 /** Patroni and releases up to 5.4 measure nothing, so the figure of either side will do. */
-function roundTripMs(a: HeardMember, b: HeardMember): number {
+function roundTripMs(a: AnsweringMember, b: AnsweringMember): number {
   return a.report.roundTrips?.get(b.name) ?? b.report.roundTrips?.get(a.name) ?? 0
 }
 
 /** The time until a standby can confirm a commit of the winner, and the WAL that it must fetch first. */
-function catchUpDelay(standby: HeardMember, winner: HeardMember): NetworkDelay & { readonly bytes: number } {
+function catchUpDelay(standby: AnsweringMember, winner: AnsweringMember): NetworkDelay & { readonly bytes: number } {
   const end = winner.report.lsn ?? 0
   const from = Math.min(end, standby.report.lsn ?? end)
   const bytes = end - from + (from % SEGMENT_BYTES)

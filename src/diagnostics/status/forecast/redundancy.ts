@@ -8,11 +8,11 @@ import type { Problem } from '../../../cluster/reports/problem.ts'
 import { namesText } from '../../../cluster/text/quantities.ts'
 import type { Layout, Obstacle } from '../../../ha/leadership/succession/outcome.ts'
 import { strictModeAdvice } from '../advice/advice.ts'
-import { type Found, type FoundWay, way } from '../advice/ways.ts'
+import { type FoundProblem, type FoundWay, proposeRemedy } from '../advice/ways.ts'
 import {
+  answeringMembers,
   type ClusterFacts,
-  heardMembers,
-  hearsStore,
+  hasRecentDcsContact,
   isPrimary,
   leaderOf,
   type SeenMember,
@@ -29,7 +29,7 @@ import { lockedOutText, otherAccessRules, refusedLogins } from './rehearsal.ts'
 import { lateStandbysText, linkProblems } from './slow-failover.ts'
 import { candidateWords, takeoverOf } from './takeover.ts'
 
-export function noSuccessor(facts: ClusterFacts): Found | null {
+export function noSuccessorProblem(facts: ClusterFacts): FoundProblem | null {
   const { members, settings, candidates } = facts
   if (members.length < 2 || leaderOf(facts) === null || settings.standbyCluster || successors(facts).length > 0)
     return null
@@ -40,14 +40,14 @@ export function noSuccessor(facts: ClusterFacts): Found | null {
       code: 'no_successor',
       severity: 'warning',
       text: 'it is unknown whether a member could take over now',
-      ways: [way('inspect', reasons.trim())],
+      ways: [proposeRemedy('inspect', reasons.trim())],
     }
   const todo = `If the leader is lost, there is no primary.${reasons}`
   return {
     code: 'no_successor',
     severity: 'error',
     text: 'no member could take over now',
-    ways: [awaitedStandbys(facts) ?? way('repair_standby', todo)],
+    ways: [awaitedStandbys(facts) ?? proposeRemedy('repair_standby', todo)],
   }
 }
 
@@ -55,11 +55,11 @@ export function noSuccessor(facts: ClusterFacts): Found | null {
  * Reports that no standby receives the primary's commits. It is only a note, because the standby's own problem decides the exit code. A cluster
  * that is meant to have one server gets no such note.
  */
-export function singleCopy(facts: ClusterFacts): Found | null {
+export function singleCopyProblem(facts: ClusterFacts): FoundProblem | null {
   const { members, view, raftGroup, settings } = facts
   const leader = leaderOf(facts)
   if (!leader || !isPrimary(leader) || !VERDICTS[verdictOf(facts).code].canWrite) return null
-  if (leader.report.standbys.length > 0 || heardMembers(facts).some(({ report }) => report.isStreaming)) return null
+  if (leader.report.standbys.length > 0 || answeringMembers(facts).some(({ report }) => report.isStreaming)) return null
   // The problem `strict_mode_suspended` already says that commits have only one copy.
   if (leader.report.problems.some(({ code }) => code === 'strict_mode_suspended')) return null
   // A member that was shut down leaves the list of members, but stays a Raft voter or keeps its slot.
@@ -69,11 +69,11 @@ export function singleCopy(facts: ClusterFacts): Found | null {
     code: 'single_copy',
     severity: 'note',
     text: `new commits have only one copy: no standby streams from ${leader.name}`,
-    ways: [way('repair_standby', `Until a standby streams, they are lost with the disk of ${leader.name}.`)],
+    ways: [proposeRemedy('repair_standby', `Until a standby streams, they are lost with the disk of ${leader.name}.`)],
   }
 }
 
-export function missingRedundancy(facts: ClusterFacts, memberProblems: readonly Problem[]): readonly Found[] {
+export function missingRedundancy(facts: ClusterFacts, memberProblems: readonly Problem[]): readonly FoundProblem[] {
   const rules = otherAccessRules(facts)
   const layout = layoutOf(facts)
   // An external DCS has an item of its own, and its quorum must not hide another reason why a host is a single point of failure.
@@ -92,16 +92,16 @@ function singlePointProblems(
   facts: ClusterFacts,
   layout: Layout | null,
   memberProblems: readonly Problem[],
-): readonly Found[] {
-  if (!layout || !hearsStore(facts) || !isAsIntended(verdictOf(facts))) return []
+): readonly FoundProblem[] {
+  if (!layout || !hasRecentDcsContact(facts) || !isAsIntended(verdictOf(facts))) return []
   const isBroken = ({ name, report }: SeenMember): boolean =>
     name !== layout.leader &&
     !report?.isStreaming &&
     memberProblems.some(({ member, severity }) => member === name && severity !== 'note')
-  if (facts.members.some(isBroken) || absentVoters(facts) || noSuccessor(facts)) return []
+  if (facts.members.some(isBroken) || absentVoters(facts) || noSuccessorProblem(facts)) return []
   const isSmall = (layout.voters?.total ?? facts.members.length) < 3
   if (isSmall && !(facts.settings.expectsRedundancy ?? isMeantToFailOver(facts, layout))) return []
-  const acceptSmallCluster = way(
+  const acceptSmallCluster = proposeRemedy(
     'edit_config',
     'If the cluster is meant to be this small, set expect_redundancy to false.',
   )
@@ -113,7 +113,7 @@ function singlePointProblems(
     )
     const ways =
       unready.length > 0 && obstacle !== 'no quorum'
-        ? [way('wait', `Wait until ${namesText(unready)} ${unready.length === 1 ? 'streams' : 'stream'}.`)]
+        ? [proposeRemedy('wait', `Wait until ${namesText(unready)} ${unready.length === 1 ? 'streams' : 'stream'}.`)]
         : [...waysToRedundancy(facts, layout, obstacle, todo), ...(isSmall ? [acceptSmallCluster] : [])]
     return { reason: 'no_redundancy', severity: 'warning', text, ways }
   })
@@ -125,10 +125,10 @@ function waysToRedundancy(
   obstacle: Obstacle,
   remedy: string,
 ): readonly FoundWay[] {
-  if (obstacle !== 'no standby') return [way('add_member', remedy)]
+  if (obstacle !== 'no standby') return [proposeRemedy('add_member', remedy)]
   const text = `${lateStandbysText(facts, leader)} Add or start a server that can be a synchronous standby.`.trimStart()
   return [
-    way('add_member', text),
+    proposeRemedy('add_member', text),
     ...strictModeAdvice(facts).ways.filter(({ action }) => action === 'disable_strict_mode'),
   ]
 }

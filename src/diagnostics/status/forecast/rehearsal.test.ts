@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { exitCode } from '../exit-code.ts'
 import { readState } from '../reading/read-state.ts'
-import { type ClusterState, stateOf } from '../state.ts'
+import { type ClusterState, clusterStateOf } from '../state.ts'
 import { factsOf, leader, replica } from '../testing/scenes.ts'
 import { takeoverCell } from './takeover-cell.ts'
 
@@ -39,7 +39,7 @@ function seen(config: JsonObject, { login = () => false, older = [], keys = {} }
       ...Object.fromEntries(NAMES.map((name) => [`members/${name}`, { state: 'running', ...keys[name] }])),
     },
   })
-  return readState(JSON.parse(JSON.stringify(stateOf(facts)))) ?? assert.fail()
+  return readState(JSON.parse(JSON.stringify(clusterStateOf(facts)))) ?? assert.fail()
 }
 
 const summary = (state: ClusterState): readonly unknown[] => [

@@ -3,9 +3,9 @@
  * the problems and the failover forecast of `status`. A login without a result is no problem, and is never called good.
  */
 import {
-  barsStream,
   hasPassed,
   possibleUpstreams,
+  preventsStreaming,
   type RehearsedLogin,
   withOtherAccessRules,
 } from '../../../cluster/reports/rehearsal.ts'
@@ -13,8 +13,8 @@ import { minimumSync, syncMode } from '../../../cluster/settings/settings.ts'
 import { namesText, spanText } from '../../../cluster/text/quantities.ts'
 import { remedyForError } from '../../remedy.ts'
 import { commandLine } from '../advice/command-line.ts'
-import { type Found, way } from '../advice/ways.ts'
-import { type ClusterFacts, heardMembers, leaderOf, successors } from '../facts.ts'
+import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
+import { answeringMembers, type ClusterFacts, leaderOf, successors } from '../facts.ts'
 
 /** The result of all members' rehearsals. */
 export interface RehearsalState {
@@ -36,7 +36,7 @@ function loginOf({ members }: ClusterFacts, from: string, to: string): Rehearsed
 
 /** The logins that a change of leader may need between the servers that run. */
 function neededLogins(facts: ClusterFacts): readonly LoginPair[] {
-  const running = heardMembers(facts).flatMap(({ name, report }) => (report.state === 'running' ? [name] : []))
+  const running = answeringMembers(facts).flatMap(({ name, report }) => (report.state === 'running' ? [name] : []))
   return running.flatMap((from) =>
     possibleUpstreams(facts.view, from)
       .filter(({ name }) => running.includes(name))
@@ -45,12 +45,12 @@ function neededLogins(facts: ClusterFacts): readonly LoginPair[] {
 }
 
 export function cannotFollow(facts: ClusterFacts, standby: string, primary: string): boolean {
-  return barsStream(loginOf(facts, standby, primary))
+  return preventsStreaming(loginOf(facts, standby, primary))
 }
 
 /** The members that answer, and that could be synchronous standbys of `primary` without `lost`. */
 function standbysOf(facts: ClusterFacts, primary: string, lost: string): readonly string[] {
-  return facts.standbysOf(primary, lost).filter((name) => heardMembers(facts).some((one) => one.name === name))
+  return facts.standbysOf(primary, lost).filter((name) => answeringMembers(facts).some((one) => one.name === name))
 }
 
 /**
@@ -80,7 +80,7 @@ export function lockedOutText(facts: ClusterFacts, leader: string): string {
  * Returns why it is unknown when commits would go on after a failover in a synchronous mode: every standby of some successor has failed to log in
  * to it. If all are refused in strict mode, the outcome is not unknown, because commits would stop.
  */
-export function doubtAboutLogins(facts: ClusterFacts, leader: string): string | null {
+export function whyCommitsMayNotResume(facts: ClusterFacts, leader: string): string | null {
   for (const primary of successors(facts)) {
     const standbys = standbysOf(facts, primary, leader)
     const isSilent = (name: string): boolean => loginOf(facts, name, primary)?.outcome === 'unanswered'
@@ -92,18 +92,18 @@ export function doubtAboutLogins(facts: ClusterFacts, leader: string): string | 
 }
 
 /** Lists one problem for each error, because a wrong password fails between all members. */
-export function refusedLogins(facts: ClusterFacts): readonly Found[] {
+export function refusedLogins(facts: ClusterFacts): readonly FoundProblem[] {
   const leader = leaderOf(facts)?.name
   // A standby that does not stream reports the same error itself.
   const isReported = ({ from, to, login }: LoginPair): boolean =>
-    heardMembers(facts).some(({ name, report }) =>
+    answeringMembers(facts).some(({ name, report }) =>
       report.problems.some(
         ({ code, text }) =>
           code === 'cannot_reach_leader' && ((name === from && to === leader) || text.includes(login?.error ?? '')),
       ),
     )
   const refused = neededLogins(facts).filter((link) => link.login?.outcome === 'refused' && !isReported(link))
-  return [...new Set(refused.map(({ login }) => login?.error ?? ''))].map((error): Found => {
+  return [...new Set(refused.map(({ login }) => login?.error ?? ''))].map((error): FoundProblem => {
     const links = refused.filter(({ login }) => login?.error === error)
     const names = (end: 'from' | 'to'): string => namesText([...new Set(links.map((link) => link[end]))].sort())
     const remedy = remedyForError(error)
@@ -116,8 +116,10 @@ export function refusedLogins(facts: ClusterFacts): readonly Found[] {
       severity: 'warning',
       text: `new replication connections from ${names('from')} to ${names('to')} fail, and a failover needs them: ${error}`,
       ways: [
-        remedy ? way('repair', remedy) : way('inspect', `Look for the cause in the PostgreSQL log of ${names('to')}.`),
-        way('inspect', 'Then try the logins again.', { command }),
+        remedy
+          ? proposeRemedy('repair', remedy)
+          : proposeRemedy('inspect', `Look for the cause in the PostgreSQL log of ${names('to')}.`),
+        proposeRemedy('inspect', 'Then try the logins again.', { command }),
       ],
       command,
     }
@@ -125,7 +127,7 @@ export function refusedLogins(facts: ClusterFacts): readonly Found[] {
 }
 
 /** Reports members whose pg_hba.conf differs from the leader's. It has only the severity `note`, because the difference may be intended. */
-export function otherAccessRules(facts: ClusterFacts): Found | null {
+export function otherAccessRules(facts: ClusterFacts): FoundProblem | null {
   const [leader, others] = [leaderOf(facts), withOtherAccessRules(facts.view)]
   if (!leader || others.length === 0) return null
   const todo =
@@ -134,7 +136,7 @@ export function otherAccessRules(facts: ClusterFacts): Found | null {
     reason: 'access_rules_differ',
     severity: 'note',
     text: `pg_hba.conf on ${namesText(others)} differs from that on ${leader.name}, so a failover may lock clients out`,
-    ways: [way('inspect', todo, { command: 'SELECT * FROM pg_hba_file_rules' })],
+    ways: [proposeRemedy('inspect', todo, { command: 'SELECT * FROM pg_hba_file_rules' })],
   }
 }
 

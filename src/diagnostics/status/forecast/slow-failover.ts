@@ -5,8 +5,8 @@
  */
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { bytesText, namesText, spanText } from '../../../cluster/text/quantities.ts'
-import { type Found, way } from '../advice/ways.ts'
-import { type ClusterFacts, type HeardMember, heardMembers, leaderOf, successors } from '../facts.ts'
+import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
+import { type AnsweringMember, answeringMembers, type ClusterFacts, leaderOf, successors } from '../facts.ts'
 
 /** A `recovery_min_apply_delay` of at most this is ignored, because it is over before any failover begins. */
 const SHORT_DELAY_MS = 1000
@@ -15,7 +15,7 @@ const BACKLOG_BYTES = 16 * 1024 * 1024
 const PORTS = { rest: 'REST API', postgres: 'PostgreSQL port' } as const
 
 /** Whether a standby would be late to follow a new leader. PostgreSQL connects to one only after it has replayed the WAL that it has. */
-export function followsLate({ report }: HeardMember): boolean {
+export function followsLate({ report }: AnsweringMember): boolean {
   return report.replayPaused || (report.applyDelayMs ?? (report.replayDelayed ? Infinity : 0)) > SHORT_DELAY_MS
 }
 
@@ -25,7 +25,7 @@ export function followsLate({ report }: HeardMember): boolean {
  */
 export function lateStandbysText(facts: ClusterFacts, leader: string): string {
   const wanted = successors(facts).flatMap((name) => facts.standbysOf(name, leader))
-  const late = heardMembers(facts).filter((one) => wanted.includes(one.name) && followsLate(one))
+  const late = answeringMembers(facts).filter((one) => wanted.includes(one.name) && followsLate(one))
   const sentences = late.map(({ name, report: { replayPaused, applyDelayMs } }) => {
     if (replayPaused) return `Commits would wait until you resume the paused replay on ${name}.`
     const span = applyDelayMs ? ` for up to ${spanText(applyDelayMs)}` : ''
@@ -39,11 +39,11 @@ export function lateStandbysText(facts: ClusterFacts, leader: string): string {
  * needs, has much WAL to replay. The speed of replay depends on the WAL, so the phrase gives the backlog and no time.
  */
 export function backlogText(facts: ClusterFacts, leader: string, winners: readonly string[]): string {
-  const answering = heardMembers(facts)
-  const backlogOf = ({ report }: HeardMember): number => (report.lsn ?? 0) - (report.replayedLsn ?? report.lsn ?? 0)
-  const isBehind = (one: HeardMember): boolean =>
+  const answering = answeringMembers(facts)
+  const backlogOf = ({ report }: AnsweringMember): number => (report.lsn ?? 0) - (report.replayedLsn ?? report.lsn ?? 0)
+  const isBehind = (one: AnsweringMember): boolean =>
     backlogOf(one) >= BACKLOG_BYTES || one.report.progress.stalls.some(({ cause }) => cause === 'replay_stuck')
-  const neededForCommits = (winner: string): readonly HeardMember[] => {
+  const neededForCommits = (winner: string): readonly AnsweringMember[] => {
     const names = syncMode(facts.settings) === 'off' ? [] : facts.standbysOf(winner, leader)
     const standbys = answering.filter((one) => names.includes(one.name) && !followsLate(one))
     const hasEnough =
@@ -62,7 +62,7 @@ export function backlogText(facts: ClusterFacts, leader: string, winners: readon
 export function brokenLinks(facts: ClusterFacts): readonly string[] {
   const leader = leaderOf(facts)?.name
   if (leader === undefined) return []
-  const standbys = heardMembers(facts).filter(({ name, report }) => name !== leader && report.isStreaming)
+  const standbys = answeringMembers(facts).filter(({ name, report }) => name !== leader && report.isStreaming)
   const mayLead = (name: string): boolean => successors(facts).includes(name)
   const wouldBeStandbyOf = (standby: string, primary: string): boolean =>
     mayLead(primary) && facts.standbysOf(primary, leader).includes(standby)
@@ -78,12 +78,12 @@ export function brokenLinks(facts: ClusterFacts): readonly string[] {
   )
 }
 
-export function linkProblems(facts: ClusterFacts): readonly Found[] {
+export function linkProblems(facts: ClusterFacts): readonly FoundProblem[] {
   const todo = 'A failover needs this connection. Check the firewall between them, and the connect_address.'
   return brokenLinks(facts).map((text) => ({
     reason: 'link_broken',
     severity: 'warning',
     text,
-    ways: [way('repair_network', todo)],
+    ways: [proposeRemedy('repair_network', todo)],
   }))
 }

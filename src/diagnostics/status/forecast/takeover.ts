@@ -1,27 +1,27 @@
 import { isVoter, votesNeeded } from '../../../cluster/keys/sync-state.ts'
 import { memberNamed } from '../../../cluster/keys/view.ts'
-import { unfitnessWords } from '../../../cluster/reports/fitness.ts'
+import { takeoverDefectsText } from '../../../cluster/reports/fitness.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { namesText } from '../../../cluster/text/quantities.ts'
-import { obstacleText, outcomeOf } from '../../../ha/leadership/succession/outcome.ts'
-import type { Prospect } from '../../../ports/insight.ts'
-import { verdictWords } from '../../incidents/step-words.ts'
+import { obstacleText, outcomeOfHostLoss } from '../../../ha/leadership/succession/outcome.ts'
+import type { ElectionProspect } from '../../../ports/insight.ts'
+import { candidateVerdictText } from '../../incidents/step-words.ts'
 import {
+  answeringMembers,
+  brokenSlotsPhrase,
   type ClusterFacts,
   followsHistory,
   hasDiverged,
-  heardMembers,
-  hearsStore,
+  hasRecentDcsContact,
   leaderOf,
   lockObstacle,
-  slotWords,
   successors,
 } from '../facts.ts'
-import { doubtAboutVerdict, layoutOf } from './leader-loss.ts'
+import { layoutOf, whyVerdictMayChange } from './leader-loss.ts'
 import { whyNoCommits } from './rehearsal.ts'
 
 /*
- * Decides the column "Could take over" of `status`. It starts from the election's verdict on a candidate (`Prospect`), and adds what the
+ * Decides the column "Could take over" of `status`. It starts from the election's verdict on a candidate (`ElectionProspect`), and adds what the
  * election does not check, such as refused logins, a lost DCS or a full disk.
  */
 
@@ -41,20 +41,20 @@ export interface Takeover {
 /** The reason why a failover would not work follows this prefix. The prefix must not change, because an older matriarchctl parses it. */
 const ONLY_BY_SWITCHOVER = 'could take over, but only by a switchover; otherwise '
 
-export function takeoverOf(facts: ClusterFacts, candidate: Prospect): Takeover {
+export function takeoverOf(facts: ClusterFacts, candidate: ElectionProspect): Takeover {
   const { member } = candidate
   const layout = layoutOf(facts)
   const can = successors(facts).includes(member) && !defectsOf(facts, member)?.isSure
   const lockedOut = can ? whyNoCommits(facts, member) : null
   if (lockedOut !== null) return { can: false, words: lockedOut }
-  const obstacle = can && layout ? outcomeOf({ ...layout, successors: [member] }, layout.leader).obstacle : null
+  const obstacle = can && layout ? outcomeOfHostLoss({ ...layout, successors: [member] }, layout.leader).obstacle : null
   if (layout && obstacle !== null) {
     const reservation = obstacleText(layout, obstacle)
     return { can, words: ONLY_BY_SWITCHOVER + reservation, onlyBySwitchover: true, reservation }
   }
   const unknown =
     whyUnknown(facts, candidate) ?? (can ? (whyDcsBlocksTakeover(facts, member) ?? localFault(facts, member)) : null)
-  const reservation = can ? (divergenceWords(facts, member) ?? slotWords(facts, member)) : null
+  const reservation = can ? (divergenceWords(facts, member) ?? brokenSlotsPhrase(facts, member)) : null
   const words = candidateWords(facts, candidate)
   return { can, words, ...(reservation && { reservation }), ...(unknown === null ? {} : { unknown }) }
 }
@@ -73,14 +73,14 @@ function divergenceWords(facts: ClusterFacts, member: string): string | null {
  * Returns why it is uncertain whether the member could take over, or `null`. For example, a silent member whose key has not expired may still be
  * running, and may reach the other members.
  */
-function whyUnknown(facts: ClusterFacts, { member, verdict }: Prospect): string | null {
+function whyUnknown(facts: ClusterFacts, { member, verdict }: ElectionProspect): string | null {
   const { members, view } = facts
   const isSilent = members.some(({ name, report }) => name === member && report === null)
   const mayRun = memberNamed(view, member)?.data.state !== 'stopped'
   if (verdict === 'unreachable' && isSilent && mayRun) return 'its agent does not answer'
   const defects = verdict === 'fit' ? defectsOf(facts, member) : null
   if (defects?.isSure === false) return `${defects.words}, and the leader has not checked yet whether it does too`
-  return doubtAboutVerdict(facts, member)
+  return whyVerdictMayChange(facts, member)
 }
 
 /**
@@ -88,11 +88,11 @@ function whyUnknown(facts: ClusterFacts, { member, verdict }: Prospect): string 
  * for the lock, and in quorum mode the voters need it to follow the winner.
  */
 function whyDcsBlocksTakeover(facts: ClusterFacts, member: string): string | null {
-  if (!hearsStore(facts, member)) return 'it does not reach the DCS'
-  if (!hearsStore(facts) || syncMode(facts.settings) !== 'quorum') return null
+  if (!hasRecentDcsContact(facts, member)) return 'it does not reach the DCS'
+  if (!hasRecentDcsContact(facts) || syncMode(facts.settings) !== 'quorum') return null
   const { sync } = facts.view
-  const voters = heardMembers(facts).filter(({ name }) => name !== member && isVoter(sync, name))
-  const cutOff = voters.map(({ name }) => name).filter((name) => !hearsStore(facts, name))
+  const voters = answeringMembers(facts).filter(({ name }) => name !== member && isVoter(sync, name))
+  const cutOff = voters.map(({ name }) => name).filter((name) => !hasRecentDcsContact(facts, name))
   if (cutOff.length === 0 || voters.length - cutOff.length >= votesNeeded(sync, member)) return null
   return `its election needs ${namesText(cutOff, 'or')} to reach the DCS`
 }
@@ -110,7 +110,7 @@ function localFault({ members }: ClusterFacts, member: string): string | null {
  */
 function defectsOf(facts: ClusterFacts, member: string): { readonly words: string; readonly isSure: boolean } | null {
   const leader = leaderOf(facts)?.report
-  const words = unfitnessWords(facts.view, member, leader?.problems)
+  const words = takeoverDefectsText(facts.view, member, leader?.problems)
   return words === null ? null : { words, isSure: !leader?.isCheckupPending }
 }
 
@@ -118,16 +118,16 @@ function defectsOf(facts: ClusterFacts, member: string): { readonly words: strin
  * Says why a member could or could not take over. The election's verdict `unreachable` also covers a member whose agent answers but whose
  * PostgreSQL does not.
  */
-export function candidateWords(facts: ClusterFacts, { member, verdict, detail, because }: Prospect): string {
+export function candidateWords(facts: ClusterFacts, { member, verdict, detail, because }: ElectionProspect): string {
   const { members } = facts
   if (because !== undefined) return `stands back: ${because}`
-  const slots = slotWords(facts, member)
+  const slots = brokenSlotsPhrase(facts, member)
   const unfit = defectsOf(facts, member)
   const words = unfit?.isSure
     ? `${unfit.words}, and is a last resort`
-    : `${verdictWords({ verdict })}${slots ? `, but ${slots}` : ''}`
+    : `${candidateVerdictText({ verdict })}${slots ? `, but ${slots}` : ''}`
   if (verdict === 'fit') return lockObstacle(members, member) ?? words
   const report = members.find(({ name }) => name === member)?.report
-  if (verdict !== 'unreachable' || !report) return verdictWords({ verdict, ...detail })
+  if (verdict !== 'unreachable' || !report) return candidateVerdictText({ verdict, ...detail })
   return report.state === 'unknown' ? 'cannot query its PostgreSQL' : 'has no running PostgreSQL'
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { stateOf } from '../state.ts'
+import { clusterStateOf } from '../state.ts'
 import { factsOf, replica } from '../testing/scenes.ts'
 
 test('a delayed replica that does not stream puts no doubt on the forecast, unless it may lead or commits may need it', () => {
@@ -13,7 +13,7 @@ test('a delayed replica that does not stream puts no doubt on the forecast, unle
     [false, { nofailover: true, nosync: true }, {}, doubt],
   ] as const) {
     const members = { n3: replica({ replication_state: null }, { replay_delayed: isDelayed }) }
-    const { forecasts } = stateOf(factsOf({ members, keys: { 'members/n3': { tags } }, config, fit: ['n2'] }))
+    const { forecasts } = clusterStateOf(factsOf({ members, keys: { 'members/n3': { tags } }, config, fit: ['n2'] }))
     assert.equal(forecasts?.[0]?.because, because, JSON.stringify({ isDelayed, tags, config }))
   }
 })

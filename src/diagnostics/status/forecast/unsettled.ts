@@ -3,18 +3,25 @@
  * members say now, and no member is between two states. Otherwise a loss may end differently, because a view is up to a cycle old and the agents act
  * on their own. This file says why a cluster is not settled. `teller` is the member that compiles the status.
  */
-import { pending } from '../../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../../cluster/keys/failover-request.ts'
 import { isNofailover, isNostream, isNosync, type Tags } from '../../../cluster/keys/tags.ts'
 import { failsafeMembers, lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
-import { type ClusterFacts, type HeardMember, heardMembers, hearsStore, leaderOf, type SeenMember } from '../facts.ts'
+import {
+  type AnsweringMember,
+  answeringMembers,
+  type ClusterFacts,
+  hasRecentDcsContact,
+  leaderOf,
+  type SeenMember,
+} from '../facts.ts'
 import { isSyncKeyInForce } from './commit-safety.ts'
 
 /** Why the keys that the leader maintains cannot be relied on; `null`: they can. */
-export function whyKeysAreUnsettled(facts: ClusterFacts, leader: HeardMember): string | null {
+export function whyKeysAreUnsettled(facts: ClusterFacts, leader: AnsweringMember): string | null {
   const { view, teller, settings } = facts
   const lastRead = (key: string): string => `the ${key} key that ${teller} last read`
-  if (!hearsStore(facts)) return `${teller} does not reach the DCS`
+  if (!hasRecentDcsContact(facts)) return `${teller} does not reach the DCS`
   // The reporting member asks only the members in its view, so without a member key it has not asked itself.
   if (!memberNamed(view, teller)) return `${teller} has no member key yet`
   if (isLeaderChanging(facts, leader)) return 'a change of leader is under way'
@@ -22,7 +29,7 @@ export function whyKeysAreUnsettled(facts: ClusterFacts, leader: HeardMember): s
   if (!isSyncKeyInForce(facts, leader))
     return `${lastRead('sync')} differs from synchronous_standby_names on ${leader.name}`
   const listed = Object.keys(failsafeMembers(view) ?? {})
-  const heard = heardMembers(facts).map(({ name }) => name)
+  const heard = answeringMembers(facts).map(({ name }) => name)
   const isFailsafeKeyCurrent = listed.length === heard.length && heard.every((name) => listed.includes(name))
   // The failsafe key matters only with the built-in Raft, because only there can the loss of one host also take the DCS down.
   if (settings.failsafeMode && facts.raftGroup && !isFailsafeKeyCurrent)
@@ -30,8 +37,8 @@ export function whyKeysAreUnsettled(facts: ClusterFacts, leader: HeardMember): s
   return null
 }
 
-export function isLeaderChanging({ view, settings }: ClusterFacts, { report }: HeardMember): boolean {
-  return (report.inRecovery === true && !settings.standbyCluster) || pending(view.failover)?.scheduledAt === null
+export function isLeaderChanging({ view, settings }: ClusterFacts, { report }: AnsweringMember): boolean {
+  return (report.inRecovery === true && !settings.standbyCluster) || pendingRequest(view.failover)?.scheduledAt === null
 }
 
 /**
@@ -42,7 +49,7 @@ export function whyMemberIsUnsettled(facts: ClusterFacts, { name, report }: Seen
   const key = memberNamed(facts.view, name)?.data
   if (report === null) return key ? 'does not answer' : null
   if (report.isAgentStopping) return 'is shutting down'
-  if (!hearsStore(facts, name)) return 'does not reach the DCS'
+  if (!hasRecentDcsContact(facts, name)) return 'does not reach the DCS'
   if (!key) return 'has no member key yet'
   if (report.action !== null || report.state !== 'running') return `is not ready: ${report.action ?? report.state}`
   if ((key.state ?? 'running') !== 'running') return 'has started since the DCS was last read'

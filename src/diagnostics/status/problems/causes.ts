@@ -11,7 +11,7 @@ import { withoutAdvice } from '../advice/advice.ts'
 import { isDrastic } from '../advice/ways.ts'
 import type { StatusCode } from '../status-code.ts'
 import { treesOf } from '../views/trees.ts'
-import { markedWith, SEVERITIES, worstFirst } from './problem-order.ts'
+import { SEVERITIES, withCausedBy, worstFirst } from './problem-order.ts'
 
 /** The problems that can explain a problem, the likeliest first. */
 interface Causes {
@@ -104,7 +104,7 @@ const KEEP_THEIR_ADVICE: readonly StatusCode[] = ['no_standby', 'clients_not_adm
 
 type Listed = Problem<StatusCode>
 
-export function byCause(all: readonly Listed[], leader: string | null): readonly Problem[] {
+export function groupByCause(all: readonly Listed[], leader: string | null): readonly Problem[] {
   const trees = treesOf(
     all,
     (one) => one,
@@ -144,5 +144,5 @@ function grouped([cause, ...rest]: readonly Listed[]): readonly Problem[] {
   if (!cause || rest.length === 0) return cause ? [cause] : []
   const severity = SEVERITIES.find((worst) => [cause, ...rest].some((one) => one.severity === worst)) ?? cause.severity
   const consequences = rest.map((one) => (KEEP_THEIR_ADVICE.includes(one.code) ? one : withoutAdvice(one)))
-  return [{ ...cause, severity, consequences }, ...markedWith(cause, rest)]
+  return [{ ...cause, severity, consequences }, ...withCausedBy(cause, rest)]
 }

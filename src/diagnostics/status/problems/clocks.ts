@@ -1,13 +1,13 @@
 import { spanText } from '../../../cluster/text/quantities.ts'
-import { type Found, way } from '../advice/ways.ts'
-import { type ClusterFacts, type HeardMember, heardMembers } from '../facts.ts'
+import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
+import { type AnsweringMember, answeringMembers, type ClusterFacts } from '../facts.ts'
 
 /** A smaller difference between clocks is not reported, because an answer may have taken up to two seconds to arrive. */
 const APART_MS = 4_000
 
 /** A clock is called wrong only if most clocks agree on another time. The clock of the reporting member counts no more than any other. */
-export function clockSkew({ report: { wallMs } }: HeardMember, facts: ClusterFacts): Found | null {
-  const clocks = heardMembers(facts).flatMap(({ name, report }) =>
+export function clockSkew({ report: { wallMs } }: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
+  const clocks = answeringMembers(facts).flatMap(({ name, report }) =>
     report.wallMs === null ? [] : [{ name, ms: report.wallMs }],
   )
   const common = clocks.find(
@@ -22,5 +22,5 @@ export function clockSkew({ report: { wallMs } }: HeardMember, facts: ClusterFac
         `its clock is ${span} ${wallMs > other.ms ? 'ahead of' : 'behind'} that of ${other.name}`,
         'Either may be wrong, so check NTP on both hosts.',
       ]
-  return { reason: 'clock_skew', severity: 'warning', text, ways: [way('repair', todo)] }
+  return { reason: 'clock_skew', severity: 'warning', text, ways: [proposeRemedy('repair', todo)] }
 }

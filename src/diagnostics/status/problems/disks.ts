@@ -1,6 +1,6 @@
 import type { ProblemCode } from '../../../cluster/reports/member-problem.ts'
 import { bytesText, spanText } from '../../../cluster/text/quantities.ts'
-import { type Found, type FoundWay, way } from '../advice/ways.ts'
+import { type FoundProblem, type FoundWay, proposeRemedy } from '../advice/ways.ts'
 import type { DiskReport, MemberReport } from '../reading/report.ts'
 import type { StatusCode } from '../status-code.ts'
 
@@ -25,9 +25,9 @@ export function isDataDiskFull({ disks }: MemberReport): boolean {
   return disks.some(({ of, freeBytes }) => of === 'data' && freeBytes < EXHAUSTED_BYTES)
 }
 
-export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | 'problems'>): readonly Found[] {
+export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | 'problems'>): readonly FoundProblem[] {
   const publishedText = (code: ProblemCode): string | undefined => problems.find((one) => one.code === code)?.text
-  return disks.flatMap((disk): Found[] => {
+  return disks.flatMap((disk): FoundProblem[] => {
     const { of, freeBytes, totalBytes, fullInMs, retained } = disk
     const text = spaceText(disk)
     if (retained) {
@@ -38,7 +38,7 @@ export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | '
           code: RETAINED_BY[retained.by] ?? 'retained_wal',
           severity: publishedText('disk_full') ? 'error' : 'warning',
           text: `${text}: ${retained.by} retains ${bytesText(retained.bytes)} of WAL`,
-          ways: [...otherFilesWays(disk), way('repair', `${advice}.`)],
+          ways: [...otherFilesWays(disk), proposeRemedy('repair', `${advice}.`)],
         },
       ]
     }
@@ -51,7 +51,7 @@ export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | '
         : 'Free up space, or PostgreSQL stops when it is full. Never delete files in pg_wal.'
     const kind = of === 'raft' ? ({ code: 'raft_disk_space' } as const) : ({ reason: 'disk_space' } as const)
     const severity = freeBytes < totalBytes * 0.01 ? 'error' : 'warning'
-    return [{ ...kind, severity, text, ways: [way('free_space', todo), ...otherFilesWays(disk)] }]
+    return [{ ...kind, severity, text, ways: [proposeRemedy('free_space', todo), ...otherFilesWays(disk)] }]
   })
 }
 
@@ -59,7 +59,7 @@ export function diskProblems({ disks, problems }: Pick<MemberReport, 'disks' | '
 export function otherFilesWays({ otherBytes = 0, totalBytes, retained }: DiskReport): readonly FoundWay[] {
   if (otherBytes <= Math.max(totalBytes / 10, retained?.bytes ?? 0)) return []
   const share = `${bytesText(otherBytes)} of the ${bytesText(totalBytes)}`
-  return [way('free_space', `About ${share} are used outside the data directory: look for room there first.`)]
+  return [proposeRemedy('free_space', `About ${share} are used outside the data directory: look for room there first.`)]
 }
 
 function spaceText({ of, freeBytes, totalBytes, fullInMs, retained }: DiskReport): string {

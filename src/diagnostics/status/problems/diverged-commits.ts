@@ -3,9 +3,9 @@ import type { Problem } from '../../../cluster/reports/problem.ts'
 import { type DivergedWal, divergedCommitsText, savedWalText } from '../../../cluster/wal/diverged-wal.ts'
 import { divergedWalIn, UNACKNOWLEDGED } from '../../incidents/diverged-commits.ts'
 import { isStep } from '../../incidents/events.ts'
-import type { Story } from '../../incidents/story.ts'
-import { type Found, problemOf, way } from '../advice/ways.ts'
-import type { ClusterFacts, HeardMember } from '../facts.ts'
+import type { Incident } from '../../incidents/story.ts'
+import { type FoundProblem, problemOf, proposeRemedy } from '../advice/ways.ts'
+import type { AnsweringMember, ClusterFacts } from '../facts.ts'
 
 /*
  * After a failover, a member may turn out to have commits that the new leader lacks. `status` warns of them, because the application may have to
@@ -26,18 +26,18 @@ const UNDONE_NOTE_MS = 3_600_000
 
 const REPEAT = 'Check whether the application has to repeat these writes (docs/diverged-wal.md).'
 
-function unacknowledgedNote(wal: DivergedWal): Found {
+function unacknowledgedNote(wal: DivergedWal): FoundProblem {
   const clear = wal.saved_bytes > 0 ? ' Move or delete the directory to clear this message.' : ''
-  const ways = [way('wait', `${UNACKNOWLEDGED} ${savedWalText(wal)}${clear}`)]
+  const ways = [proposeRemedy('wait', `${UNACKNOWLEDGED} ${savedWalText(wal)}${clear}`)]
   return { reason: 'diverged_commits', severity: 'note', text: divergedCommitsText(wal), ways }
 }
 
 /** The note names the directory in which the member saved the undone WAL before its rewind. */
-function undoneNotes(wal: DivergedWal, now: number): readonly Found[] {
+function undoneNotes(wal: DivergedWal, now: number): readonly FoundProblem[] {
   if (now - wal.found_at >= UNDONE_NOTE_MS) return []
   const count = `${wal.read_error === null ? '' : 'at least '}${wal.commits} ${wal.commits === 1 ? 'commit' : 'commits'}`
   const text = `a PITR has undone ${count} of timeline ${wal.timeline}`
-  return [{ reason: 'diverged_commits', severity: 'note', text, ways: [way('wait', savedWalText(wal))] }]
+  return [{ reason: 'diverged_commits', severity: 'note', text, ways: [proposeRemedy('wait', savedWalText(wal))] }]
 }
 
 const DRILL_TABLE = new RegExp(`\\.${DRILL_TABLE_PREFIX}[a-z\\d]+$`)
@@ -53,8 +53,11 @@ function isOfDrill({ tables, commits, prepared, more_tables: more, read_error: e
 }
 
 /** Reports the commits that a member had and that its leader lacks. */
-export function divergedCommits({ report }: HeardMember, { at }: Pick<ClusterFacts, 'at'>): readonly Found[] {
-  return report.divergedWal.flatMap((found): Found | readonly Found[] => {
+export function divergedCommits(
+  { report }: AnsweringMember,
+  { at }: Pick<ClusterFacts, 'at'>,
+): readonly FoundProblem[] {
+  return report.divergedWal.flatMap((found): FoundProblem | readonly FoundProblem[] => {
     if (isOfDrill(found)) return []
     if (found.undone_by_pitr) return undoneNotes(found, report.wallMs ?? at)
     const clear = found.saved_bytes > 0 ? ' Then move or delete the directory to clear this message.' : ''
@@ -62,7 +65,7 @@ export function divergedCommits({ report }: HeardMember, { at }: Pick<ClusterFac
       reason: 'diverged_commits',
       severity: (report.wallMs ?? at) - found.found_at < WARNING_MS ? 'warning' : 'note',
       text: divergedCommitsText(found),
-      ways: [way('inspect', `${savedWalText(found)} ${REPEAT}${clear}`)],
+      ways: [proposeRemedy('inspect', `${savedWalText(found)} ${REPEAT}${clear}`)],
     }
   })
 }
@@ -72,7 +75,7 @@ export function isAboutDivergedCommits({ reason }: Problem): boolean {
 }
 
 /** Whether the incident is a successful `matriarchctl restore`. A failed restore has put the original data back, and so has undone no commits. */
-function isRestore({ anchor }: Story): boolean {
+function isRestore({ anchor }: Incident): boolean {
   return isStep(anchor, 'saw', 'REST request') && anchor.detail.for === 'restore'
 }
 
@@ -80,9 +83,9 @@ function isRestore({ anchor }: Story): boolean {
  * Turns the warning about diverged commits into a note if the journals show that they were never acknowledged, or that `matriarchctl restore` undid
  * them. The dashboard's list of problems, the metrics and the alert make no such distinction.
  */
-export function withUnacknowledged(
+export function withHarmlessLossesAsNotes(
   { problems, at }: { readonly problems: readonly Problem[]; readonly at: number },
-  stories: readonly Story[],
+  stories: readonly Incident[],
 ): readonly Problem[] {
   const harmless = stories.flatMap((story) =>
     divergedWalIn(story).flatMap((wal) => {

@@ -3,7 +3,7 @@
  * `ways` are its remedies, and its `consequences` are the problems that it has caused.
  */
 import type { StatusReason } from '../../../cluster/reports/advice-codes.ts'
-import { type Problem, rootCauses, type Severity, shownWays } from '../../../cluster/reports/problem.ts'
+import { type Problem, rootCauses, type Severity, shownRemedies } from '../../../cluster/reports/problem.ts'
 import type { ClusterState } from '../state.ts'
 import type { StatusCode } from '../status-code.ts'
 import { isAsIntended } from '../verdict-codes.ts'
@@ -90,7 +90,7 @@ export function byUrgency(state: Pick<ClusterState, 'problems' | 'verdict'>): {
 }
 
 /** Says on which host a command of this problem runs. */
-export function placeOf({ ways }: Pick<Problem, 'ways'>, command: string): string | null {
+export function whereToRun({ ways }: Pick<Problem, 'ways'>, command: string): string | null {
   const own = ways.filter((one) => one.command === command)
   if (own.length === 0 || command.startsWith('kubectl ')) return null
   if (own.some(({ action }) => action === 'rejoin_site')) return 'in that site'
@@ -104,7 +104,7 @@ export function itemsOf(problems: readonly Problem[]): readonly Item[] {
   const groups = new Map<string, readonly Problem[]>()
   for (const problem of problems) {
     const { code, severity, member, text } = problem
-    const advice = shownWays(problem).map((one) => one.text)
+    const advice = shownRemedies(problem).map((one) => one.text)
     const kind = JSON.stringify([
       code,
       severity,
@@ -133,11 +133,11 @@ function itemOf(key: string, first: Problem, others: readonly Problem[]): Item {
     members: all.flatMap(({ member }) => member ?? []),
     headline: hasOneHeadline ? headline : withoutQuantities(headline),
     details: details.filter((one) => one !== ''),
-    ways: shownWays(first).map(({ text }, at) => ({
+    ways: shownRemedies(first).map(({ text }, at) => ({
       text,
-      commands: [...new Set(all.flatMap((one) => shownWays(one)[at]?.command ?? []))].map((command) => ({
+      commands: [...new Set(all.flatMap((one) => shownRemedies(one)[at]?.command ?? []))].map((command) => ({
         command,
-        place: placeOf({ ways: all.flatMap(({ ways }) => ways) }, command),
+        place: whereToRun({ ways: all.flatMap(({ ways }) => ways) }, command),
       })),
     })),
     consequences: itemsOf(all.flatMap(({ consequences = [] }) => consequences)),

@@ -1,8 +1,8 @@
-import { isInterrupted, ofSlot, requiredSlots } from '../../../cluster/keys/logical-slots.ts'
+import { entryForSlot, hasSlotGap, requiredSlots } from '../../../cluster/keys/logical-slots.ts'
 import { memberNamed } from '../../../cluster/keys/view.ts'
 import { commandLine } from '../advice/command-line.ts'
-import { type Found, way } from '../advice/ways.ts'
-import { type ClusterFacts, type HeardMember, slotWords } from '../facts.ts'
+import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
+import { type AnsweringMember, brokenSlotsPhrase, type ClusterFacts } from '../facts.ts'
 import { divergedCommits } from './diverged-commits.ts'
 
 /*
@@ -11,32 +11,38 @@ import { divergedCommits } from './diverged-commits.ts'
  */
 
 /** Reports a standby whose takeover would lose a logical slot, or whose copy of a slot can still close a slot gap. */
-export function logicalSlotProblems({ name, report }: HeardMember, facts: ClusterFacts): readonly Found[] {
+export function logicalSlotProblems({ name, report }: AnsweringMember, facts: ClusterFacts): readonly FoundProblem[] {
   if (report.inRecovery !== true || facts.settings.standbyCluster) return []
   const { view, scope } = facts
-  const brokenSlotsText = report.problems.some(({ code }) => code === 'slot_not_ready') ? null : slotWords(facts, name)
-  const missingSlots: Found = {
+  const brokenSlotsText = report.problems.some(({ code }) => code === 'slot_not_ready')
+    ? null
+    : brokenSlotsPhrase(facts, name)
+  const missingSlots: FoundProblem = {
     reason: 'slot_missing',
     severity: 'warning',
     text: `it ${brokenSlotsText}`,
     ways: [
-      way(
+      proposeRemedy(
         'wait',
         'Until then a switchover to it is refused, and a failover may leave a gap. Keep the consumer running.',
       ),
     ],
   }
   const lastCopies = Object.keys(memberNamed(view, name)?.data.logicalSlots ?? {})
-    .filter((slot) => isInterrupted(ofSlot(view.status.logicalSlots, slot)))
+    .filter((slot) => hasSlotGap(entryForSlot(view.status.logicalSlots, slot)))
     .map(
-      (slot): Found => ({
+      (slot): FoundProblem => ({
         reason: 'slot_copy_intact',
         severity: 'note',
         text: `it has a copy of logical slot ${slot} from before the gap`,
         ways: [
-          way('switchover', 'A switchover to it closes the gap, unless the consumer has gone on with a new slot.', {
-            command: commandLine`matriarchctl switchover ${scope} --candidate ${name}`,
-          }),
+          proposeRemedy(
+            'switchover',
+            'A switchover to it closes the gap, unless the consumer has gone on with a new slot.',
+            {
+              command: commandLine`matriarchctl switchover ${scope} --candidate ${name}`,
+            },
+          ),
         ],
       }),
     )
@@ -47,7 +53,7 @@ export function logicalSlotProblems({ name, report }: HeardMember, facts: Cluste
  * Warns that the consumers of logical slots may have received a member's diverged commits. The old primary may have sent them in its last moments,
  * and no record would show that.
  */
-export function consumersMayBeAhead(member: HeardMember, facts: ClusterFacts): Found | null {
+export function consumersMayBeAhead(member: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
   const slots = requiredSlots(facts.view.status.logicalSlots)
   const [diverged] = divergedCommits(member, facts)
   if (!diverged || slots.length === 0) return null
@@ -55,11 +61,11 @@ export function consumersMayBeAhead(member: HeardMember, facts: ClusterFacts): F
     reason: 'consumers_ahead',
     severity: diverged.severity,
     text: `consumers of logical slots (${slots.join(', ')}) may have received its diverged commits, and skipped later ones`,
-    ways: [way('inspect', 'Compare them with the primary (docs/cdc.md).')],
+    ways: [proposeRemedy('inspect', 'Compare them with the primary (docs/cdc.md).')],
   }
 }
 
 /** Whether this slot has a slot gap. The leader reports such a gap with its remedy, so callers need not report that slot again. */
 export function hasGap({ view }: ClusterFacts, slot: string): boolean {
-  return ofSlot(view.status.logicalSlots, slot)?.gap !== undefined
+  return entryForSlot(view.status.logicalSlots, slot)?.gap !== undefined
 }

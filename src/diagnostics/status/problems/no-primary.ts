@@ -2,20 +2,20 @@
  * Builds the problem that `status` lists when there is no primary and no member can take over. It says who led last, and names first the remedies
  * (`ways`) that lose no commits, and then the remedy that does, with the size of the loss.
  */
-import { pending } from '../../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../../cluster/keys/failover-request.ts'
 import { lackWords, lastLeaderOf, provenLack, sharedEnd } from '../../../cluster/keys/last-leader.ts'
 import { isNofailover } from '../../../cluster/keys/tags.ts'
 import { isSystemIdentifier, lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
 import type { ProblemCode } from '../../../cluster/reports/member-problem.ts'
-import { startWay } from '../advice/advice.ts'
+import { startMemberRemedy } from '../advice/advice.ts'
 import { commandLine } from '../advice/command-line.ts'
-import { commitLoss, type Found, type FoundWay, unknownLoss, way } from '../advice/ways.ts'
+import { commitLoss, type FoundProblem, type FoundWay, proposeRemedy, unknownLoss } from '../advice/ways.ts'
 import {
+  type AnsweringMember,
+  answeringMembers,
   type ClusterFacts,
-  type HeardMember,
   hasNoData,
-  heardMembers,
-  hearsStore,
+  hasRecentDcsContact,
   isMisaddressed,
   lockObstacle,
 } from '../facts.ts'
@@ -25,7 +25,7 @@ import { sharedProblem } from './outsiders.ts'
 
 const CANNOT_START: readonly ProblemCode[] = ['cannot_start', 'data_unusable']
 
-export function waysToPrimary(facts: ClusterFacts): Found | null {
+export function noPrimaryProblem(facts: ClusterFacts): FoundProblem | null {
   if (!needsPerson(facts)) return null
   const last = lastLeaderOf(facts.view)
   const lastMember = facts.members.find(({ name }) => name === last)
@@ -47,59 +47,65 @@ function needsPerson(facts: ClusterFacts): boolean {
   const { view, settings, candidates } = facts
   if (settings.paused || settings.standbyCluster || sharedProblem(facts, 'site_replaced')) return false
   if (sharedProblem(facts, 'site_held')) return false
-  if (!hearsStore(facts) || lockOwner(view) !== null || !isSystemIdentifier(view.initialize)) return false
-  if (pending(view.failover)?.scheduledAt === null || candidates.some(({ verdict }) => verdict === 'fit')) return false
+  if (!hasRecentDcsContact(facts) || lockOwner(view) !== null || !isSystemIdentifier(view.initialize)) return false
+  if (pendingRequest(view.failover)?.scheduledAt === null || candidates.some(({ verdict }) => verdict === 'fit'))
+    return false
   if (facts.members.some(({ name }) => lockObstacle(facts.members, name) !== null)) return false
   return verdictOf(facts).code === 'no-primary'
 }
 
-function absentLeader(facts: ClusterFacts, last: string): Found {
+function absentLeader(facts: ClusterFacts, last: string): FoundProblem {
   return {
     reason: 'last_leader_absent',
     severity: 'error',
     text: missingWalText(facts, last),
     ways: [
-      startWay(facts, last, 'That loses no commit.'),
+      startMemberRemedy(facts, last, 'That loses no commit.'),
       ...fallbackRemedies(facts, last, `Only if ${last} is lost for good, make sure that it is off, and`),
     ],
   }
 }
 
-function downLeader(facts: ClusterFacts, last: string): Found {
+function downLeader(facts: ClusterFacts, last: string): FoundProblem {
   return {
     reason: 'last_leader_down',
     severity: 'error',
     text: missingWalText(facts, last),
     ways: [
-      way('repair', `Repair what keeps PostgreSQL on ${last} from starting. That loses no commit.`, { member: last }),
+      proposeRemedy('repair', `Repair what keeps PostgreSQL on ${last} from starting. That loses no commit.`, {
+        member: last,
+      }),
       ...fallbackRemedies(facts, last, 'Only if it cannot be repaired,'),
     ],
   }
 }
 
-function emptyLeader(facts: ClusterFacts, last: string): Found {
+function emptyLeader(facts: ClusterFacts, last: string): FoundProblem {
   return {
     reason: 'data_missing',
     severity: 'error',
     text: `${last} led last, and its data directory is empty`,
     ways: [
-      way('restore_mount', 'Check its mounts and postgresql.data_dir.', { member: last }),
+      proposeRemedy('restore_mount', 'Check its mounts and postgresql.data_dir.', { member: last }),
       ...fallbackRemedies(facts, last, 'Only if its data are lost for good,'),
     ],
   }
 }
 
-function withoutAnyData({ scope }: ClusterFacts): Found {
+function withoutAnyData({ scope }: ClusterFacts): FoundProblem {
   return {
     reason: 'data_missing',
     severity: 'error',
     text: 'the DCS remembers a database that no running member has',
     ways: [
-      way('restore_mount', 'Check the mounts and postgresql.data_dir, and start any host that still has the data.'),
-      way('restore_backup', 'Otherwise restore a backup: see docs/disaster-recovery.md.', {
+      proposeRemedy(
+        'restore_mount',
+        'Check the mounts and postgresql.data_dir, and start any host that still has the data.',
+      ),
+      proposeRemedy('restore_backup', 'Otherwise restore a backup: see docs/disaster-recovery.md.', {
         loses: unknownLoss('the commits that the archive lacks'),
       }),
-      way('remove_cluster', 'Only to begin again with an empty database, remove the cluster from the DCS.', {
+      proposeRemedy('remove_cluster', 'Only to begin again with an empty database, remove the cluster from the DCS.', {
         command: commandLine`matriarchctl remove ${scope}`,
         loses: unknownLoss('the whole database'),
       }),
@@ -111,10 +117,10 @@ function withoutAnyData({ scope }: ClusterFacts): Found {
  * Reports that no member is eligible to lead. A member that is still starting may yet become eligible, so nothing is reported until every member
  * that answers has settled.
  */
-function noneEligible(facts: ClusterFacts, last: string | null): Found | null {
-  const isSettled = (one: HeardMember): boolean =>
+function noneEligible(facts: ClusterFacts, last: string | null): FoundProblem | null {
+  const isSettled = (one: AnsweringMember): boolean =>
     hasNoData(one) || (one.report.state === 'running' && one.report.action === null)
-  if (facts.candidates.length === 0 || !heardMembers(facts).every(isSettled)) return null
+  if (facts.candidates.length === 0 || !answeringMembers(facts).every(isSettled)) return null
   const why = facts.candidates.map((one) => `${one.member} ${candidateWords(facts, one)}`).join('; ')
   return {
     reason: 'no_eligible_member',
@@ -130,10 +136,10 @@ function missingWalText(facts: ClusterFacts, last: string): string {
 }
 
 /** The running standby with the most of the cluster's WAL, among those that may be promoted. */
-function bestStandby(facts: ClusterFacts): HeardMember | undefined {
+function bestStandby(facts: ClusterFacts): AnsweringMember | undefined {
   const { view } = facts
-  const endOf = ({ report }: HeardMember): number => sharedEnd(view, report) ?? 0
-  return heardMembers(facts)
+  const endOf = ({ report }: AnsweringMember): number => sharedEnd(view, report) ?? 0
+  return answeringMembers(facts)
     .filter(({ report }) => report.state === 'running' && report.inRecovery === true && !report.watchdogFailed)
     .filter(({ name }) => !isNofailover(memberNamed(view, name)?.data.tags ?? {}))
     .sort((a, b) => endOf(b) - endOf(a))[0]
@@ -143,7 +149,7 @@ function bestStandby(facts: ClusterFacts): HeardMember | undefined {
  * How many bytes of the last leader's WAL a standby is certain to lack. This is known only once the standby has found where its WAL ends, because
  * until it has replayed all of its WAL after a start, it has more than it reports.
  */
-function missingWalBytes({ view }: ClusterFacts, { report }: HeardMember): number {
+function missingWalBytes({ view }: ClusterFacts, { report }: AnsweringMember): number {
   return provenLack(view, { lsn: report.provenLsn ?? null, timeline: report.timeline })
 }
 
@@ -157,10 +163,12 @@ function fallbackRemedies(facts: ClusterFacts, last: string | null, condition: s
   const others = [...facts.members, ...unlisted.map((name) => ({ name, report: null }))]
     .filter((one) => one.name !== last && (one.report?.lsn ?? null) === null && !hasNoData(one))
     .map(({ name, report }) =>
-      way(report ? 'repair' : 'start_host', `Otherwise start ${name}, which may have more WAL.`, { member: name }),
+      proposeRemedy(report ? 'repair' : 'start_host', `Otherwise start ${name}, which may have more WAL.`, {
+        member: name,
+      }),
     )
   if (!best) return others
-  const failover = way('failover', `${condition} fail over to ${best.name}.`, {
+  const failover = proposeRemedy('failover', `${condition} fail over to ${best.name}.`, {
     member: best.name,
     command: commandLine`matriarchctl failover ${facts.scope} --candidate ${best.name}`,
     loses: commitLoss(`that ${best.name} lacks`, missingWalBytes(facts, best), 'at_least'),

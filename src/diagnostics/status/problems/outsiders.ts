@@ -1,7 +1,7 @@
 import { memberNamed } from '../../../cluster/keys/view.ts'
 import type { MemberProblem, ProblemCode } from '../../../cluster/reports/member-problem.ts'
 import { outsidersIn } from '../../../cluster/reports/problem-reason.ts'
-import { type ClusterFacts, heardMembers, type SeenMember } from '../facts.ts'
+import { answeringMembers, type ClusterFacts, type SeenMember } from '../facts.ts'
 
 /*
  * The problems that `status` lists once for the whole cluster. One of them is an outsider: a host that runs outside the cluster's Raft group,
@@ -26,7 +26,7 @@ const OFTEN_SHARED: readonly ProblemCode[] = [
 
 /** Returns the problems that are listed once for the cluster, and not for each member. */
 export function commonProblems(facts: ClusterFacts): readonly MemberProblem[] {
-  const [first, ...others] = heardMembers(facts).map(({ report }) => report.problems)
+  const [first, ...others] = answeringMembers(facts).map(({ report }) => report.problems)
   const isReportedByAll = ({ code, text }: MemberProblem): boolean =>
     OFTEN_SHARED.includes(code) && others.length > 0 && others.every((list) => list.some((one) => one.text === text))
   return [
@@ -45,7 +45,7 @@ export function listedCommonProblems(facts: ClusterFacts): readonly MemberProble
 }
 
 export function sharedProblem(facts: ClusterFacts, code: ProblemCode): MemberProblem | null {
-  const all = heardMembers(facts).flatMap(({ report }) => report.problems)
+  const all = answeringMembers(facts).flatMap(({ report }) => report.problems)
   return all.find((one) => one.code === code && !hasJoined(facts, one)) ?? null
 }
 
@@ -54,7 +54,7 @@ export function sharedProblem(facts: ClusterFacts, code: ProblemCode): MemberPro
  * goes on reporting them for a while.
  */
 function hasJoined(facts: ClusterFacts, { code, text }: MemberProblem): boolean {
-  const joined = heardMembers(facts).map(({ raftAddress }) => raftAddress)
+  const joined = answeringMembers(facts).map(({ raftAddress }) => raftAddress)
   return code === 'raft_outsider' && outsidersIn(text).every((address) => joined.includes(address))
 }
 

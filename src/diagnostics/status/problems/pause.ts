@@ -3,13 +3,13 @@
 import { lastLeaderOf } from '../../../cluster/keys/last-leader.ts'
 import { lockOwner } from '../../../cluster/keys/view.ts'
 import { closesSite } from '../../../cluster/reports/member-problem.ts'
-import { startWay } from '../advice/advice.ts'
+import { startMemberRemedy } from '../advice/advice.ts'
 import { commandLine } from '../advice/command-line.ts'
-import { type Advice, type Found, type FoundWay, unknownLoss, way } from '../advice/ways.ts'
-import type { ClusterFacts, HeardMember } from '../facts.ts'
+import { type Advice, type FoundProblem, type FoundWay, proposeRemedy, unknownLoss } from '../advice/ways.ts'
+import type { AnsweringMember, ClusterFacts } from '../facts.ts'
 import { verdictOf } from '../verdict.ts'
 
-export function pause(facts: ClusterFacts): Found | null {
+export function pauseProblem(facts: ClusterFacts): FoundProblem | null {
   if (!facts.settings.paused) return null
   const found = {
     reason: 'paused',
@@ -20,21 +20,24 @@ export function pause(facts: ClusterFacts): Found | null {
   if (recovering)
     return {
       ...found,
-      ways: [way('wait', `Resume when ${recovering} has finished its recovery.`, { member: recovering })],
+      ways: [proposeRemedy('wait', `Resume when ${recovering} has finished its recovery.`, { member: recovering })],
     }
   if (stopped) {
     const text = `Start ${stopped} before you resume, or a failover may lose its last commits.`
-    return { ...found, ways: [way('start_postgres', text, { member: stopped })] }
+    return { ...found, ways: [proposeRemedy('start_postgres', text, { member: stopped })] }
   }
   const command = commandLine`matriarchctl resume ${facts.scope}`
   if (absent === null)
-    return { ...found, ways: [way('resume', 'Resume the cluster when the maintenance is over.', { command })] }
+    return {
+      ...found,
+      ways: [proposeRemedy('resume', 'Resume the cluster when the maintenance is over.', { command })],
+    }
   const loses = unknownLoss(`any commits that only ${absent} has, if another member takes over`)
   return {
     ...found,
     ways: [
-      startWay(facts, absent, 'That loses no commit.'),
-      way(
+      startMemberRemedy(facts, absent, 'That loses no commit.'),
+      proposeRemedy(
         'resume',
         `${absent} led last. Only if it is lost for good, make sure that it is off (split-brain), and resume the cluster.`,
         { command, loses },
@@ -43,24 +46,25 @@ export function pause(facts: ClusterFacts): Found | null {
   }
 }
 
-export function startLastLeader({ scope }: ClusterFacts, name: string): FoundWay {
+export function startLastLeaderRemedy({ scope }: ClusterFacts, name: string): FoundWay {
   const text =
     'It was the last leader, and may have commits that the others lack. Unless you are working on its data or have promoted another server (split-brain), start it before you resume.'
-  return way('start_postgres', text, { command: commandLine`matriarchctl restart ${scope} ${name}` })
+  return proposeRemedy('start_postgres', text, { command: commandLine`matriarchctl restart ${scope} ${name}` })
 }
 
 /**
  * Advice for a server that is stopped in a pause. A start is advised only for a standby: in a pause a server starts in the role that its files give
  * it, so any other could become a second primary.
  */
-export function startInPause({ scope, view }: ClusterFacts, { name, report }: HeardMember): Advice {
+export function stoppedInPauseAdvice({ scope, view }: ClusterFacts, { name, report }: AnsweringMember): Advice {
   const text = 'The agent does not start it while the cluster is paused.'
   const isRestored = report.problems.some(({ code }) => code === 'manual_recovery')
-  if (report.role !== 'replica' || isRestored || name === lastLeaderOf(view)) return { ways: [way('wait', text)] }
+  if (report.role !== 'replica' || isRestored || name === lastLeaderOf(view))
+    return { ways: [proposeRemedy('wait', text)] }
   const command = commandLine`matriarchctl restart ${scope} ${name}`
   // The field `command` is `null`, because a script that runs it must not start a server that a DBA has stopped.
   return {
-    ways: [way('start_postgres', `${text} Start it unless you are working on its data.`, { command })],
+    ways: [proposeRemedy('start_postgres', `${text} Start it unless you are working on its data.`, { command })],
     command: null,
   }
 }

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { stateOf } from '../state.ts'
+import { clusterStateOf } from '../state.ts'
 import { factsOf, leader, replica, type Scene } from '../testing/scenes.ts'
 
 const UPDATE = { pending_restart_reason: { server_version: { old_value: '15.18', new_value: '15.20' } } }
-const pending = (scene: Scene) => stateOf(factsOf(scene)).problems.find(({ reason }) => reason === 'restart_pending')
+const pending = (scene: Scene) =>
+  clusterStateOf(factsOf(scene)).problems.find(({ reason }) => reason === 'restart_pending')
 
 test('another installed version is a warning on a standby, and a note on the primary, as is a changed parameter', () => {
   const standby = pending({ members: { n3: replica(UPDATE) } })
@@ -25,7 +26,7 @@ test('where a rolling restart would wait or refuse, the advice restarts that sta
 
 test('the forecast for the loss of the leader is unknown if commits would need a standby that may be unable to reconnect', () => {
   const forecasts = (n3: JsonObject, config: JsonObject) =>
-    stateOf(factsOf({ members: { n3 }, config })).forecasts ?? []
+    clusterStateOf(factsOf({ members: { n3 }, config })).forecasts ?? []
   const writes = (n3: JsonObject, config: JsonObject) => forecasts(n3, config).map((one) => one.writes)
   const config = { synchronous_mode: true }
   assert.deepEqual(writes(replica(), config), ['continue', 'continue', 'continue'])

@@ -3,20 +3,20 @@ import { isNostream } from '../../../cluster/keys/tags.ts'
 import { memberNamed } from '../../../cluster/keys/view.ts'
 import { needsRestart } from '../../remedy.ts'
 import { commandLine } from '../advice/command-line.ts'
-import { type Found, way } from '../advice/ways.ts'
-import { type ClusterFacts, type HeardMember, heardMembers, successors } from '../facts.ts'
+import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
+import { type AnsweringMember, answeringMembers, type ClusterFacts, successors } from '../facts.ts'
 
-function awaitsMinorUpgrade({ report }: HeardMember): boolean {
+function awaitsMinorUpgrade({ report }: AnsweringMember): boolean {
   return report.pendingRestart.some((reason) => reason.startsWith('server_version:'))
 }
 
 /** Whether this standby may be unable to stream again: a new WAL receiver loads the installed library, which may not fit the running server. */
-function mayNotReconnect(member: HeardMember, { view }: ClusterFacts): boolean {
+function mayNotReconnect(member: AnsweringMember, { view }: ClusterFacts): boolean {
   const tags = memberNamed(view, member.name)?.data.tags ?? {}
   return awaitsMinorUpgrade(member) && member.report.inRecovery === true && !isNostream(tags)
 }
 
-export function pendingRestart(member: HeardMember, facts: ClusterFacts): Found | null {
+export function pendingRestart(member: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
   const { name, report } = member
   const { scope, members, settings } = facts
   if (report.pendingRestart.length === 0) return null
@@ -36,7 +36,9 @@ export function pendingRestart(member: HeardMember, facts: ClusterFacts): Found 
   if (failed)
     return {
       ...found,
-      ways: [way('repair', `First correct what ${failed.name} could not start with.`, { member: failed.name })],
+      ways: [
+        proposeRemedy('repair', `First correct what ${failed.name} could not start with.`, { member: failed.name }),
+      ],
     }
   // A rolling restart refuses in a pause, and waits for a member that does not stream.
   const isRolling = awaitsMinorUpgrade(member) && !(isAtRisk && (settings.paused || !report.isStreaming))
@@ -51,13 +53,13 @@ export function pendingRestart(member: HeardMember, facts: ClusterFacts): Found 
   const advice = isAtRisk
     ? 'Restart it now: the installed WAL receiver may not fit the running server.'
     : 'Restart at a convenient time.'
-  return { ...found, ways: [way('restart', advice, { command: all })], command }
+  return { ...found, ways: [proposeRemedy('restart', advice, { command: all })], command }
 }
 
 /** Why the commits of a new primary may wait for a restart of its standby; `null`: no such standby runs another version than the installed one. */
-export function doubtAboutVersions(facts: ClusterFacts, leader: string): string | null {
+export function outdatedStandbyRisk(facts: ClusterFacts, leader: string): string | null {
   const wanted = successors(facts).flatMap((name) => facts.standbysOf(name, leader))
-  const outdated = heardMembers(facts).find((one) => wanted.includes(one.name) && mayNotReconnect(one, facts))
+  const outdated = answeringMembers(facts).find((one) => wanted.includes(one.name) && mayNotReconnect(one, facts))
   return outdated
     ? `${outdated.name} runs another PostgreSQL version than the installed one, and may follow a new leader only after a restart`
     : null

@@ -8,7 +8,7 @@ export const SEVERITIES: readonly Severity[] = ['error', 'warning', 'note']
 
 /** Adds each consequence to the top level of the list, because an agent of release 5.2 lists it only beneath its cause. */
 export function withConsequencesListed(problems: readonly Problem[]): readonly Problem[] {
-  const nested = problems.flatMap((cause) => markedWith(cause, cause.consequences ?? []))
+  const nested = problems.flatMap((cause) => withCausedBy(cause, cause.consequences ?? []))
   const isComplete = nested.length === 0 || problems.some(({ causedBy }) => causedBy)
   return isComplete ? problems : worstFirst([...problems, ...nested])
 }
@@ -20,6 +20,6 @@ export function worstFirst(problems: readonly Problem[]): readonly Problem[] {
   return problems.toSorted((a, b) => rank(a) - rank(b))
 }
 
-export function markedWith({ code, member }: Problem, consequences: readonly Problem[]): readonly Problem[] {
+export function withCausedBy({ code, member }: Problem, consequences: readonly Problem[]): readonly Problem[] {
   return consequences.map((one) => ({ ...one, causedBy: { code, member } }))
 }

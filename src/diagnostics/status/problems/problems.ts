@@ -8,36 +8,43 @@ import type { Problem } from '../../../cluster/reports/problem.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { bytesText, namesText, spanText } from '../../../cluster/text/quantities.ts'
 import { quoteLiteral } from '../../../cluster/text/sql.ts'
-import { adviceOn, loggedCause, logWay, strictModeAdvice } from '../advice/advice.ts'
+import { adviceOn, loggedCause, readLogRemedy, strictModeAdvice } from '../advice/advice.ts'
 import { commandLine } from '../advice/command-line.ts'
-import { type Found, type FoundWay, problemOf, unknownLoss, way } from '../advice/ways.ts'
-import { type ClusterFacts, type HeardMember, hasNoData, hearsStore, leaderOf, type SeenMember } from '../facts.ts'
+import { type FoundProblem, type FoundWay, problemOf, proposeRemedy, unknownLoss } from '../advice/ways.ts'
+import {
+  type AnsweringMember,
+  type ClusterFacts,
+  hasNoData,
+  hasRecentDcsContact,
+  leaderOf,
+  type SeenMember,
+} from '../facts.ts'
 import { localCommitText } from '../forecast/commit-safety.ts'
 import { fastFailoverNotArmed, suspensionAdvice } from '../forecast/fast-failover.ts'
-import { missingRedundancy, noSuccessor, singleCopy } from '../forecast/redundancy.ts'
+import { missingRedundancy, noSuccessorProblem, singleCopyProblem } from '../forecast/redundancy.ts'
 import type { SlotReport } from '../reading/report.ts'
 import { unguardedSite } from '../sites/closed-site.ts'
 import { explainsMissingWal, missingSiteBackups, otherSiteProblem } from '../sites/other-site.ts'
 import { absentVoters, lostMajority, unjoinedHosts } from '../store/raft-group.ts'
 import { verdictOf } from '../verdict.ts'
 import { isAsIntended, type Verdict } from '../verdict-codes.ts'
-import { byCause } from './causes.ts'
+import { groupByCause } from './causes.ts'
 import { clockSkew } from './clocks.ts'
 import { diskProblems } from './disks.ts'
 import { divergedCommits } from './diverged-commits.ts'
 import { consumersMayBeAhead, hasGap, logicalSlotProblems } from './logical-slots.ts'
-import { waysToPrimary } from './no-primary.ts'
+import { noPrimaryProblem } from './no-primary.ts'
 import { commonProblems, foreignDataText, listedCommonProblems, SHARED_PROBLEMS } from './outsiders.ts'
-import { pause, startInPause, startLastLeader, stoppedLastLeader } from './pause.ts'
+import { pauseProblem, startLastLeaderRemedy, stoppedInPauseAdvice, stoppedLastLeader } from './pause.ts'
 import { pendingRestart } from './pending-restart.ts'
-import { silent } from './silence.ts'
-import { splitBrain } from './split-brain.ts'
+import { silentMemberProblem } from './silence.ts'
+import { splitBrainProblem } from './split-brain.ts'
 import { hasStall, stallProblems } from './stalls.ts'
 import { notWarmed } from './warmth.ts'
 
 /*
  * Runs the checks behind the list of problems in `matriarchctl status`: `CLUSTER_CHECKS` once, and `MEMBER_CHECKS` for each member that
- * answers. A check returns what it has `Found`, with its remedies (`ways`). The `teller` is the member that reports the status, and the store
+ * answers. A check returns what it has `FoundProblem`, with its remedies (`ways`). The `teller` is the member that reports the status, and the store
  * is the DCS.
  */
 
@@ -48,21 +55,24 @@ export function problemsOf(facts: ClusterFacts): readonly Problem[] {
     problemsOfMember(member, facts).map((one) => problemOf(member.name, one)),
   )
   const redundancy = missingRedundancy(facts, ofMembers).map((found) => problemOf(null, found))
-  const listed = byCause([...ofCluster, ...ofMembers, ...redundancy], leaderOf(facts)?.name ?? lockOwner(facts.view))
-  const outage = splitBrain(facts) ?? waysToPrimary(facts)
+  const listed = groupByCause(
+    [...ofCluster, ...ofMembers, ...redundancy],
+    leaderOf(facts)?.name ?? lockOwner(facts.view),
+  )
+  const outage = splitBrainProblem(facts) ?? noPrimaryProblem(facts)
   if (!outage) return listed
   // The error that keeps the last leader down stays first in the list, because repairing it restores a primary without losing commits.
   return listed.toSpliced(outage.reason === 'last_leader_down' ? 1 : 0, 0, problemOf(null, outage))
 }
 
-function problemsOfMember(member: SeenMember, facts: ClusterFacts): readonly Found[] {
+function problemsOfMember(member: SeenMember, facts: ClusterFacts): readonly FoundProblem[] {
   const foreign = foreignDataText(facts, member)
   if (foreign !== null) {
     const problem = { code: 'foreign_data', text: foreign } as const
     return [{ ...problem, severity: 'error', ...adviceOn(problem, facts, member.name) }]
   }
-  if (member.report === null) return [silent(facts, member)]
-  const found = MEMBER_CHECKS.flatMap((check) => check(member as HeardMember, facts) ?? [])
+  if (member.report === null) return [silentMemberProblem(facts, member)]
+  const found = MEMBER_CHECKS.flatMap((check) => check(member as AnsweringMember, facts) ?? [])
   return [
     ...(found.length > 0 ? found : notReady(member, facts)),
     ...pastCrash(member, facts),
@@ -71,14 +81,14 @@ function problemsOfMember(member: SeenMember, facts: ClusterFacts): readonly Fou
 }
 
 /** A backend crash is only a note and does not change the exit code, because PostgreSQL has recovered by itself. */
-function pastCrash({ name, report }: SeenMember, facts: ClusterFacts): readonly Found[] {
+function pastCrash({ name, report }: SeenMember, facts: ClusterFacts): readonly FoundProblem[] {
   if (!report || hasStall(report, 'crash_loop')) return []
   const crashes = report.problems.filter(({ code }) => code === 'backend_crashed')
-  const ways = [logWay(facts, name)]
+  const ways = [readLogRemedy(facts, name)]
   return crashes.map((one) => ({ ...one, severity: 'note', ways }))
 }
 
-function ignoredSettings({ name, report }: SeenMember, facts: ClusterFacts): readonly Found[] {
+function ignoredSettings({ name, report }: SeenMember, facts: ClusterFacts): readonly FoundProblem[] {
   const ignored = report?.problems.filter(({ code }) => code === 'setting_ignored') ?? []
   return ignored.map((one) => ({ ...one, severity: 'note', ...adviceOn(one, facts, name) }))
 }
@@ -90,26 +100,26 @@ export function withVerdict(problems: readonly Problem[], verdict: Verdict): rea
     verdict.code === 'two-primaries'
       ? 'This is split-brain: stop the primary that does not have the lock.'
       : 'If it lasts for more than a few seconds, see what the agents are doing.'
-  const ways = [way('inspect', text, { command: 'matriarchctl why' })]
+  const ways = [proposeRemedy('inspect', text, { command: 'matriarchctl why' })]
   return [problemOf(null, { reason: 'bad_verdict', severity: 'error', text: verdict.sentence, ways }), ...problems]
 }
 
 /** A member that starts, stops or is being copied is not broken, and not healthy yet. */
-function notReady(member: SeenMember, facts: ClusterFacts): readonly Found[] {
+function notReady(member: SeenMember, facts: ClusterFacts): readonly FoundProblem[] {
   const { report } = member
   if (report === null || report.state === 'running') return []
   if (report.problems.some(({ code }) => code === 'bootstrap_waits' || closesSite({ code }))) return []
   const doing = report.action ?? (hasNoData(member) ? 'it has no data yet' : report.state)
   // A member without data is not worth waiting for if there is no leader to copy from.
   const isIdle = hasNoData(member) && lockOwner(facts.view) === null && isSystemIdentifier(facts.view.initialize)
-  const ways = isIdle ? [] : [way('wait', 'Wait for its agent to finish.')]
+  const ways = isIdle ? [] : [proposeRemedy('wait', 'Wait for its agent to finish.')]
   return [{ reason: 'not_ready', severity: 'note', text: `not ready: ${doing}`, ways }]
 }
 
 const FAILED_STATES = ['start failed', 'restart failed', 'stop failed', 'initdb failed']
 
 /** A server that its agent is starting, rewinding or copying is not reported here, but by `notReady`. */
-function notRunning(member: HeardMember, facts: ClusterFacts): Found | null {
+function notRunning(member: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
   const { name, report } = member
   const { state, action, role, problems } = report
   const isIdle = action === null && (role !== 'uninitialized' || facts.settings.paused)
@@ -117,14 +127,14 @@ function notRunning(member: HeardMember, facts: ClusterFacts): Found | null {
   if (!isDown || problems.some(({ code }) => code === 'bootstrap_waits' || closesSite({ code }))) return null
   const found = { code: 'not_running', severity: 'error', text: `PostgreSQL is not running: ${state}` } as const
   if (name === stoppedLastLeader(facts))
-    return { ...found, reason: 'last_leader_stopped', ways: [startLastLeader(facts, name)] }
-  if (facts.settings.paused) return { ...found, ...startInPause(facts, member) }
+    return { ...found, reason: 'last_leader_stopped', ways: [startLastLeaderRemedy(facts, name)] }
+  if (facts.settings.paused) return { ...found, ...stoppedInPauseAdvice(facts, member) }
   const text = 'The agent starts it again by itself. If it keeps stopping, look for the cause in the PostgreSQL log.'
-  return { ...found, ways: [logWay(facts, name, text)] }
+  return { ...found, ways: [readLogRemedy(facts, name, text)] }
 }
 
-function dcsSilentForReporter(facts: ClusterFacts): Found | null {
-  if (hearsStore(facts) || hasReporterDiskFault(facts)) return null
+function dcsSilentForReporter(facts: ClusterFacts): FoundProblem | null {
+  if (hasRecentDcsContact(facts) || hasReporterDiskFault(facts)) return null
   const effect = facts.settings.failsafeMode
     ? 'failsafe_mode keeps the primary running only while every member answers it'
     : 'a primary that cannot renew its lease is demoted'
@@ -136,7 +146,7 @@ function dcsSilentForReporter(facts: ClusterFacts): Found | null {
       text: `${facts.teller} has heard nothing from the DCS for ${spanText(facts.storeHeardMsAgo)}`,
       ways: [
         ...startSilentLeaderFirst(facts),
-        way('repair_dcs', `${step}. Without the DCS there is no failover, and ${effect}.`),
+        proposeRemedy('repair_dcs', `${step}. Without the DCS there is no failover, and ${effect}.`),
       ],
     }
   )
@@ -151,15 +161,17 @@ function startSilentLeaderFirst({ view, settings, members }: ClusterFacts): read
   const names = new Set([lockOwner(view) ?? lastLeaderOf(view) ?? [], members.map(({ name }) => name)].flat())
   const unheard = [...names].filter((name) => !members.some((one) => one.name === name && one.report !== null))
   const text = `If ${namesText(unheard, 'or')} is down, start it first, or a failover may lose its last commits.`
-  return unheard.map((member) => way('start_host', text, { member }))
+  return unheard.map((member) => proposeRemedy('start_host', text, { member }))
 }
 
-type ClusterCheck = (facts: ClusterFacts) => Found | readonly Found[] | null
-type MemberCheck = (member: HeardMember, facts: ClusterFacts) => Found | readonly Found[] | null
+type ClusterCheck = (facts: ClusterFacts) => FoundProblem | readonly FoundProblem[] | null
+type MemberCheck = (member: AnsweringMember, facts: ClusterFacts) => FoundProblem | readonly FoundProblem[] | null
 
 const CLUSTER_CHECKS: readonly ClusterCheck[] = [
   (facts) =>
-    listedCommonProblems(facts).map((one): Found => ({ ...one, severity: 'error', ...adviceOn(one, facts, null) })),
+    listedCommonProblems(facts).map(
+      (one): FoundProblem => ({ ...one, severity: 'error', ...adviceOn(one, facts, null) }),
+    ),
   fastFailoverNotArmed,
   otherSiteProblem,
   unguardedSite,
@@ -167,15 +179,17 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
   dcsSilentForReporter,
   absentVoters,
   unjoinedHosts,
-  noSuccessor,
-  singleCopy,
+  noSuccessorProblem,
+  singleCopyProblem,
   (facts) => {
     const leader = leaderOf(facts)
     const text = leader && localCommitText(leader)
     const todo = 'Those commits wait for no standby, and a failover can lose them. Reset it unless that is intended.'
-    return text === null ? null : { reason: 'local_commits', severity: 'note', text, ways: [way('edit_config', todo)] }
+    return text === null
+      ? null
+      : { reason: 'local_commits', severity: 'note', text, ways: [proposeRemedy('edit_config', todo)] }
   },
-  pause,
+  pauseProblem,
 ]
 
 const INACTIVE_SLOT_WARNING_BYTES = 10 ** 10
@@ -188,18 +202,18 @@ const ONLY_WARNINGS: readonly ProblemCode[] = [
 ]
 
 /** The problems that the member's agent reports itself, except those that are listed once for the whole cluster or by another check. */
-function reportedProblems({ name, report }: HeardMember, facts: ClusterFacts): readonly Found[] {
+function reportedProblems({ name, report }: AnsweringMember, facts: ClusterFacts): readonly FoundProblem[] {
   const common = new Set([...SHARED_PROBLEMS, ...commonProblems(facts).map(({ code }) => code)])
   const isShownWithDisk = report.disks.some(({ retained }) => retained)
   return report.problems
     .filter(({ code }) => !common.has(code) && needsAction(code))
     .filter(({ code }) => code !== 'wal_retained' || !isShownWithDisk)
     .filter(({ code }) => code !== 'cannot_reach_leader' || !isLeaderOutOfReach(facts))
-    .map((problem): Found => {
+    .map((problem): FoundProblem => {
       const { code, text } = problem
       const advice = adviceOn(problem, facts, name)
       const command = commandLine`matriarchctl doctor ${facts.scope}`
-      const check = { ways: [...advice.ways, way('inspect', 'Then check again.', { command })], command }
+      const check = { ways: [...advice.ways, proposeRemedy('inspect', 'Then check again.', { command })], command }
       return {
         code,
         severity: ONLY_WARNINGS.includes(code) ? 'warning' : 'error',
@@ -220,7 +234,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           reason: 'agent_stopping',
           severity: 'warning',
           text: 'its agent is shutting down',
-          ways: [way('start_host', 'Start it again when the work on that host is done.')],
+          ways: [proposeRemedy('start_host', 'Start it again when the work on that host is done.')],
         }
       : null,
   ({ report }) =>
@@ -230,7 +244,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           severity: 'error',
           text: 'its PostgreSQL does not answer its agent',
           ways: [
-            way(
+            proposeRemedy(
               'inspect',
               'On an overloaded host it may only be slow. If it lasts, check the processes, the disks and the PostgreSQL log there.',
             ),
@@ -244,7 +258,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           severity: 'error',
           text: 'its PostgreSQL takes no new connections: the postmaster is suspended',
           ways: [
-            way(
+            proposeRemedy(
               'repair',
               suspensionAdvice(facts) ?? 'Send SIGCONT to the process in the first line of postmaster.pid.',
             ),
@@ -263,7 +277,7 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           reason: 'replay_paused',
           severity: 'warning',
           text: 'its replay of WAL is paused',
-          ways: [way('resume_replay', 'Resume replay there.', { command: 'SELECT pg_wal_replay_resume()' })],
+          ways: [proposeRemedy('resume_replay', 'Resume replay there.', { command: 'SELECT pg_wal_replay_resume()' })],
         }
       : null,
   ({ report }, facts) => report.slots.flatMap((slot) => (hasGap(facts, slot.name) ? [] : (slotProblem(slot) ?? []))),
@@ -276,14 +290,19 @@ const MEMBER_CHECKS: readonly MemberCheck[] = [
           reason: 'watchdog_failed',
           severity: 'warning',
           text: 'its watchdog does not work',
-          ways: [way('repair', 'Check the watchdog device and its permissions: see watchdog in the configuration.')],
+          ways: [
+            proposeRemedy(
+              'repair',
+              'Check the watchdog device and its permissions: see watchdog in the configuration.',
+            ),
+          ],
         }
       : null,
   pendingRestart,
   clockSkew,
 ]
 
-function strictModeWithoutStandby({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
+function strictModeWithoutStandby({ name, report }: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
   if (leaderOf(facts)?.name !== name || report.hasSyncStandby || !facts.settings.synchronousModeStrict) return null
   if (verdictOf(facts).code !== 'commits-wait') return null
   const text = 'commits wait, because no synchronous standby is connected and synchronous_mode_strict is on'
@@ -304,9 +323,13 @@ function hasReporterDiskFault({ members, teller }: ClusterFacts): boolean {
  * Reports a member that does not reach the DCS. If the reporting member does not reach it either, one problem says so for the whole cluster
  * instead.
  */
-function memberWithoutDcs({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
+function memberWithoutDcs({ name, report }: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
   const { storeHeardMsAgo } = report
-  if (storeHeardMsAgo === null || !(hearsStore(facts) || hasReporterDiskFault(facts)) || hearsStore(facts, name))
+  if (
+    storeHeardMsAgo === null ||
+    !(hasRecentDcsContact(facts) || hasReporterDiskFault(facts)) ||
+    hasRecentDcsContact(facts, name)
+  )
     return null
   const [action, step] = hasStall(report, 'disk_stalled')
     ? ([
@@ -318,7 +341,7 @@ function memberWithoutDcs({ name, report }: HeardMember, facts: ClusterFacts): F
     code: 'no_dcs',
     severity: 'error',
     text: `it has heard nothing from the DCS for ${spanText(storeHeardMsAgo)}`,
-    ways: [way(action, `${step}. Until then it can neither renew the lock nor take it.`)],
+    ways: [proposeRemedy(action, `${step}. Until then it can neither renew the lock nor take it.`)],
   }
 }
 
@@ -332,7 +355,7 @@ function isLeaderOutOfReach({ members, view }: ClusterFacts): boolean {
   return owner.report === null || hasStall(owner.report, 'unreachable', 'not_responding', 'disk_stalled')
 }
 
-function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
+function notStreaming({ name, report }: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
   const leader = leaderOf(facts)
   const isStandby = report.inRecovery === true && report.state === 'running' && !report.isStreaming
   if (!isStandby || leader === null || leader.name === name) return null
@@ -341,7 +364,9 @@ function notStreaming({ name, report }: HeardMember, facts: ClusterFacts): Found
       reason: 'replay_delayed',
       severity: 'note',
       text: 'it waits for its recovery_min_apply_delay, and does not stream meanwhile',
-      ways: [way('wait', 'PostgreSQL connects to the leader again when it has replayed the WAL that it has.')],
+      ways: [
+        proposeRemedy('wait', 'PostgreSQL connects to the leader again when it has replayed the WAL that it has.'),
+      ],
     }
   // If the leader is down, unreachable or stalled badly enough for a failover, the problem is reported for the leader and not for this replica.
   if (leader.report.state !== 'running' || leader.report.progress.failover || isLeaderOutOfReach(facts)) return null
@@ -354,7 +379,7 @@ const WITHOUT_WAL_MS = 60_000
 /** Replaces `WITHOUT_WAL_MS` during a swap of sites. It is the default time limit of one step of `swap-clusters`. */
 const WITHOUT_WAL_IN_SWAP_MS = 300_000
 
-function standbyClusterWithoutWal({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
+function standbyClusterWithoutWal({ name, report }: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
   const { settings, view } = facts
   const { standbyCluster: source, clusterSwap } = settings
   if (!source || lockOwner(view) !== name || report.state !== 'running' || report.inRecovery !== true) return null
@@ -370,7 +395,7 @@ function standbyClusterWithoutWal({ name, report }: HeardMember, facts: ClusterF
       reason: 'source_silent',
       severity: 'note',
       text: `it has restored no WAL from the archive ${age}`,
-      ways: [way('inspect', todo)],
+      ways: [proposeRemedy('inspect', todo)],
     }
   }
   const { words } = loggedCause(facts, name)
@@ -379,7 +404,7 @@ function standbyClusterWithoutWal({ name, report }: HeardMember, facts: ClusterF
     severity: 'warning',
     text: `it is not streaming from the primary cluster at ${source.host ?? `port ${source.port}`}${age === null ? '' : `, and has received no WAL ${age}`}${words}`,
     ways: [
-      way(
+      proposeRemedy(
         'inspect',
         'A promotion would lose the commits that it has missed. Check the primary cluster and the network, and look for the cause in the PostgreSQL log here.',
       ),
@@ -387,7 +412,7 @@ function standbyClusterWithoutWal({ name, report }: HeardMember, facts: ClusterF
   }
 }
 
-function tooFarBehind({ name, report }: HeardMember, facts: ClusterFacts): Found | null {
+function tooFarBehind({ name, report }: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
   const leader = leaderOf(facts)
   const behind = (leader?.report.lsn ?? 0) - (report.lsn ?? Number.POSITIVE_INFINITY)
   const { settings, view } = facts
@@ -401,15 +426,18 @@ function tooFarBehind({ name, report }: HeardMember, facts: ClusterFacts): Found
     severity: 'warning',
     text: `it is ${bytesText(behind)} behind: more than maximum_lag_on_failover`,
     ways: [
-      way('inspect', 'It has not received that WAL. If this replication lag lasts, check its network and its disk.'),
+      proposeRemedy(
+        'inspect',
+        'It has not received that WAL. If this replication lag lasts, check its network and its disk.',
+      ),
     ],
   }
 }
 
-function slotProblem({ name, isActive, heldBytes, walStatus }: SlotReport): Found | null {
+function slotProblem({ name, isActive, heldBytes, walStatus }: SlotReport): FoundProblem | null {
   if (walStatus === 'lost') {
     const command = `SELECT pg_drop_replication_slot(${quoteLiteral(name)})`
-    const ways = [way('drop_slot', 'Drop the slot and resynchronize its consumer.', { command })]
+    const ways = [proposeRemedy('drop_slot', 'Drop the slot and resynchronize its consumer.', { command })]
     return { reason: 'slot_lost', severity: 'error', text: `slot ${name} has lost WAL that it needs`, ways }
   }
   if (isActive || (heldBytes ?? 0) < INACTIVE_SLOT_WARNING_BYTES) return null
@@ -418,8 +446,8 @@ function slotProblem({ name, isActive, heldBytes, walStatus }: SlotReport): Foun
     severity: 'warning',
     text: `slot ${name} is inactive and holds ${bytesText(heldBytes ?? 0)} of WAL`,
     ways: [
-      way('repair', 'Start its consumer before the disk is full.'),
-      way('drop_slot', 'Drop the slot only if no consumer needs it any more.', {
+      proposeRemedy('repair', 'Start its consumer before the disk is full.'),
+      proposeRemedy('drop_slot', 'Drop the slot only if no consumer needs it any more.', {
         loses: unknownLoss('the changes that the consumer has not read'),
       }),
     ],

@@ -3,12 +3,12 @@
  * is a namesake if a different server now runs as the member of its name, as after the host was cloned.
  */
 import { namesText } from '../../../cluster/text/quantities.ts'
-import { unitOf } from '../advice/advice.ts'
-import { type Found, type FoundWay, unknownLoss, way } from '../advice/ways.ts'
-import { type ClusterFacts, heardMembers, isPrimary } from '../facts.ts'
+import { systemdUnitOf } from '../advice/advice.ts'
+import { type FoundProblem, type FoundWay, proposeRemedy, unknownLoss } from '../advice/ways.ts'
+import { answeringMembers, type ClusterFacts, isPrimary } from '../facts.ts'
 import { primariesOf } from '../verdict.ts'
 
-export function splitBrain(facts: ClusterFacts): Found | null {
+export function splitBrainProblem(facts: ClusterFacts): FoundProblem | null {
   const { primaries, leader } = primariesOf(facts)
   if (primaries.length < 2) return null
   const text = `split-brain: the commits on ${namesText(primaries)} are diverging`
@@ -22,10 +22,17 @@ export function splitBrain(facts: ClusterFacts): Found | null {
 function splitBrainRemedies(facts: ClusterFacts, leader: string | null): readonly FoundWay[] {
   const strays = facts.strayPrimaries ?? []
   if (strays.some(({ isNamesake }) => isNamesake))
-    return [way('repair', 'Find out which server is the clone. Stop its agent and its PostgreSQL, and keep its data.')]
+    return [
+      proposeRemedy(
+        'repair',
+        'Find out which server is the clone. Stop its agent and its PostgreSQL, and keep its data.',
+      ),
+    ]
   if (leader === null)
-    return [way('repair', 'Decide which primary has the commits that count. Stop the others, and keep their data.')]
-  const names = new Set([...heardMembers(facts).filter(isPrimary), ...strays].map(({ name }) => name))
+    return [
+      proposeRemedy('repair', 'Decide which primary has the commits that count. Stop the others, and keep their data.'),
+    ]
+  const names = new Set([...answeringMembers(facts).filter(isPrimary), ...strays].map(({ name }) => name))
   return [...names].filter((name) => name !== leader).map((member) => stopPrimaryRemedy(facts, member))
 }
 
@@ -37,11 +44,11 @@ function splitBrainRemedies(facts: ClusterFacts, leader: string | null): readonl
 function stopPrimaryRemedy(facts: ClusterFacts, member: string): FoundWay {
   const text = `Stop PostgreSQL on ${member}, and copy its data directory before it rejoins.`
   const more = { member, loses: unknownLoss(`the commits that only ${member} has`) }
-  if (facts.isOnKubernetes) return way('stop_primary', text, more)
-  const stopAgent = `systemctl stop ${unitOf(facts, member)}`
-  if (!facts.settings.paused && heardMembers(facts).some(({ name }) => name === member))
-    return way('stop_primary', text, { ...more, command: stopAgent })
-  return way('stop_primary', `Take BIN_DIR and DATA_DIR from the configuration file of ${member}. ${text}`, {
+  if (facts.isOnKubernetes) return proposeRemedy('stop_primary', text, more)
+  const stopAgent = `systemctl stop ${systemdUnitOf(facts, member)}`
+  if (!facts.settings.paused && answeringMembers(facts).some(({ name }) => name === member))
+    return proposeRemedy('stop_primary', text, { ...more, command: stopAgent })
+  return proposeRemedy('stop_primary', `Take BIN_DIR and DATA_DIR from the configuration file of ${member}. ${text}`, {
     ...more,
     command: `${stopAgent}; sudo -u postgres BIN_DIR/pg_ctl -D DATA_DIR stop -m fast`,
   })

@@ -4,8 +4,8 @@ import { syncMode } from '../../../cluster/settings/settings.ts'
 import { spanText } from '../../../cluster/text/quantities.ts'
 import { blockerWords, causeWords } from '../../stall-words.ts'
 import { commandLine } from '../advice/command-line.ts'
-import { type Found, type FoundWay, unknownLoss, way } from '../advice/ways.ts'
-import { type ClusterFacts, type HeardMember, successors } from '../facts.ts'
+import { type FoundProblem, type FoundWay, proposeRemedy, unknownLoss } from '../advice/ways.ts'
+import { type AnsweringMember, type ClusterFacts, successors } from '../facts.ts'
 import { NO_LOSS, synchronousLossText } from '../forecast/commit-safety.ts'
 import { suspensionAdvice } from '../forecast/fast-failover.ts'
 import type { MemberReport } from '../reading/report.ts'
@@ -60,11 +60,13 @@ function endBlockerRemedy({ detail }: Stall, { isOnKubernetes }: ClusterFacts, m
     state === 'active'
       ? [`Cancel the statement of session ${pid}, and run it again at a quiet time.`, `kill -INT ${pid}`]
       : [`End session ${pid}, which rolls its transaction back.`, `kill -TERM ${pid}`]
-  return way('repair', text, { command: isOnKubernetes ? commandLine`kubectl exec ${member} -- sh -c ${kill}` : kill })
+  return proposeRemedy('repair', text, {
+    command: isOnKubernetes ? commandLine`kubectl exec ${member} -- sh -c ${kill}` : kill,
+  })
 }
 
 /** In a synchronous mode the candidate has every commit that has waited for a standby. Only the leader's settings can show that all have. */
-function failoverLoss(facts: ClusterFacts, leader: HeardMember, candidate: string): Loss | null {
+function failoverLoss(facts: ClusterFacts, leader: AnsweringMember, candidate: string): Loss | null {
   if (syncMode(facts.settings) === 'off') return unknownLoss(`the commits that ${candidate} lacks`)
   const isSafe = synchronousLossText(facts, leader, [candidate]) === NO_LOSS
   return isSafe ? null : unknownLoss('any commits that have not waited for a standby')
@@ -91,19 +93,19 @@ export function failoverWords(failover: StallFailover | null): string {
 }
 
 /** One problem for each stall of a member, with its evidence. */
-export function stallProblems(member: HeardMember, facts: ClusterFacts): readonly Found[] {
+export function stallProblems(member: AnsweringMember, facts: ClusterFacts): readonly FoundProblem[] {
   const { progress } = member.report
   const candidate = successors(facts).find((name) =>
     facts.members.some((one) => one.name === name && one.report?.progress.stalls.length === 0),
   )
-  return progress.stalls.map((stall): Found => {
+  return progress.stalls.map((stall): FoundProblem => {
     const { cause, detail } = stall
     const text = detail === '' ? stallWords(stall) : `${stallWords(stall)}: ${detail}`
     const found = {
       code: cause,
       severity: cause === 'probe_unavailable' ? 'warning' : 'error',
       text,
-      ways: [way('repair', adviceFor(stall, facts))],
+      ways: [proposeRemedy('repair', adviceFor(stall, facts))],
     } as const
     const release = cause === 'logins_wait' ? endBlockerRemedy(stall, facts, member.name) : null
     // A script must not end a user's session, so the field `command` stays empty.
@@ -112,7 +114,11 @@ export function stallProblems(member: HeardMember, facts: ClusterFacts): readonl
     if (!progress.failover || candidate === undefined || stall !== writeStall(progress)) return found
     const command = commandLine`matriarchctl failover ${facts.scope} --candidate ${candidate}`
     const loses = failoverLoss(facts, member, candidate)
-    const failover = way('failover', `Or fail over to ${candidate} now.`, { member: candidate, command, loses })
+    const failover = proposeRemedy('failover', `Or fail over to ${candidate} now.`, {
+      member: candidate,
+      command,
+      loses,
+    })
     return { ...found, ways: [...found.ways, failover], command }
   })
 }

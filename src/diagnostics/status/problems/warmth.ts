@@ -1,13 +1,13 @@
 import { mayBePromoted } from '../../../cluster/keys/member.ts'
 import { memberNamed } from '../../../cluster/keys/view.ts'
-import { type Found, way } from '../advice/ways.ts'
-import type { ClusterFacts, HeardMember } from '../facts.ts'
+import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
+import type { AnsweringMember, ClusterFacts } from '../facts.ts'
 
 /**
  * Reports a standby that cannot load the primary's hot blocks despite `warm_standbys`. This is only a note, because a cold standby takes over
  * as safely as a warm one.
  */
-export function notWarmed({ name, report }: HeardMember, { settings, view }: ClusterFacts): Found | null {
+export function notWarmed({ name, report }: AnsweringMember, { settings, view }: ClusterFacts): FoundProblem | null {
   const member = memberNamed(view, name)
   if (!settings.warmsStandbys || !member || !mayBePromoted(member) || !report.isStreaming) return null
   const obstacle = report.warmth
@@ -18,6 +18,6 @@ export function notWarmed({ name, report }: HeardMember, { settings, view }: Clu
     reason: 'cache_cold',
     severity: 'note',
     text: `its cache is not fully warmed: ${obstacle}`,
-    ways: [way('wait', 'It can take over all the same, and may be slow until it has read those blocks.')],
+    ways: [proposeRemedy('wait', 'It can take over all the same, and may be slow until it has read those blocks.')],
   }
 }

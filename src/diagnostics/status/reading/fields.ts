@@ -33,7 +33,7 @@ export class Fields {
   }
 
   /** Returns `null` if the field is missing or no boolean. */
-  truth(key: string): boolean | null {
+  optionalFlag(key: string): boolean | null {
     const value = this.#document[key]
     return typeof value === 'boolean' ? value : null
   }

@@ -1,5 +1,5 @@
 import type { Action, StatusReason } from '../../../cluster/reports/advice-codes.ts'
-import type { Loss, Problem, Severity, Way } from '../../../cluster/reports/problem.ts'
+import type { Loss, Problem, Remedy, Severity } from '../../../cluster/reports/problem.ts'
 import type { RunningWork } from '../../../cluster/reports/work-progress.ts'
 import type { Json } from '../../../cluster/text/json.ts'
 import { withConsequencesListed } from '../problems/problem-order.ts'
@@ -105,7 +105,7 @@ function readProblem(fields: Fields): Problem | null {
   }
 }
 
-function readWay(fields: Fields): Way | null {
+function readWay(fields: Fields): Remedy | null {
   const [action, text] = [fields.text('action') ?? 'other', fields.text('text')]
   if (text === null) return null
   return {

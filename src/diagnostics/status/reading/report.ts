@@ -156,7 +156,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
     role: root.text('role') ?? 'unknown',
     state,
     inRecovery: root.has('wal') || root.has('xlog') ? location === null : null,
-    holdsLock: dashboard.truth('holds_lock'),
+    holdsLock: dashboard.optionalFlag('holds_lock'),
     leaseLeftMs: dashboard.number('lease_left_ms'),
     storeHeardMsAgo: dashboard.number('store_heard_ms_ago'),
     isStoreSilent: dashboard.flag('store_silent'),
@@ -275,7 +275,7 @@ function fastFailoverOf(dashboard: Fields): NonNullable<MemberReport['fastFailov
 }
 
 function commitSettingsOf(fields: Fields): CommitSettings | null {
-  const fsync = fields.truth('fsync')
+  const fsync = fields.optionalFlag('fsync')
   if (fsync === null) return null
   const standbyNames = fields.text('synchronous_standby_names') ?? ''
   return { fsync, standbyNames, localCommitSources: fields.texts('local_commit_sources') }

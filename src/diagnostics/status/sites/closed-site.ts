@@ -6,13 +6,13 @@
 import { OTHER_SITE_SLOT } from '../../../cluster/connections/other-site.ts'
 import { isKeptOpen, parsePartnerSite } from '../../../cluster/partner-site.ts'
 import { commandLine } from '../advice/command-line.ts'
-import { type Advice, type Found, type FoundWay, unknownLoss, way } from '../advice/ways.ts'
+import { type Advice, type FoundProblem, type FoundWay, proposeRemedy, unknownLoss } from '../advice/ways.ts'
 import { type ClusterFacts, leaderOf } from '../facts.ts'
 
 type Site = Pick<ClusterFacts, 'scope'>
 
 function rejoinRemedy({ scope }: Site, text: string): FoundWay {
-  return way('rejoin_site', text, {
+  return proposeRemedy('rejoin_site', text, {
     command: commandLine`matriarchctl demote-cluster ${scope} --rejoin`,
     loses: unknownLoss('the commits that only this site has; they stay in its old data'),
   })
@@ -20,7 +20,7 @@ function rejoinRemedy({ scope }: Site, text: string): FoundWay {
 
 /** The agents of 5.4 and earlier ignore `keep_open`, so only the removal of the section opens them. */
 function keepOpenRemedy({ scope }: Site, condition: string): FoundWay {
-  return way('edit_config', `${condition}, open this site; agents before 5.5 need --set partner_site=null.`, {
+  return proposeRemedy('edit_config', `${condition}, open this site; agents before 5.5 need --set partner_site=null.`, {
     command: commandLine`matriarchctl edit-config ${scope} --set partner_site.keep_open=true`,
     loses: unknownLoss('every commit that the partner site has taken as a primary, or still takes (split-brain)'),
   })
@@ -31,7 +31,7 @@ function keepOpenRemedy({ scope }: Site, condition: string): FoundWay {
  * because scripts may rely on it.
  */
 export function replacedSiteAdvice(site: Site): Advice {
-  const check = way(
+  const check = proposeRemedy(
     'inspect',
     'Find out which site the clients have last written to. This one may have the newest data, as after a drill.',
   )
@@ -47,7 +47,7 @@ export function replacedSiteAdvice(site: Site): Advice {
 export function heldSiteAdvice(site: Site): Advice {
   return {
     ways: [
-      way(
+      proposeRemedy(
         'repair',
         'If the partner sends an error, remove its cause; the agents keep asking. If a login or certificate is refused, correct the passwords, the CA or pg_hba, and reload.',
       ),
@@ -64,7 +64,7 @@ export function heldSiteAdvice(site: Site): Advice {
  * Warns that this site would stay closed after a restart. A swap, the planned exchange of the sites' roles, passes through such states on
  * purpose.
  */
-export function closingSite(facts: ClusterFacts): Found | null {
+export function siteWouldCloseProblem(facts: ClusterFacts): FoundProblem | null {
   const { view, settings } = facts
   const report = leaderOf(facts)?.report.otherSite
   if (!report || settings.standbyCluster || settings.clusterSwap || isKeptOpen(view.config?.document ?? {})) return null
@@ -80,8 +80,8 @@ export function closingSite(facts: ClusterFacts): Found | null {
         ? 'a restart or a DCS outage may keep this site closed: its leader runs an older release, which keeps no record of the partner'
         : `this site would stay closed after a restart, or after a DCS outage that the leader's agent does not outlast: ${closure}`,
     ways: [
-      way('repair_site', 'Repair the partner site or the login to it, or end the drill.'),
-      way('edit_config', 'If this site must stay production whatever the partner does, keep it open.', {
+      proposeRemedy('repair_site', 'Repair the partner site or the login to it, or end the drill.'),
+      proposeRemedy('edit_config', 'If this site must stay production whatever the partner does, keep it open.', {
         command: commandLine`matriarchctl edit-config ${facts.scope} --set partner_site.keep_open=true`,
         loses: unknownLoss('the protection against split-brain after a promotion of the partner site'),
       }),
@@ -93,7 +93,7 @@ export function closingSite(facts: ClusterFacts): Found | null {
  * Warns that nothing would close this site, or else that a restart would. A missing `partner_site` is only a note, because two sites that never had
  * it must keep the exit code of `status`.
  */
-export function unguardedSite(facts: ClusterFacts): Found | null {
+export function unguardedSite(facts: ClusterFacts): FoundProblem | null {
   const { view, settings, scope } = facts
   const document = view.config?.document ?? {}
   const risk = 'so this site would take writes beside a promoted partner (split-brain)'
@@ -101,17 +101,17 @@ export function unguardedSite(facts: ClusterFacts): Found | null {
     if (!(OTHER_SITE_SLOT in settings.permanentSlots)) return null
     const text = `there is a slot ${OTHER_SITE_SLOT} but no partner_site, ${risk}`
     const ways = [
-      way('edit_config', 'Name the hosts of the other site in partner_site, with matriarchctl edit-config.'),
+      proposeRemedy('edit_config', 'Name the hosts of the other site in partner_site, with matriarchctl edit-config.'),
     ]
     return { reason: 'site_unguarded', severity: 'note', text, ways }
   }
-  if (!isKeptOpen(document)) return closingSite(facts)
+  if (!isKeptOpen(document)) return siteWouldCloseProblem(facts)
   const command = commandLine`matriarchctl edit-config ${scope} --set partner_site.keep_open=null`
   return {
     reason: 'site_unguarded',
     severity: 'warning',
     text: `partner_site.keep_open is set, ${risk}`,
-    ways: [way('edit_config', 'Remove it when one of the sites is a standby cluster again.', { command })],
+    ways: [proposeRemedy('edit_config', 'Remove it when one of the sites is a standby cluster again.', { command })],
     command: null,
   }
 }

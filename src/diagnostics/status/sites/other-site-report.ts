@@ -34,8 +34,8 @@ export function readOtherSiteReport(fields: Fields): OtherSiteReport | null {
   return {
     ...readCommonPart(fields),
     fault: cause ? { cause, forMs, isLasting, detail: fault.text('detail'), major: fault.number('major') } : null,
-    archives: fields.truth('archives'),
-    ...(restart.truth('closes') !== null && { closure: restart.text('reason') }),
+    archives: fields.optionalFlag('archives'),
+    ...(restart.optionalFlag('closes') !== null && { closure: restart.text('reason') }),
   }
 }
 

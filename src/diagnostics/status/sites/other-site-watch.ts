@@ -9,7 +9,7 @@ import { elapsedMs, type Instant } from '../../../cluster/time.ts'
 import type { OtherSiteReport, SiteAnswer, SiteFault, SiteLag } from '../../../ports/other-site.ts'
 
 /** The local leader's end of the replication between the sites. */
-export interface OwnEnd {
+export interface LocalReplicationEnd {
   /** The end of a primary's flushed WAL, or of the WAL that a standby leader has received. */
   readonly lsn: number
   /** `optional`: there is no stream, and none has to exist, as with a standby site that restores from an archive. */
@@ -30,7 +30,7 @@ export interface SiteRound {
   /** The two sites are exchanging their roles (`matriarchctl swap-clusters`). */
   readonly isSwapping: boolean
   /** `null`: the local server does not answer in the role of its site. */
-  readonly own: OwnEnd | null
+  readonly own: LocalReplicationEnd | null
   readonly answers: readonly SiteAnswer[]
 }
 
@@ -71,7 +71,7 @@ export class OtherSiteWatch {
     this.#isStandbySite = isStandbySite
   }
 
-  note(round: SiteRound): void {
+  addRound(round: SiteRound): void {
     const { at, own } = round
     const server = representative(round)
     const before = { standbyLsn: this.#standbyLsn, heard: this.#last?.round.own?.heard ?? null }
@@ -171,7 +171,7 @@ function representative(round: SiteRound): AnsweringServer | null {
  * Whether the standby site gets WAL. It is true while the local server does not answer, because that fault is this site's own, and other checks
  * report it.
  */
-function isFed(own: OwnEnd | null, lag: SiteLag | null, hasAdvanced: boolean): boolean {
+function isFed(own: LocalReplicationEnd | null, lag: SiteLag | null, hasAdvanced: boolean): boolean {
   if (!own) return true
   if (!lag) return false
   if (own.stream === 'optional') return hasAdvanced || lag.bytes <= SEGMENT_BYTES

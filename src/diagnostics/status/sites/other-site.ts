@@ -9,7 +9,7 @@ import { bytesText, spanText } from '../../../cluster/text/quantities.ts'
 import type { OtherSiteReport, SiteFault, SiteLag } from '../../../ports/other-site.ts'
 import { remedyForError } from '../../remedy.ts'
 import { commandLine } from '../advice/command-line.ts'
-import { type Found, type FoundWay, unknownLoss, way } from '../advice/ways.ts'
+import { type FoundProblem, type FoundWay, proposeRemedy, unknownLoss } from '../advice/ways.ts'
 import { type ClusterFacts, leaderOf } from '../facts.ts'
 import { type OtherSiteState, otherSiteState } from './other-site-report.ts'
 
@@ -29,7 +29,7 @@ export function explainsMissingWal(facts: ClusterFacts): boolean {
   return fault?.isLasting === true && fault.cause !== 'unasked'
 }
 
-export function otherSiteProblem(facts: ClusterFacts): Found | null {
+export function otherSiteProblem(facts: ClusterFacts): FoundProblem | null {
   const report = reportOf(facts)
   if (!report?.fault?.isLasting) return null
   const { name, fault } = report
@@ -56,14 +56,14 @@ interface FaultContext
   readonly error: string
 }
 
-const PROBLEM_BY_CAUSE: Readonly<Record<SiteFault, (subject: FaultContext) => Found>> = {
+const PROBLEM_BY_CAUSE: Readonly<Record<SiteFault, (subject: FaultContext) => FoundProblem>> = {
   silent: (subject) => (subject.isStandbySite ? lostPrimarySite(subject) : lostStandbySite(subject)),
   no_primary: (subject) => ({
     reason: 'primary_site_leaderless',
     severity: 'error',
     text: `in ${subject.site}, only standbys have answered ${subject.span}`,
     ways: [
-      way(
+      proposeRemedy(
         'repair_site',
         'Run matriarchctl status there. Its primary may only be cut off from this site, or may return.',
       ),
@@ -75,7 +75,7 @@ const PROBLEM_BY_CAUSE: Readonly<Record<SiteFault, (subject: FaultContext) => Fo
     severity: 'warning',
     text: `${site} runs, but could not be asked ${span}${error}`,
     ways: [
-      way(
+      proposeRemedy(
         'repair_network',
         `${remedyForError(error) ?? 'Let this site log in to its PostgreSQL.'} A site that restarts needs that login to rule out split-brain.`,
       ),
@@ -88,7 +88,7 @@ const PROBLEM_BY_CAUSE: Readonly<Record<SiteFault, (subject: FaultContext) => Fo
       ? `this site has received no WAL ${span}, although ${site} has a primary`
       : `${site} answers, but has received no WAL ${span}`,
     ways: [
-      way(
+      proposeRemedy(
         'inspect',
         `Look for the cause in ${isStandbySite ? '' : 'matriarchctl status there, and in '}the PostgreSQL log of the standby leader.`,
       ),
@@ -100,22 +100,22 @@ const PROBLEM_BY_CAUSE: Readonly<Record<SiteFault, (subject: FaultContext) => Fo
     severity: 'error',
     text: `${site} has a primary too, at ${leader}: unless this is a drill, it is split-brain`,
     ways: [
-      way('repair', 'Choose the site to keep, and block the clients of the other.'),
-      way('rejoin_site', 'Then run matriarchctl demote-cluster --rejoin in the site that you give up.', {
+      proposeRemedy('repair', 'Choose the site to keep, and block the clients of the other.'),
+      proposeRemedy('rejoin_site', 'Then run matriarchctl demote-cluster --rejoin in the site that you give up.', {
         loses: unknownLoss('the commits that only that site has; they stay in its old data'),
       }),
     ],
   }),
 }
 
-function lostPrimarySite(subject: FaultContext): Found {
+function lostPrimarySite(subject: FaultContext): FoundProblem {
   const { site, span, error } = subject
   return {
     reason: 'primary_site_silent',
     severity: 'error',
     text: `${site} has not answered ${span}${error}`,
     ways: [
-      way(
+      proposeRemedy(
         'repair_site',
         'A cut link looks the same, so first check from elsewhere whether it still takes writes. If you can, repair the link or start that site: that loses nothing.',
       ),
@@ -125,7 +125,7 @@ function lostPrimarySite(subject: FaultContext): Found {
 }
 
 function promotionRemedy({ scope, lag }: FaultContext): FoundWay {
-  return way(
+  return proposeRemedy(
     'promote_site',
     'Otherwise power its hosts off or block their clients (split-brain), and promote this site.',
     {
@@ -146,13 +146,13 @@ function promotionLoss(lag: SiteLag | null): Loss {
   return { what, bytes: lag.bytes, bound: 'at_least' }
 }
 
-function lostStandbySite({ site, span, error }: FaultContext): Found {
+function lostStandbySite({ site, span, error }: FaultContext): FoundProblem {
   return {
     reason: 'standby_site_silent',
     severity: 'warning',
     text: `${site} has not answered ${span}${error}`,
     ways: [
-      way(
+      proposeRemedy(
         'repair_site',
         'Check its hosts and the link, and run matriarchctl status there. Until it is back, its replication slot retains WAL here. If it is gone for good, remove that slot and partner_site.',
       ),
@@ -165,7 +165,7 @@ function lostStandbySite({ site, span, error }: FaultContext): Found {
  * Otherwise the other site may have been created anew, and this site may have the only copy of the data. If both sites have a primary, either may
  * be the one to keep.
  */
-function foreignSystemProblem({ isStandbySite, scope, name, role, site, detail, major }: FaultContext): Found {
+function foreignSystemProblem({ isStandbySite, scope, name, role, site, detail, major }: FaultContext): FoundProblem {
   const found = { reason: 'other_site_foreign', severity: isStandbySite ? 'error' : 'warning' } as const
   const areBothPrimary = !isStandbySite && role === 'primary'
   const result = areBothPrimary ? 'and a primary of its own' : `so ${isStandbySite ? 'this site' : 'it'} gets no WAL`
@@ -174,7 +174,7 @@ function foreignSystemProblem({ isStandbySite, scope, name, role, site, detail, 
       ...found,
       text: `${site} has another system identifier, ${detail}, ${result}`,
       ways: [
-        way(
+        proposeRemedy(
           'inspect',
           'Check that partner_site names the right hosts, and where their data came from. This site may have the only copy of its own.',
         ),
@@ -189,7 +189,7 @@ function foreignSystemProblem({ isStandbySite, scope, name, role, site, detail, 
   return {
     ...found,
     text: `${site} runs PostgreSQL ${major} and has another system identifier, ${result}`,
-    ways: [way('rejoin_site', rejoin, { command })],
+    ways: [proposeRemedy('rejoin_site', rejoin, { command })],
   }
 }
 
@@ -197,7 +197,7 @@ function foreignSystemProblem({ isStandbySite, scope, name, role, site, detail, 
  * Reports a primary site without backups. It is a warning if the site is marked as expecting backups, as after a promotion. Otherwise it is a note,
  * so that the exit code of `status` does not change for a site that has always been the primary site.
  */
-export function missingSiteBackups(facts: ClusterFacts): Found | null {
+export function missingSiteBackups(facts: ClusterFacts): FoundProblem | null {
   const { settings, view } = facts
   const expects = expectsBackups(view.config?.document ?? {})
   if (settings.standbyCluster || settings.backup || reportOf(facts)?.archives !== false || expects === false)
@@ -207,8 +207,8 @@ export function missingSiteBackups(facts: ClusterFacts): Found | null {
     severity: expects ? 'warning' : 'note',
     text: `this site ${expects ? 'has become' : 'is'} production, but has no backups and no WAL archive`,
     ways: [
-      way('set_up_backups', 'Run matriarchctl backups --setup LOCATION, with a new, empty location.'),
-      way('edit_config', 'If another tool takes backups, set partner_site.expect_backups to false.'),
+      proposeRemedy('set_up_backups', 'Run matriarchctl backups --setup LOCATION, with a new, empty location.'),
+      proposeRemedy('edit_config', 'If another tool takes backups, set partner_site.expect_backups to false.'),
     ],
   }
 }

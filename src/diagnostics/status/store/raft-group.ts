@@ -5,13 +5,20 @@ import { hostOf, splitHostPort } from '../../../cluster/text/host-port.ts'
 import { namesText } from '../../../cluster/text/quantities.ts'
 import { majority } from '../../../raft/core/membership.ts'
 import { commandLine } from '../advice/command-line.ts'
-import { type Found, type FoundWay, unknownLoss, way } from '../advice/ways.ts'
-import { type ClusterFacts, hasNoData, heardMembers, hearsStore, leaderOf, type SeenMember } from '../facts.ts'
+import { type FoundProblem, type FoundWay, proposeRemedy, unknownLoss } from '../advice/ways.ts'
+import {
+  answeringMembers,
+  type ClusterFacts,
+  hasNoData,
+  hasRecentDcsContact,
+  leaderOf,
+  type SeenMember,
+} from '../facts.ts'
 import { foreignDataText } from '../problems/outsiders.ts'
 
 /**
  * What `status` says about the built-in Raft: a lost majority, absent voters and witnesses (voters without PostgreSQL),
- * and how to recover or to replace a host. A `way` is a remedy that `status` proposes, and `facts.teller` is the member
+ * and how to recover or to replace a host. A `proposeRemedy` is a remedy that `status` proposes, and `facts.teller` is the member
  * that has compiled the report. A member is silent if its agent does not answer (`report === null`).
  */
 
@@ -29,7 +36,7 @@ export function votesOf(facts: ClusterFacts): Votes | null {
   const voters = facts.raftGroup?.members.filter(({ isVoter }) => isVoter) ?? []
   if (voters.length === 0) return null
   const gone = facts.members
-    .filter(({ name, report }) => report === null && !(hearsStore(facts) && memberNamed(facts.view, name)))
+    .filter(({ name, report }) => report === null && !(hasRecentDcsContact(facts) && memberNamed(facts.view, name)))
     .map(({ raftAddress }) => raftAddress)
   const addresses = (isPresent: boolean): readonly string[] =>
     voters.filter((one) => (one.isConnected && !gone.includes(one.address)) === isPresent).map(({ address }) => address)
@@ -37,9 +44,9 @@ export function votesOf(facts: ClusterFacts): Votes | null {
 }
 
 /** Reports a lost Raft majority. Returns `null` with another DCS, or if the number of voters is not why the DCS is silent. */
-export function lostMajority(facts: ClusterFacts): Found | null {
+export function lostMajority(facts: ClusterFacts): FoundProblem | null {
   const votes = votesOf(facts)
-  if (!votes || votes.present.length >= votes.needed || hearsStore(facts)) return null
+  if (!votes || votes.present.length >= votes.needed || hasRecentDcsContact(facts)) return null
   const { present, absent, needed } = votes
   const start = `Start the agents at ${namesText(absent)}, or repair the network to them.`
   // The last leader is named first. If a majority returns without it, the cluster may fail over and lose that leader's last commits.
@@ -50,7 +57,7 @@ export function lostMajority(facts: ClusterFacts): Found | null {
     reason: 'raft_majority_lost',
     severity: 'error',
     text: `the Raft group has lost its quorum: ${facts.teller} reaches ${present.length} of ${present.length + absent.length} voters, and ${needed} are needed`,
-    ways: [...hosts.map((member) => way('start_host', start, { member })), recoverOnBestSurvivor(facts)],
+    ways: [...hosts.map((member) => proposeRemedy('start_host', start, { member })), recoverOnBestSurvivor(facts)],
   }
 }
 
@@ -61,7 +68,7 @@ export function hostAt({ members }: ClusterFacts, address: string): string {
 
 function recoverOnBestSurvivor(facts: ClusterFacts): FoundWay {
   const endOf = ({ report }: SeenMember): number => (report && sharedEnd(facts.view, report)) ?? 0
-  const [best] = heardMembers(facts)
+  const [best] = answeringMembers(facts)
     .filter((one) => !hasNoData(one))
     .sort((a, b) => endOf(b) - endOf(a))
   return recoverWay(best?.name ?? null)
@@ -73,7 +80,7 @@ function recoverOnBestSurvivor(facts: ClusterFacts): FoundWay {
  */
 export function recoverWay(member: string | null): FoundWay {
   const where = member ?? 'the host with the most data'
-  return way(
+  return proposeRemedy(
     'recover',
     `Only if they are lost for good, make sure that they are off (split-brain), and recover the cluster on ${where}.`,
     {
@@ -85,12 +92,14 @@ export function recoverWay(member: string | null): FoundWay {
 }
 
 /** Reports the absent voters that are not listed as silent members, such as a witness or a member that was stopped or is long gone. */
-export function absentVoters(facts: ClusterFacts): Found | null {
+export function absentVoters(facts: ClusterFacts): FoundProblem | null {
   const silent = facts.members.filter(({ report }) => report === null).map(({ raftAddress }) => raftAddress)
   const absent = votesOf(facts)?.absent.filter((address) => !silent.includes(address)) ?? []
   // A member of an older release does not publish its Raft address, so if such a member is silent, any absent voter may be that member.
-  if (absent.length === 0 || silent.includes(undefined) || !hearsStore(facts)) return null
-  const ways = absent.map((member) => way('start_host', 'Start the agent there, or repair the network.', { member }))
+  if (absent.length === 0 || silent.includes(undefined) || !hasRecentDcsContact(facts)) return null
+  const ways = absent.map((member) =>
+    proposeRemedy('start_host', 'Start the agent there, or repair the network.', { member }),
+  )
   return {
     code: 'voter_absent',
     severity: 'warning',
@@ -102,7 +111,7 @@ export function absentVoters(facts: ClusterFacts): Found | null {
 /** Returns the remedies that take a silent member out of the Raft group. There are none if it is in no group or may still be running. */
 export function removalWays(facts: ClusterFacts, { name, raftAddress }: SeenMember): readonly FoundWay[] {
   const isInGroup = facts.raftGroup?.members.some(({ address }) => address === raftAddress)
-  if (raftAddress === undefined || !isInGroup || !hearsStore(facts) || memberNamed(facts.view, name)) return []
+  if (raftAddress === undefined || !isInGroup || !hasRecentDcsContact(facts) || memberNamed(facts.view, name)) return []
   return removalRemedies(facts, name, raftAddress)
 }
 
@@ -112,15 +121,17 @@ function removalRemedies(facts: ClusterFacts, member: string, address: string): 
   if (leader === null || (leader.report.inRecovery !== false && !facts.settings.standbyCluster)) return []
   if (!pgHbaListsHosts(facts)) {
     const command = commandLine`matriarchctl raft remove ${address}`
-    return [way('remove_member', 'If it is gone for good, add another voter and remove it.', { member, command })]
+    return [
+      proposeRemedy('remove_member', 'If it is gone for good, add another voter and remove it.', { member, command }),
+    ]
   }
   const { host } = splitHostPort(address, null)
   return [
-    way('replace_member', 'If it is gone for good, replace it.', {
+    proposeRemedy('replace_member', 'If it is gone for good, replace it.', {
       member,
       command: commandLine`matriarchctl member replace ${host} NAME=ADDRESS --ca DIRECTORY`,
     }),
-    way('remove_member', 'Without a new host, remove it.', {
+    proposeRemedy('remove_member', 'Without a new host, remove it.', {
       member,
       command: commandLine`matriarchctl member remove ${host}`,
     }),
@@ -146,7 +157,7 @@ export function witnessesOf(facts: ClusterFacts): readonly Witness[] {
 }
 
 /** Reports the hosts for which `member add` has changed the configuration, and whose agents have not joined. */
-export function unjoinedHosts({ raftGroup, settings }: ClusterFacts): readonly Found[] {
+export function unjoinedHosts({ raftGroup, settings }: ClusterFacts): readonly FoundProblem[] {
   const joined = raftGroup?.members.map(({ address }) => splitHostPort(address, null).host) ?? settings.joiningHosts
   return settings.joiningHosts
     .filter((host) => !joined.includes(host))
@@ -155,8 +166,8 @@ export function unjoinedHosts({ raftGroup, settings }: ClusterFacts): readonly F
       severity: 'warning',
       text: `member add is unfinished: the host ${host} has not joined the Raft group`,
       ways: [
-        way('start_host', 'Install the files that it wrote on that host, and start the agent there.'),
-        way('remove_member', 'If the address is wrong, remove it.', {
+        proposeRemedy('start_host', 'Install the files that it wrote on that host, and start the agent there.'),
+        proposeRemedy('remove_member', 'If the address is wrong, remove it.', {
           command: commandLine`matriarchctl member remove ${host}`,
         }),
       ],

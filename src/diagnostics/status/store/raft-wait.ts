@@ -7,7 +7,7 @@ import { namesText } from '../../../cluster/text/quantities.ts'
 import type { RaftGroup } from '../../../ports/insight.ts'
 import { isWaitForLeader } from '../../../raft/core/leaderless.ts'
 import { majority } from '../../../raft/core/membership.ts'
-import { problemOf, way } from '../advice/ways.ts'
+import { problemOf, proposeRemedy } from '../advice/ways.ts'
 import type { ClusterState } from '../state.ts'
 import { recoverWay } from './raft-group.ts'
 
@@ -31,7 +31,7 @@ export function waitingProblem(name: string, { self, members, configured = [], w
       ...problem,
       reason: 'raft_majority_lost',
       text: `its agent waits for a Raft majority: it reaches ${present} of ${voters.length} voters, and ${needed} are needed`,
-      ways: [...absent.map((member) => way('start_host', start, { member })), recoverWay(null)],
+      ways: [...absent.map((member) => proposeRemedy('start_host', start, { member })), recoverWay(null)],
     })
   }
   const partners = voters.length === 0 ? configured.filter((address) => address !== self) : []
@@ -39,7 +39,7 @@ export function waitingProblem(name: string, { self, members, configured = [], w
   return problemOf(name, {
     ...problem,
     text: `its agent waits for the Raft group: ${waiting?.replace(/^raft: /, '') ?? 'the group has not answered its first read'}`,
-    ways: partners.map((member) => way('start_host', check, { member })),
+    ways: partners.map((member) => proposeRemedy('start_host', check, { member })),
   })
 }
 

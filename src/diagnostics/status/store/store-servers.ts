@@ -4,7 +4,7 @@
  */
 import { namesText } from '../../../cluster/text/quantities.ts'
 import type { Layout } from '../../../ha/leadership/succession/outcome.ts'
-import { type Found, way } from '../advice/ways.ts'
+import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
 import type { ClusterFacts } from '../facts.ts'
 import { QUORUM_KEPT, singlePointsOfFailure } from '../forecast/forecast.ts'
 
@@ -12,7 +12,7 @@ import { QUORUM_KEPT, singlePointsOfFailure } from '../forecast/forecast.ts'
  * Returns the caveat "provided that the DCS keeps its quorum" for a forecast that writes continue after the loss of a host. It is left out
  * while nothing suggests that a host is away, so that people read it when it matters.
  */
-export function storeCondition(
+export function dcsQuorumCaveat(
   { storeServers, raftGroup, members, view }: ClusterFacts,
   { voters, servers }: Layout,
 ): string | null {
@@ -33,7 +33,7 @@ export function storeCondition(
 export function storeProblems(
   { storeServers, teller, settings }: ClusterFacts,
   layout: Layout | null,
-): readonly Found[] {
+): readonly FoundProblem[] {
   if (!storeServers) return []
   const down = storeServers.flatMap(({ address, isUp }) => (isUp ? [] : [address])).sort()
   const quorumRisk = layout && singlePointsOfFailure(layout).find(({ obstacle }) => obstacle === 'no quorum')
@@ -43,13 +43,18 @@ export function storeProblems(
     const todo = `Start the DCS there, or repair the network.${quorumRisk ? ' Until then, shut down no other host.' : ''}`
     const text = `${silent}: ${count}${quorumRisk ? `, so ${quorumRisk.text}` : ''}`
     return [
-      { code: 'dcs_server_absent', severity: quorumRisk ? 'warning' : 'note', text, ways: [way('repair_dcs', todo)] },
+      {
+        code: 'dcs_server_absent',
+        severity: quorumRisk ? 'warning' : 'note',
+        text,
+        ways: [proposeRemedy('repair_dcs', todo)],
+      },
     ]
   }
   if (!quorumRisk || !(settings.expectsRedundancy ?? layout.servers.length > 1)) return []
   const ways = [
-    way('repair_dcs', 'Run the DCS on at least three hosts, with one server on each.'),
-    way('edit_config', 'If the DCS is meant to be this small, set expect_redundancy to false.'),
+    proposeRemedy('repair_dcs', 'Run the DCS on at least three hosts, with one server on each.'),
+    proposeRemedy('edit_config', 'If the DCS is meant to be this small, set expect_redundancy to false.'),
   ]
   return [
     { reason: 'no_redundancy', severity: settings.expectsRedundancy ? 'warning' : 'note', text: quorumRisk.text, ways },

@@ -1,6 +1,6 @@
 /* The rules that all advice of `status` must keep. They share no table with the code that orders the advice. */
 import type { Action } from '../../../cluster/reports/advice-codes.ts'
-import { type Problem, rootCauses, type Way } from '../../../cluster/reports/problem.ts'
+import { type Problem, type Remedy, rootCauses } from '../../../cluster/reports/problem.ts'
 import type { ClusterState } from '../state.ts'
 
 const ALWAYS_LOSE: readonly Action[] = [
@@ -17,7 +17,7 @@ const MAY_SPLIT: readonly Action[] = ['recover', 'promote_site', 'resume', 'edit
 const GIVE_STANDBY_UP: readonly Action[] = ['disable_strict_mode', 'replace_member', 'remove_member']
 const KEEP_STANDBY_OUT = /^(not_running|cannot_(start|copy|reach_leader)|data_unusable|no_stream)$/
 
-const isRisky = ({ action, loses }: Way): boolean => loses !== null || GIVE_STANDBY_UP.includes(action)
+const isRisky = ({ action, loses }: Remedy): boolean => loses !== null || GIVE_STANDBY_UP.includes(action)
 
 /** Names each risky step that hides its risk, or that comes before a safe step for the same trouble. */
 export function* unsafeAdvice({ problems, settings }: ClusterState): Generator<string> {
@@ -30,7 +30,7 @@ export function* unsafeAdvice({ problems, settings }: ClusterState): Generator<s
         yield `${reason}: ${action} does not warn of split-brain`
       if (!isRisky(way) && ways.slice(0, at).some(isRisky)) yield `${reason}: ${action} comes after a risky step`
     }
-  let given: Way | undefined
+  let given: Remedy | undefined
   for (const cause of rootCauses(problems)) {
     const item: readonly Problem[] = [cause, ...(cause.consequences ?? [])]
     const ways = item.flatMap((one) => one.ways)

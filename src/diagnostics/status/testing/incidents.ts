@@ -1,6 +1,6 @@
 /** Sample incidents for the tests of `status`, with the problem texts that real agents publish. */
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import type { Prospect } from '../../../ports/insight.ts'
+import type { ElectionProspect } from '../../../ports/insight.ts'
 import type { ClusterFacts } from '../facts.ts'
 import { factsOf, leader, NOW, replica, type Scene, WAL } from './scenes.ts'
 
@@ -15,7 +15,7 @@ const reports = (...problems: readonly (readonly [string, string])[]): JsonObjec
 })
 const idle = (at: number, changes: JsonObject = {}, own: JsonObject = {}): JsonObject =>
   replica({ replication_state: null, xlog: { replayed_location: at }, vote: { wal_end: at }, ...changes }, own)
-const verdicts = (all: Readonly<Record<string, Prospect['verdict']>>): Pick<ClusterFacts, 'candidates'> => ({
+const verdicts = (all: Readonly<Record<string, ElectionProspect['verdict']>>): Pick<ClusterFacts, 'candidates'> => ({
   candidates: Object.entries(all).map(([member, verdict]) => ({ member, verdict })),
 })
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Json } from '../../../cluster/text/json.ts'
 import type { Session } from '../../../ports/activity.ts'
-import { endCommand, readActivity, sessionWords, waitingOrder } from './activity.ts'
+import { readActivity, sessionStateText, terminateCommand, waitingOrder } from './activity.ts'
 
 const session = (pid: number, blockedBy: readonly number[] = [], changes: Partial<Session> = {}): Session => ({
   pid,
@@ -42,16 +42,16 @@ test('sessions that wait for each other, for themselves or for an unlisted sessi
 })
 
 test('only an idle session that blocks others gets a command to terminate it', () => {
-  const commands = (...sessions: readonly Session[]) => waitingOrder(sessions).map(endCommand)
+  const commands = (...sessions: readonly Session[]) => waitingOrder(sessions).map(terminateCommand)
   assert.deepEqual(commands(session(1), session(2, [1])), ['SELECT pg_terminate_backend(1)', null])
   assert.deepEqual(commands(session(1)), [null])
   assert.deepEqual(commands(session(1, [], { state: 'active' }), session(2, [1])), [null, null])
 })
 
 test('the text of a session says what it waits for, and for how long', () => {
-  assert.equal(sessionWords(session(1, [2, 3])), 'waits for 2 and 3 (Lock: transactionid), for 60 s')
+  assert.equal(sessionStateText(session(1, [2, 3])), 'waits for 2 and 3 (Lock: transactionid), for 60 s')
   assert.equal(
-    sessionWords(session(1, [], { transactionMs: 600_000 })),
+    sessionStateText(session(1, [], { transactionMs: 600_000 })),
     'idle in transaction for 60 s, transaction 10 min',
   )
 })

@@ -9,7 +9,7 @@ import type {
   SessionList,
 } from '../../../ports/activity.ts'
 import { Fields } from '../reading/fields.ts'
-import { type Placed, treesOf } from './trees.ts'
+import { type TreeEntry, treesOf } from './trees.ts'
 
 /*
  * Reads and orders what `GET /activity` reports about a host and its PostgreSQL sessions, so that a DBA sees first which session blocks the
@@ -118,7 +118,7 @@ export function busiestFirst<T extends BackendUse>(all: readonly T[]): readonly 
 }
 
 /** The sessions that block the most others come first, each followed by the sessions that wait for it. The busy sessions come next. */
-export function waitingOrder(sessions: readonly Session[]): readonly Placed<Session>[] {
+export function waitingOrder(sessions: readonly Session[]): readonly TreeEntry<Session>[] {
   const pids = new Set(sessions.map(({ pid }) => pid))
   // A session with several blockers is listed under the first, and its text names the others.
   const firstBlocker = ({ blockedBy }: Session): number | null => blockedBy.find((pid) => pids.has(pid)) ?? null
@@ -127,7 +127,7 @@ export function waitingOrder(sessions: readonly Session[]): readonly Placed<Sess
 }
 
 /** `waits for 4711 and 4802 (Lock: transactionid), for 13 min` */
-export function sessionWords({ state, forMs, waitsFor, blockedBy, transactionMs }: Session): string {
+export function sessionStateText({ state, forMs, waitsFor, blockedBy, transactionMs }: Session): string {
   const since = `for ${spanText(forMs)}`
   if (blockedBy.length > 0) return `waits for ${namesText(blockedBy.map(String))} (${waitsFor}), ${since}`
   if (waitsFor !== null && state === 'active') return `active ${since}, now waits (${waitsFor})`
@@ -137,7 +137,7 @@ export function sessionWords({ state, forMs, waitsFor, blockedBy, transactionMs 
 }
 
 /** Returns the command that terminates a session, but only if it is idle in a transaction and blocks others (`below` counts them). */
-export function endCommand({ item: { pid, state }, below }: Placed<Session>): string | null {
+export function terminateCommand({ item: { pid, state }, below }: TreeEntry<Session>): string | null {
   const isIdle = state.startsWith('idle in transaction')
   return below > 0 && isIdle ? `SELECT pg_terminate_backend(${pid})` : null
 }

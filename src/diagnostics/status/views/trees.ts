@@ -1,5 +1,5 @@
 /** An item with its place in a tree. */
-export interface Placed<T> {
+export interface TreeEntry<T> {
   readonly item: T
   /** A root has depth 0. */
   readonly depth: number
@@ -16,7 +16,7 @@ export function treesOf<T, K>(
   items: readonly T[],
   keyOf: (item: T) => K,
   parentOf: (item: T) => K | null,
-): readonly (readonly Placed<T>[])[] {
+): readonly (readonly TreeEntry<T>[])[] {
   const keys = new Set(items.map(keyOf))
   const below = new Map<K, T[]>()
   const roots: T[] = []
@@ -26,7 +26,7 @@ export function treesOf<T, K>(
     else below.set(parent, [...(below.get(parent) ?? []), item])
   }
   const placed = new Set<T>()
-  const treeFrom = (root: T): readonly Placed<T>[] => {
+  const treeFrom = (root: T): readonly TreeEntry<T>[] => {
     const rows: { item: T; depth: number; below: number }[] = []
     const visit = (item: T, depth: number): void => {
       if (placed.has(item)) return

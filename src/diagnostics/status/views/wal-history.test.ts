@@ -52,7 +52,7 @@ function note(history: WalHistory, second: number, seen: Partial<Observation>, n
     hasRestoreCommand: false,
     ...seen,
   }
-  history.note(observation, { name, members: MEMBERS, loopWaitMs: 10_000, wallMs: second * 1000 })
+  history.addObservation(observation, { name, members: MEMBERS, loopWaitMs: 10_000, wallMs: second * 1000 })
 }
 
 test('a primary records the lag of its replicas, even of one that has stopped streaming, but not of other replication clients', () => {

@@ -32,7 +32,7 @@ export class WalHistory {
   readonly #recent: WalSample[] = []
   readonly #merged: WalSample[] = []
 
-  note(seen: Observation, context: Context): void {
+  addObservation(seen: Observation, context: Context): void {
     const last = this.#last
     const ms = last ? Math.round(elapsedMs(last.at, seen.at)) : 0
     if (last && ms < MIN_INTERVAL_MS) return

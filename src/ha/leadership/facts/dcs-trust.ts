@@ -28,7 +28,7 @@ export interface DcsTrust {
   /** The highest timeline in the members' answers since then, even while the keys are confirmed. It proves no restore, but a promotion skips it. */
   readonly answeredTimeline: number
   /** The version of a `failover` key that was already there after a gap or a rollback: it may come from a snapshot. */
-  readonly foundRequest: Version | null
+  readonly staleRequestVersion: Version | null
   /**
    * A moment after which the leader is known to have renewed its lease. It renews just before it publishes a higher WAL position or a new renewal
    * mark, so this is the time of the last read before such a change.
@@ -55,7 +55,7 @@ export const NO_TRUST: DcsTrust = {
   syncVersion: null,
   timeline: 0,
   answeredTimeline: 0,
-  foundRequest: null,
+  staleRequestVersion: null,
   renewedAfter: null,
   renewal: null,
 }
@@ -86,7 +86,7 @@ export function trustAfterAnswers(trust: DcsTrust, answers: readonly PeerStatus[
 }
 
 /** Whether the last read of the DCS was so long before `now` that another member may have won and lost the lock unseen. */
-export function hasGap({ readAt }: DcsTrust, now: Instant, ttlMs: number): boolean {
+export function mayHaveMissedLeader({ readAt }: DcsTrust, now: Instant, ttlMs: number): boolean {
   return elapsedMs(readAt, now) >= ttlMs
 }
 
@@ -118,11 +118,11 @@ export function trustAfterRead(
   const mark = status.leader?.renewal
   const hasRenewed = mark !== undefined && mark !== trust.renewal?.mark
   const renewal = hasRenewed ? { mark, seenAt: now } : trust.renewal
-  const isAfterGap = hasGap(trust, now, ttlMs)
+  const isAfterGap = mayHaveMissedLeader(trust, now, ttlMs)
   const listedSince = memberNamed(view, self) ? ((isAfterGap ? null : trust.listedSince) ?? now) : null
   const fromThisRead = { readAt: now, previous: read, listedSince, renewal }
   if (previous === null || isAfterGap || isRolledBack(read, previous))
-    return { ...NO_TRUST, ...highest, ...fromThisRead, foundRequest: view.failover?.version ?? null }
+    return { ...NO_TRUST, ...highest, ...fromThisRead, staleRequestVersion: view.failover?.version ?? null }
   const leader = leaderMember(view)?.data
   const hasSamePrimary = read.owner === previous.owner && leader?.role === 'primary' && leader.state === 'running'
   const ledSince = hasSamePrimary ? (trust.ledSince ?? now) : null

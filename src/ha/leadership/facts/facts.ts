@@ -10,8 +10,8 @@ import type { Instant } from '../../../cluster/time.ts'
 import type { Timeline, TimelineSwitch } from '../../../cluster/wal/timeline.ts'
 import type { WalEnd } from '../../../cluster/wal/wal-end.ts'
 import type { PeerStatus } from '../../../ports/peers.ts'
-import type { RoleAfterPause } from '../../../ports/postgres-recovery.ts'
-import type { Considered, Note } from '../rules/rule.ts'
+import type { ProbedRole } from '../../../ports/postgres-recovery.ts'
+import type { Considered, LogLine } from '../rules/rule.ts'
 import type { DcsTrust } from './dcs-trust.ts'
 
 /** Where a member is in the WAL. */
@@ -20,7 +20,7 @@ export interface WalPosition {
   /** `null`: the timeline is that of the cluster, or it is not known. */
   readonly timeline: Timeline | null
   /** Where the member left its earlier timelines, according to its own history file; `null`: that is not known. */
-  readonly cameBy: readonly TimelineSwitch[] | null
+  readonly timelineSwitches: readonly TimelineSwitch[] | null
 }
 
 /** The cluster as the DCS shows it in one cycle. */
@@ -43,7 +43,7 @@ export interface OwnFacts extends ClusterFacts {
    * This election may follow an outage of all members, so others may be about to return. Either this agent has seen no leader since its start, or it
    * was cut off from the DCS and a standby does not answer.
    */
-  readonly isFirstVacancy?: boolean
+  readonly mayFollowFullOutage?: boolean
   /** Whether the keys in the DCS are known to be current, and not restored from a snapshot. */
   readonly trust: DcsTrust
   /** Since when this member has known that the lock is free. */
@@ -72,7 +72,7 @@ export interface RaceFacts extends OwnFacts {
   /** Where this standby's WAL ends; `null`: that is not known for certain yet. */
   readonly position: WalPosition | null
   /** Why this standby's data directory may lack WAL. If this is set, `position` is `null`. */
-  readonly doubt?: string | null
+  readonly incompleteWalReason?: string | null
   /** Since when another standby, which will not lead, has had more WAL than this one. */
   readonly aheadSeenAt?: Instant | null
   /** When this member first refrained from taking the lock, in favour of a better member or of the candidate of a request. */
@@ -90,7 +90,7 @@ export interface RaceFacts extends OwnFacts {
   /** Whether another member can win. Only the old leader of a switchover has this fact. */
   readonly succession?: {
     readonly winners: readonly string[]
-    readonly notes: readonly Note[]
+    readonly notes: readonly LogLine[]
     readonly considered: readonly Considered[]
   }
   /** The member that last answered as a primary while the lock was free; `null`: no member has. */
@@ -102,7 +102,7 @@ export interface UnattendedServer {
   readonly name: string
   /** Why it is likely that neither an agent nor a lease guard has stopped this server. */
   readonly sign: SignOfPrimary
-  readonly role: RoleAfterPause
+  readonly role: ProbedRole
   /** The server is silent now, but it has answered as a primary since the lock became free, or it has sent WAL until now. */
   readonly isSlow: boolean
   /** For how long it has not answered. */

@@ -12,7 +12,7 @@ import type { ClusterFacts, OwnFacts } from './facts.ts'
  * Whether the failsafe record of the last leader leaves this member out, so that this leader would not ask it for consent in a DCS outage.
  * The record does not matter in a standby cluster, in which no member takes writes.
  */
-export function isLeftOut({ view, settings }: ClusterFacts, name: string): boolean {
+export function isLeftOutOfFailsafe({ view, settings }: ClusterFacts, name: string): boolean {
   const record = settings.failsafeMode && !settings.standbyCluster ? failsafeMembers(view) : null
   return record !== null && !(name in record)
 }
@@ -21,12 +21,12 @@ export function isLeftOut({ view, settings }: ClusterFacts, name: string): boole
  * Whether a member must ask the members of the failsafe record: either it was left out, or its agent has just started and may have forgotten
  * a consent that it gave.
  */
-export function asksFailsafeRecord(
+export function mustAskFailsafeMembers(
   own: Pick<OwnFacts, 'view' | 'settings' | 'name' | 'now' | 'agentStartedAt'>,
 ): boolean {
   const { view, settings, name, now, agentStartedAt } = own
   if (!settings.failsafeMode || failsafeMembers(view) === null) return false
-  return now < later(agentStartedAt, settings.ttlMs) || isLeftOut(own, name)
+  return now < later(agentStartedAt, settings.ttlMs) || isLeftOutOfFailsafe(own, name)
 }
 
 /**
@@ -36,7 +36,7 @@ export function asksFailsafeRecord(
  * answer when it writes that field starts its server again, and may then lead by failsafe consent without ever correcting the field. A restored DCS
  * can have an outdated `shutdown_lsn` too. The agent of a former leader therefore stays up to answer (demotion/shutdown.ts).
  */
-export function mayRunWithoutStore(peer: PeerStatus): boolean {
+export function mayBeFailsafePrimary(peer: PeerStatus): boolean {
   return peer.kind === 'unreachable' ? peer.stopped !== true : !peer.inRecovery || peer.failsafeActive === true
 }
 
@@ -45,7 +45,7 @@ export function mayRunWithoutStore(peer: PeerStatus): boolean {
  * @param name the member that asks
  * @returns a member that may be such a primary, or have consented to one; `null`: there is none
  */
-export function possiblePrimaryWithoutStore(
+export function possibleFailsafePrimary(
   { view }: Pick<ClusterFacts, 'view'>,
   name: string,
   answers: readonly PeerStatus[],
@@ -53,7 +53,7 @@ export function possiblePrimaryWithoutStore(
   const others = Object.keys(failsafeMembers(view) ?? {}).filter((other) => other !== name)
   const unsure = others.find((other) => {
     const answer = answers.find((one) => one.name === other)
-    return answer === undefined || mayRunWithoutStore(answer)
+    return answer === undefined || mayBeFailsafePrimary(answer)
   })
   return unsure ?? null
 }
@@ -64,6 +64,6 @@ export function barredByFailsafe(
   name: string,
   answers: readonly PeerStatus[],
 ): readonly string[] {
-  if (possiblePrimaryWithoutStore(cluster, name, answers) === null) return []
-  return answers.map((answer) => answer.name).filter((other) => isLeftOut(cluster, other))
+  if (possibleFailsafePrimary(cluster, name, answers) === null) return []
+  return answers.map((answer) => answer.name).filter((other) => isLeftOutOfFailsafe(cluster, other))
 }

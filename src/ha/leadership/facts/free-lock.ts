@@ -43,7 +43,7 @@ export function restartRaceWaits(memory: FreeLockMemory, returnedAt: Instant): v
 }
 
 /** @returns since when the lock has been free */
-export function noteFreeLock(memory: FreeLockMemory, now: Instant): Instant {
+export function recordLockFreeSince(memory: FreeLockMemory, now: Instant): Instant {
   const since = memory.freeLock.since ?? now
   change(memory, { since })
   return since
@@ -74,7 +74,7 @@ export function noteRequest(memory: FreeLockMemory, request: FreeLock['request']
  * Records when this member began to leave the lock to a better one. That time starts again after a wait for the old primary, which has held up the
  * better member too.
  */
-export function noteGivingWay(memory: FreeLockMemory, wait: Wait | null, now: Instant): void {
+export function recordWaitForBetterMember(memory: FreeLockMemory, wait: Wait | null, now: Instant): void {
   if (wait?.name === 'better member') change(memory, { gaveWayAt: memory.freeLock.gaveWayAt ?? now })
   if (wait?.name === 'living primary' || wait?.name === 'old lease') change(memory, { gaveWayAt: null })
 }
@@ -84,7 +84,7 @@ export function noteWin(memory: FreeLockMemory, win: Win, raced: readonly PeerAd
   change(memory, { win, raced, isOldPrimaryEnded: false, promisesAskedAt: null })
 }
 
-export function noteOldPrimaryEnded(memory: FreeLockMemory): void {
+export function recordOldPrimaryEnded(memory: FreeLockMemory): void {
   change(memory, { isOldPrimaryEnded: true })
 }
 
@@ -103,7 +103,7 @@ export function endPromiseWait(memory: FreeLockMemory): void {
  * Records what the other members' answers show in this cycle of an election. Each wait counts from when its cause was first seen, so that polling
  * cannot extend it. A DCS that was found outdated stays so for this election, even if the member that showed it no longer answers.
  */
-export function noteRace(
+export function recordElectionWaits(
   memory: FreeLockMemory,
   answers: readonly PeerStatus[],
   found: { readonly isStandbyAhead: boolean; readonly isDcsOutdated: boolean },
@@ -123,7 +123,7 @@ export function noteRace(
 }
 
 /** Records that this member has released the lock because its promotion or its fence has failed. */
-export function noteGivenBack(memory: FreeLockMemory, failed: 'promotion' | 'fence', now: Instant): void {
+export function recordLockGivenUp(memory: FreeLockMemory, failed: 'promotion' | 'fence', now: Instant): void {
   change(memory, failed === 'promotion' ? { promotionFailedAt: now } : { fenceFailedAt: now })
 }
 

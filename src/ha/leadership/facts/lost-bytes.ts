@@ -38,5 +38,5 @@ export function acknowledgedEnd(facts: ClusterFacts): Lsn {
 
 /** How much of the cluster's WAL up to `end` a member lacks; negative where it has more. */
 export function bytesShortOf({ history }: ClusterFacts['view'], at: WalPosition, end: Lsn): number {
-  return end - (at.timeline === null ? at.lsn : sharedWalEnd(history, at.timeline, at.lsn, at.cameBy))
+  return end - (at.timeline === null ? at.lsn : sharedWalEnd(history, at.timeline, at.lsn, at.timelineSwitches))
 }

@@ -19,5 +19,5 @@ export function timelineOfPitr({
   const { status, history } = view
   if (status.shutdownLsn === undefined || status.leader?.name !== name || !position?.timeline) return null
   const isNew = position.timeline > Math.max(status.timeline ?? 1, clusterTimeline(history))
-  return isNew && RECOVERY_TARGET.test(position.cameBy?.at(-1)?.reason ?? '') ? position.timeline : null
+  return isNew && RECOVERY_TARGET.test(position.timelineSwitches?.at(-1)?.reason ?? '') ? position.timeline : null
 }

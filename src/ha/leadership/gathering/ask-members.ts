@@ -33,7 +33,7 @@ export async function askMembers(
   const answers = await withBudget(c.clock, Math.min(limitMs, c.settings.retryTimeoutMs), c.signal, (budget) =>
     c.peers.statuses(members, budget),
   )
-  noteAnswers(c, answers)
+  journalAnswers(c, answers)
   return answers
 }
 
@@ -70,7 +70,7 @@ export async function askMembersUntil(
     signal.removeEventListener('abort', end)
     end()
   })
-  noteAnswers(c, answers)
+  journalAnswers(c, answers)
   return answers
 }
 
@@ -84,7 +84,7 @@ export function connectForElection(c: Pick<Cycle, 'name' | 'view' | 'settings' |
   void withBudget(c.clock, ANSWER_MS, c.signal, (budget) => c.peers.statuses(others, budget))
 }
 
-export function noteAnswers(c: Pick<Cycle, 'journal'>, answers: readonly PeerStatus[]): void {
+export function journalAnswers(c: Pick<Cycle, 'journal'>, answers: readonly PeerStatus[]): void {
   for (const answer of answers) {
     c.journal.record({
       kind: 'asked',

@@ -3,17 +3,23 @@
  * position could pass over the member with the last commits. So a position counts only if it is proven to be the end of the WAL, if necessary by
  * reading the files.
  */
-import type { Voter } from '../../../cluster/reports/vote.ts'
+import type { VoteFacts } from '../../../cluster/reports/vote.ts'
 import { elapsedMs, LONG_AGO } from '../../../cluster/time.ts'
 import type { Lsn } from '../../../cluster/wal/lsn.ts'
 import { timeline as asTimeline } from '../../../cluster/wal/timeline.ts'
 import { observedWalEnd, provenWalEnd, runOf } from '../../../cluster/wal/wal-end.ts'
 import { aborted, withBudget } from '../../../ports/clock.ts'
 import type { Observation } from '../../../ports/postgres-sql.ts'
-import { learnTimeline, noteMeasuring, noteWalEnd, observation, type ServerScope } from '../../local-server.ts'
-import { insideCycleMs } from '../../waiting.ts'
+import {
+  learnTimeline,
+  noteMeasuring,
+  observeServer,
+  recordProvenWalEnd,
+  type ServerScope,
+} from '../../local-server.ts'
+import { cappedCycleWaitMs } from '../../waiting.ts'
 import type { Cycle } from '../../world.ts'
-import { hasGap } from '../facts/dcs-trust.ts'
+import { mayHaveMissedLeader } from '../facts/dcs-trust.ts'
 import type { WalPosition } from '../facts/facts.ts'
 import { seenPrimary } from '../facts/free-lock.ts'
 import { isSyncActive } from '../facts/sync-mode.ts'
@@ -30,7 +36,7 @@ const FAILED_PROMOTION_MS = 600_000
 /** Where the WAL of this standby ends, with the timeline history from its own files. `null`: the end is not proven. */
 export async function ownPosition(c: PositionSources): Promise<WalPosition | null> {
   const { memory, dataDirectory } = c
-  const seen = await observation(c)
+  const seen = await observeServer(c)
   if (!seen?.inRecovery || memory.wal.doubt !== null) return null
   const timeline = await learnTimeline(c, seen, c.signal)
   const isProven = (observedWalEnd(seen) ?? provenWalEnd(seen, memory.position.proof)) !== null
@@ -38,7 +44,7 @@ export async function ownPosition(c: PositionSources): Promise<WalPosition | nul
   const lsn = provenWalEnd(seen, memory.position.proof) ?? observedWalEnd(seen)
   if (lsn === null) return null
   const local = timeline === null ? null : await dataDirectory.timelineHistory(timeline)
-  return { lsn, timeline, cameBy: local?.switches ?? null }
+  return { lsn, timeline, timelineSwitches: local?.switches ?? null }
 }
 
 /**
@@ -51,7 +57,7 @@ export async function lastLsnAfterElection(c: ServerScope & Pick<Cycle, 'view' |
   const { lease, freeLock, position } = c.memory
   const { lastLsn } = c.view.status
   const isLossAccepted = isSyncActive(c) || (lease.taken && freeLock.win === 'order')
-  const seen = isLossAccepted ? await observation(c) : null
+  const seen = isLossAccepted ? await observeServer(c) : null
   const end = seen && provenWalEnd(seen, position.proof)
   return end !== null && end < lastLsn ? end : lastLsn
 }
@@ -60,7 +66,11 @@ export async function lastLsnAfterElection(c: ServerScope & Pick<Cycle, 'view' |
  * The remembered facts that this member reports to the candidates of an election, together with a fresh observation of its server. The DCS view is
  * left out if it is so old that another member may have led in the meantime.
  */
-export function voterFacts({ memory, clock, fastFailover }: Pick<Cycle, 'memory' | 'clock' | 'fastFailover'>): Voter {
+export function voterFacts({
+  memory,
+  clock,
+  fastFailover,
+}: Pick<Cycle, 'memory' | 'clock' | 'fastFailover'>): VoteFacts {
   const { store, settings, position, wal } = memory
   const { trust } = store
   const runningPrimary = seenPrimary({ memory, settings, clock })
@@ -72,7 +82,7 @@ export function voterFacts({ memory, clock, fastFailover }: Pick<Cycle, 'memory'
     ...(knowsNewerTimeline ? { heardTimeline: asTimeline(trust.timeline) } : {}),
     promotionFailed: elapsedMs(memory.freeLock.promotionFailedAt ?? LONG_AGO, clock.now()) < FAILED_PROMOTION_MS,
     seesPrimary: runningPrimary?.isPrimary ? runningPrimary.name : unfenced,
-    view: hasGap(trust, clock.now(), settings.ttlMs) ? null : store.view,
+    view: mayHaveMissedLeader(trust, clock.now(), settings.ttlMs) ? null : store.view,
     proof: position.proof,
     isIncomplete: wal.isRead ? wal.doubt !== null : null,
   }
@@ -86,7 +96,7 @@ async function awaitWalMeasurement(c: PositionSources, seen: Observation): Promi
   const { memory, clock, log } = c
   if (memory.position.measuring === runOf(seen)) return
   const ended = measureWalEnd(c, seen).then(() => true)
-  const waitMs = insideCycleMs(c, IN_CYCLE_MS)
+  const waitMs = cappedCycleWaitMs(c, IN_CYCLE_MS)
   if (!(await withBudget(clock, waitMs, c.signal, ({ signal }) => Promise.race([ended, aborted(signal)]))))
     log.info('Still reading pg_wal to find its end. Until then this member neither votes nor leads')
 }
@@ -104,5 +114,5 @@ async function measureWalEnd(
   if (memory.position.measuring !== run) return
   noteMeasuring(memory, null)
   // The result is used only if it is on the timeline that replay is on, because other members read the position together with that timeline.
-  if (wal?.damage === null && wal.timeline === memory.position.timeline) noteWalEnd(memory, seen, wal.lsn)
+  if (wal?.damage === null && wal.timeline === memory.position.timeline) recordProvenWalEnd(memory, seen, wal.lsn)
 }

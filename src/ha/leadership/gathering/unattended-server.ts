@@ -8,15 +8,15 @@
  * WAL to this standby (`sends-wal`).
  */
 import { withDistance } from '../../../cluster/distance.ts'
-import { pending } from '../../../cluster/keys/failover-request.ts'
+import { pendingRequest } from '../../../cluster/keys/failover-request.ts'
 import { isVersionBelow, type Member } from '../../../cluster/keys/member.ts'
 import { leaderMember } from '../../../cluster/keys/view.ts'
 import { memberAddress } from '../../../cluster/reports/member-rows.ts'
 import type { Instant } from '../../../cluster/time.ts'
 import { withBudget } from '../../../ports/clock.ts'
-import type { RoleAfterPause } from '../../../ports/postgres-recovery.ts'
+import type { ProbedRole } from '../../../ports/postgres-recovery.ts'
 import type { Observation } from '../../../ports/postgres-sql.ts'
-import { isReceiving, observation, streamsFrom } from '../../local-server.ts'
+import { isReceiving, observeServer, streamsFrom } from '../../local-server.ts'
 import type { Suspect } from '../../state/free-lock.ts'
 import { serverAt } from '../../upstream.ts'
 import type { Cycle } from '../../world.ts'
@@ -35,7 +35,7 @@ const LONG_PROBE_MS = 3000
  * @param handingOver the leader of a switchover
  * @returns `null`: nothing suggests that there is such a primary
  */
-export async function unattendedServer(
+export async function probeSuspectedPrimary(
   c: Pick<
     Cycle,
     | 'name'
@@ -57,7 +57,7 @@ export async function unattendedServer(
   const handedOver = stopped.then((names) => names.find((one) => one === handingOver) ?? null)
   // The suspect is remembered across cycles (`noteSuspect` below). A member that waits in the election stops streaming,
   // and the arriving WAL may have been the only sign of that primary.
-  const local = await observation(c)
+  const local = await observeServer(c)
   const asked = await Promise.all(
     suspects(c, local).map(async (one) => ({
       suspect: one,
@@ -76,7 +76,7 @@ export async function unattendedServer(
     suspect,
     wasSuspected: suspect === c.memory.freeLock.suspect,
     role,
-    isCleared: ignoresWeakSigns,
+    ignoresWeakSigns,
     hasReplied,
     isReceiving: isReceiving(c.memory, local),
     isSender: isSender(suspect, local),
@@ -112,9 +112,9 @@ async function repliesWhileStreaming(
  */
 function unlessHandedOver(
   { name, sign, isPrimary }: Suspect,
-  role: Promise<RoleAfterPause>,
+  role: Promise<ProbedRole>,
   handedOver: Promise<string | null>,
-): Promise<RoleAfterPause> {
+): Promise<ProbedRole> {
   if (sign !== 'lease-may-run' || isPrimary) return role
   return Promise.race([role, handedOver.then((leader) => (leader === name ? 'unknown' : role))])
 }
@@ -122,7 +122,7 @@ function unlessHandedOver(
 function probeRole(
   c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'recovery' | 'peers' | 'fastFailover'>,
   { sign, server, isPrimary }: Suspect,
-): Promise<RoleAfterPause> {
+): Promise<ProbedRole> {
   // The voters probe a revoked leader beside the election, so that a silent one delays nothing (fast-failover/fence-check.ts).
   const isRevoked = server.kind === 'member' && server.member.name === c.fastFailover?.revokedLeader()
   if (isRevoked) return Promise.resolve('not-running')
@@ -144,7 +144,7 @@ function suspects(c: SuspectScope, local: Observation | null): readonly Suspect[
   const hasSeenLastLeader =
     leaderSeenByAgent && (leaderSeenByAgent.name === c.name || memberAddress(leaderSeenByAgent).host !== null)
   // In a pause the DBA may let this standby stream from any server for a while, which must not block a later failover.
-  const isLeftToDba = c.settings.paused && !pending(c.view.failover)
+  const isLeftToDba = c.settings.paused && !pendingRequest(c.view.failover)
   const sender = hasSeenLastLeader || isLeftToDba ? null : suspectFromWalSender(c, local)
   const first = c.memory.freeLock.suspect ?? unfencedLeader(c) ?? sender
   return [first, leader?.name === first?.name ? null : leader].filter((one) => one !== null)

@@ -6,19 +6,19 @@
 import { isSyncMember } from '../../../cluster/keys/sync-state.ts'
 import { failoverPriority } from '../../../cluster/keys/tags.ts'
 import { formerLeader, type RaceFacts } from '../facts/facts.ts'
-import { isLeftOut } from '../facts/failsafe-members.ts'
+import { isLeftOutOfFailsafe } from '../facts/failsafe-members.ts'
 import { unlikelyWinners } from '../facts/giving-way.ts'
 import { type KnownMember, otherMembers, withEveryCommit } from '../facts/known-members.ts'
 import { isQuorumActive, isSyncActive } from '../facts/sync-mode.ts'
-import { type Ballot, type Comparison, compare, isAhead, standing } from './comparison.ts'
+import { type CandidateFacts, type Comparison, compareCandidate, isAhead, peerVerdict } from './comparison.ts'
 import type { RaceRule } from './race-rules.ts'
-import { type Considered, info, polling, type Ruling, waitAtMost, waitWithoutEnd } from './rule.ts'
+import { type Considered, info, type Ruling, waitAtMost, waitWithoutEnd, withPolling } from './rule.ts'
 import { sitePreferenceBegin, siteRanks } from './site-preference.ts'
 
 export const bestCopy: RaceRule = {
   name: 'the member with the best copy leads',
   prevents: 'A member is promoted while another one has more acknowledged commits.',
-  judge: (facts) => compareWith(facts, withEveryCommit(facts, otherMembers(facts)), formerLeader(facts)),
+  judge: (facts) => compareWithRivals(facts, withEveryCommit(facts, otherMembers(facts)), formerLeader(facts)),
 }
 
 export const betterCopyStarts: RaceRule = {
@@ -31,7 +31,7 @@ export const betterCopyStarts: RaceRule = {
     // With synchronous replication a member that may race has every commit.
     if (position === null || startSeenAt === null || isSyncActive(facts)) return null
     // A leader that has just given up the lock is being replaced, and the failover does not wait while it reads its WAL.
-    const replaced = facts.isFirstVacancy ? null : formerLeader(facts)
+    const replaced = facts.mayFollowFullOutage ? null : formerLeader(facts)
     // `startsFrom` is set for a member whose agent is about to start its server: the WAL position, or `null` if that is not read yet. While
     // `isMeasuring`, the real end of its WAL may be later. A member that the `failsafe` key leaves out cannot lead, so it is not waited for.
     const better = answers.find(
@@ -41,11 +41,11 @@ export const betterCopyStarts: RaceRule = {
         (peer.startsFrom === null ||
           isAhead(peer.startsFrom, position) ||
           (peer.isMeasuring && peer.name !== replaced)) &&
-        !isLeftOut(facts, peer.name),
+        !isLeftOutOfFailsafe(facts, peer.name),
     )
     if (!better) return null
     const because = `${better.name} is about to start and may have more WAL`
-    return polling(
+    return withPolling(
       now,
       waitAtMost('starting member', startSeenAt, facts, because, info(`${because}: waiting for it, at most ttl`)),
     )
@@ -53,15 +53,15 @@ export const betterCopyStarts: RaceRule = {
 }
 
 /** @returns the result of comparing this member with `rivals`; `undecided`: none of them speaks against it */
-export function compareWith(facts: RaceFacts, rivals: readonly KnownMember[], former: string | null): Ruling {
-  const compared = comparison(facts, rivals, former)
+export function compareWithRivals(facts: RaceFacts, rivals: readonly KnownMember[], former: string | null): Ruling {
+  const compared = comparisonWithRivals(facts, rivals, former)
   if (!compared) return waitWithoutEnd('own position', 'PostgreSQL does not say how far it is')
   const { result, considered } = compared
   if (result.won) return { verdict: 'undecided', notes: result.notes, considered }
   const waiting = waitAfterLosing(result, facts)
   // A running standby may still be finding the end of its WAL. Nothing in the DCS changes when it has done so, so this member has to poll.
   const isPeerMeasuringWal = facts.answers.some((peer) => peer.kind === 'unreachable' && peer.startsFrom === null)
-  return { ...(isPeerMeasuringWal ? polling(facts.now, waiting) : waiting), notes: result.notes, considered }
+  return { ...(isPeerMeasuringWal ? withPolling(facts.now, waiting) : waiting), notes: result.notes, considered }
 }
 
 /**
@@ -82,7 +82,7 @@ function waitAfterLosing({ because, lostTo }: Comparison & { readonly won: false
  * @param former the last leader
  * @returns `null` if this member does not know its own WAL position
  */
-export function comparison(
+export function comparisonWithRivals(
   facts: RaceFacts,
   rivals: readonly KnownMember[],
   former: string | null,
@@ -91,7 +91,7 @@ export function comparison(
   if (position === null) return null
   const answers = facts.answers.filter((answer) => rivals.some((rival) => rival.name === answer.name))
   const syncLeader = isSyncActive(facts) ? view.sync.leader : null
-  const ballot: Ballot = {
+  const ballot: CandidateFacts = {
     name,
     lsn: position.lsn,
     timeline: position.timeline,
@@ -106,9 +106,9 @@ export function comparison(
   }
   const considered = answers.map((peer): Considered => {
     const detail = peer.kind === 'unreachable' ? {} : { lsn: peer.lsn, timeline: peer.timeline, ownLsn: position.lsn }
-    return { member: peer.name, verdict: standing(peer, ballot), detail }
+    return { member: peer.name, verdict: peerVerdict(peer, ballot), detail }
   })
-  return { result: compare(ballot, answers), considered: [...considered, ...leftOutOfTheRace(facts, rivals)] }
+  return { result: compareCandidate(ballot, answers), considered: [...considered, ...leftOutOfTheRace(facts, rivals)] }
 }
 
 /** The journal's entries for the members that were not asked, because they have the tag `nofailover` or are not synchronous. */

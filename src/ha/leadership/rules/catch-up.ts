@@ -10,7 +10,7 @@ import type { RaceFacts, Reachable } from '../facts/facts.ts'
 import { type GivingWayFacts, unlikelyWinners } from '../facts/giving-way.ts'
 import { isSyncActive } from '../facts/sync-mode.ts'
 import { isAhead } from './comparison.ts'
-import { inability } from './member-rules.ts'
+import { whyCannotTakeOver } from './member-rules.ts'
 import type { RaceRule } from './race-rules.ts'
 import { waitAtMost, warning } from './rule.ts'
 
@@ -23,7 +23,7 @@ export function standbyToCatchUpFrom(facts: GivingWayFacts & Pick<RaceFacts, 'po
   if (position === null) return null
   const barred = unlikelyWinners(facts)
   const willNotLead = (peer: Reachable): boolean =>
-    inability(peer) !== null ||
+    whyCannotTakeOver(peer) !== null ||
     barred.includes(peer.name) ||
     (isSyncActive(facts) && (!isSyncMember(view.sync, peer.name) || isSyncLeader(view.sync, peer.name)))
   const [best] = answers

@@ -4,9 +4,9 @@ import type { SyncState } from '../../../cluster/keys/sync-state.ts'
 import { timeline } from '../../../cluster/wal/timeline.ts'
 import { walEnd } from '../../../cluster/wal/wal-end.ts'
 import type { PeerStatus } from '../../../ports/peers.ts'
-import { type Ballot, compare, standing } from './comparison.ts'
+import { type CandidateFacts, compareCandidate, peerVerdict } from './comparison.ts'
 
-const OWN: Ballot = {
+const OWN: CandidateFacts = {
   name: 'b',
   lsn: walEnd(100),
   timeline: timeline(1),
@@ -43,7 +43,7 @@ function quorum(leader: string, voters: readonly string[], votes: number): SyncS
 const ASYNCHRONOUS: readonly (readonly [
   title: string,
   answers: readonly PeerStatus[],
-  own: Partial<Ballot>,
+  own: Partial<CandidateFacts>,
   won: boolean,
 ])[] = [
   ['no other member answers', [gone('a'), gone('c')], {}, true],
@@ -83,12 +83,12 @@ const ASYNCHRONOUS: readonly (readonly [
 
 for (const [title, answers, own, won] of ASYNCHRONOUS) {
   test(`this member ${won ? 'competes for the lock' : 'stands back'} if ${title}`, () => {
-    assert.equal(compare({ ...OWN, ...own }, answers).won, won)
+    assert.equal(compareCandidate({ ...OWN, ...own }, answers).won, won)
   })
 }
 
 test('with synchronous replication a member wins although the former leader is ahead of it', () => {
-  const counted = compare({ ...OWN, syncLeader: 'a' }, [standby('a', 200)])
+  const counted = compareCandidate({ ...OWN, syncLeader: 'a' }, [standby('a', 200)])
   assert.equal(counted.won, true)
   assert.deepEqual(
     counted.notes.map((note) => note.text),
@@ -120,44 +120,45 @@ const QUORUM: readonly (readonly [title: string, name: string, answers: readonly
 test('in quorum mode a member with more WAL on a timeline that has ended neither blocks the election nor gives a vote', () => {
   const sync = quorum('a', ['b', 'c'], 1)
   const own = { ...OWN, timeline: timeline(2), quorum: sync, syncLeader: 'a' }
-  assert.equal(compare(own, [gone('a'), standby('c', 101)]).won, false)
-  assert.equal(compare(own, [gone('a'), standby('c', 100)]).won, true)
-  assert.equal(compare(own, [standby('a', 101), standby('c', 100)]).won, true)
-  assert.equal(compare({ ...own, quorum: quorum('a', [], 0) }, [standby('a', 101)]).won, false, 'an outsider')
+  assert.equal(compareCandidate(own, [gone('a'), standby('c', 101)]).won, false)
+  assert.equal(compareCandidate(own, [gone('a'), standby('c', 100)]).won, true)
+  assert.equal(compareCandidate(own, [standby('a', 101), standby('c', 100)]).won, true)
+  assert.equal(compareCandidate({ ...own, quorum: quorum('a', [], 0) }, [standby('a', 101)]).won, false, 'an outsider')
 })
 
 test('in quorum mode one member does not vote for another if the timeline of only one of the two is known', () => {
   const own = { ...OWN, quorum: quorum('a', ['b'], 0), name: 'c', syncLeader: 'a' }
   const silent = { ...standby('a', 90), timeline: null } as PeerStatus
-  assert.equal(compare(own, [standby('a', 90)]).won, true)
-  assert.equal(compare(own, [silent]).won, false, 'it may be behind on a timeline that it has just begun')
-  assert.equal(compare({ ...own, timeline: null }, [standby('a', 90)]).won, false)
-  assert.equal(compare({ ...own, timeline: null }, [silent]).won, true, 'positions alone are compared')
+  assert.equal(compareCandidate(own, [standby('a', 90)]).won, true)
+  assert.equal(compareCandidate(own, [silent]).won, false, 'it may be behind on a timeline that it has just begun')
+  assert.equal(compareCandidate({ ...own, timeline: null }, [standby('a', 90)]).won, false)
+  assert.equal(compareCandidate({ ...own, timeline: null }, [silent]).won, true, 'positions alone are compared')
 })
 
 for (const [title, name, answers, won] of QUORUM) {
   test(`with a sync key of leader a, voters b, c and d, and quorum 2, member ${name} ${won ? 'competes for the lock' : 'stands back'} if ${title}`, () => {
     const sync = quorum('a', ['b', 'c', 'd'], 2)
-    assert.equal(compare({ ...OWN, name, quorum: sync, syncLeader: 'a' }, answers).won, won)
+    assert.equal(compareCandidate({ ...OWN, name, quorum: sync, syncLeader: 'a' }, answers).won, won)
   })
 }
 
 test('the leader of the sync key does not stand back for a member on a timeline that was abandoned before its election (seed 32000364)', () => {
   const on = (position: number, number: number): PeerStatus =>
     ({ ...standby('a', position), timeline: timeline(number) }) as PeerStatus
-  const own: Ballot = {
+  const own: CandidateFacts = {
     ...OWN,
     timeline: timeline(9),
     reserved: timeline(11),
     quorum: quorum('b', ['a', 'c'], 1),
     syncLeader: 'b',
   }
-  const wins = (peer: PeerStatus, changes: Partial<Ballot> = {}): boolean => compare({ ...own, ...changes }, [peer]).won
+  const wins = (peer: PeerStatus, changes: Partial<CandidateFacts> = {}): boolean =>
+    compareCandidate({ ...own, ...changes }, [peer]).won
   assert.equal(wins(on(50, 10)), true)
-  assert.equal(standing(on(50, 10), own), 'passed-over')
-  assert.equal(standing(on(50, 11), own), 'ahead')
+  assert.equal(peerVerdict(on(50, 10), own), 'passed-over')
+  assert.equal(peerVerdict(on(50, 11), own), 'ahead')
   assert.ok(
-    compare(own, [on(50, 10)]).notes.some(
+    compareCandidate(own, [on(50, 10)]).notes.some(
       ({ text }) => text === 'Ignoring timeline 10 of a: it was passed over when this node was elected',
     ),
   )
@@ -172,7 +173,7 @@ test('a member with more WAL on an older timeline gives a vote only if its repla
   const wins = (replayed: readonly [lsn: number, timeline: number] | null, reserved = 2): boolean => {
     const point = replayed && { replayed: { lsn: walEnd(replayed[0]), timeline: timeline(replayed[1]) } }
     const own = { ...OWN, timeline: timeline(2), reserved: timeline(reserved), quorum: quorum('c', ['a', 'b'], 1) }
-    return compare(own, [{ ...standby('a', 900), ...point }]).won
+    return compareCandidate(own, [{ ...standby('a', 900), ...point }]).won
   }
   assert.equal(wins([900, 1]), true)
   assert.equal(wins(null), false)
@@ -182,13 +183,13 @@ test('a member with more WAL on an older timeline gives a vote only if its repla
 })
 
 test('a member outside the sync key that lacks its one vote says that no synchronous standby has voted for it', () => {
-  const outcome = compare({ ...OWN, quorum: quorum('a', ['c'], 0) }, [gone('a'), gone('c')])
+  const outcome = compareCandidate({ ...OWN, quorum: quorum('a', ['c'], 0) }, [gone('a'), gone('c')])
   assert.equal(!outcome.won && outcome.because, 'it is no synchronous standby, and none has voted for it')
 })
 
 test('the leader of the sync key gives way to a member with a higher priority only if that member has enough votes', () => {
   const own = { ...OWN, quorum: quorum('b', ['a', 'c', 'd'], 2), syncLeader: 'b' }
   const preferred = standby('c', 100, { failover_priority: 2 })
-  assert.equal(compare(own, [gone('a'), preferred, gone('d')]).won, true)
-  assert.equal(compare(own, [standby('a', 99), preferred, gone('d')]).won, false)
+  assert.equal(compareCandidate(own, [gone('a'), preferred, gone('d')]).won, true)
+  assert.equal(compareCandidate(own, [standby('a', 99), preferred, gone('d')]).won, false)
 })

@@ -10,12 +10,12 @@ import type { Timeline } from '../../../cluster/wal/timeline.ts'
 import type { WalEnd } from '../../../cluster/wal/wal-end.ts'
 import type { PeerStatus } from '../../../ports/peers.ts'
 import type { Reachable } from '../facts/facts.ts'
-import { inability } from './member-rules.ts'
-import { info, type Note, warning } from './rule.ts'
+import { whyCannotTakeOver } from './member-rules.ts'
+import { info, type LogLine, warning } from './rule.ts'
 import { type SiteRanks, siteAdvantage } from './site-preference.ts'
 
 /** What a member knows about itself and the cluster when it compares itself with the other members. */
-export interface Ballot {
+export interface CandidateFacts {
   readonly name: string
   readonly lsn: WalEnd
   /** `null`: the timeline is not known, so only positions are compared. */
@@ -42,7 +42,7 @@ export type Comparison = (
   /** Whether the votes of other members alone prove that this member has every acknowledged commit. */
   readonly hasElectingSet: boolean
   /** The reasons, for the log. */
-  readonly notes: readonly Note[]
+  readonly notes: readonly LogLine[]
 }
 
 /**
@@ -51,7 +51,7 @@ export type Comparison = (
  * counts as a vote. Suppose that commits waited for any one of b, c and d, and that d is silent. Then b must wait even if it is ahead of c, because a
  * commit may be on d alone.
  */
-export function compare(own: Ballot, answers: readonly PeerStatus[]): Comparison {
+export function compareCandidate(own: CandidateFacts, answers: readonly PeerStatus[]): Comparison {
   const peers = answers.filter((peer) => peer.kind === 'reachable')
   const notes = peers.flatMap((peer) => disregard(peer, own)).map(info)
   const { quorum: sync } = own
@@ -65,7 +65,7 @@ export function compare(own: Ballot, answers: readonly PeerStatus[]): Comparison
   for (const peer of peers) {
     const objection = objectionOf(peer, ballot)
     if (!objection) continue
-    const lostTo = standing(peer, ballot)
+    const lostTo = peerVerdict(peer, ballot)
     return { won: false, because: objection.text, lostTo, hasElectingSet: false, notes: [...notes, objection] }
   }
   if (!sync) return { won: true, hasElectingSet: false, notes }
@@ -83,31 +83,31 @@ export function compare(own: Ballot, answers: readonly PeerStatus[]): Comparison
 }
 
 /** How a peer compares with this member, in the terms of the journal. */
-export function standing(peer: PeerStatus, own: Ballot): MemberVerdict {
+export function peerVerdict(peer: PeerStatus, own: CandidateFacts): MemberVerdict {
   if (peer.kind === 'unreachable') return 'unreachable'
   // A second primary would be split-brain, whatever the tags of the first one say.
   if (!peer.inRecovery) return 'primary'
   if (isPassedOver(peer, own)) return 'passed-over'
   // A member that may not lead is no rival, but it still votes. Its WAL is fetched by `catchUpFirst`.
-  const unable = inability(peer)
+  const unable = whyCannotTakeOver(peer)
   if (unable) return unable.rule
   if (isAhead(peer, own)) return 'ahead'
   if (peer.lsn !== own.lsn || peer.timeline !== own.timeline) return 'behind'
   return tieBreak(peer, own)
 }
 
-function tieBreak(peer: Reachable, own: Ballot): MemberVerdict {
+function tieBreak(peer: Reachable, own: CandidateFacts): MemberVerdict {
   const advantage = siteAdvantage(own.siteRanks, peer.name, own.name)
   if (advantage !== 0) return advantage > 0 && !isAhead(own, peer) ? 'equal-in-preferred-site' : 'equal'
   return failoverPriority(peer.tags) > own.priority ? 'equal-with-priority' : 'equal'
 }
 
 /** Why this member must stand back for the peer. Tools match these texts. */
-function objectionOf(peer: Reachable, own: Ballot): Note | null {
+function objectionOf(peer: Reachable, own: CandidateFacts): LogLine | null {
   const { name } = peer
-  const found = standing(peer, own)
+  const found = peerVerdict(peer, own)
   if (found === 'primary') return warning(`Primary (${name}) is still alive`)
-  if (inability(peer) || disregard(peer, own).length > 0) return null
+  if (whyCannotTakeOver(peer) || disregard(peer, own).length > 0) return null
   if (found === 'ahead') return info(aheadText(name))
   // Giving way to a member that will not take the lock would leave the cluster without a primary.
   const isCandidate =
@@ -122,9 +122,9 @@ function objectionOf(peer: Reachable, own: Ballot): Note | null {
 }
 
 /** Why a peer that looks like the better candidate does not hold this member back. The list is empty for any other peer. */
-function disregard(peer: Reachable, own: Ballot): readonly string[] {
+function disregard(peer: Reachable, own: CandidateFacts): readonly string[] {
   const { name } = peer
-  const found = standing(peer, own)
+  const found = peerVerdict(peer, own)
   if (found === 'passed-over')
     return [`Ignoring timeline ${peer.timeline} of ${name}: it was passed over when this node was elected`]
   // In synchronous mode, WAL that only the former leader has was never acknowledged to a client.
@@ -140,7 +140,7 @@ function aheadText(name: string): string {
 }
 
 /** Whether the position of a peer that is not ahead proves that this member has every commit that the peer has confirmed. */
-export function isConfirming(peer: Reachable, own: Pick<Ballot, 'lsn' | 'timeline' | 'reserved'>): boolean {
+export function isConfirming(peer: Reachable, own: Pick<CandidateFacts, 'lsn' | 'timeline' | 'reserved'>): boolean {
   if (peer.lsn === 0) return false
   if (peer.lsn > own.lsn) return hasOnlyAbandonedWal(peer, own)
   // A member that does not know its timeline may have begun it a moment ago, and have acknowledged commits on it.
@@ -154,7 +154,10 @@ export function isConfirming(peer: Reachable, own: Pick<Ballot, 'lsn' | 'timelin
  *
  * The check uses `replayed`, not `peer.timeline`. That value is cached, and the peer's LSN may already be on the new timeline.
  */
-function hasOnlyAbandonedWal({ replayed }: Reachable, own: Pick<Ballot, 'lsn' | 'timeline' | 'reserved'>): boolean {
+function hasOnlyAbandonedWal(
+  { replayed }: Reachable,
+  own: Pick<CandidateFacts, 'lsn' | 'timeline' | 'reserved'>,
+): boolean {
   if (!replayed || own.timeline === null || own.timeline !== own.reserved) return false
   return replayed.timeline < own.timeline && replayed.lsn > own.lsn
 }
@@ -184,7 +187,7 @@ export function isAhead(
  * There are two exceptions. If a has more WAL than b, it may hold what b had at its election and has lost since. If a's timeline has reached
  * the number that b reserved, b's reservation may come from a DCS that was restored from a backup, and a may have been promoted after b.
  */
-function isPassedOver(peer: Reachable, own: Ballot): boolean {
+function isPassedOver(peer: Reachable, own: CandidateFacts): boolean {
   if (!own.quorum || !isSyncLeader(own.quorum, own.name)) return false
   if (own.timeline === null || peer.timeline === null || own.reserved === null) return false
   return own.timeline < peer.timeline && peer.timeline < own.reserved && peer.lsn <= own.lsn

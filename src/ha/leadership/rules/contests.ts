@@ -4,10 +4,10 @@
 import type { OwnFacts, RaceFacts } from '../facts/facts.ts'
 import { bestCopy, betterCopyStarts } from './best-copy.ts'
 import { catchUpFirst } from './catch-up.ts'
-import { fitGoFirst, silentCopyGoesFirst } from './head-start.ts'
+import { fitMembersGoFirst, silentCopyGoesFirst } from './head-start.ts'
 import { outdatedDcs, outdatedRequest, unconfirmedSyncKey } from './outdated-dcs.ts'
 import {
-  consentFromBeforeTheStart,
+  awaitFailsafeConsentEnd,
   currentTimeline,
   enoughWal,
   failsafeRecord,
@@ -19,14 +19,14 @@ import {
   workingWatchdog,
 } from './race-rules.ts'
 import {
+  awaitConsentEndOnFailover,
   bestCopyForRequest,
   candidateHasLastWal,
   candidateHasVotes,
-  consentBeforeOrder,
   leaveToCandidate,
   noSecondPrimary,
   oldLeaderComesLast,
-  orGivesRequestBack,
+  orWithdrawsRequest,
 } from './request-rules.ts'
 import { othersMayReturn } from './returning-members.ts'
 import { decide, type Verdict } from './rule.ts'
@@ -54,7 +54,7 @@ export function contestOf({ request, name }: Pick<OwnFacts, 'request' | 'name'>)
  */
 export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
   open: [
-    consentFromBeforeTheStart,
+    awaitFailsafeConsentEnd,
     ...OLD_PRIMARY_RULES,
     workingWatchdog,
     synchronousStandbyOrVotes,
@@ -70,13 +70,13 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     bestCopy,
     othersMayReturn,
     silentCopyGoesFirst,
-    fitGoFirst,
+    fitMembersGoFirst,
     slotsGoFirst,
   ],
-  'ordered-to-me': [outdatedRequest, consentBeforeOrder, ...OLD_PRIMARY_RULES, noSecondPrimary],
+  'ordered-to-me': [outdatedRequest, awaitConsentEndOnFailover, ...OLD_PRIMARY_RULES, noSecondPrimary],
   'ordered-to-another': [
     outdatedRequest,
-    consentBeforeOrder,
+    awaitConsentEndOnFailover,
     ...OLD_PRIMARY_RULES,
     leaveToCandidate,
     failsafeRecord,
@@ -89,17 +89,17 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
   ],
   'switchover-to-me': [
     outdatedRequest,
-    consentFromBeforeTheStart,
+    awaitFailsafeConsentEnd,
     ...OLD_PRIMARY_RULES,
-    orGivesRequestBack(synchronousStandby),
-    orGivesRequestBack(failsafeRecord),
+    orWithdrawsRequest(synchronousStandby),
+    orWithdrawsRequest(failsafeRecord),
     candidateHasLastWal,
     candidateHasVotes,
     noSecondPrimary,
   ],
   switchover: [
     outdatedRequest,
-    consentFromBeforeTheStart,
+    awaitFailsafeConsentEnd,
     ...OLD_PRIMARY_RULES,
     synchronousStandby,
     failsafeRecord,
@@ -109,7 +109,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     hasShutdownWal,
     currentTimeline,
     bestCopyForRequest,
-    fitGoFirst,
+    fitMembersGoFirst,
     noSecondPrimary,
   ],
 }

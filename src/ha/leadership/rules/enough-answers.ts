@@ -6,11 +6,11 @@ import { isSyncMember, votesNeeded } from '../../../cluster/keys/sync-state.ts'
 import { failoverPriority } from '../../../cluster/keys/tags.ts'
 import type { PeerStatus } from '../../../ports/peers.ts'
 import { formerLeader, type RaceFacts } from '../facts/facts.ts'
-import { asksFailsafeRecord, mayRunWithoutStore } from '../facts/failsafe-members.ts'
+import { mayBeFailsafePrimary, mustAskFailsafeMembers } from '../facts/failsafe-members.ts'
 import { knownMember } from '../facts/known-members.ts'
 import { lostBytesIfPromoted } from '../facts/lost-bytes.ts'
 import { isQuorumActive } from '../facts/sync-mode.ts'
-import { comparison } from './best-copy.ts'
+import { comparisonWithRivals } from './best-copy.ts'
 import { leaveToCandidate } from './request-rules.ts'
 import { siteAdvantage, siteRanks } from './site-preference.ts'
 
@@ -31,8 +31,8 @@ export function areAnswersEnough(facts: RaceFacts): boolean {
     return answerOf(candidate) !== undefined && leaveToCandidate.judge(facts)?.verdict === 'stand-back'
   }
   const oldLeader = answerOf(request.leader)
-  if (!oldLeader || mayRunWithoutStore(oldLeader) || formerLeader(facts) !== request.leader) return false
-  if (position === null || asksFailsafeRecord(facts) || !hasVotes(facts)) return false
+  if (!oldLeader || mayBeFailsafePrimary(oldLeader) || formerLeader(facts) !== request.leader) return false
+  if (position === null || mustAskFailsafeMembers(facts) || !hasVotes(facts)) return false
   return candidate === name || (lostBytesIfPromoted(facts, position) <= 0 && !mayBeOutranked(facts))
 }
 
@@ -40,7 +40,7 @@ export function areAnswersEnough(facts: RaceFacts): boolean {
 function hasVotes(facts: RaceFacts): boolean {
   if (!isQuorumActive(facts)) return true
   const { view } = facts
-  const found = comparison(facts, view.members.map(knownMember), null)
+  const found = comparisonWithRivals(facts, view.members.map(knownMember), null)
   return found?.result.hasElectingSet ?? false
 }
 
@@ -60,9 +60,9 @@ function mayBeOutranked(facts: RaceFacts): boolean {
  * Whether an election need not wait for every member. That is so in quorum mode after a fast failover, which has revoked the old leader's lock, if
  * this member needs the votes of fewer than all `others`.
  */
-export function mayDoWithoutSome(facts: RaceFacts, others: number): boolean {
+export function maySkipSilentVoters(facts: RaceFacts, others: number): boolean {
   const { revokedLeader, trust, view, name } = facts
-  if (!revokedLeader || !isQuorumActive(facts) || !trust.isConfirmed || asksFailsafeRecord(facts)) return false
+  if (!revokedLeader || !isQuorumActive(facts) || !trust.isConfirmed || mustAskFailsafeMembers(facts)) return false
   return others > votesNeeded(view.sync, name)
 }
 

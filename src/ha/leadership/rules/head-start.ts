@@ -4,14 +4,14 @@
  * would stay without a primary if that rival never took the lock.
  */
 import { failoverPriority, isNofailover } from '../../../cluster/keys/tags.ts'
-import { unfitness, unfitnessWords } from '../../../cluster/reports/fitness.ts'
+import { defectsAsLeader, takeoverDefectsText } from '../../../cluster/reports/fitness.ts'
 import { waitLimitMs } from '../../../cluster/reports/waits.ts'
 import { later } from '../../../cluster/time.ts'
 import type { RaceFacts } from '../facts/facts.ts'
 import { otherMembers, withEveryCommit } from '../facts/known-members.ts'
 import { isSyncActive } from '../facts/sync-mode.ts'
 import { isAhead } from './comparison.ts'
-import { inability } from './member-rules.ts'
+import { whyCannotTakeOver } from './member-rules.ts'
 import type { RaceRule } from './race-rules.ts'
 import { returnWaitMs } from './returning-members.ts'
 import { info, type Ruling, waitAtMost } from './rule.ts'
@@ -36,7 +36,7 @@ export function headStart(
       peer.kind === 'reachable' &&
       rivals.includes(peer.name) &&
       peer.name !== request?.leader &&
-      inability(peer) === null &&
+      whyCannotTakeOver(peer) === null &&
       peer.lsn === position.lsn &&
       peer.timeline === position.timeline &&
       siteAdvantage(siteRanks(facts), peer.name, name) >= 0 &&
@@ -54,13 +54,14 @@ export function headStart(
   return waitAtMost('head start', later(freeSince, delayMs), facts, because, info(text))
 }
 
-export const fitGoFirst: RaceRule = {
+export const fitMembersGoFirst: RaceRule = {
   name: 'among members with the same WAL one that has the libraries and collation versions gets a head start',
   prevents: 'Queries fail or indexes give wrong results on the new primary, although an equally good member was fit.',
   judge(facts) {
     const { view, name } = facts
-    const isBetter = (rival: string): boolean => unfitness(view, rival).length < unfitness(view, name).length
-    return headStart(facts, isBetter, { lack: unfitnessWords(view, name), merit: 'fewer defects' })
+    const isBetter = (rival: string): boolean =>
+      defectsAsLeader(view, rival).length < defectsAsLeader(view, name).length
+    return headStart(facts, isBetter, { lack: takeoverDefectsText(view, name), merit: 'fewer defects' })
   },
 }
 

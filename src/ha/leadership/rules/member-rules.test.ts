@@ -7,7 +7,7 @@ import { type JsonObject, printJson } from '../../../cluster/text/json.ts'
 import { timeline } from '../../../cluster/wal/timeline.ts'
 import { walEnd } from '../../../cluster/wal/wal-end.ts'
 import type { PeerStatus } from '../../../ports/peers.ts'
-import { ABILITY_RULES, DATA_RULES, dataObjection, inability, type MemberObjection } from './member-rules.ts'
+import { ABILITY_RULES, DATA_RULES, dataObjection, type MemberObjection, whyCannotTakeOver } from './member-rules.ts'
 
 const FIT: Extract<PeerStatus, { kind: 'reachable' }> = {
   kind: 'reachable',
@@ -27,11 +27,11 @@ function objectionToData(on: number, at: number): string | null {
     ([key, value]) => [key, { text: printJson(value), version: version('1'), session: null }] as const,
   )
   const settings = clusterSettings({ maximum_lag_on_failover: 100, check_timeline: true }, DEFAULT_TIMING)
-  const position = { lsn: walEnd(at), timeline: timeline(on), cameBy: null }
+  const position = { lsn: walEnd(at), timeline: timeline(on), timelineSwitches: null }
   return dataObjection({ view: viewFromKeys(new Map(keys)), settings, position })?.rule ?? null
 }
 
-const objectionTo = (member: PeerStatus): string | null => inability(member)?.rule ?? null
+const objectionTo = (member: PeerStatus): string | null => whyCannotTakeOver(member)?.rule ?? null
 
 /** For each rule, its verdict on a member that breaks it, and on one that is just good enough. */
 const CASES: Readonly<Record<MemberObjection['rule'], readonly [string | null, string | null]>> = {
@@ -59,7 +59,7 @@ function lagVerdict(config: JsonObject, sync: JsonObject, slots: JsonObject, at:
     ([key, value]) => [key, { text: printJson(value), version: version('1'), session: null }] as const,
   )
   const settings = clusterSettings({ maximum_lag_on_failover: 100, ...config }, DEFAULT_TIMING)
-  const position = { lsn: walEnd(at), timeline: null, cameBy: null }
+  const position = { lsn: walEnd(at), timeline: null, timelineSwitches: null }
   return dataObjection({ view: viewFromKeys(new Map(keys)), settings, position, isRequested })?.rule ?? 'fit'
 }
 

@@ -89,7 +89,7 @@ export const oldTimeline: MemberRule<DataFacts, OldTimeline> = {
 export const DATA_RULES: readonly MemberRule<DataFacts, Lag | OldTimeline>[] = [tooFarBehind, oldTimeline]
 
 /** Why this member cannot take over, according to its own report; `null`: it can. */
-export function inability(member: PeerStatus): Inability | null {
+export function whyCannotTakeOver(member: PeerStatus): Inability | null {
   return ABILITY_RULES.map((rule) => rule.objection(member)).find(Boolean) ?? null
 }
 
@@ -105,7 +105,7 @@ export function dataObjection(facts: DataFacts): MemberObjection | null {
 
 /** The WAL position that another member reports. */
 export function positionOf({ lsn, timeline }: Reachable): WalPosition {
-  return { lsn, timeline, cameBy: null }
+  return { lsn, timeline, timelineSwitches: null }
 }
 
 /** A member and what speaks against it, for the journal. */

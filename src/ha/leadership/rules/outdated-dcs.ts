@@ -17,26 +17,26 @@ import { timelineOfPitr } from '../facts/restored-leader.ts'
 import { isSyncActive } from '../facts/sync-mode.ts'
 import { isAhead } from './comparison.ts'
 import {
+  ELECTION_POLL_MS,
   info,
-  LOOK_AGAIN_MS,
-  polling,
   type Rule,
   type Ruling,
   standBack,
   waitAtMost,
   waitWithoutEnd,
   warning,
+  withPolling,
 } from './rule.ts'
 
 /** What shows whether the DCS is older than the members' data, as after a restore from a snapshot. */
-export type AgeFacts = Pick<RaceFacts, 'view' | 'settings' | 'name' | 'trust' | 'position' | 'answers'>
+export type OutdatedDcsFacts = Pick<RaceFacts, 'view' | 'settings' | 'name' | 'trust' | 'position' | 'answers'>
 
 /**
  * The DCS is outdated if this agent has seen newer keys, or a member on a timeline that the DCS has not recorded. Timelines count only if the DCS
  * has `last_leader`. A timeline that a PITR began on the last leader, after a recorded clean shutdown, is no evidence for that member.
  * @returns the evidence that the DCS is older than the data; `null`: there is none
  */
-export function whyOutdated(facts: AgeFacts): string | null {
+export function whyDcsIsOutdated(facts: OutdatedDcsFacts): string | null {
   const { view, settings, name, trust, position, answers } = facts
   if (trust.isConfirmed || settings.standbyCluster) return null
   if (isOlder(view.sync.version, trust.syncVersion)) return 'its sync key was rolled back'
@@ -60,7 +60,7 @@ function lastTimeline({ view: { status, sync, history } }: ClusterFacts): number
 }
 
 /** Of the members that have more WAL than this one, the one with the most. */
-export function memberAhead(facts: AgeFacts): { readonly peer: PeerStatus; readonly because: string } | null {
+export function memberAhead(facts: OutdatedDcsFacts): { readonly peer: PeerStatus; readonly because: string } | null {
   const { position, answers } = facts
   if (position === null) return null
   const dcsTimeline = lastTimeline(facts) ?? Number.POSITIVE_INFINITY
@@ -85,7 +85,7 @@ export function memberAhead(facts: AgeFacts): { readonly peer: PeerStatus; reado
  * The known members that have not answered. Member keys expire, so the names also come from `sync`, and from the slots that are retained for
  * members.
  */
-function silentMembers({ view, name, answers }: AgeFacts): readonly string[] {
+function silentMembers({ view, name, answers }: OutdatedDcsFacts): readonly string[] {
   const { sync, status } = view
   const named = [...status.retainSlots, ...sync.voters, sync.leader ?? name, ...answers.map((peer) => peer.name)]
   const silent = new Map(named.map((member) => [slotName(member), member]))
@@ -96,7 +96,7 @@ function silentMembers({ view, name, answers }: AgeFacts): readonly string[] {
 }
 
 /** Why promoting this member may lose commits: another member has more WAL, or its position is unknown. `null`: neither is the case. */
-function possibleLoss(facts: AgeFacts): string | null {
+function possibleLoss(facts: OutdatedDcsFacts): string | null {
   const silent = silentMembers(facts)
   const unknown = silent.length > 0 ? `the WAL position of ${silent.join(', ')} is unknown` : null
   return memberAhead(facts)?.because ?? unknown
@@ -106,7 +106,7 @@ function possibleLoss(facts: AgeFacts): string | null {
  * Reports a timeline that this agent has heard of, but that no answering member is on. The members on that timeline may be missing from a restored
  * DCS, and would publish their keys within `ttl`. The timeline may also have been reserved and never begun.
  */
-function unlistedTimeline(facts: AgeFacts): string | null {
+function unlistedTimeline(facts: OutdatedDcsFacts): string | null {
   const { trust, position, answers } = facts
   const listed = [lastTimeline(facts), position?.timeline, ...answers.map((peer) => walOf(peer)?.timeline)]
   const isListed = listed.some((timeline) => (timeline ?? 0) >= trust.timeline)
@@ -126,12 +126,12 @@ function waitAndCatchUp(facts: RaceFacts): Pick<Ruling, 'lookAgainAt' | 'catchUp
   const peer = memberAhead(facts)?.peer
   const hasJustBegun = elapsedMs(waitBegin(facts), facts.now) < waitLimitMs('doubtful DCS', facts.settings)
   return {
-    ...(hasJustBegun ? { lookAgainAt: later(facts.now, LOOK_AGAIN_MS) } : {}),
+    ...(hasJustBegun ? { lookAgainAt: later(facts.now, ELECTION_POLL_MS) } : {}),
     ...(peer?.kind === 'reachable' && peer.inRecovery ? { catchUpFrom: peer.name } : {}),
   }
 }
 
-function primaryAlive({ answers }: AgeFacts): string | null {
+function primaryAlive({ answers }: OutdatedDcsFacts): string | null {
   const alive = primaryAmong(answers)
   return alive ? `${alive.name} is still a primary` : null
 }
@@ -142,7 +142,7 @@ function primaryAlive({ answers }: AgeFacts): string | null {
  * its old timeline, although that member lacks the last commits. Positions cannot prove that this extra WAL holds no commit, so only an
  * operator may give it up.
  */
-function adviceFor(facts: AgeFacts, hasTimeLimit: boolean): string {
+function adviceFor(facts: OutdatedDcsFacts, hasTimeLimit: boolean): string {
   if (primaryAlive(facts) !== null) return 'Do not fail over: that would make a second primary'
   if (hasTimeLimit) return 'Waiting, at most ttl'
   const best = silentMembers(facts).length === 0 ? memberAhead(facts)?.peer.name : undefined
@@ -156,7 +156,7 @@ export const outdatedDcs: Rule<RaceFacts> = {
   prevents: 'Keys from a snapshot elect a member that lacks commits, and the member that has them is rewound.',
   judge(facts) {
     const { settings } = facts
-    const evidence = whyOutdated(facts)
+    const evidence = whyDcsIsOutdated(facts)
     if (evidence === null) return null
     const outdated = `the DCS is older than the data (${evidence})`
     const knownLoss = possibleLoss(facts)
@@ -195,13 +195,13 @@ export const outdatedRequest: Rule<RaceFacts> = {
   prevents: 'A switchover or failover from a snapshot is carried out again, to a member that lacks commits by now.',
   judge(facts) {
     const { request, trust } = facts
-    const evidence = whyOutdated(facts)
+    const evidence = whyDcsIsOutdated(facts)
     // An operator ends the wait for a lost member by requesting a manual failover after the DCS was restored.
-    const isNewOrder = request?.leader === null && request.version !== trust.foundRequest
+    const isNewOrder = request?.leader === null && request.version !== trust.staleRequestVersion
     if (evidence === null || isNewOrder) return null
     const because = `the DCS is older than the data (${evidence}), and its failover key may come from a snapshot`
     return {
-      ...polling(facts.now, standBack(because, warning(`Withdrawing the request: ${because}`))),
+      ...withPolling(facts.now, standBack(because, warning(`Withdrawing the request: ${because}`))),
       withdrawsRequest: true,
     }
   },

@@ -12,7 +12,7 @@ import type { ClusterView } from '../../../cluster/keys/view.ts'
 import type { Timeline } from '../../../cluster/wal/timeline.ts'
 import type { PeerStatus } from '../../../ports/peers.ts'
 import type { WalPosition } from '../facts/facts.ts'
-import { mayRunWithoutStore } from '../facts/failsafe-members.ts'
+import { mayBeFailsafePrimary } from '../facts/failsafe-members.ts'
 import { wasWinnerPromoted } from '../facts/last-leader.ts'
 import { isAhead, isConfirming } from './comparison.ts'
 
@@ -42,7 +42,7 @@ export function hasOldPrimaryEnded(
   answers: readonly PeerStatus[],
 ): boolean {
   return answers
-    .filter((peer) => isSyncLeader(view.sync, peer.name) && !mayRunWithoutStore(peer))
+    .filter((peer) => isSyncLeader(view.sync, peer.name) && !mayBeFailsafePrimary(peer))
     .some((peer) => wasWinnerPromoted(view, peer.kind === 'reachable' ? [peer] : []))
 }
 

@@ -3,7 +3,7 @@
  * lacks commits or could not lead safely. contests.ts puts them in order for each kind of election.
  *
  * Each rule says what it `prevents`. Its `judge` returns `null` to let the member go on, `standBack` to leave the lock to others, or a wait.
- * `polling` asks for the next cycle sooner than `loop_wait`.
+ * `withPolling` asks for the next cycle sooner than `loop_wait`.
  */
 import { clusterTimeline } from '../../../cluster/keys/history.ts'
 import { isSyncMember } from '../../../cluster/keys/sync-state.ts'
@@ -13,26 +13,26 @@ import { later } from '../../../cluster/time.ts'
 import { walOf } from '../facts/dcs-trust.ts'
 import type { OwnFacts, RaceFacts, SignOfPrimary, UnattendedServer } from '../facts/facts.ts'
 import { stoppedAmong } from '../facts/facts.ts'
-import { isLeftOut, possiblePrimaryWithoutStore } from '../facts/failsafe-members.ts'
+import { isLeftOutOfFailsafe, possibleFailsafePrimary } from '../facts/failsafe-members.ts'
 import { wasWinnerPromoted } from '../facts/last-leader.ts'
 import { timelineOfPitr } from '../facts/restored-leader.ts'
 import { isQuorumActive, isSyncActive } from '../facts/sync-mode.ts'
 import { oldTimeline, tooFarBehind } from './member-rules.ts'
 import {
   info,
-  type Note,
-  polling,
+  type LogLine,
   type Rule,
   type Ruling,
   standBack,
   waitAtMost,
   waitWithoutEnd,
   warning,
+  withPolling,
 } from './rule.ts'
 
 export type RaceRule = Rule<RaceFacts>
 
-export const consentFromBeforeTheStart: RaceRule = {
+export const awaitFailsafeConsentEnd: RaceRule = {
   name: 'an agent that was just started waits for a primary that it may have consented to',
   // Example: leader A has lost the DCS and goes on with the consent of B. B's agent is restarted, forgets its consent, reaches the DCS,
   // and finds the lock free.
@@ -40,11 +40,11 @@ export const consentFromBeforeTheStart: RaceRule = {
   judge(facts) {
     const { name, settings, view, agentStartedAt, now, answers } = facts
     if (!settings.failsafeMode || failsafeMembers(view) === null) return null
-    const possiblePrimary = possiblePrimaryWithoutStore(facts, name, answers)
+    const possiblePrimary = possibleFailsafePrimary(facts, name, answers)
     if (possiblePrimary === null) return null
     const text = `Was started less than ttl ago: ${possiblePrimary} may be a primary without a DCS, on what this member promised`
     const because = `${possiblePrimary} may run as a primary in failsafe mode, on its consent from before it was started`
-    return polling(now, waitAtMost('unknown to primary', agentStartedAt, facts, because, info(text)))
+    return withPolling(now, waitAtMost('unknown to primary', agentStartedAt, facts, because, info(text)))
   },
 }
 
@@ -62,7 +62,7 @@ export const primaryWithoutAgent: Rule<Pick<RaceFacts, 'unattended' | 'settings'
     if (role === 'primary') {
       const text = `Primary (${name}) is still alive without an agent: ${SIGN_TEXTS[sign]}. Start its agent, or stop it`
       const because = `${name} still is a primary without an agent, ${SIGN_TEXTS[sign]}; start its agent, or stop it`
-      return polling(now, waitWithoutEnd('living primary', because, warning(text)))
+      return withPolling(now, waitWithoutEnd('living primary', because, warning(text)))
     }
     // The DBA has resumed the cluster while a restore by hand still runs on the last leader. If that member's agent runs, it makes the server a
     // standby of the winner.
@@ -78,7 +78,7 @@ export const primaryWithoutAgent: Rule<Pick<RaceFacts, 'unattended' | 'settings'
     if (isSlow) {
       const text = `Primary (${name}) has no agent and does not answer, but was alive less than ttl ago. Start its agent, or stop it`
       const because = `${name} was a primary without an agent less than ttl ago, and no lease guard stops it`
-      return polling(now, waitAtMost('old lease', heardAt, { now, settings }, because, warning(text)))
+      return withPolling(now, waitAtMost('old lease', heardAt, { now, settings }, because, warning(text)))
     }
     // If the server has shown no sign of life at all, its host is probably lost. In a pause this rule is only reached for a manual failover.
     if (sign !== 'left-in-pause' || settings.paused) return null
@@ -119,13 +119,13 @@ export const primaryWithLease: typeof primaryWithoutAgent = {
     if (role === 'primary') {
       const text = `Primary (${name}) still runs without an answer of its agent, and its lease may run too: waiting until it stops`
       const because = `${name} still is a primary without an agent; if its lease guard does not stop it, start its agent, or stop it`
-      return polling(now, waitWithoutEnd('living primary', because, info(text)))
+      return withPolling(now, waitWithoutEnd('living primary', because, info(text)))
     }
     // A leader that is cut off has not heard that its session has ended.
     if (!isSlow && !(role === 'unknown' && hasLeaseLeft)) return null
     const text = `Primary (${name}) was there a moment ago without an answer of its agent, and its lease may run too: waiting, at most ttl`
     const because = `${name} was a primary a moment ago, and its lease may not have ended`
-    return polling(now, waitAtMost('old lease', later(now, -silentMs), { now, settings }, because, info(text)))
+    return withPolling(now, waitAtMost('old lease', later(now, -silentMs), { now, settings }, because, info(text)))
   },
 }
 
@@ -144,7 +144,7 @@ const primarySeenByOthers: RaceRule = {
       .find(({ seesPrimary }) => seesPrimary && !accountedFor.includes(seesPrimary))
     if (!witness) return null
     const because = `${witness.name} has seen ${witness.seesPrimary} run as a primary less than ttl ago; start its agent, or stop it`
-    return polling(now, waitWithoutEnd('living primary', because, warning(`Not taking the lock: ${because}`)))
+    return withPolling(now, waitWithoutEnd('living primary', because, warning(`Not taking the lock: ${because}`)))
   },
 }
 
@@ -170,7 +170,7 @@ export const unknownToSuspendedPrimary: Rule<SuspensionFacts> = {
     if (!primary) return null
     const because = `${primary} may be suspended by fast failover and not know this member; waiting, at most ttl`
     const note = info(`Not taking the lock yet: ${because}`)
-    return polling(now, waitAtMost('unknown to primary', trust.listedSince ?? now, facts, because, note))
+    return withPolling(now, waitAtMost('unknown to primary', trust.listedSince ?? now, facts, because, note))
   },
 }
 
@@ -236,24 +236,24 @@ export const failsafeRecord: RaceRule = {
   prevents: 'It takes the lock beside a primary that goes on without the DCS and did not have to ask it.',
   judge(facts) {
     const { name, answers } = facts
-    if (!isLeftOut(facts, name)) return null
+    if (!isLeftOutOfFailsafe(facts, name)) return null
     // A member that is left out may still lead if the members in the record rule out such a primary. The record may come from a leader that was lost
     // before its promotion, and then only this member may have the data.
-    const possiblePrimary = possiblePrimaryWithoutStore(facts, name, answers)
+    const possiblePrimary = possibleFailsafePrimary(facts, name, answers)
     if (possiblePrimary === null) return null
     const because = `the failsafe record of the last leader does not name it, and ${possiblePrimary} may be a primary without a DCS`
     return waitWithoutEnd('failsafe primary', because)
   },
 }
 
-export const knownPosition: Rule<Pick<RaceFacts, 'position' | 'doubt' | 'now'>> = {
+export const knownPosition: Rule<Pick<RaceFacts, 'position' | 'incompleteWalReason' | 'now'>> = {
   name: 'a member that does not know how far it is does not race',
   prevents: 'A server that hangs, or that lacks WAL which it has confirmed, is promoted with whatever it has.',
-  judge({ position, doubt, now }) {
+  judge({ position, incompleteWalReason: doubt, now }) {
     if (position !== null) return null
     return doubt
       ? standBack(doubt)
-      : polling(now, waitWithoutEnd('own position', 'PostgreSQL does not say how far it is'))
+      : withPolling(now, waitWithoutEnd('own position', 'PostgreSQL does not say how far it is'))
   },
 }
 
@@ -289,7 +289,7 @@ export const currentTimeline: RaceRule = {
 }
 
 /** A member on an older timeline lacks what the primaries after it have acknowledged. Tools match the text for the log. */
-export function behindTimeline(own: number, known: number, note: (text: string) => Note): Ruling {
+export function behindTimeline(own: number, known: number, note: (text: string) => LogLine): Ruling {
   const text = `My timeline ${own} is behind last known cluster timeline ${known}`
   return standBack(`its timeline ${own} is behind timeline ${known} of the cluster`, note(text))
 }

@@ -13,14 +13,14 @@ import { failsafeMembers, memberNamed } from '../../../cluster/keys/view.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { later } from '../../../cluster/time.ts'
 import { formerLeader, primaryAmong, type RaceFacts } from '../facts/facts.ts'
-import { isLeftOut, mayRunWithoutStore } from '../facts/failsafe-members.ts'
+import { isLeftOutOfFailsafe, mayBeFailsafePrimary } from '../facts/failsafe-members.ts'
 import { knownMember } from '../facts/known-members.ts'
 import { isQuorumActive, isQuorumMode, isSyncActive } from '../facts/sync-mode.ts'
-import { compareWith } from './best-copy.ts'
+import { compareWithRivals } from './best-copy.ts'
 import { standbyToCatchUpFrom } from './catch-up.ts'
-import { consideredAs, INABILITY_WORDS, inability, isUnproven, tooFarBehind } from './member-rules.ts'
-import { consentFromBeforeTheStart, type RaceRule } from './race-rules.ts'
-import { info, type Note, polling, type Ruling, standBack, waitAtMost, waitWithoutEnd, warning } from './rule.ts'
+import { consideredAs, INABILITY_WORDS, isUnproven, tooFarBehind, whyCannotTakeOver } from './member-rules.ts'
+import { awaitFailsafeConsentEnd, type RaceRule } from './race-rules.ts'
+import { info, type LogLine, type Ruling, standBack, waitAtMost, waitWithoutEnd, warning, withPolling } from './rule.ts'
 
 /** The poll is quick, because the cluster has no primary meanwhile. */
 const VOTE_POLL_MS = 200
@@ -31,7 +31,7 @@ function withdrawing(ruling: Ruling, text: string): Ruling {
 }
 
 /** Makes the candidate of a switchover withdraw the request if this rule objects, because until then the others leave the lock to it. */
-export function orGivesRequestBack(rule: RaceRule): RaceRule {
+export function orWithdrawsRequest(rule: RaceRule): RaceRule {
   return {
     ...rule,
     judge(facts) {
@@ -47,12 +47,12 @@ export function orGivesRequestBack(rule: RaceRule): RaceRule {
  * end. But if this agent has since seen a member hold the lock, and that member says that it is no primary any more, no promise is left to keep. An
  * operator who stops a running leader must not wait then.
  */
-export const consentBeforeOrder: RaceRule = {
-  ...consentFromBeforeTheStart,
+export const awaitConsentEndOnFailover: RaceRule = {
+  ...awaitFailsafeConsentEnd,
   judge(facts) {
-    const leader = facts.isFirstVacancy ? null : facts.answers.find(({ name }) => name === formerLeader(facts))
-    const formerPrimaryHasStopped = leader && leader.name !== facts.revokedLeader && !mayRunWithoutStore(leader)
-    return formerPrimaryHasStopped ? null : consentFromBeforeTheStart.judge(facts)
+    const leader = facts.mayFollowFullOutage ? null : facts.answers.find(({ name }) => name === formerLeader(facts))
+    const formerPrimaryHasStopped = leader && leader.name !== facts.revokedLeader && !mayBeFailsafePrimary(leader)
+    return formerPrimaryHasStopped ? null : awaitFailsafeConsentEnd.judge(facts)
   },
 }
 
@@ -76,7 +76,7 @@ export const candidateHasVotes: RaceRule = {
   prevents: 'Synchronously acknowledged commits are lost: a quorum without the candidate has confirmed them.',
   judge(facts) {
     if (!isQuorumActive(facts)) return null
-    const ruling = compareWith(facts, facts.view.members.map(knownMember), facts.request?.leader ?? null)
+    const ruling = compareWithRivals(facts, facts.view.members.map(knownMember), facts.request?.leader ?? null)
     if (ruling.verdict !== 'stand-back') return ruling
     const waiting = ruling.wait?.name === 'acknowledged commits' ? awaitOldLeadersVote(facts) : null
     return waiting ?? withdrawing(ruling, `I do not take over, because ${ruling.because}; any other member may`)
@@ -100,11 +100,11 @@ function awaitOldLeadersVote(facts: RaceFacts): Ruling | null {
  * Leaves the lock to the members that the request prefers. If none of them takes it in time, the request is withdrawn, and the rules of an
  * ordinary failover decide.
  */
-function giveWay(facts: RaceFacts, because: string, ...notes: readonly Note[]): Ruling {
+function giveWay(facts: RaceFacts, because: string, ...notes: readonly LogLine[]): Ruling {
   const { gaveWayAt, now, request } = facts
   const waiting = waitAtMost('better member', gaveWayAt ?? now, facts, because, ...notes)
   const text = `${actionName(request)}: the request is withdrawn, because no member has taken the lock for it in time`
-  return waiting ?? { ...polling(now, standBack(because, warning(text))), withdrawsRequest: true }
+  return waiting ?? { ...withPolling(now, standBack(because, warning(text))), withdrawsRequest: true }
 }
 
 export const leaveToCandidate: RaceRule = {
@@ -123,7 +123,7 @@ export const leaveToCandidate: RaceRule = {
     const answer = answers.find((one) => one.name === candidate) ?? { kind: 'unreachable', name: candidate }
     // A manual failover, which names no leader, accepts a candidate that has not established the end of its WAL.
     const skipsWalProof = request.leader === null && isUnproven(answer)
-    const reportedInability = skipsWalProof ? null : inability(answer)
+    const reportedInability = skipsWalProof ? null : whyCannotTakeOver(answer)
     const unable = isNofailover(member.data.tags) ? ({ rule: 'not-allowed' } as const) : reportedInability
     const action = actionName(request)
     if (unable === null)
@@ -156,7 +156,7 @@ export const bestCopyForRequest: RaceRule = {
     const rivals = view.members
       .filter((member) => member.name !== request?.leader)
       .filter((member) => !isSyncActive(facts) || isVoter(view.sync, member.name))
-    return compareWith(facts, rivals.map(knownMember), request?.leader ?? null)
+    return compareWithRivals(facts, rivals.map(knownMember), request?.leader ?? null)
   },
 }
 
@@ -178,7 +178,7 @@ export const noSecondPrimary: RaceRule = {
       return waitWithoutEnd('failsafe primary', `${text}; that ends within ttl`, warning(text))
     }
     const answer = answers.find(({ name }) => name === primarySeen?.name)
-    const primaryHasStopped = answer !== undefined && !mayRunWithoutStore(answer)
+    const primaryHasStopped = answer !== undefined && !mayBeFailsafePrimary(answer)
     if (!primarySeen || primaryHasStopped) return warnOfSilentPrimaries(facts)
     const because = `${primarySeen.name} was a primary less than ttl ago, and may be one as long as its last lease runs`
     const note = warning(`Primary (${primarySeen.name}) was alive less than ttl ago`)
@@ -192,9 +192,9 @@ export const noSecondPrimary: RaceRule = {
  * leader, so this only warns. `matriarchctl failover` names the risk beforehand.
  */
 function warnOfSilentPrimaries(facts: RaceFacts): Ruling | null {
-  if (!isLeftOut(facts, facts.name)) return null
+  if (!isLeftOutOfFailsafe(facts, facts.name)) return null
   const record = failsafeMembers(facts.view) ?? {}
-  const possiblePrimaries = facts.answers.filter((peer) => peer.name in record && mayRunWithoutStore(peer))
+  const possiblePrimaries = facts.answers.filter((peer) => peer.name in record && mayBeFailsafePrimary(peer))
   return {
     verdict: 'undecided',
     notes: possiblePrimaries.map(({ name }) =>

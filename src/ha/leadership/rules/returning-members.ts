@@ -10,22 +10,22 @@ import { formerLeader } from '../facts/facts.ts'
 import { lostBytesIfPromoted } from '../facts/lost-bytes.ts'
 import { isSyncActive } from '../facts/sync-mode.ts'
 import type { RaceRule } from './race-rules.ts'
-import { info, polling, waitAtMost } from './rule.ts'
+import { info, waitAtMost, withPolling } from './rule.ts'
 
 /**
  * How long a member that may lack commits waits for other members to publish their keys, or 0 if this election needs no such wait. The time is long
  * enough for another agent to give up a DCS request that hangs (`retry_timeout`), and to publish its key in its next cycle (`loop_wait`).
  */
-export function returnWaitMs(facts: Pick<OwnFacts, 'view' | 'settings' | 'isFirstVacancy'>): number {
-  const { isFirstVacancy, view, settings } = facts
+export function returnWaitMs(facts: Pick<OwnFacts, 'view' | 'settings' | 'mayFollowFullOutage'>): number {
+  const { mayFollowFullOutage, view, settings } = facts
   // After a clean shutdown no wait is needed: the end of the WAL is known, and `hasShutdownWal` compares each member's position with it.
-  // `isFirstVacancy` means that this election may follow an outage of all members.
-  if (!isFirstVacancy || isSyncActive(facts) || view.status.shutdownLsn !== undefined) return 0
+  // `mayFollowFullOutage` means that this election may follow an outage of all members.
+  if (!mayFollowFullOutage || isSyncActive(facts) || view.status.shutdownLsn !== undefined) return 0
   return waitLimitMs('returning members', settings)
 }
 
 /** Whether a standby that this member knew before it was cut off from the DCS is silent. It may have received more WAL, and be about to return too. */
-export function missesStandby(facts: Pick<RaceFacts, 'answers' | 'lockedView'>): boolean {
+export function isKnownStandbySilent(facts: Pick<RaceFacts, 'answers' | 'lockedView'>): boolean {
   return facts.answers.some((peer) => peer.kind === 'unreachable' && !peer.stopped && peer.name !== formerLeader(facts))
 }
 
@@ -44,6 +44,6 @@ export const othersMayReturn: RaceRule = {
     const logLine = info(`Not taking the lock yet: ${because}. Waiting, at most loop_wait + retry_timeout`)
     // The wait counts from when the lock was seen free, or from when this member's own key was back in the DCS, whichever is earlier.
     const since = Math.min(freeSince, trust.listedSince ?? now) as Instant
-    return polling(now, waitAtMost('returning members', since, facts, because, logLine))
+    return withPolling(now, waitAtMost('returning members', since, facts, because, logLine))
   },
 }

@@ -13,7 +13,7 @@ import {
 } from '../../../cluster/reports/waits.ts'
 import { type Instant, later } from '../../../cluster/time.ts'
 
-export interface Note {
+export interface LogLine {
   readonly level: 'info' | 'warning'
   readonly text: string
 }
@@ -45,7 +45,7 @@ export type Ruling = Remarks &
 
 /** What a ruling adds to its verdict. `notes` are lines for the log. */
 interface Remarks {
-  readonly notes?: readonly Note[]
+  readonly notes?: readonly LogLine[]
   readonly considered?: readonly Considered[]
   /** The operator's request is withdrawn, so that the other members do not wait for its candidate. */
   readonly withdrawsRequest?: boolean
@@ -71,7 +71,7 @@ export interface Verdict {
   readonly objection: { readonly rule: string; readonly because: string } | null
   /** What the member waits for, and until when; `null`: it goes on, or is refused. */
   readonly wait: Wait | null
-  readonly notes: readonly Note[]
+  readonly notes: readonly LogLine[]
   readonly considered: readonly Considered[]
   readonly withdrawsRequest: boolean
   readonly lookAgainAt: Instant | null
@@ -79,13 +79,13 @@ export interface Verdict {
 }
 
 /** Nothing in the DCS changes when a primary stops or a member proves its position, so a member that waits for that has to poll. */
-export const LOOK_AGAIN_MS = 1000
+export const ELECTION_POLL_MS = 1000
 
-export const info = (text: string): Note => ({ level: 'info', text })
-export const warning = (text: string): Note => ({ level: 'warning', text })
+export const info = (text: string): LogLine => ({ level: 'info', text })
+export const warning = (text: string): LogLine => ({ level: 'warning', text })
 
 /** Refuses the member. Unlike a wait, this does not end with time. */
-export function standBack(because: string, ...notes: readonly Note[]): Ruling {
+export function standBack(because: string, ...notes: readonly LogLine[]): Ruling {
   return { verdict: 'stand-back', because, notes }
 }
 
@@ -98,19 +98,19 @@ export function waitAtMost(
   since: Instant,
   clock: WaitClock,
   because: string,
-  ...notes: readonly Note[]
+  ...notes: readonly LogLine[]
 ): Ruling | null {
   const wait = boundedWait(name, since, clock, because)
   return wait && { verdict: 'stand-back', because, notes, wait }
 }
 
-export function waitWithoutEnd(name: EndlessWait, because: string, ...notes: readonly Note[]): Ruling {
+export function waitWithoutEnd(name: EndlessWait, because: string, ...notes: readonly LogLine[]): Ruling {
   return { verdict: 'stand-back', because, notes, wait: endlessWait(name, because) }
 }
 
 /** The member polls during this wait, because the cluster has no primary while it waits for its next regular cycle. */
-export function polling<R extends Ruling | null>(now: Instant, ruling: R): R {
-  return ruling && { ...ruling, lookAgainAt: later(now, LOOK_AGAIN_MS) }
+export function withPolling<R extends Ruling | null>(now: Instant, ruling: R): R {
+  return ruling && { ...ruling, lookAgainAt: later(now, ELECTION_POLL_MS) }
 }
 
 /** Asks the rules in their order, up to the first that decides. */

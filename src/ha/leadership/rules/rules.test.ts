@@ -74,7 +74,7 @@ function situation({ keys = {}, config = {}, facts = {}, b, c }: Situation): Rac
     promotionFailedAt: null,
     fenceFailedAt: null,
     watchdogWorks: true,
-    position: { lsn: walEnd(1000), timeline: timeline(1), cameBy: null },
+    position: { lsn: walEnd(1000), timeline: timeline(1), timelineSwitches: null },
     answers: [answer('b', b), answer('c', c)],
     unattended: null,
     primarySeen: null,
@@ -130,7 +130,7 @@ const ONLY_C_HAS_SLOT = {
 const LACKS_CITEXT = { problems: [{ code: 'library_missing', text: 'citext' }] }
 const A_IS_UNFIT = { 'members/a': { api_url: 'http://a:8008/', ...LACKS_CITEXT } }
 const B_HAS_PEER_LEASE = { 'members/b': { api_url: 'http://b:8008/', role: 'primary', fast_failover: { armed: true } } }
-const ON_TIMELINE_2 = { lsn: walEnd(1000), timeline: timeline(2), cameBy: null }
+const ON_TIMELINE_2 = { lsn: walEnd(1000), timeline: timeline(2), timelineSwitches: null }
 
 /** By the name of each election rule: a situation in which that rule decides the election, and a similar one in which it does not. */
 const CASES: Readonly<Record<string, { readonly decides: Situation; readonly silent: Situation }>> = {
@@ -161,7 +161,7 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
   'a request in a DCS that is older than the data is withdrawn': {
     decides: {
       keys: { ...SNAPSHOT, ...ORDER },
-      facts: { trust: { ...NO_TRUST, foundRequest: version('1') }, position: ON_TIMELINE_2 },
+      facts: { trust: { ...NO_TRUST, staleRequestVersion: version('1') }, position: ON_TIMELINE_2 },
     },
     silent: { keys: { ...SNAPSHOT, ...ORDER }, facts: { ...JUST_STARTED, position: ON_TIMELINE_2 } },
   },
@@ -245,7 +245,7 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
     },
   },
   'after an outage of all members one that may lack commits gives the others time to appear': {
-    decides: { facts: { isFirstVacancy: true }, keys: { status: { optime: 1001 } } },
+    decides: { facts: { mayFollowFullOutage: true }, keys: { status: { optime: 1001 } } },
     silent: { keys: { status: { optime: 1001 } } },
   },
   'the member with the best copy leads': { decides: { c: { lsn: walEnd(1001) } }, silent: { c: { lsn: walEnd(999) } } },
@@ -377,8 +377,12 @@ test('a member that has just joined the DCS waits for a silent former primary wi
 test('after a clean shutdown and a PITR by hand, the last leader may take the lock although no other member answers', () => {
   const stopped = { optime: 2000, shutdown_lsn: 2000, timeline: 1, last_leader: { ...LAST_LEADER, name: 'a' } }
   const obstacle = (reasons: readonly string[], status: JsonObject = {}, more: Situation = {}): string | null => {
-    const cameBy = reasons.map((reason, i) => ({ timeline: timeline(i + 1), switchpoint: walEnd(900 + i), reason }))
-    const position = { lsn: walEnd(1000), timeline: timeline(reasons.length + 1), cameBy }
+    const timelineSwitches = reasons.map((reason, i) => ({
+      timeline: timeline(i + 1),
+      switchpoint: walEnd(900 + i),
+      reason,
+    }))
+    const position = { lsn: walEnd(1000), timeline: timeline(reasons.length + 1), timelineSwitches }
     const keys = { status: { ...stopped, ...status }, ...more.keys }
     const config = { maximum_lag_on_failover: 1000, ...more.config }
     return deciding(situation({ b: null, c: null, facts: { ...JUST_STARTED, position }, ...more, keys, config }))
@@ -404,7 +408,7 @@ test('an election waits for a member that is still reading its WAL files to find
     elect(situation({ ...more, facts: { startSeenAt: JUST_NOW, ...more.facts } })).rule
   assert.equal(ruleFor({ c: reads }), betterCopyStarts.name)
   assert.equal(ruleFor({ b: reads }), null)
-  assert.equal(ruleFor({ b: reads, facts: { isFirstVacancy: true } }), betterCopyStarts.name)
+  assert.equal(ruleFor({ b: reads, facts: { mayFollowFullOutage: true } }), betterCopyStarts.name)
   assert.equal(ruleFor({ c: reads, facts: { startSeenAt: LONG_AGO } }), null)
   assert.equal(ruleFor({ c: reads, config: SYNC, keys: { sync: SNAPSHOT.sync } }), null)
 })
@@ -415,7 +419,7 @@ test('after an outage of all members, the first one to return waits up to 20 s f
       situation({
         config,
         keys: { status: { ...SNAPSHOT.status, ...status }, 'members/b': null, ...keys },
-        facts: { isFirstVacancy: true, ...facts },
+        facts: { mayFollowFullOutage: true, ...facts },
       }),
     ) !== null
   assert.equal(waits({}), true)
@@ -429,7 +433,7 @@ test('after an outage of all members, the first one to return waits up to 20 s f
 
 test('after the 20 s wait for returning members, a member still gives a head start to one that is in the site of the last leader or has the logical slots', () => {
   const leads = (waitedMs: number, keys: JsonObject): boolean => {
-    const facts = { isFirstVacancy: true, freeSince: (NOW - waitedMs) as Instant }
+    const facts = { mayFollowFullOutage: true, freeSince: (NOW - waitedMs) as Instant }
     return elect(situation({ keys: { ...keys, 'members/b': null }, b: null, facts })).verdict !== 'stand-back'
   }
   const onlyCIsInTheLastSite = {
@@ -447,7 +451,10 @@ test('a silent standby gets a head start of 3 s, and only if its key shows a sta
   assert.equal(waits({}, { facts: { freeSince: (NOW - 3000) as Instant } }), false)
   for (const key of [{ role: 'primary' }, { tags: { nofailover: true } }, { xlog_location: null }])
     assert.equal(waits(key), false, JSON.stringify(key))
-  assert.equal(waits({}, { facts: { position: { lsn: walEnd(1000), timeline: timeline(2), cameBy: null } } }), false)
+  assert.equal(
+    waits({}, { facts: { position: { lsn: walEnd(1000), timeline: timeline(2), timelineSwitches: null } } }),
+    false,
+  )
   assert.equal(waits({}, { c: { kind: 'unreachable', stopped: true } }), false)
   assert.equal(waits({}, { config: SYNC, keys: { sync: SNAPSHOT.sync } }), false)
   assert.equal(waits({}, { config: { standby_cluster: { host: 'far' } } }), false)

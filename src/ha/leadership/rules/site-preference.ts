@@ -15,7 +15,7 @@ export type SiteRanks = ReadonlyMap<string, number>
  * the time for which the preferred member may have to wait for returning members.
  */
 export function siteRanks(
-  facts: Pick<OwnFacts, 'view' | 'settings' | 'request' | 'freeSince' | 'isFirstVacancy' | 'now'>,
+  facts: Pick<OwnFacts, 'view' | 'settings' | 'request' | 'freeSince' | 'mayFollowFullOutage' | 'now'>,
 ): SiteRanks {
   const { view, settings, request, now } = facts
   const { currentSite } = view.status
@@ -30,7 +30,7 @@ export function siteRanks(
 
 /** The preference counts from the end of the wait for members that return after an outage, and otherwise from when the lock became free. */
 export function sitePreferenceBegin(
-  facts: Pick<OwnFacts, 'view' | 'settings' | 'freeSince' | 'isFirstVacancy'>,
+  facts: Pick<OwnFacts, 'view' | 'settings' | 'freeSince' | 'mayFollowFullOutage'>,
 ): Instant {
   return later(facts.freeSince, returnWaitMs(facts))
 }

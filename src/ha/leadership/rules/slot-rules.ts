@@ -5,13 +5,13 @@
 import {
   requiredSlots,
   type SlotShortfall,
-  shortfallWords,
   slotShortfall,
+  slotShortfallText,
 } from '../../../cluster/keys/logical-slots.ts'
 import type { MemberData } from '../../../cluster/keys/member.ts'
 import { failoverPriority } from '../../../cluster/keys/tags.ts'
 import { type ClusterView, memberNamed } from '../../../cluster/keys/view.ts'
-import { unfitness } from '../../../cluster/reports/fitness.ts'
+import { defectsAsLeader } from '../../../cluster/reports/fitness.ts'
 import type { ClusterFacts } from '../facts/facts.ts'
 import { successorCandidates } from '../facts/known-members.ts'
 import { headStart } from './head-start.ts'
@@ -30,10 +30,10 @@ export const slotsGoFirst: RaceRule = {
     const own = shortfallOf(view, required, name)
     // An unfit rival is no better, whatever slots it has. Otherwise two members could each give the other a head start.
     const isBetter = (rival: string): boolean =>
-      unfitness(view, rival).length <= unfitness(view, name).length &&
+      defectsAsLeader(view, rival).length <= defectsAsLeader(view, name).length &&
       memberNamed(view, rival)?.data.logicalSlots != null &&
       shortfallOf(view, required, rival).missing.length < own.missing.length
-    return headStart(facts, isBetter, { lack: shortfallWords(own), merit: 'more slots' })
+    return headStart(facts, isBetter, { lack: slotShortfallText(own), merit: 'more slots' })
   },
 }
 
@@ -51,7 +51,7 @@ export function judgeSlots(facts: ClusterFacts, name: string, required: readonly
   const isLocal = (data: MemberData): number => Number(data.site === view.status.currentSite)
   const judged = candidates.map((member) => {
     const shortfall = shortfallOf(view, required, member.name)
-    return { member, shortfall, words: shortfallWords(shortfall) }
+    return { member, shortfall, words: slotShortfallText(shortfall) }
   })
   if (judged.every(({ words }) => words === null)) return { kind: 'ready' }
   const [best] = judged

@@ -17,7 +17,7 @@ const SILENT: Evidence = {
   suspect,
   wasSuspected: false,
   role: 'unknown',
-  isCleared: false,
+  ignoresWeakSigns: false,
   hasReplied: false,
   isReceiving: false,
   isSender: false,
@@ -34,7 +34,7 @@ const CASES: readonly (readonly [string, Partial<Evidence>, string])[] = [
   ['refuses the login while it streams', { hasReplied: true }, 'primary 0 primary'],
   [
     'replies although its agent says that it is stopped',
-    { hasReplied: true, isCleared: true },
+    { hasReplied: true, ignoresWeakSigns: true },
     'unknown 4000 suspected',
   ],
   ['has sent WAL before the first cycle of the election', WAL, 'unknown 4000 suspected slow'],

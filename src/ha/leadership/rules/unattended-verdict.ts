@@ -7,7 +7,7 @@
  * Silence never clears it. How long the election then waits is up to the rules in race-rules.ts.
  */
 import { elapsedMs, type Instant } from '../../../cluster/time.ts'
-import type { RoleAfterPause } from '../../../ports/postgres-recovery.ts'
+import type { ProbedRole } from '../../../ports/postgres-recovery.ts'
 import type { Suspect } from '../../state/free-lock.ts'
 import type { UnattendedServer } from '../facts/facts.ts'
 
@@ -17,12 +17,12 @@ export interface Evidence {
   /** An earlier cycle of this election has already suspected this server. */
   readonly wasSuspected: boolean
   /** What the server itself has answered. */
-  readonly role: RoleAfterPause
+  readonly role: ProbedRole
   /**
    * The weaker signs are ignored, because the suspect has reported its role, its agent says that it is stopped, or this is a standby cluster. A
    * stopped server still replies while it waits for its archiver.
    */
-  readonly isCleared: boolean
+  readonly ignoresWeakSigns: boolean
   /** The suspect has replied to a new connection while this standby streams from it. */
   readonly hasReplied: boolean
   /** This standby has received WAL since its last cycle. */
@@ -32,12 +32,12 @@ export interface Evidence {
   readonly now: Instant
 }
 
-const hasSentWal = (e: Evidence): boolean => e.role === 'unknown' && !e.isCleared && e.isSender && e.isReceiving
+const hasSentWal = (e: Evidence): boolean => e.role === 'unknown' && !e.ignoresWeakSigns && e.isSender && e.isReceiving
 
 interface SignOfLife {
   readonly applies: (evidence: Evidence) => boolean
   /** The role that the sign shows, instead of the server's own answer. */
-  readonly role?: RoleAfterPause
+  readonly role?: ProbedRole
   /** The sign counts as an answer, so the suspect's time of silence starts again from zero. */
   readonly isHeard: boolean
   readonly provesPrimary: boolean
@@ -50,7 +50,7 @@ const SIGNS: readonly SignOfLife[] = [
   { applies: (e) => e.role === 'primary', isHeard: true, provesPrimary: true },
   { applies: (e) => e.role !== 'unknown', isHeard: true, provesPrimary: false },
   // A primary cannot become a standby without ending its streams. So while one lasts, any reply to a new connection is that of a primary.
-  { applies: (e) => !e.isCleared && e.hasReplied, role: 'primary', isHeard: true, provesPrimary: true },
+  { applies: (e) => !e.ignoresWeakSigns && e.hasReplied, role: 'primary', isHeard: true, provesPrimary: true },
   // WAL that arrived before this election may predate the fencing by a lease guard. It proves a live primary only from the second cycle on.
   {
     // `lease-may-run` is the weakest ground for suspicion: the suspect's lease guard has probably stopped it.
@@ -60,7 +60,7 @@ const SIGNS: readonly SignOfLife[] = [
   },
 ]
 
-export const mayWrite = (role: RoleAfterPause): boolean => role !== 'standby' && role !== 'not-running'
+export const mayWrite = (role: ProbedRole): boolean => role !== 'standby' && role !== 'not-running'
 
 /** @returns the fact for the election, and what the next cycle has to remember; `suspect` is `null` once the server is known to take no writes */
 export function judgeUnattended(evidence: Evidence): {

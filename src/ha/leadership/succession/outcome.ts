@@ -40,7 +40,7 @@ export interface Outcome {
 }
 
 /** A pause is ignored here. It is reported separately, and this outcome holds once the cluster is resumed. */
-export function outcomeOf(layout: Layout, lost: string): Outcome {
+export function outcomeOfHostLoss(layout: Layout, lost: string): Outcome {
   const { settings, leader, servers, voters } = layout
   const hasQuorum = !voters || voters.present.filter((one) => one !== lost).length > voters.total / 2
   // In failsafe mode the primary outlasts the DCS while every member answers it.

@@ -12,7 +12,7 @@ import type { Verdict as MemberVerdict } from '../../../cluster/reports/journal-
 import { type Instant, LONG_AGO } from '../../../cluster/time.ts'
 import type { Timeline } from '../../../cluster/wal/timeline.ts'
 import { type WalEnd, walEnd } from '../../../cluster/wal/wal-end.ts'
-import type { Prospect } from '../../../ports/insight.ts'
+import type { ElectionProspect } from '../../../ports/insight.ts'
 import type { PeerStatus } from '../../../ports/peers.ts'
 import { orderBySite } from '../../sync/by-site.ts'
 import { mayBeStandbyOf } from '../../sync/observe.ts'
@@ -21,7 +21,7 @@ import type { ClusterFacts, RaceFacts } from '../facts/facts.ts'
 import { isQuorumActive } from '../facts/sync-mode.ts'
 import { bestCopy } from '../rules/best-copy.ts'
 import { contestOf, elect } from '../rules/contests.ts'
-import { consideredAs, dataObjection, inability, positionOf } from '../rules/member-rules.ts'
+import { consideredAs, dataObjection, positionOf, whyCannotTakeOver } from '../rules/member-rules.ts'
 import { OWN_RULES } from '../rules/own-rules.ts'
 import { judgePromises } from '../rules/promise-rule.ts'
 import { knownPosition, synchronousStandby } from '../rules/race-rules.ts'
@@ -45,7 +45,7 @@ export function previewSuccession(
   leader: string | null,
   peerAnswers: readonly PeerStatus[],
   leaderAnswer?: PeerStatus,
-): readonly Prospect[] {
+): readonly ElectionProspect[] {
   const currentAnswers = cluster.view.members.map(
     ({ name }): PeerStatus =>
       (name === leader ? leaderAnswer : peerAnswers.find((one) => one.name === name)) ?? { kind: 'unreachable', name },
@@ -59,7 +59,7 @@ export function previewSuccession(
     immediateWinners.length > 0
       ? immediateWinners
       : rivals.filter((peer) => verdictAfterWaits(cluster, peer, answers).objection === null)
-  return rivals.map((peer): Prospect => {
+  return rivals.map((peer): ElectionProspect => {
     const isOlderAgent = peer.kind === 'reachable' && peer.inRecovery && peer.follows === undefined
     const uncertainty = isOlderAgent ? { unknown: 'runs Patroni or a release before 5.1' } : {}
     if (winners.includes(peer)) return { ...consideredAs(peer, null), ...uncertainty }
@@ -72,7 +72,7 @@ export function previewSuccession(
 }
 
 /** The forecast for a planned cluster, in which all members run, have the same WAL, and are synchronous if they may be. */
-export function previewAtBest({ view, settings }: ClusterFacts, leader: string): readonly Prospect[] {
+export function previewHealthyCluster({ view, settings }: ClusterFacts, leader: string): readonly ElectionProspect[] {
   const sync = { ...EMPTY_VIEW.sync, leader, voters: previewStandbys({ view, settings }, leader, leader) }
   const peerAnswers = view.members.map((member) => standbyAt(member, walEnd(1), clusterTimeline(EMPTY_VIEW.history)))
   return previewSuccession({ view: { ...EMPTY_VIEW, members: view.members, sync }, settings }, leader, peerAnswers)
@@ -195,14 +195,18 @@ function withOthersBehind(best: PeerStatus, all: readonly PeerStatus[]): readonl
 const WAL_COMPARISON_RULES = [bestCopy, bestCopyForRequest, candidateHasVotes].map(({ name }) => name)
 
 /** Names the objection in the terms of the journal. If a rule has no such term, its own reason is passed on. */
-function prospectOfLoser(cluster: ClusterFacts, peer: PeerStatus, { objection, considered }: Verdict): Prospect {
-  const withVerdict = (verdict: MemberVerdict): Prospect => ({ member: peer.name, verdict })
+function prospectOfLoser(
+  cluster: ClusterFacts,
+  peer: PeerStatus,
+  { objection, considered }: Verdict,
+): ElectionProspect {
+  const withVerdict = (verdict: MemberVerdict): ElectionProspect => ({ member: peer.name, verdict })
   const rule = objection?.rule
   if (rule === synchronousStandby.name) return withVerdict('not-synchronous')
   if (rule === knownPosition.name) return withVerdict('unreachable')
   if (peer.kind === 'unreachable')
     return withVerdict(OWN_RULES.some(({ name }) => name === rule) ? 'not-allowed' : 'unreachable')
-  const own = inability(peer) ?? dataObjection({ ...cluster, position: positionOf(peer) })
+  const own = whyCannotTakeOver(peer) ?? dataObjection({ ...cluster, position: positionOf(peer) })
   const onOldTimeline = { ...withVerdict('old-timeline'), detail: { timeline: peer.timeline } }
   // The member lacks more than the positions show, because its WAL past the fork does not count.
   if (own?.rule === 'too-far-behind' && own.lostBytes > own.neededLsn - peer.lsn) return onOldTimeline

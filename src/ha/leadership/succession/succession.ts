@@ -18,7 +18,7 @@ import { type Member } from '../../../cluster/keys/member.ts'
 import type { Lsn } from '../../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../../cluster/wal/timeline.ts'
 import { walEnd } from '../../../cluster/wal/wal-end.ts'
-import type { Prospect } from '../../../ports/insight.ts'
+import type { ElectionProspect } from '../../../ports/insight.ts'
 import type { PeerStatus } from '../../../ports/peers.ts'
 import type { ClusterFacts, Reachable } from '../facts/facts.ts'
 import { successorCandidates } from '../facts/known-members.ts'
@@ -27,12 +27,12 @@ import {
   consideredAs,
   dataObjection,
   INABILITY_WORDS,
-  inability,
   type MemberObjection,
   positionOf,
+  whyCannotTakeOver,
 } from '../rules/member-rules.ts'
-import { type Considered, info, type Note, warning } from '../rules/rule.ts'
-import { type Layout, type Obstacle, obstacleText, outcomeOf } from './outcome.ts'
+import { type Considered, info, type LogLine, warning } from '../rules/rule.ts'
+import { type Layout, type Obstacle, obstacleText, outcomeOfHostLoss } from './outcome.ts'
 import { previewStandbys, previewSuccession, standbyAt } from './preview.ts'
 
 /** What a leader asks before it gives up, or lets others decide that: what would follow without it? */
@@ -66,7 +66,7 @@ export interface Succession {
   readonly because: string | null
   /** Why it is unknown whether commits would resume. The other fields go only by the answers that have arrived. */
   readonly doubt: string | null
-  readonly notes: readonly Note[]
+  readonly notes: readonly LogLine[]
   readonly considered: readonly Considered[]
 }
 
@@ -122,7 +122,7 @@ function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus
     previewStandbys(question, primary, becomes === 'standby' ? '' : name).filter(
       (one) => one === name || following.includes(one),
     )
-  const { leaders, writers, obstacle } = outcomeOf(
+  const { leaders, writers, obstacle } = outcomeOfHostLoss(
     { settings, leader: name, servers: [name], voters, successors, standbysOf },
     name,
   )
@@ -146,8 +146,12 @@ function ownAnswer({ name, becomes }: SuccessionQuestion, answers: readonly Peer
 }
 
 /** The verdict on one candidate. Its own defect or missing WAL is the most specific reason, so it comes before the preview's verdict. */
-function verdictOn(question: SuccessionQuestion, answer: PeerStatus, prospects: readonly Prospect[]): Considered {
-  const objection = inability(answer) ?? (isReachable(answer) ? missingWal(question, answer) : null)
+function verdictOn(
+  question: SuccessionQuestion,
+  answer: PeerStatus,
+  prospects: readonly ElectionProspect[],
+): Considered {
+  const objection = whyCannotTakeOver(answer) ?? (isReachable(answer) ? missingWal(question, answer) : null)
   const prospect = prospects.find(({ member }) => member === answer.name)
   if (objection || !prospect || prospect.verdict === 'fit') return consideredAs(answer, objection)
   const lag = isReachable(answer) && dataObjection({ ...question, position: positionOf(answer) })
@@ -174,6 +178,6 @@ const REJECTION_TEXTS: Partial<Record<Considered['verdict'], string>> = {
   'too-few-votes': 'would get too few votes',
 }
 
-function logLineFor({ member, verdict }: Considered): readonly Note[] {
+function logLineFor({ member, verdict }: Considered): readonly LogLine[] {
   return verdict in REJECTION_TEXTS ? [info(`Member ${member} ${REJECTION_TEXTS[verdict]}`)] : []
 }

@@ -4,10 +4,10 @@
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { mapAt, textAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
-import { withinPolicy } from '../manifest/policy.ts'
-import { withConnections } from '../objects/connections.ts'
+import { applyOperatorPolicy } from '../manifest/policy.ts'
+import { withTlsDefaults } from '../objects/connections.ts'
 import type { Settings, SettingsOutcome } from '../settings.ts'
-import { otherStore } from '../steps/other-store.ts'
+import { whyPodsUseOtherDcs } from '../steps/other-store.ts'
 import { hasTeams, whyNoLogin } from '../teams/login.ts'
 import { podChanges, serviceChanges } from './changes.ts'
 
@@ -75,17 +75,17 @@ function clusterFindings(
   settings: Settings,
 ): Effects {
   const read = parseManifest(object, settings)
-  const parsed = read.kind === 'manifest' ? withinPolicy(read.manifest, settings) : read
+  const parsed = read.kind === 'manifest' ? applyOperatorPolicy(read.manifest, settings) : read
   if (parsed.kind === 'invalid')
     return { blockers: parsed.problems.map(({ key, message }) => `${key} ${message}`), changes: [], ignored: [] }
   const { manifest } = parsed
   const noLogin = hasTeams(settings) ? whyNoLogin(settings, manifest.spec) : null
   const set = find('StatefulSet', manifest.name)
   const template = mapAt(set, 'spec', 'template')
-  const store = set ? otherStore([{ ...template, metadata: { name: `${manifest.name}-0` } }], settings) : null
+  const store = set ? whyPodsUseOtherDcs([{ ...template, metadata: { name: `${manifest.name}-0` } }], settings) : null
   const connections = { before: template, pods: [], hadRestTls: null }
   const pods = set
-    ? podChanges(withConnections(manifest, settings, connections), settings, set)
+    ? podChanges(withTlsDefaults(manifest, settings, connections), settings, set)
     : { blockers: [], changes: ['the input has no StatefulSet of this name: its pods were not compared'] }
   return {
     blockers: [

@@ -15,7 +15,7 @@ export function phaseOf(backup: JsonObject): Phase {
 }
 
 /** An open Backup has neither completed nor failed. */
-export function isOpen(backup: JsonObject): boolean {
+export function isBackupUnfinished(backup: JsonObject): boolean {
   return phaseOf(backup) === 'Pending' || phaseOf(backup) === 'Running'
 }
 

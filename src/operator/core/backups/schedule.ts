@@ -3,7 +3,7 @@ import { shortForm } from '../../../cluster/text/values.ts'
 import { mapAt, textAt, valueAt } from '../fields.ts'
 import { momentMs, printMoment } from '../moments.ts'
 import { BACKUP, SCHEDULE_LABEL } from './kinds.ts'
-import { isOpen, phaseOf } from './progress.ts'
+import { isBackupUnfinished, phaseOf } from './progress.ts'
 import { dueTimes } from './timetable.ts'
 
 export interface ScheduleVerdict {
@@ -61,7 +61,7 @@ export function judgeSchedule(
   const lastScheduledMs = momentMs(textAt(schedule, 'status', 'lastScheduleTime'))
   const isImmediate = lastScheduledMs === null && valueAt(schedule, 'spec', 'immediate') === true
   if (!isImmediate && times.lastMs <= (lastScheduledMs ?? createdMs)) return withoutBackup(null, times.nextMs)
-  const running = own.find(isOpen)
+  const running = own.find(isBackupUnfinished)
   if (running) return withoutBackup(`waits for the Backup ${textAt(running, 'metadata', 'name')}`, times.nextMs)
   const at = printMoment(Math.max(createdMs, times.lastMs))
   const metadata = {

@@ -5,7 +5,7 @@ import { listAt, textAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
 import { statefulSet } from '../objects/stateful-set.ts'
 import { DEFAULT_SETTINGS } from '../settings.ts'
-import { whyUnusable } from './section.ts'
+import { whySecretValueIsUnusable } from './section.ts'
 
 const LEAST = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' } }
 const S3 = { bucket: 'b', region: 'eu-central-1' }
@@ -105,8 +105,8 @@ test('the error for an invalid spec.backup names the field', () => {
 
 test("a Secret's value may have several lines only if the pods get it as a file", () => {
   const secret = { field: 'spec.backup.gcs.credentials', name: 'keys', key: 'k' }
-  assert.equal(whyUnusable({ ...secret, variable: null }, '{\n}\n'), null)
-  assert.match(whyUnusable({ ...secret, variable: 'X' }, 'value\n') ?? '', /has a line break/)
+  assert.equal(whySecretValueIsUnusable({ ...secret, variable: null }, '{\n}\n'), null)
+  assert.match(whySecretValueIsUnusable({ ...secret, variable: 'X' }, 'value\n') ?? '', /has a line break/)
 })
 
 test("the storage's CA and access keys are mounted as files, but pods that have the keys only as variables get that mount only with a new image", () => {

@@ -14,7 +14,7 @@ import { shortForm } from '../../../cluster/text/values.ts'
 import { listAt, mapAt, textAt } from '../fields.ts'
 import type { BackupNeeds, ClusterSpec, Manifest, SecretKey } from '../manifest/manifest.ts'
 import type { FieldReader } from '../manifest/reader.ts'
-import { namesPlace } from '../origin/place.ts'
+import { isRepositoryAddressVariable } from '../origin/place.ts'
 
 /** What one kind of storage (S3, GCS, Azure or a volume) adds to the pod. */
 interface Storage extends BackupNeeds {
@@ -23,7 +23,7 @@ interface Storage extends BackupNeeds {
   readonly volume: JsonObject | null
 }
 
-export const BACKUP_FORMS = {
+export const BACKUP_PATTERNS = {
   name: /^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$/,
   key: /^[-.\w]{1,253}$/,
   word: /^\w[-.\w]{0,221}$/,
@@ -41,7 +41,7 @@ const KEYS_VOLUME = { name: 'backup-keys', mountPath: '/etc/backup-keys' } as co
 const NO_STORAGE: Storage = { variables: {}, secrets: [], claim: null, volume: null }
 
 function requiredText(part: FieldReader, key: string, form: RegExp, expected: string): string {
-  if (!part.has(key)) part.complain(key, 'is missing')
+  if (!part.has(key)) part.addProblem(key, 'is missing')
   return part.text(key, form, expected) ?? ''
 }
 
@@ -49,19 +49,19 @@ function requiredText(part: FieldReader, key: string, form: RegExp, expected: st
 function secretKey(part: FieldReader, field: string, variable: string | null): readonly SecretKey[] {
   if (!part.has(field)) return []
   const reference = part.part(field)
-  const name = requiredText(reference, 'name', BACKUP_FORMS.name, 'the name of a Secret')
+  const name = requiredText(reference, 'name', BACKUP_PATTERNS.name, 'the name of a Secret')
   return [
     {
       field: reference.path,
       name,
-      key: requiredText(reference, 'key', BACKUP_FORMS.key, 'a key of that Secret'),
+      key: requiredText(reference, 'key', BACKUP_PATTERNS.key, 'a key of that Secret'),
       variable,
     },
   ]
 }
 
 const bucketOf = (part: FieldReader, key = 'bucket'): string =>
-  requiredText(part, key, BACKUP_FORMS.word, 'a name without a path or s3://')
+  requiredText(part, key, BACKUP_PATTERNS.word, 'a name without a path or s3://')
 
 /** Mounts one key of a Secret as a file, for a setting that the backup tool reads only from a file. */
 function withFile(storage: Storage, key: SecretKey | undefined, variable: string, file: string): Storage {
@@ -80,12 +80,12 @@ function readS3(s3: FieldReader, path: string): Storage {
     ...secretKey(s3, 'accessKeyId', 'AWS_ACCESS_KEY_ID'),
     ...secretKey(s3, 'secretAccessKey', 'AWS_SECRET_ACCESS_KEY'),
   ]
-  if (secrets.length === 1) s3.complain('', 'needs both accessKeyId and secretAccessKey, or neither')
-  if (!s3.has('region') && !s3.has('endpoint')) s3.complain('', 'needs a region or an endpoint')
+  if (secrets.length === 1) s3.addProblem('', 'needs both accessKeyId and secretAccessKey, or neither')
+  if (!s3.has('region') && !s3.has('endpoint')) s3.addProblem('', 'needs a region or an endpoint')
   const variables = {
     WALG_S3_PREFIX: `s3://${bucketOf(s3)}/${path}`,
-    AWS_REGION: s3.text('region', BACKUP_FORMS.word, 'a region such as eu-central-1') ?? 'us-east-1',
-    AWS_ENDPOINT: s3.text('endpoint', BACKUP_FORMS.endpoint, 'https://HOST or https://HOST:PORT'),
+    AWS_REGION: s3.text('region', BACKUP_PATTERNS.word, 'a region such as eu-central-1') ?? 'us-east-1',
+    AWS_ENDPOINT: s3.text('endpoint', BACKUP_PATTERNS.endpoint, 'https://HOST or https://HOST:PORT'),
   }
   return withFile({ ...NO_STORAGE, variables, secrets }, secretKey(s3, 'ca', null)[0], 'WALG_S3_CA_CERT_FILE', 'ca.crt')
 }
@@ -101,16 +101,16 @@ function readAzure(azure: FieldReader, path: string): Storage {
     ...secretKey(azure, 'accessKey', 'AZURE_STORAGE_ACCESS_KEY'),
     ...secretKey(azure, 'sasToken', 'AZURE_STORAGE_SAS_TOKEN'),
   ]
-  if (secrets.length > 1) azure.complain('', 'has both accessKey and sasToken: expected at most one')
+  if (secrets.length > 1) azure.addProblem('', 'has both accessKey and sasToken: expected at most one')
   const variables = {
     WALG_AZ_PREFIX: `azure://${bucketOf(azure, 'container')}/${path}`,
-    AZURE_STORAGE_ACCOUNT: requiredText(azure, 'account', BACKUP_FORMS.word, 'the name of a storage account'),
+    AZURE_STORAGE_ACCOUNT: requiredText(azure, 'account', BACKUP_PATTERNS.word, 'the name of a storage account'),
   }
   return { ...NO_STORAGE, variables, secrets }
 }
 
 function readVolume(volume: FieldReader, path: string): Storage {
-  const claimName = requiredText(volume, 'claimName', BACKUP_FORMS.name, 'the name of a PersistentVolumeClaim')
+  const claimName = requiredText(volume, 'claimName', BACKUP_PATTERNS.name, 'the name of a PersistentVolumeClaim')
   return {
     variables: { WALG_FILE_PREFIX: `${REPOSITORY_FOLDER}/${path}` },
     secrets: [],
@@ -125,13 +125,13 @@ export const STORAGE_FIELDS: readonly string[] = Object.keys(STORAGES)
 function readStorage(backup: FieldReader, tool: string): Storage {
   // WAL-G needs an archive for each major version.
   const defaultPath = `$(POD_NAMESPACE)/$(SCOPE)${tool === 'wal-g' ? '/{major}' : ''}`
-  const path = backup.text('path', BACKUP_FORMS.path, 'a path such as prod/$(SCOPE)') ?? defaultPath
+  const path = backup.text('path', BACKUP_PATTERNS.path, 'a path such as prod/$(SCOPE)') ?? defaultPath
   if (path.split('/').some((name) => ['', '.', '..'].includes(name)))
-    backup.complain('path', `is ${shortForm(path)}: expected no / at either end, and no empty, . or .. part`)
+    backup.addProblem('path', `is ${shortForm(path)}: expected no / at either end, and no empty, . or .. part`)
   const named = Object.entries(STORAGES).flatMap(([key, read]) =>
     backup.has(key) ? [read(backup.part(key), path)] : [],
   )
-  if (named.length !== 1) backup.complain('', `needs exactly one of ${STORAGE_FIELDS.join(', ')}`)
+  if (named.length !== 1) backup.addProblem('', `needs exactly one of ${STORAGE_FIELDS.join(', ')}`)
   return named[0] ?? NO_STORAGE
 }
 
@@ -141,13 +141,13 @@ function readStorage(backup: FieldReader, tool: string): Storage {
  */
 function refuseConflicts(spec: FieldReader, { pod }: ClusterSpec, names: readonly string[], storage: Storage): void {
   for (const name of pod.env.map((entry) => textAt(entry, 'name')))
-    if (namesPlace(name) || names.includes(name))
-      spec.complain('env', `has ${name} beside spec.backup: configure backups in one of the two ways`)
+    if (isRepositoryAddressVariable(name) || names.includes(name))
+      spec.addProblem('env', `has ${name} beside spec.backup: configure backups in one of the two ways`)
   const path = textAt(storage.volume, 'mountPath')
   const collides = (one: JsonObject): boolean =>
     textAt(one, 'name') === VOLUME || textAt(one, 'mountPath').replace(/\/+$/, '') === path
   if (storage.volume && pod.volumes.some(collides))
-    spec.complain('additionalVolumes', `uses the name ${VOLUME} or the path ${path} of spec.backup`)
+    spec.addProblem('additionalVolumes', `uses the name ${VOLUME} or the path ${path} of spec.backup`)
 }
 
 /**
@@ -157,15 +157,15 @@ function refuseConflicts(spec: FieldReader, { pod }: ClusterSpec, names: readonl
 function withBackupSchedule(backup: FieldReader, tool: string, dynamic: JsonObject): JsonObject {
   const [schedule, section] = [backup.text('schedule'), mapAt(dynamic, 'backup')]
   if (schedule !== undefined && parseSchedule(schedule) === null)
-    backup.complain('schedule', `is ${shortForm(schedule)}: expected ${SCHEDULE_FORMS}`)
+    backup.addProblem('schedule', `is ${shortForm(schedule)}: expected ${SCHEDULE_FORMS}`)
   if (schedule !== undefined && section['full'] !== undefined)
-    backup.complain('schedule', 'is set, and so is spec.patroni.dynamicConfig.backup.full: remove one')
+    backup.addProblem('schedule', 'is set, and so is spec.patroni.dynamicConfig.backup.full: remove one')
   const takeOver = backup.text('takeOver')
   if (takeOver !== undefined && parseTakeOver(takeOver) === null)
-    backup.complain('takeOver', `is ${shortForm(takeOver)}: expected ${TAKE_OVER_FORM}`)
+    backup.addProblem('takeOver', `is ${shortForm(takeOver)}: expected ${TAKE_OVER_FORM}`)
   const isFromStandby = backup.flag('fromStandby') === true
   if (isFromStandby && tool !== 'wal-g')
-    backup.complain('fromStandby', "needs the tool wal-g: pgBackRest would have to read the primary's files too")
+    backup.addProblem('fromStandby', "needs the tool wal-g: pgBackRest would have to read the primary's files too")
   const plan = {
     full: schedule ?? DEFAULT_SCHEDULE,
     ...(takeOver === undefined ? {} : { take_over: takeOver }),
@@ -197,7 +197,7 @@ export function withBackupSection(spec: FieldReader, read: ClusterSpec): Cluster
   const dynamic = withBackupSchedule(backup, tool, read.patroni.dynamic)
   refuseConflicts(spec, read, ['BACKUP_SCHEDULE', ...env.map(({ name }) => name)], storage)
   // An unknown key is an error. If it were only ignored, a misspelt `encryptionKey` would give backups in clear text.
-  for (const path of backup.unread()) backup.complain(path.slice(backup.path.length + 1), 'is not a known field')
+  for (const path of backup.unread()) backup.addProblem(path.slice(backup.path.length + 1), 'is not a known field')
   return {
     ...read,
     backup: { secrets, claim: storage.claim },
@@ -239,7 +239,7 @@ export function withKeysVolume(manifest: Manifest, image: string, before: JsonOb
  * @param value it is empty if the Secret lacks the key
  * @returns why no pod could use the value, in a text that quotes no part of it
  */
-export function whyUnusable({ field, name, key, variable }: SecretKey, value: string): string | null {
+export function whySecretValueIsUnusable({ field, name, key, variable }: SecretKey, value: string): string | null {
   if (value === '') return `${field}: the Secret ${name} has no value for the key ${key}`
   if (variable === null || !/[\r\n\0]/.test(value)) return null
   return `${field}: the key ${key} of the Secret ${name} has a line break: expected one line, without one at its end`

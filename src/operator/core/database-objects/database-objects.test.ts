@@ -7,7 +7,7 @@ import type { Manifest } from '../manifest/manifest.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
 import { failureOf } from '../outcome.ts'
 import { DEFAULT_SETTINGS } from '../settings.ts'
-import { collisionOf, markOf, whyFull, withoutHeld } from './ownership.ts'
+import { collisionOf, ownershipCommentOf, whyTooManyRoles, withoutDatabaseOwnedEntries } from './ownership.ts'
 import { clusterOf, type DatabaseRequest, parseRequest, whyRefused } from './request.ts'
 import { roleTransaction } from './statements.ts'
 import { databaseStatus, isReady, pending, refused } from './status.ts'
@@ -41,7 +41,7 @@ const server = (roles: Record<string, string> = {}, databases: Record<string, st
 })
 
 const SHOP = request('shop')
-const MARKED = Object.fromEntries(preparedRoles(SHOP.database).map(({ name }) => [name, markOf(SHOP)]))
+const MARKED = Object.fromEntries(preparedRoles(SHOP.database).map(({ name }) => [name, ownershipCommentOf(SHOP)]))
 const WITH_SHOP = server(MARKED, { shop: 'shop_owner' })
 
 test('a Database is a prepared database with users, whose Secrets stay in its namespace', () => {
@@ -114,7 +114,7 @@ test("a manifest loses exactly the entries that would change a Database's roles 
     preparedDatabases: { shop_data: {}, ledger: {} },
     connectionPooler: { user: 'shop_writer_user' },
   })
-  const { spec: rest, conflicts } = withoutHeld(spec, WITH_SHOP)
+  const { spec: rest, conflicts } = withoutDatabaseOwnedEntries(spec, WITH_SHOP)
   assert.deepEqual(
     [[...rest.users.keys()], [...rest.databases.keys()], rest.prepared.map(({ name }) => name), rest.pooler],
     [['app'], ['orders'], ['ledger'], null],
@@ -122,15 +122,16 @@ test("a manifest loses exactly the entries that would change a Database's roles 
   assert.equal(conflicts.length, 5)
   assert.match(conflicts[0] ?? '', /^spec.users.shop_reader_user is not applied.*COMMENT ON ROLE shop_owner IS NULL$/)
   const released = server({ ...MARKED, shop_owner: '' }, { shop: 'shop_owner' })
-  for (const facts of [server(), released]) assert.deepEqual(withoutHeld(spec, facts), { spec, conflicts: [] })
+  for (const facts of [server(), released])
+    assert.deepEqual(withoutDatabaseOwnedEntries(spec, facts), { spec, conflicts: [] })
 })
 
 test('the Databases of a cluster get at most 4,000 roles, and those that have theirs go on', () => {
   const others = (count: number): Record<string, string> =>
-    Object.fromEntries(Array.from({ length: count }, (_, index) => [`r${index}`, markOf(request('other'))]))
-  assert.equal(whyFull(SHOP, server({ ...others(3991), app: '' })), null)
-  assert.match(whyFull(SHOP, server(others(3992))) ?? '', /would have 4001 roles: expected at most 4000/)
-  assert.equal(whyFull(SHOP, server({ ...others(4000), ...MARKED })), null)
+    Object.fromEntries(Array.from({ length: count }, (_, index) => [`r${index}`, ownershipCommentOf(request('other'))]))
+  assert.equal(whyTooManyRoles(SHOP, server({ ...others(3991), app: '' })), null)
+  assert.match(whyTooManyRoles(SHOP, server(others(3992))) ?? '', /would have 4001 roles: expected at most 4000/)
+  assert.equal(whyTooManyRoles(SHOP, server({ ...others(4000), ...MARKED })), null)
 })
 
 test('each new role gets its comment in the same transaction, and a role that exists is not created again', () => {

@@ -12,10 +12,11 @@ import type { ClusterSpec } from '../manifest/manifest.ts'
 import { type DatabaseRequest, databaseNameOf, type ObjectName } from './request.ts'
 
 /** The comment that marks a role as belonging to a Database. Servers store this text, so it must never change. */
-export const markOf = ({ namespace, name }: ObjectName): string => `operator.matriarch: Database ${namespace}/${name}`
+export const ownershipCommentOf = ({ namespace, name }: ObjectName): string =>
+  `operator.matriarch: Database ${namespace}/${name}`
 const MARK = /^operator\.matriarch: Database ([-a-z0-9]+)\/([-a-z0-9]+)$/
 
-export const ownerOf = (objectName: string): string => `${databaseNameOf(objectName)}_owner`
+export const ownerRoleOf = (objectName: string): string => `${databaseNameOf(objectName)}_owner`
 
 /** Finds the Database that holds a role. An administrator releases all roles of a Database by removing the comment of its owner role. */
 export function holderOfRole(
@@ -24,14 +25,16 @@ export function holderOfRole(
 ): ObjectName | null {
   const comment = roles.get(role)?.comment ?? ''
   const [, namespace, name] = MARK.exec(comment) ?? []
-  return namespace && name && roles.get(ownerOf(name))?.comment === comment ? { namespace, name } : null
+  return namespace && name && roles.get(ownerRoleOf(name))?.comment === comment ? { namespace, name } : null
 }
 
 /** Finds the Database that holds a database, or that has created its roles and will create it next. */
 export function holderOfDatabase(facts: ServerFacts, database: string): ObjectName | null {
   const owner = `${database}_owner`
   const holder = holderOfRole(facts, owner)
-  return holder && ownerOf(holder.name) === owner && (facts.databases.get(database) ?? owner) === owner ? holder : null
+  return holder && ownerRoleOf(holder.name) === owner && (facts.databases.get(database) ?? owner) === owner
+    ? holder
+    : null
 }
 
 const belongsTo = ({ namespace, name }: ObjectName): string => `belongs to the Database ${namespace}/${name}`
@@ -42,11 +45,11 @@ export function collisionOf(request: DatabaseRequest, spec: ClusterSpec, facts: 
     `${what} ${holder ? belongsTo(holder) : 'exists already'}: choose another name`
   const named = (what: string): string => `the cluster's manifest names ${what}: choose another name`
   const { name } = request.database
-  const isOurs = (role: string): boolean => facts.roles.get(role)?.comment === markOf(request)
+  const isOurs = (role: string): boolean => facts.roles.get(role)?.comment === ownershipCommentOf(request)
   const owner = facts.databases.get(name)
-  if (owner !== undefined && !(owner === ownerOf(request.name) && isOurs(owner)))
+  if (owner !== undefined && !(owner === ownerRoleOf(request.name) && isOurs(owner)))
     return taken(`the database ${name}`, holderOfDatabase(facts, name))
-  if (!isOurs(ownerOf(request.name)) && databasesOf(spec).has(name)) return named(`the database ${name}`)
+  if (!isOurs(ownerRoleOf(request.name)) && databasesOf(spec).has(name)) return named(`the database ${name}`)
   const users = usersOf(spec)
   for (const { name: role } of preparedRoles(request.database)) {
     if (isOurs(role)) continue
@@ -60,7 +63,7 @@ export function collisionOf(request: DatabaseRequest, spec: ClusterSpec, facts: 
 const ROLES_MAX = 4000
 
 /** @returns why the cluster has no room for the roles that the request lacks */
-export function whyFull({ database }: DatabaseRequest, { roles }: ServerFacts): string | null {
+export function whyTooManyRoles({ database }: DatabaseRequest, { roles }: ServerFacts): string | null {
   const lacking = preparedRoles(database).filter(({ name }) => !roles.has(name)).length
   const present = [...roles.values()].filter(({ comment }) => MARK.test(comment ?? '')).length
   return lacking > 0 && present + lacking > ROLES_MAX
@@ -69,7 +72,7 @@ export function whyFull({ database }: DatabaseRequest, { roles }: ServerFacts): 
 }
 
 /** Removes from a cluster's manifest each entry that would change a role or database of a Database. `conflicts` has a sentence for each. */
-export function withoutHeld(
+export function withoutDatabaseOwnedEntries(
   spec: ClusterSpec,
   facts: ServerFacts,
 ): { readonly spec: ClusterSpec; readonly conflicts: readonly string[] } {
@@ -82,7 +85,7 @@ export function withoutHeld(
     const [what, holder] = candidates.find(([, one]) => one !== null) ?? []
     if (holder)
       conflicts.push(
-        `${key} is not applied, because ${what} ${belongsTo(holder)}: choose another name, or take it over with COMMENT ON ROLE ${ownerOf(holder.name)} IS NULL`,
+        `${key} is not applied, because ${what} ${belongsTo(holder)}: choose another name, or take it over with COMMENT ON ROLE ${ownerRoleOf(holder.name)} IS NULL`,
       )
     return !holder
   }

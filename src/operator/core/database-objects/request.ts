@@ -41,10 +41,10 @@ export function parseRequest(object: JsonObject): Outcome<DatabaseRequest> {
   const spec = new FieldReader({ ...mapAt(object, 'spec'), defaultUsers: true, secretNamespace: namespace }, 'spec')
   const database = readPreparedDatabase(databaseNameOf(name), spec)
   if (database.schemas.length > SCHEMAS_MAX)
-    spec.complain('schemas', `has ${database.schemas.length} entries: expected at most ${SCHEMAS_MAX}`)
+    spec.addProblem('schemas', `has ${database.schemas.length} entries: expected at most ${SCHEMAS_MAX}`)
   for (const schema of [...database.schemas.map((one) => one.name), ...Object.values(database.extensions)]) {
     if (schema.length > IDENTIFIER_MAX)
-      spec.complain('', `names the schema ${shortForm(schema)}: expected at most ${IDENTIFIER_MAX} characters`)
+      spec.addProblem('', `names the schema ${shortForm(schema)}: expected at most ${IDENTIFIER_MAX} characters`)
   }
   const problems = spec.problems.slice(0, PROBLEMS_MAX).map(({ key, message }) => `${key} ${message}`)
   return problems.length > 0 ? failed(problems.join('; ')) : done({ namespace, name, database })
@@ -54,7 +54,7 @@ export function parseRequest(object: JsonObject): Outcome<DatabaseRequest> {
 export function readAllowance(section: FieldReader): ClusterSpec['databaseObjects'] {
   const namespaces = section.texts('namespaces') ?? []
   for (const name of namespaces.filter((one) => !NAMESPACE_NAME.test(one)))
-    section.complain('namespaces', `has ${shortForm(name)}: expected the name of a namespace`)
+    section.addProblem('namespaces', `has ${shortForm(name)}: expected the name of a namespace`)
   return { namespaces, extensions: section.texts('extensions') ?? [] }
 }
 

@@ -7,7 +7,7 @@ import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
 import { type PreparedDatabase, preparedRoles } from '../databases/prepared.ts'
 import { type Provision, roleOid } from '../databases/provision.ts'
 import { preparedUsers, type ServerFacts, userSteps } from '../databases/roles.ts'
-import { markOf, ownerOf } from './ownership.ts'
+import { ownerRoleOf, ownershipCommentOf } from './ownership.ts'
 import type { DatabaseRequest } from './request.ts'
 
 /**
@@ -19,7 +19,7 @@ export function roleTransaction(request: DatabaseRequest, facts: ServerFacts): s
   const users = preparedUsers([request.database])
   const comments = [...users.keys()]
     .filter((role) => !facts.roles.has(role))
-    .map((role) => `COMMENT ON ROLE ${quoteIdentifier(role)} IS ${quoteLiteral(markOf(request))}`)
+    .map((role) => `COMMENT ON ROLE ${quoteIdentifier(role)} IS ${quoteLiteral(ownershipCommentOf(request))}`)
   return [...userSteps(users, facts).flatMap((step) => (step.kind === 'sql' ? [step.text] : [])), ...comments].join(
     ';\n',
   )
@@ -30,7 +30,7 @@ export function roleTransaction(request: DatabaseRequest, facts: ServerFacts): s
  * because any user can block template1 with a session, and before PostgreSQL 15 also create objects in it.
  */
 export function createDatabase({ name, database }: DatabaseRequest): string {
-  return `CREATE DATABASE ${quoteIdentifier(database.name)} OWNER ${quoteIdentifier(ownerOf(name))} TEMPLATE template0 ALLOW_CONNECTIONS false`
+  return `CREATE DATABASE ${quoteIdentifier(database.name)} OWNER ${quoteIdentifier(ownerRoleOf(name))} TEMPLATE template0 ALLOW_CONNECTIONS false`
 }
 
 const databaseRowSql = (database: string): string => `SELECT FROM pg_database WHERE datname = ${quoteLiteral(database)}`

@@ -1,5 +1,5 @@
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { isObserved, listAt, textAt, valueAt } from '../fields.ts'
+import { isGenerationObserved, listAt, textAt, valueAt } from '../fields.ts'
 
 /** `Pending` waits for the cluster, and ends by itself. `Failed` usually needs a person. The operator keeps trying in both. */
 export interface DatabaseState {
@@ -15,7 +15,7 @@ export const refused = (reason: string): DatabaseState => ({ phase: 'Failed', re
 const REASON_MAX = 1000
 
 export const isReady = (object: JsonObject): boolean =>
-  isObserved(object) && textAt(object, 'status', 'phase') === 'Ready'
+  isGenerationObserved(object) && textAt(object, 'status', 'phase') === 'Ready'
 
 /** Computes the fields of a Database's status that this state changes. The names of the Secrets stay through a failure, as the Secrets do. */
 export function databaseStatus(object: JsonObject, state: DatabaseState, nowIso: string): JsonObject {

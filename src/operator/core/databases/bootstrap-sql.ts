@@ -14,12 +14,12 @@ const KEY = /^[-.\w]{1,253}$/
 export function readBootstrapSql(spec: FieldReader): readonly BootstrapScript[] {
   return spec.parts('bootstrapSQL').flatMap((entry) => {
     const requiredText = (part: FieldReader, key: string, form: RegExp, expected: string): string => {
-      if (!part.has(key)) part.complain(key, 'is missing')
+      if (!part.has(key)) part.addProblem(key, 'is missing')
       return part.text(key, form, expected) ?? ''
     }
     const database = requiredText(entry, 'database', /^[^\0]{1,63}$/, 'the name of a database')
     const sources = Object.entries(SOURCES).filter(([field]) => entry.has(field))
-    if (sources.length !== 1) entry.complain('', 'needs either configMapKeyRef or secretKeyRef')
+    if (sources.length !== 1) entry.addProblem('', 'needs either configMapKeyRef or secretKeyRef')
     return sources.map(([field, kind]) => {
       const source = entry.part(field)
       const name = requiredText(source, 'name', SECRET_NAME, `the name of a ${kind}`)

@@ -16,7 +16,7 @@ export function membershipProvisions(spec: ClusterSpec, settings: Settings): rea
     ...(spec.monitoring.exporter ? membership(EXPORTER_USER, 'pg_monitor') : []),
     ...[...spec.grants].flatMap(([role, { memberOf, parameters }]) => [
       ...memberOf.flatMap((group) => membership(role, group)),
-      ...Object.entries(parameters).map(([name, value]) => parameter(role, name, value)),
+      ...Object.entries(parameters).map(([name, value]) => roleParameterProvision(role, name, value)),
     ]),
     ...listOf(settings.additional_owner_roles).flatMap((group) =>
       [...owners].filter((owner) => owner !== group).flatMap((owner) => membership(owner, group)),
@@ -38,7 +38,7 @@ function membership(role: string, group: string): readonly Provision[] {
   ]
 }
 
-export function parameter(role: string, name: string, value: string): Provision {
+export function roleParameterProvision(role: string, name: string, value: string): Provision {
   // The search path is split into its items, because as one literal it would name a single schema.
   const items = name === 'search_path' ? listOf(value.replace(/['"]/g, '')) : [value]
   return {
@@ -49,7 +49,7 @@ export function parameter(role: string, name: string, value: string): Provision 
 }
 
 /** Locks out the pooler user that a clone has inherited. Otherwise the source's pooler password would give access to every password hash here. */
-export function closedSourcePooler({ clone, pooler, users }: ClusterSpec): readonly Provision[] {
+export function lockOutInheritedPooler({ clone, pooler, users }: ClusterSpec): readonly Provision[] {
   if (!clone || pooler?.user === 'pooler' || users.has('pooler')) return []
   return [
     {

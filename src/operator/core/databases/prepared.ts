@@ -47,10 +47,13 @@ export function readPreparedDatabase(name: string, fields: FieldReader): Prepare
   }
   for (const [extension, schema] of Object.entries(database.extensions)) {
     if (EXTENSION.test(extension) && NAME.test(schema)) continue
-    fields.complain(`extensions.${extension}`, `is ${schema}: expected the name of an extension with that of a schema`)
+    fields.addProblem(
+      `extensions.${extension}`,
+      `is ${schema}: expected the name of an extension with that of a schema`,
+    )
   }
   const long = preparedRoles(database).find((role) => role.name.length > IDENTIFIER_MAX)
-  if (long) fields.complain('', `needs the role ${long.name}: expected at most ${IDENTIFIER_MAX} characters`)
+  if (long) fields.addProblem('', `needs the role ${long.name}: expected at most ${IDENTIFIER_MAX} characters`)
   return database
 }
 
@@ -58,7 +61,7 @@ function entries(reader: FieldReader, key: string, defaultName: string): readonl
   const names = Object.keys(reader.map(key) ?? {})
   const section = reader.part(key)
   for (const name of names)
-    if (!NAME.test(name)) section.complain(name, 'is no name: expected lower-case letters, digits and "_"')
+    if (!NAME.test(name)) section.addProblem(name, 'is no name: expected lower-case letters, digits and "_"')
   return (names.length === 0 ? [defaultName] : names).map((name) => [name, section.part(name)])
 }
 

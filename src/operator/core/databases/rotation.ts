@@ -60,7 +60,7 @@ export function loginProvisions(user: string, login: string, settings: Settings,
       isThere: `SELECT FROM pg_roles WHERE rolname = ${quoteLiteral(login)}`,
       make: `CREATE ROLE ${quoteIdentifier(login)} LOGIN IN ROLE ${quoteIdentifier(user)}; ALTER ROLE ${quoteIdentifier(login)} SET role = ${quoteIdentifier(user)}`,
     },
-    ...likeUser(user, login),
+    ...copyUserAttributes(user, login),
     {
       isThere: `SELECT WHERE NOT EXISTS (${expired})`,
       make: `ALTER ROLE ${quoteIdentifier(user)} PASSWORD NULL;
@@ -75,7 +75,7 @@ export function loginProvisions(user: string, login: string, settings: Settings,
  * Copies the user's REPLICATION attribute and settings, such as the search path, to its login role. PostgreSQL takes these from the role that logs
  * in, even if the session then switches to another role.
  */
-export function likeUser(user: string, login: string): readonly Provision[] {
+export function copyUserAttributes(user: string, login: string): readonly Provision[] {
   const settingsOf = (role: string): string =>
     `SELECT setdatabase, setting FROM pg_db_role_setting, unnest(setconfig) setting WHERE setrole = ${roleOid(role)} AND setting !~ '^role='`
   return [

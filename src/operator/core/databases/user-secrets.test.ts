@@ -3,15 +3,15 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import type { ManifestOutcome } from '../manifest/manifest.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
-import { withinPolicy } from '../manifest/policy.ts'
+import { applyOperatorPolicy } from '../manifest/policy.ts'
 import { DEFAULT_SETTINGS } from '../settings.ts'
-import { connectionChange } from './user-secrets.ts'
+import { connectionEntriesPatch } from './user-secrets.ts'
 
 function read(more: JsonObject): ManifestOutcome {
   const least = { numberOfInstances: 1, postgresql: { version: '17' }, volume: { size: '1Gi' } }
   const spec = { ...least, users: { app: [], other: [] }, databases: { shop: 'app' }, ...more }
   const outcome = parseManifest({ metadata: { name: 'orders', namespace: 'a' }, spec })
-  return outcome.kind === 'manifest' ? withinPolicy(outcome.manifest, DEFAULT_SETTINGS) : outcome
+  return outcome.kind === 'manifest' ? applyOperatorPolicy(outcome.manifest, DEFAULT_SETTINGS) : outcome
 }
 
 function change(
@@ -22,7 +22,7 @@ function change(
 ) {
   const outcome = read(spec)
   assert.ok(outcome.kind === 'manifest')
-  return connectionChange(outcome.manifest, user, { username: user, password: 'x', ...data }, { metadata })
+  return connectionEntriesPatch(outcome.manifest, user, { username: user, password: 'x', ...data }, { metadata })
 }
 
 test("the uri and jdbc-uri in a user's Secret escape special characters of the password, and are rewritten only when the password changes", () => {

@@ -26,9 +26,9 @@ export function readUserSecrets(spec: FieldReader, cluster: string): ClusterSpec
     const part = section.part(user)
     const name = part.text('name', SECRET_NAME, 'the name of a Secret') ?? null
     if (name !== null && name.length > SECRET_NAME_MAX)
-      part.complain('name', `is too long: expected at most ${SECRET_NAME_MAX} characters`)
+      part.addProblem('name', `is too long: expected at most ${SECRET_NAME_MAX} characters`)
     if (name?.startsWith(`${cluster}.`))
-      part.complain('name', `is ${name}: the operator's own Secrets begin with "${cluster}."`)
+      part.addProblem('name', `is ${name}: the operator's own Secrets begin with "${cluster}."`)
     return [user, { name, database: part.text('database', DATABASE, 'the name of a database') ?? null }]
   })
   return new Map(entries)
@@ -62,7 +62,7 @@ function escaped(text: string): string {
  * @param currentDatabase the database that the Secret has named so far
  * @returns `null` if nothing has to change, or if another controller owns the Secret and would undo the change
  */
-export function connectionChange(
+export function connectionEntriesPatch(
   { namespace, name, spec }: Cluster,
   user: string,
   data: Entries,

@@ -2,7 +2,7 @@
 
 import { BACKUP_TOOLS } from '../../../cluster/settings/backup-plan.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { BACKUP_FORMS, KEEP_FULL } from '../backups/section.ts'
+import { BACKUP_PATTERNS, KEEP_FULL } from '../backups/section.ts'
 import { GROW_AT_PERCENT } from '../storage/spec.ts'
 import { API_GROUP } from './manifest.ts'
 import { CPU, MEMORY } from './reader.ts'
@@ -42,7 +42,7 @@ const VOLUME = map(
 )
 const RESOURCES = map({ requests: AMOUNTS, limits: AMOUNTS })
 const SECRET_KEY = map({ name: text, key: text }, ['name', 'key'])
-const WORD = { ...text, pattern: BACKUP_FORMS.word.source }
+const WORD = { ...text, pattern: BACKUP_PATTERNS.word.source }
 const BACKUP = map({
   tool: { ...text, enum: BACKUP_TOOLS },
   schedule: text,
@@ -55,7 +55,7 @@ const BACKUP = map({
     {
       bucket: WORD,
       region: WORD,
-      endpoint: { ...text, pattern: BACKUP_FORMS.endpoint.source },
+      endpoint: { ...text, pattern: BACKUP_PATTERNS.endpoint.source },
       accessKeyId: SECRET_KEY,
       secretAccessKey: SECRET_KEY,
       ca: SECRET_KEY,

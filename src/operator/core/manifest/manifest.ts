@@ -185,9 +185,9 @@ export interface PodSpec {
   readonly livenessProbe: Json | null
   readonly sharedMemory: boolean
   readonly tls: TlsSpec | null
-  /** Replicas and poolers verify the server's certificate. With `null`, `withConnections` decides. */
+  /** Replicas and poolers verify the server's certificate. With `null`, `withTlsDefaults` decides. */
   readonly verifiesServers: boolean | null
-  /** The REST API has TLS, and servers are verified where that is safe. With `null`, `withConnections` decides. */
+  /** The REST API has TLS, and servers are verified where that is safe. With `null`, `withTlsDefaults` decides. */
   readonly secureConnections: boolean | null
 }
 

@@ -9,7 +9,7 @@ import { readBootstrapSql } from '../databases/bootstrap-sql.ts'
 import { preparedRoles, readPreparedDatabases } from '../databases/prepared.ts'
 import { ROTATED_NAME_MAX } from '../databases/rotation.ts'
 import { readUserSecrets } from '../databases/user-secrets.ts'
-import { deletionAwaits, isGuarded } from '../deletion-guard.ts'
+import { isGuarded, unmetDeletionConditions } from '../deletion-guard.ts'
 import { textAt } from '../fields.ts'
 import { readClone } from '../origin/clone.ts'
 import { DEFAULT_SETTINGS, listOf, type Settings } from '../settings.ts'
@@ -52,7 +52,10 @@ export function parseManifest(object: JsonObject, settings = DEFAULT_SETTINGS): 
   const spec = new FieldReader(isObject(object['spec']) ? object['spec'] : {}, 'spec', problems)
   const name = metadata.text('name') ?? ''
   if (!CLUSTER_NAME.test(name) || name.length > NAME_MAX) {
-    metadata.complain('name', `is ${name}: expected lower-case letters, digits and "-", at most ${NAME_MAX} characters`)
+    metadata.addProblem(
+      'name',
+      `is ${name}: expected lower-case letters, digits and "-", at most ${NAME_MAX} characters`,
+    )
   }
   const clusterSpec = readSpec(spec, name, settings)
   if (clusterSpec) problems.push(...contradictions(name, clusterSpec))
@@ -67,7 +70,7 @@ export function parseManifest(object: JsonObject, settings = DEFAULT_SETTINGS): 
       annotations: metadata.textMap('annotations') ?? {},
       labels: metadata.textMap('labels') ?? {},
       isDeleted: metadata.has('deletionTimestamp'),
-      deletionAwaits: deletionAwaits(object, settings),
+      deletionAwaits: unmetDeletionConditions(object, settings),
       isGuarded: isGuarded(object, settings),
       finalizers: metadata.texts('finalizers') ?? [],
       spec: clusterSpec,
@@ -141,13 +144,13 @@ function readMonitoring(monitoring: FieldReader, settings: Settings): Monitoring
   const image = monitoring.text('exporterImage') || settings.postgres_exporter_image
   const hasExporter = monitoring.flag('exporter') === true
   if (hasExporter && image === '')
-    monitoring.complain('exporterImage', 'is missing, and so is the setting postgres_exporter_image')
+    monitoring.addProblem('exporterImage', 'is missing, and so is the setting postgres_exporter_image')
   const labels = monitoring.textMap('podMonitorLabels') ?? {}
   return { exporter: hasExporter ? image : null, podMonitor: monitoring.flag('podMonitor') ? labels : null }
 }
 
 function required<T>(reader: FieldReader, key: string, value: T | undefined): T | undefined {
-  if (!reader.has(key)) reader.complain(key, 'is missing')
+  if (!reader.has(key)) reader.addProblem(key, 'is missing')
   return value
 }
 
@@ -190,7 +193,7 @@ function readHa(patroni: FieldReader): HaSpec {
   const dynamicConfig = patroni.map('dynamicConfig') ?? {}
   for (const key of Object.keys(dynamicConfig)) {
     const field = Object.hasOwn(dynamic, key) ? `spec.patroni.${key}` : SET_BY_FIELD.get(key)
-    if (field) patroni.complain(`dynamicConfig.${key}`, `cannot be set here: use ${field}`)
+    if (field) patroni.addProblem(`dynamicConfig.${key}`, `cannot be set here: use ${field}`)
   }
   const set = Object.entries({ ...dynamicConfig, ...dynamic }).filter(
     (entry): entry is [string, Json] => entry[1] !== undefined,
@@ -218,11 +221,11 @@ function readUsers(spec: FieldReader, written: JsonObject): ClusterSpec['users']
     const unknown = flags.find((flag) => !(ROLE_FLAGS as readonly string[]).includes(flag))
     const denied = flags.find((flag) => flags.includes(`no${flag}`))
     if (!USER_NAME.test(name) || name.length > IDENTIFIER_MAX) {
-      spec.complain(key, 'is no name for a user: expected lower-case letters, digits, "-", "_" and "."')
+      spec.addProblem(key, 'is no name for a user: expected lower-case letters, digits, "-", "_" and "."')
     } else if (unknown !== undefined) {
-      spec.complain(key, `has the flag ${unknown}: expected ${ROLE_FLAGS.join(', ')}`)
+      spec.addProblem(key, `has the flag ${unknown}: expected ${ROLE_FLAGS.join(', ')}`)
     } else if (denied !== undefined) {
-      spec.complain(key, `has both ${denied} and no${denied}`)
+      spec.addProblem(key, `has both ${denied} and no${denied}`)
     } else users.set(name, flags as readonly RoleFlag[])
   }
   return users
@@ -240,7 +243,7 @@ function readRotation(spec: FieldReader): ClusterSpec['rotation'] {
   for (const [key, way] of Object.entries(ROTATION_LISTS)) {
     for (const user of spec.texts(key) ?? []) {
       if (way === 'new login' && user.length > ROTATED_NAME_MAX)
-        spec.complain(key, `has ${user}: expected at most ${ROTATED_NAME_MAX} characters`)
+        spec.addProblem(key, `has ${user}: expected at most ${ROTATED_NAME_MAX} characters`)
       ways.set(user, way)
     }
   }
@@ -251,9 +254,9 @@ function readDatabases(spec: FieldReader, isRole: (name: string) => boolean): Cl
   const databases = new Map<string, string>()
   for (const [name, owner] of Object.entries(spec.textMap('databases') ?? {})) {
     if (!DATABASE_NAME.test(name) || name.length > IDENTIFIER_MAX) {
-      spec.complain(`databases.${name}`, 'is no name for a database: expected letters, digits, "-" and "_"')
+      spec.addProblem(`databases.${name}`, 'is no name for a database: expected letters, digits, "-" and "_"')
     } else if (!isRole(owner)) {
-      spec.complain(`databases.${name}`, `belongs to ${owner}, who is not in spec.users`)
+      spec.addProblem(`databases.${name}`, `belongs to ${owner}, who is not in spec.users`)
     } else databases.set(name, owner)
   }
   return databases
@@ -289,9 +292,9 @@ function readPod(spec: FieldReader): PodSpec {
     const path = textAt(volume, 'mountPath')
     // Without `volumeSource`, Kubernetes would mount an empty directory that is deleted with the pod.
     if (!isObject(volume['volumeSource']) && Object.keys(volume).some((key) => !VOLUME_FIELDS.includes(key)))
-      spec.complain('additionalVolumes', `has ${textAt(volume, 'name')} without a volumeSource`)
+      spec.addProblem('additionalVolumes', `has ${textAt(volume, 'name')} without a volumeSource`)
     if (path.replace(/\/+$/, '') === DATA_MOUNT)
-      spec.complain('additionalVolumes', `mounts ${path}, where the data of PostgreSQL lies`)
+      spec.addProblem('additionalVolumes', `mounts ${path}, where the data of PostgreSQL lies`)
   }
   return {
     options: readPodOptions(spec),
@@ -365,9 +368,9 @@ function readStandby(spec: FieldReader): StandbySpec | null {
   const [archive = null, second] = ['s3', 'gs'].flatMap(
     (kind) => standby.text(`${kind}_wal_path`, new RegExp(`^(${kind}://\\S+)?$`), `${kind}://BUCKET/PATH`) || [],
   )
-  if (second !== undefined) standby.complain('', 'has both s3_wal_path and gs_wal_path')
+  if (second !== undefined) standby.addProblem('', 'has both s3_wal_path and gs_wal_path')
   if (host === null && archive === null)
-    standby.complain('standby_host', 'is missing, and so are s3_wal_path and gs_wal_path')
+    standby.addProblem('standby_host', 'is missing, and so are s3_wal_path and gs_wal_path')
   const port = Number(standby.text('standby_port', /^\d{1,5}$/, 'a port number') ?? POSTGRES_PORT)
   return { host, archive, port, slot: standby.text('standby_primary_slot_name') ?? null }
 }

@@ -7,7 +7,7 @@ import { poolerObjects } from '../objects/pooler.ts'
 import { statefulSet } from '../objects/stateful-set.ts'
 import { parseSettings } from '../settings.ts'
 import { parseManifest } from './parse-manifest.ts'
-import { withinPolicy } from './policy.ts'
+import { applyOperatorPolicy } from './policy.ts'
 
 const LEAST = {
   numberOfInstances: 2,
@@ -24,7 +24,7 @@ function made(spec: JsonObject, given: JsonObject = {}) {
   const { settings, problems, unknown } = parseSettings({ logical_backup_docker_image: 'dump', ...given })
   assert.deepEqual([problems, unknown], [[], []])
   const read = parseManifest(objectOf(spec), settings)
-  const outcome = read.kind === 'manifest' ? withinPolicy(read.manifest, settings) : read
+  const outcome = read.kind === 'manifest' ? applyOperatorPolicy(read.manifest, settings) : read
   assert.ok(outcome.kind === 'manifest', JSON.stringify(outcome))
   const { manifest } = outcome
   const owners = [

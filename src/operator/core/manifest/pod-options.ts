@@ -16,7 +16,7 @@ const SECRET_NAME = /^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$/
 export function readPodOptions(spec: FieldReader): PodOptions {
   const pullSecrets = spec.maps('imagePullSecrets', ['name']).map((one) => textAt(one, 'name'))
   for (const name of pullSecrets.filter((one) => !SECRET_NAME.test(one)))
-    spec.complain(
+    spec.addProblem(
       'imagePullSecrets',
       `has the name "${name.slice(0, 80)}": expected that of a Secret, as in {name: registry}`,
     )
@@ -34,7 +34,7 @@ const SELECTOR_LABELS =
  * Adds the operator's pull secrets, and drops the labels by which pods are selected. With the role label, a new replica or a pooler would get the
  * primary's clients; with the cluster's labels, agents would mistake a pooler for a member.
  */
-export function podOptionsWithin(
+export function effectivePodOptions(
   { labels, nodeSelector, pullSecrets }: PodOptions,
   settings: Settings,
 ): { readonly options: PodOptions; readonly notes: readonly string[] } {

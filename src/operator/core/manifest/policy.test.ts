@@ -3,13 +3,13 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { parseSettings } from '../settings.ts'
 import { parseManifest } from './parse-manifest.ts'
-import { withinPolicy } from './policy.ts'
+import { applyOperatorPolicy } from './policy.ts'
 
 /** Returns the invalid keys of a manifest, or else its ignored fields. */
 function told(more: JsonObject, settings: JsonObject = {}, name = 'orders'): string {
   const spec = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, ...more }
   const read = parseManifest({ metadata: { name }, spec })
-  const outcome = read.kind === 'manifest' ? withinPolicy(read.manifest, parseSettings(settings).settings) : read
+  const outcome = read.kind === 'manifest' ? applyOperatorPolicy(read.manifest, parseSettings(settings).settings) : read
   return outcome.kind === 'manifest'
     ? outcome.manifest.ignored.join()
     : `invalid: ${outcome.problems.map(({ key }) => key).join()}`

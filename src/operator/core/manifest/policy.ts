@@ -10,13 +10,13 @@ import { EXPORTER_USER, secretOf } from '../names.ts'
 import { whyUnverified } from '../objects/connections.ts'
 import { listOf, type Settings } from '../settings.ts'
 import type { ClusterSpec, Manifest, ManifestOutcome } from './manifest.ts'
-import { podOptionsWithin } from './pod-options.ts'
+import { effectivePodOptions } from './pod-options.ts'
 import { settablePoolerParameters } from './pooler-parameters.ts'
 import { amountOf } from './quantity.ts'
 import type { FieldProblem } from './reader.ts'
 
 /** Applies to a manifest the limits that the operator's settings put on all clusters. */
-export function withinPolicy(manifest: Manifest, settings: Settings): ManifestOutcome {
+export function applyOperatorPolicy(manifest: Manifest, settings: Settings): ManifestOutcome {
   const { spec, notes: dropped } = withoutForbidden(manifest.spec, settings)
   const system = [settings.super_username, settings.replication_username]
   const problems: FieldProblem[] = []
@@ -36,7 +36,7 @@ export function withinPolicy(manifest: Manifest, settings: Settings): ManifestOu
   const instances = Math.min(maxInstances, Math.max(settings.min_instances, spec.instances))
   const limited = `spec.numberOfInstances (min_instances and max_instances of the operator make it ${instances})`
   const { resources, notes } = boundResources(spec.resources, settings)
-  const { options, notes: podOptionNotes } = podOptionsWithin(spec.pod.options, settings)
+  const { options, notes: podOptionNotes } = effectivePodOptions(spec.pod.options, settings)
   const ignored = [
     ...manifest.ignored,
     ...(instances === spec.instances ? [] : [limited]),

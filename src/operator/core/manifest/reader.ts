@@ -94,7 +94,7 @@ export class FieldReader {
   /** Returns the maps in the list at `key`. If `known` is given, any other key in them is listed by `unread`. */
   maps(key: string, known?: readonly string[]): readonly JsonObject[] {
     const list = this.list(key) ?? []
-    if (!list.every(isObject)) this.complain(key, 'has an entry that is not a map')
+    if (!list.every(isObject)) this.addProblem(key, 'has an entry that is not a map')
     const maps = list.filter(isObject)
     for (const [index, map] of known ? maps.entries() : []) {
       const part = new FieldReader(map, `${this.#path}.${key}[${index}]`, this.problems)
@@ -117,7 +117,7 @@ export class FieldReader {
     return this.any(key) !== undefined
   }
 
-  complain(key: string, message: string): void {
+  addProblem(key: string, message: string): void {
     const path = key === '' ? this.#path : `${this.#path}.${key}`
     const isKnown = this.problems.some((one) => one.key === path && one.message === message)
     if (!isKnown) this.problems.push({ key: path, message })
@@ -133,7 +133,7 @@ export class FieldReader {
     const value = this.any(key)
     if (value === undefined) return undefined
     const understood = read(value)
-    if (understood === undefined) this.complain(key, `is ${shortForm(value)}: expected ${expected}`)
+    if (understood === undefined) this.addProblem(key, `is ${shortForm(value)}: expected ${expected}`)
     return understood
   }
 }

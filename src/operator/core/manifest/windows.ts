@@ -22,7 +22,7 @@ export function readWindows(spec: FieldReader, otherwise: readonly string[] = []
   return (own.length > 0 ? own : otherwise).flatMap((text) => {
     const [, day, from, to] = WINDOW.exec(text) ?? []
     if (!from || !to) {
-      spec.complain('maintenanceWindows', `has ${text}: expected 01:00-06:00 or Sat:22:00-04:00, in UTC`)
+      spec.addProblem('maintenanceWindows', `has ${text}: expected 01:00-06:00 or Sat:22:00-04:00, in UTC`)
       return []
     }
     return {

@@ -16,7 +16,7 @@ const CRITICAL = { 'critical-operation': 'true' }
  * ordinary replica.
  * @param isEvictable the leader's node is being drained, and it has no member to hand over to
  */
-export function budgets(manifest: Manifest, settings: Settings, isEvictable = false): readonly JsonObject[] {
+export function disruptionBudgets(manifest: Manifest, settings: Settings, isEvictable = false): readonly JsonObject[] {
   const { name, namespace, spec } = manifest
   const isOn = settings.enable_pod_disruption_budget && spec.instances > 0
   const budget = (budgetName: string, matchLabels: JsonObject, limit: JsonObject): JsonObject => ({
@@ -26,7 +26,7 @@ export function budgets(manifest: Manifest, settings: Settings, isEvictable = fa
     spec: { ...limit, selector: { matchLabels } },
   })
   return [
-    budget(leaderBudget(name, settings), roleLabels(manifest, settings, 'primary'), {
+    budget(leaderBudgetName(name, settings), roleLabels(manifest, settings, 'primary'), {
       minAvailable: isOn && !isEvictable ? 1 : 0,
     }),
     budget(
@@ -40,7 +40,7 @@ export function budgets(manifest: Manifest, settings: Settings, isEvictable = fa
 }
 
 /** Tells whether the disruption budget of the leader or that of critical operations selects this pod. */
-export function heldAs(pod: JsonObject, settings: Settings): 'leader' | 'critical' | null {
+export function selectingDisruptionBudget(pod: JsonObject, settings: Settings): 'leader' | 'critical' | null {
   const labels = mapAt(pod, 'metadata', 'labels')
   if (selects({ matchLabels: CRITICAL }, labels)) return 'critical'
   return labels[settings.pod_role_label] === ROLE.primary ? 'leader' : null
@@ -95,7 +95,7 @@ export function hasOtherBudget(
   replicas: readonly JsonObject[],
 ): boolean {
   const nameOf = (budget: JsonObject): string => textAt(budget, 'metadata', 'name')
-  const own = [...budgets(manifest, settings), standbyBudget(manifest, settings)].map(nameOf)
+  const own = [...disruptionBudgets(manifest, settings), standbyBudget(manifest, settings)].map(nameOf)
   return found.some(
     (budget) =>
       !own.includes(nameOf(budget)) && replicas.some((one) => selects(valueAt(budget, 'spec', 'selector'), one)),
@@ -120,5 +120,5 @@ function selects(selector: Json | undefined, labels: JsonObject): boolean {
 /** The name has a dot, which no cluster name has. `postgres-shop-standby-pdb` would collide with the leader's budget of `shop-standby`. */
 export const standbyBudgetName = (name: string): string => `${name}.standby`
 
-export const leaderBudget = (name: string, settings: Settings): string =>
+export const leaderBudgetName = (name: string, settings: Settings): string =>
   settings.pdb_name_format.replace('{cluster}', name)

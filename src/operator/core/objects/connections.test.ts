@@ -4,11 +4,11 @@ import { test } from 'node:test'
 import { type JsonObject, parseJson } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
-import { withinPolicy } from '../manifest/policy.ts'
+import { applyOperatorPolicy } from '../manifest/policy.ts'
 import { parseSettings } from '../settings.ts'
-import { type ConnectionFacts, hasRestTls, poolerVerifies, withConnections } from './connections.ts'
+import { type ConnectionFacts, hasRestTls, poolerVerifies, withTlsDefaults } from './connections.ts'
 import { podMonitor } from './monitoring.ts'
-import { applianceConfiguration } from './pod-environment.ts'
+import { spiloConfiguration } from './pod-environment.ts'
 import { poolerObjects } from './pooler.ts'
 import { statefulSet } from './stateful-set.ts'
 
@@ -17,11 +17,11 @@ function made(spec: JsonObject, facts: Partial<ConnectionFacts> = {}, given: Jso
   const least = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, connectionPooler: {} }
   const object = { metadata: { name: 'shop', namespace: 'a' }, spec: { ...least, ...spec } }
   const read = parseManifest(object, settings)
-  const outcome = read.kind === 'manifest' ? withinPolicy(read.manifest, settings) : read
+  const outcome = read.kind === 'manifest' ? applyOperatorPolicy(read.manifest, settings) : read
   assert.ok(outcome.kind === 'manifest', JSON.stringify(outcome))
   const { before, pods = before ? [before] : [], hadRestTls = null } = facts
-  const manifest = withConnections(outcome.manifest, settings, { before, pods, hadRestTls })
-  const firstConfiguration = JSON.stringify(applianceConfiguration(manifest, settings))
+  const manifest = withTlsDefaults(outcome.manifest, settings, { before, pods, hadRestTls })
+  const firstConfiguration = JSON.stringify(spiloConfiguration(manifest, settings))
   const set = statefulSet(manifest, settings, { replicas: 2, firstConfiguration, before })
   const template = mapAt(set, 'spec', 'template')
   const pooler = mapAt(poolerObjects(manifest, settings, 'primary')[0], 'spec', 'template')
@@ -59,7 +59,7 @@ test('the pods of the first release keep plain HTTP, and secureConnections turns
   const decided = (more: JsonObject): unknown => {
     const read = parseManifest({ ...object, spec: { ...mapAt(object, 'spec'), ...more } }, settings)
     assert.ok(read.kind === 'manifest')
-    const { pod } = withConnections(read.manifest, settings, { before, pods: [before], hadRestTls: null }).spec
+    const { pod } = withTlsDefaults(read.manifest, settings, { before, pods: [before], hadRestTls: null }).spec
     return [pod.secureConnections, pod.verifiesServers]
   }
   assert.deepEqual(decided({}), [false, false])

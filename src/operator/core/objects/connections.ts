@@ -24,7 +24,7 @@ export interface ConnectionFacts {
  * Chooses the TLS settings that the manifest leaves open. A new cluster gets TLS on its REST API and verifies server certificates, and an existing
  * one keeps what it has. Verification stays off while a member's certificate is not yet the one that the manifest asks for.
  */
-export function withConnections(manifest: Manifest, settings: Settings, facts: ConnectionFacts): Manifest {
+export function withTlsDefaults(manifest: Manifest, settings: Settings, facts: ConnectionFacts): Manifest {
   const { spec } = manifest
   const { before, pods, hadRestTls } = facts
   const newClusterDefault = settings.enable_secure_new_clusters && !needsPlainRest(manifest)

@@ -5,7 +5,7 @@ import { mapAt, valueAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
 import { DEFAULT_SETTINGS as settings } from '../settings.ts'
 import { withNewestDefaults } from './defaults.ts'
-import { applianceConfiguration } from './pod-environment.ts'
+import { spiloConfiguration } from './pod-environment.ts'
 import { statefulSet } from './stateful-set.ts'
 
 function template(more: JsonObject, before?: JsonObject): JsonObject {
@@ -75,5 +75,5 @@ test('the operator does not set synchronous_cross_site for a new cluster whose m
   const spec = { numberOfInstances: 3, postgresql: { version: '17' }, volume: { size: '1Gi' } }
   const read = parseManifest({ metadata: { name: 'shop' }, spec })
   assert.ok(read.kind === 'manifest')
-  assert.doesNotMatch(JSON.stringify(applianceConfiguration(read.manifest, settings)), /synchronous_cross_site/)
+  assert.doesNotMatch(JSON.stringify(spiloConfiguration(read.manifest, settings)), /synchronous_cross_site/)
 })

@@ -14,7 +14,7 @@ const NEWEST = '4'
 const SITE = 'PATRONI_SITE'
 
 /** This annotation marks a pod template with the second generation of defaults. The first release wrote no such annotation. */
-export const CURRENT_DEFAULTS = { [GENERATION]: '2' } as const
+export const SECOND_DEFAULTS = { [GENERATION]: '2' } as const
 
 /**
  * Returns the generation of defaults for a cluster's pods. A template keeps the generation that it was made with, so an upgrade of the operator
@@ -33,8 +33,8 @@ export function isOwnTemplate(template: JsonObject | undefined): boolean {
 }
 
 /** Whether a cluster's pods get the second or a later generation of defaults. @param before as for `generationOf` */
-export function hasCurrentDefaults(manifest: Manifest, before: JsonObject | undefined): boolean {
-  return [CURRENT_DEFAULTS[GENERATION], THIRD, NEWEST].includes(generationOf(manifest, before))
+export function hasSecondDefaultsOrLater(manifest: Manifest, before: JsonObject | undefined): boolean {
+  return [SECOND_DEFAULTS[GENERATION], THIRD, NEWEST].includes(generationOf(manifest, before))
 }
 
 /**

@@ -5,9 +5,9 @@ import { valueAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
 import { RESTARTED_AT, secretOf } from '../names.ts'
 import { DEFAULT_SETTINGS, parseSettings } from '../settings.ts'
-import { budgets } from './budgets.ts'
+import { disruptionBudgets } from './budgets.ts'
 import { inheritedMetadata } from './metadata.ts'
-import { applianceConfiguration, dynamicConfiguration, podEnvironment } from './pod-environment.ts'
+import { dynamicConfiguration, podEnvironment, spiloConfiguration } from './pod-environment.ts'
 import { poolerObjects } from './pooler.ts'
 import { services } from './services.ts'
 import { statefulSet } from './stateful-set.ts'
@@ -23,23 +23,20 @@ function manifest(spec: JsonObject = {}) {
 
 test("local parameters such as shared_buffers go into each member's file, and all others into the dynamic configuration", () => {
   const parameters = { shared_buffers: '1GB', work_mem: '8MB' }
-  const configuration = applianceConfiguration(
-    manifest({ postgresql: { version: '17', parameters } }),
-    DEFAULT_SETTINGS,
-  )
+  const configuration = spiloConfiguration(manifest({ postgresql: { version: '17', parameters } }), DEFAULT_SETTINGS)
   assert.deepEqual(configuration['postgresql'], { parameters: { shared_buffers: '1GB' } })
   const { dcs } = configuration['bootstrap'] as JsonObject
   assert.deepEqual((dcs as JsonObject)['postgresql'], { parameters: { work_mem: '8MB' } })
 })
 
 test('a new cluster has warm_standbys and rebuild_replicas switched on', () => {
-  const { dcs } = applianceConfiguration(manifest({}), DEFAULT_SETTINGS)['bootstrap'] as { dcs: JsonObject }
+  const { dcs } = spiloConfiguration(manifest({}), DEFAULT_SETTINGS)['bootstrap'] as { dcs: JsonObject }
   assert.deepEqual([dcs['warm_standbys'], dcs['rebuild_replicas']], [true, true])
 })
 
 test('only a new cluster gets a grace for its agents, and its manifest can set another', () => {
   const graceOfNew = (spec: JsonObject) =>
-    (applianceConfiguration(manifest(spec), DEFAULT_SETTINGS)['bootstrap'] as { dcs: JsonObject }).dcs[
+    (spiloConfiguration(manifest(spec), DEFAULT_SETTINGS)['bootstrap'] as { dcs: JsonObject }).dcs[
       'fast_failover_agent_grace'
     ]
   assert.equal(graceOfNew({}), 10)
@@ -74,7 +71,7 @@ test('a load balancer admits no client unless the manifest lists source ranges',
 
 test('the disruption budget forbids evicting the leader, unless the cluster is stopped', () => {
   const limit = (instances: number) => {
-    const [budget] = budgets(manifest({ numberOfInstances: instances }), DEFAULT_SETTINGS)
+    const [budget] = disruptionBudgets(manifest({ numberOfInstances: instances }), DEFAULT_SETTINGS)
     return valueAt(budget, 'spec', 'minAvailable')
   }
   assert.deepEqual([limit(2), limit(0)], [1, 0])

@@ -87,7 +87,7 @@ function standbyVariables(standby: StandbySpec | null): readonly (readonly [stri
 }
 
 /** Builds `SPILO_CONFIGURATION` for the image: the `bootstrap` section for the first start, and each member's local settings. */
-export function applianceConfiguration(manifest: Manifest, settings: Settings): JsonObject {
+export function spiloConfiguration(manifest: Manifest, settings: Settings): JsonObject {
   const { parameters, patroni } = manifest.spec
   const local = Object.fromEntries(Object.entries(parameters).filter(([name]) => LOCAL_PARAMETERS.has(name)))
   const initdb = Object.entries({ ...INITDB, ...patroni.initdb }).map(([name, value]) =>

@@ -4,14 +4,14 @@ import { test } from 'node:test'
 import { type JsonObject, parseJson } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
-import { withinPolicy } from '../manifest/policy.ts'
+import { applyOperatorPolicy } from '../manifest/policy.ts'
 import { parseSettings } from '../settings.ts'
-import { IMAGE_REVISIONS, sameButForImages, withoutImages } from '../steps/lazy-image.ts'
+import { IMAGE_REVISIONS, revisionsWithOnlyOldImages, withoutImages } from '../steps/lazy-image.ts'
 import { access } from './access.ts'
 import { withInheritance } from './metadata.ts'
 import { podMonitor } from './monitoring.ts'
 import { networkPolicy } from './network-policy.ts'
-import { applianceConfiguration } from './pod-environment.ts'
+import { spiloConfiguration } from './pod-environment.ts'
 import { poolerObjects } from './pooler.ts'
 import { services } from './services.ts'
 import { type StatefulSetFacts, statefulSet } from './stateful-set.ts'
@@ -29,7 +29,7 @@ function made(
     { metadata: { name: 'shop', namespace: 'a', ...metadata }, spec: { ...least, ...spec } },
     settings,
   )
-  const outcome = read.kind === 'manifest' ? withinPolicy(read.manifest, settings) : read
+  const outcome = read.kind === 'manifest' ? applyOperatorPolicy(read.manifest, settings) : read
   assert.ok(outcome.kind === 'manifest', JSON.stringify(outcome))
   const { manifest } = outcome
   const set = statefulSet(manifest, settings, { replicas: 2, firstConfiguration: '{}', ...facts })
@@ -193,10 +193,7 @@ test("the NetworkPolicy opens PostgreSQL's port to all clients, and the REST API
 
 test('pg_hba rules without a local line still let the agent log in', () => {
   const { manifest, settings } = made({ patroni: { pg_hba: ['hostssl all all all md5'] } })
-  assert.equal(
-    listAt(applianceConfiguration(manifest, settings), 'postgresql', 'pg_hba')[0],
-    'local all postgres trust',
-  )
+  assert.equal(listAt(spiloConfiguration(manifest, settings), 'postgresql', 'pg_hba')[0], 'local all postgres trust')
 })
 
 test('with a lazy image update, old pods are not replaced if the new template differs from theirs only in its images', () => {
@@ -206,8 +203,8 @@ test('with a lazy image update, old pods are not replaced if the new template di
   const pods = ['older', 'first', 'second'].map((hash) => ({
     metadata: { labels: { 'controller-revision-hash': hash } },
   }))
-  assert.deepEqual(sameButForImages(set, digest({ dockerImage: 'new' }), pods), ['first', 'second'])
-  assert.deepEqual(sameButForImages(set, digest({ dockerImage: 'new', schedulerName: 'x' }), pods), [])
+  assert.deepEqual(revisionsWithOnlyOldImages(set, digest({ dockerImage: 'new' }), pods), ['first', 'second'])
+  assert.deepEqual(revisionsWithOnlyOldImages(set, digest({ dockerImage: 'new', schedulerName: 'x' }), pods), [])
 })
 
 test('with platform_assigns_user, members and poolers have no user or group ID but those that the manifest gives', () => {

@@ -18,7 +18,7 @@ import {
   secretOf,
 } from '../names.ts'
 import { durationMs, type Settings } from '../settings.ts'
-import { CURRENT_DEFAULTS, hasCurrentDefaults } from './defaults.ts'
+import { hasSecondDefaultsOrLater, SECOND_DEFAULTS } from './defaults.ts'
 import { affinity } from './placement.ts'
 import { withDefaultResources } from './resources.ts'
 import { poolerRestTls } from './rest-tls.ts'
@@ -72,14 +72,14 @@ export function poolerObjects(
   const matchLabels = before ? mapAt(before, 'spec', 'selector', 'matchLabels') : poolerLabels
   // A restart of the cluster leaves the pooler running, because it holds the clients' connections meanwhile.
   const { [RESTARTED_AT]: _, ...annotations } = pod.annotations
-  const hasNewerDefaults = hasCurrentDefaults(manifest, before && mapAt(before, 'spec', 'template'))
+  const hasNewerDefaults = hasSecondDefaultsOrLater(manifest, before && mapAt(before, 'spec', 'template'))
   const routerVariables = routerPasswords(manifest.name, applied?.nextRouters)
   const template = {
     metadata: {
       labels: { ...matchLabels, ...poolerLabels },
       annotations: {
         ...annotations,
-        ...(hasNewerDefaults ? CURRENT_DEFAULTS : {}),
+        ...(hasNewerDefaults ? SECOND_DEFAULTS : {}),
         ...passwordAnnotation(applied?.poolerChanges ?? 0),
       },
     },

@@ -14,7 +14,7 @@ import { durationMs, listOf, type Settings } from '../settings.ts'
 import { claimTemplates } from '../storage/claims.ts'
 import { VOLUMES, WAL_MOUNT } from '../storage/spec.ts'
 import { cloudIdentity } from './cloud-identity.ts'
-import { CURRENT_DEFAULTS, hasCurrentDefaults } from './defaults.ts'
+import { hasSecondDefaultsOrLater, SECOND_DEFAULTS } from './defaults.ts'
 import { exporterContainer } from './monitoring.ts'
 import { affinity } from './placement.ts'
 import { podEnvironment } from './pod-environment.ts'
@@ -71,7 +71,7 @@ function claimRetention({ spec, isGuarded }: Manifest, settings: Settings, repli
 function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetFacts): JsonObject {
   const { pod, team } = manifest.spec
   // A cluster that was created with the operator's first set of defaults keeps those, because the newer ones would change its template.
-  const hasNewDefaults = hasCurrentDefaults(manifest, facts.before)
+  const hasNewDefaults = hasSecondDefaultsOrLater(manifest, facts.before)
   const running = ['containers', 'initContainers'].flatMap((key) => listAt(facts.before, 'spec', key))
   const withContainerDefaults = (container: JsonObject): JsonObject => {
     const runsWithoutSecurityContext = running.some(
@@ -129,7 +129,7 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
         ...settings.custom_pod_annotations,
         ...cloudIdentity(settings).podAnnotations,
         ...pod.annotations,
-        ...(hasNewDefaults ? CURRENT_DEFAULTS : {}),
+        ...(hasNewDefaults ? SECOND_DEFAULTS : {}),
         ...memberRestTls(manifest).annotations,
         ...passwordAnnotation(facts.passwordChanges ?? 0),
       },

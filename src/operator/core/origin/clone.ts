@@ -43,20 +43,20 @@ export function readClone(spec: FieldReader): CloneSpec | null {
   if (keys.length === 0) return null
   const clone = spec.part('clone')
   // An unknown key is an error, because ignoring a misspelt `timestamp` would make a clone with other data.
-  for (const key of keys) if (!FIELDS.includes(key)) clone.complain(key, `is unknown: expected ${FIELDS.join(', ')}`)
+  for (const key of keys) if (!FIELDS.includes(key)) clone.addProblem(key, `is unknown: expected ${FIELDS.join(', ')}`)
   const cluster = clone.text('cluster', NAME, 'the name of a cluster')
   const backup = clone.text('backup', NAME, 'the name of a Backup')
   const timestamp = clone.text('timestamp', TIME, 'a time with its zone, such as 2026-12-17T17:21:30+00:00') ?? null
   if (timestamp !== null && momentMs(timestamp) === null)
-    clone.complain('timestamp', `is ${timestamp}: there is no such time`)
-  if (clone.has('cluster') === clone.has('backup')) clone.complain('', 'needs either cluster or backup')
+    clone.addProblem('timestamp', `is ${timestamp}: there is no such time`)
+  if (clone.has('cluster') === clone.has('backup')) clone.addProblem('', 'needs either cluster or backup')
   const target = withoutEmpty({
     CLONE_TARGET_TIME: timestamp ?? undefined,
     CLONE_TARGET_LSN: clone.text('lsn', LSN_FORM.form, LSN_FORM.expected),
     CLONE_TARGET_NAME: clone.text('restorePoint', RESTORE_POINT_FORM.form, RESTORE_POINT_FORM.expected),
   })
   const targets = Object.keys(target).length
-  if (targets > 1) clone.complain('', 'has more than one of timestamp, lsn and restorePoint')
+  if (targets > 1) clone.addProblem('', 'has more than one of timestamp, lsn and restorePoint')
   if (backup !== undefined) return { kind: 'backup', backup, target }
   if (cluster === undefined) return null
   return targets === 0 ? { kind: 'server', cluster } : { kind: 'archive', cluster, target, given: readPlace(clone) }

@@ -23,7 +23,7 @@ export function placeOf(variables: Variables): Variables {
   return only(variables, (name) => REPOSITORY_VARIABLE.test(name))
 }
 
-export function namesPlace(variable: string): boolean {
+export function isRepositoryAddressVariable(variable: string): boolean {
   return ADDRESS_VARIABLE.test(variable)
 }
 
@@ -35,7 +35,7 @@ export function hasAddress(place: Variables): boolean {
  * Explains why WAL-G would mix the WAL of two major versions in this repository. It returns `null` if the image gives each version its own
  * archive.
  */
-export function whyOneArchive(place: Variables): string | null {
+export function whyVersionsShareArchive(place: Variables): string | null {
   const mixed = 'WAL-G would write the WAL of both versions into one archive'
   if (!hasAddress(place)) return `${mixed}. Name its place in spec.env, such as WAL_S3_BUCKET`
   const fixed = Object.keys(

@@ -3,7 +3,7 @@
  * revisions of the StatefulSet differ from the wanted template only by their images.
  */
 import { type JsonObject, parseJson } from '../../../cluster/text/json.ts'
-import { isObserved, listAt, mapAt, textAt } from '../fields.ts'
+import { isGenerationObserved, listAt, mapAt, textAt } from '../fields.ts'
 
 /** This annotation of the StatefulSet holds the digest of its template without images, and the earlier revisions with the same digest. */
 export const IMAGE_REVISIONS = 'operator.matriarch/image-revisions'
@@ -24,14 +24,17 @@ export function withoutImages(template: JsonObject): JsonObject {
  * @param set the StatefulSet before the wanted template is applied
  * @param digest the digest of the wanted template without images
  */
-export function sameButForImages(
+export function revisionsWithOnlyOldImages(
   set: JsonObject | null,
   digest: string,
   pods: readonly JsonObject[],
 ): readonly string[] {
   const noted = parseJson(textAt(set, 'metadata', 'annotations', IMAGE_REVISIONS))
   if (textAt(noted, 'digest') !== digest) return []
-  const known = [...listAt(noted, 'revisions'), ...(isObserved(set) ? [textAt(set, 'status', 'updateRevision')] : [])]
+  const known = [
+    ...listAt(noted, 'revisions'),
+    ...(isGenerationObserved(set) ? [textAt(set, 'status', 'updateRevision')] : []),
+  ]
   const running = pods.map((pod) => textAt(pod, 'metadata', 'labels', 'controller-revision-hash'))
   return [...new Set(running)].filter((revision) => known.includes(revision)).sort()
 }

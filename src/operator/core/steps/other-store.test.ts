@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DEFAULT_SETTINGS } from '../settings.ts'
-import { otherStore } from './other-store.ts'
+import { whyPodsUseOtherDcs } from './other-store.ts'
 
 function judge(usesMaps: boolean, ...variables: string[]): string {
   const pod = { spec: { containers: [{ env: variables.map((name) => ({ name, value: 'true' })) }] } }
-  return otherStore([pod], { ...DEFAULT_SETTINGS, kubernetes_use_configmaps: usesMaps }) ?? 'the same'
+  return whyPodsUseOtherDcs([pod], { ...DEFAULT_SETTINGS, kubernetes_use_configmaps: usesMaps }) ?? 'the same'
 }
 
 test('a cluster is left alone if new pods would keep the leader lock in another DCS object than its present pods', () => {

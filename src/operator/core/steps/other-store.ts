@@ -7,7 +7,7 @@ import type { Settings } from '../settings.ts'
  * leader, and become a second primary.
  * @returns why the cluster must not be touched
  */
-export function otherStore(pods: readonly JsonObject[], settings: Settings): string | null {
+export function whyPodsUseOtherDcs(pods: readonly JsonObject[], settings: Settings): string | null {
   for (const pod of pods) {
     const name = textAt(pod, 'metadata', 'name')
     const variables = listAt(listAt(pod, 'spec', 'containers')[0], 'env')

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { isRolling, poolerRollout, waitForEnd } from './pooler-rollout.ts'
+import { isRolling, poolerRollout, waitForPoolerPodEnd } from './pooler-rollout.ts'
 
 const deployment = (status: JsonObject): JsonObject => ({
   metadata: { name: 'shop-pooler', generation: 2 },
@@ -43,7 +43,7 @@ test("an exceeded progress deadline from the Deployment's previous generation do
 test('the wait for an old pooler pod to terminate is overdue a minute after its grace period has ended', () => {
   const deletionTimestamp = '2026-01-01T00:05:00Z'
   const at = (seconds: number, metadata: JsonObject) =>
-    waitForEnd(
+    waitForPoolerPodEnd(
       { metadata: { name: 'old', ...metadata }, spec: { nodeName: 'n1' } },
       'lacks a password',
       Date.parse(deletionTimestamp) + seconds * 1000,

@@ -1,7 +1,7 @@
 // Describes, for the cluster's status, why the operator waits for the PgBouncer pods (poolers), and says when that wait has lasted too long.
 
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { isObserved, listAt, textAt, valueAt } from '../fields.ts'
+import { isGenerationObserved, listAt, textAt, valueAt } from '../fields.ts'
 import { podTrouble } from './pod-trouble.ts'
 import type { Wait } from './rollout.ts'
 
@@ -14,7 +14,7 @@ const AFTER_GRACE_MS = 60_000
  */
 export function isRolling(deployment: JsonObject): boolean {
   const count = (...path: readonly string[]): number => Number(valueAt(deployment, ...path) ?? 0)
-  return !isObserved(deployment) || count('status', 'replicas') > count('status', 'updatedReplicas')
+  return !isGenerationObserved(deployment) || count('status', 'replicas') > count('status', 'updatedReplicas')
 }
 
 /**
@@ -22,7 +22,7 @@ export function isRolling(deployment: JsonObject): boolean {
  * and the cluster is then `UpdateFailed`.
  */
 export function poolerRollout(deployment: JsonObject, pods: readonly JsonObject[]): Wait {
-  const conditions = isObserved(deployment) ? listAt(deployment, 'status', 'conditions') : []
+  const conditions = isGenerationObserved(deployment) ? listAt(deployment, 'status', 'conditions') : []
   const refusal = conditions.find((one) => textAt(one, 'type') === 'ReplicaFailure' && textAt(one, 'status') === 'True')
   const troubles = pods.flatMap((pod) => {
     const trouble = podTrouble(pod)
@@ -37,7 +37,7 @@ export function poolerRollout(deployment: JsonObject, pods: readonly JsonObject[
 }
 
 /** Describes the wait for a pooler pod that blocks the members' update. On a lost node such a pod stays until the Node is deleted. */
-export function waitForEnd(pod: JsonObject, why: string, nowMs: number): Wait {
+export function waitForPoolerPodEnd(pod: JsonObject, why: string, nowMs: number): Wait {
   const reason = `pod ${textAt(pod, 'metadata', 'name')} ${why}, and has to end first`
   const isOverdue = nowMs > Date.parse(textAt(pod, 'metadata', 'deletionTimestamp')) + AFTER_GRACE_MS
   const advice = `. Its grace period is over: if node ${textAt(pod, 'spec', 'nodeName')} is lost, delete that Node`

@@ -9,7 +9,7 @@ const pod = (ordinal: number, changes: Partial<Pod> = {}): Pod => ({
   isCurrent: true,
   isReady: true,
   isEnding: false,
-  mustMove: false,
+  isOnDrainedNode: false,
   trouble: null,
   ...changes,
 })
@@ -30,7 +30,7 @@ const facts = (changes: Partial<RolloutFacts> = {}): RolloutFacts => ({
   members: [member(0), member(1), member(2)],
   isSynchronous: false,
   restarts: [],
-  isSpreading: false,
+  isConfigPropagating: false,
   isPaused: false,
   isInWindow: true,
   ...changes,
@@ -68,14 +68,14 @@ function step(changes: Partial<RolloutFacts>): string {
 }
 
 test('a replica that the forecast calls unfit is chosen for a switchover only if there is no other replica', () => {
-  const pods = [pod(0, { mustMove: true }), pod(1), pod(2)]
+  const pods = [pod(0, { isOnDrainedNode: true }), pod(1), pod(2)]
   const members = [member(0), member(1, { fitness: 'unfit' }), member(2, { lagBytes: 100 })]
   assert.equal(step({ pods, members }), 'db-0 to db-2')
   assert.equal(step({ pods, members: members.slice(0, 2) }), 'db-0 to db-1')
 })
 
 test('a replica that the forecast calls fit is chosen for a switchover, even if another one is listed as the synchronous standby and lags less', () => {
-  const pods = [pod(0, { mustMove: true }), pod(1), pod(2)]
+  const pods = [pod(0, { isOnDrainedNode: true }), pod(1), pod(2)]
   const members = [member(0), member(1, { isSynchronous: true }), member(2, { fitness: 'fit', lagBytes: 100 })]
   assert.equal(step({ pods, members, isSynchronous: true }), 'db-0 to db-2')
 })
@@ -161,9 +161,9 @@ test("with ordered_ready, the operator deletes no replica that Kubernetes would 
 })
 
 test('when the node of the leader is being drained, the switchover goes to a replica whose node is not being drained', () => {
-  const pods = [pod(0, { mustMove: true }), pod(1, { mustMove: true }), pod(2)]
+  const pods = [pod(0, { isOnDrainedNode: true }), pod(1, { isOnDrainedNode: true }), pod(2)]
   assert.equal(step({ pods }), 'db-0 to db-2')
-  assert.equal(step({ pods: [pod(0, { mustMove: true }), pod(1), pod(2)] }), 'db-0 to db-1')
+  assert.equal(step({ pods: [pod(0, { isOnDrainedNode: true }), pod(1), pod(2)] }), 'db-0 to db-1')
 })
 
 test('a cluster shrinks only after the leader has moved to a pod that stays', () => {
@@ -203,7 +203,7 @@ test('no member is restarted, and the wait is overdue, while a member has fallen
 })
 
 test('the leader is not restarted while a configuration change is still reaching the replicas, even if only its own restart is pending', () => {
-  assert.match(step({ restarts: waiting(0), isSpreading: true }), /^wait/)
+  assert.match(step({ restarts: waiting(0), isConfigPropagating: true }), /^wait/)
 })
 
 test('no pod of a paused cluster is replaced', () => {
@@ -211,13 +211,13 @@ test('no pod of a paused cluster is replaced', () => {
 })
 
 test('a replica stays on a node that is only cordoned, because its volume may be local', () => {
-  assert.equal(step({ pods: [pod(0), pod(1, { mustMove: true }), pod(2)] }), 'nothing')
+  assert.equal(step({ pods: [pod(0), pod(1, { isOnDrainedNode: true }), pod(2)] }), 'nothing')
 })
 
 test("a switchover moves the leader off a node that is being drained, even while another member's pod is unschedulable", () => {
   const others = [pod(1), pod(2, { isReady: false, trouble: 'Unschedulable' })]
   const members = [member(0), member(1)]
-  assert.equal(nextStep(facts({ pods: [pod(0, { mustMove: true }), ...others], members })).kind, 'switchover')
+  assert.equal(nextStep(facts({ pods: [pod(0, { isOnDrainedNode: true }), ...others], members })).kind, 'switchover')
   assert.equal(step({ pods: [pod(0), ...others], members }), 'wait: pod db-2 does not run: Unschedulable')
 })
 
@@ -231,7 +231,7 @@ test('a rolling update does not go on while a new pod is ready only between two 
 })
 
 test('in strict mode, the switchover away from a node that is being drained waits until a third member streams and can be the standby of the new leader', () => {
-  const pods = [pod(0, { mustMove: true }), pod(1), pod(2)]
+  const pods = [pod(0, { isOnDrainedNode: true }), pod(1), pod(2)]
   const [leader, standby] = [member(0), member(1, { isSynchronous: true })]
   const strict = { protects: 'leader and standby', isSynchronous: true, pods } as const
   const starting = [leader, standby, member(2, { isHealthy: false })]
@@ -249,7 +249,7 @@ test("if a scale-down would remove both the leader and its synchronous standby, 
 
 test('outside the maintenance windows, the switchover away from a node that is being drained waits', () => {
   assert.match(
-    step({ pods: [pod(0, { mustMove: true }), pod(1), pod(2)], isInWindow: false }),
+    step({ pods: [pod(0, { isOnDrainedNode: true }), pod(1), pod(2)], isInWindow: false }),
     /^wait.*maintenanceWindows/,
   )
 })
@@ -269,7 +269,7 @@ test('a stopped cluster starts with as many pods as it had, even if the manifest
 
 test('a switchover goes to a replica whose logical slots are ready; without such a replica the operator waits and names the command that accepts the slot loss', () => {
   const lacking = { unreadySlots: ['cdc'] }
-  for (const leader of [pod(0, old), pod(0, { mustMove: true })]) {
+  for (const leader of [pod(0, old), pod(0, { isOnDrainedNode: true })]) {
     const pods = [leader, pod(1), pod(2)]
     assert.equal(step({ pods, members: [member(0), member(1, lacking), member(2, { lagBytes: 9 })] }), 'db-0 to db-2')
     const next = (changes: Partial<Member>) =>

@@ -19,7 +19,7 @@ export interface Pod {
   /** The pod is terminating. */
   readonly isEnding: boolean
   /** Its node is being drained. */
-  readonly mustMove: boolean
+  readonly isOnDrainedNode: boolean
   /** Which disruption budget selects the pod, according to the pod's labels. */
   readonly heldAs?: 'leader' | 'critical' | null
   /** It is missing if the pod is not scheduled. */
@@ -87,7 +87,7 @@ export interface RolloutFacts {
   /** The members that wait for a restart because of changed parameters. */
   readonly restarts: readonly WaitingMember[]
   /** The dynamic configuration has just changed, so `restarts` may still lack members. */
-  readonly isSpreading: boolean
+  readonly isConfigPropagating: boolean
   /** In a pause, an agent does not start PostgreSQL in a new pod. */
   readonly isPaused: boolean
   /** Outside the maintenance windows, the leader stays on a node that is being drained. */
@@ -110,7 +110,7 @@ export interface Wait {
 }
 
 /** A pod that Kubernetes refuses to run is a failure after this time. The operator goes on by itself if it runs later. */
-export const REFUSAL_MS = 60_000
+export const POD_FAILURE_MS = 60_000
 /** A pod that shows no error gets this long to attach its volumes and to start. */
 export const START_MS = 100_000
 
@@ -184,7 +184,7 @@ export function drainStep(facts: DrainFacts): RolloutStep {
     const step = switchoverStep(facts, pod, steady, `its node ${pod.nodeName} is not ready`)
     if (step.kind === 'switchover') return step
   }
-  const isDue = pod?.mustMove && !pod.isEnding && !isPaused && isInWindow
+  const isDue = pod?.isOnDrainedNode && !pod.isEnding && !isPaused && isInWindow
   if (!isDue) return { kind: 'nothing' }
   // The drain evicts the former leader as soon as it has stepped down. In strict mode the new leader then needs a third member to commit.
   const standbys = pods.filter((one) => one !== pod && !one.isEnding && isHealthy(facts, one.name))
@@ -205,7 +205,7 @@ export function isEvictable({
   isPaused,
   isInWindow,
 }: Pick<DrainFacts, 'pods' | 'isPaused' | 'isInWindow'>): boolean {
-  return pods.length === 1 && pods.every(({ mustMove }) => mustMove) && !isPaused && isInWindow
+  return pods.length === 1 && pods.every(({ isOnDrainedNode }) => isOnDrainedNode) && !isPaused && isInWindow
 }
 
 const DRAINED = 'its node is being drained'
@@ -229,7 +229,7 @@ function updateStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutSte
   // With `ordered_ready`, Kubernetes creates a pod only when the earlier ones are ready.
   const isDue = pods.every(({ isReady }) => isReady)
   if (pods.length < currentSize)
-    return podTroubleWait(`${pods.length} of ${currentSize} pods are there`, isDue ? REFUSAL_MS : undefined)
+    return podTroubleWait(`${pods.length} of ${currentSize} pods are there`, isDue ? POD_FAILURE_MS : undefined)
   // The old template may also keep a replica from streaming, for example with an outdated replication password. Such replicas are replaced one at a
   // time, each once the previous one streams.
   const cutOff = outdated.filter((pod) => members?.some(({ name, isCutOff }) => name === pod.name && isCutOff))
@@ -251,11 +251,11 @@ function updateStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutSte
     )
   const [next] = outdated.sort((a, b) => lagOf(facts, b.name) - lagOf(facts, a.name) || b.ordinal - a.ordinal)
   if (next) return { kind: 'replace', pod: next, reason: OUTDATED }
-  if (leaderPod.isCurrent && !leaderPod.mustMove) return restartStep(facts)
+  if (leaderPod.isCurrent && !leaderPod.isOnDrainedNode) return restartStep(facts)
   if (leaderPod.isCurrent && isEvictable(facts)) return restartStep(facts)
   if (leaderPod.isCurrent && !facts.isInWindow)
     return { kind: 'wait', reason: `${leaderPod.name} leaves its drained node in the next of spec.maintenanceWindows` }
-  const reason = leaderPod.mustMove ? DRAINED : OUTDATED
+  const reason = leaderPod.isOnDrainedNode ? DRAINED : OUTDATED
   if (pods.length === 1) return { kind: 'replace', pod: leaderPod, reason: `${reason}, and there is no other member` }
   return switchoverStep(facts, leaderPod, pods, reason)
 }
@@ -267,8 +267,8 @@ function isWorkingLeader({ members }: RolloutFacts, { name, isServerReady = fals
 }
 
 /** Restarts happen only in a healthy cluster, so a value with which PostgreSQL does not start is tried on one member at most. */
-function restartStep({ restarts, isSpreading, members }: RolloutFacts): RolloutStep {
-  if (isSpreading) return { kind: 'wait', reason: 'the members are reading the configuration' }
+function restartStep({ restarts, isConfigPropagating, members }: RolloutFacts): RolloutStep {
+  if (isConfigPropagating) return { kind: 'wait', reason: 'the members are reading the configuration' }
   const failed = members?.find(({ fallback }) => fallback)
   if (failed) return { kind: 'wait', reason: `member ${failed.name}: ${failed.fallback}`, isOverdue: true }
   const next = nextRestart(restarts)
@@ -284,7 +284,7 @@ function scaleDownStep(facts: RolloutFacts, leaderPod: Pod | undefined): Rollout
   const countHealthy = (some: readonly Pod[]): number => some.filter(({ name }) => isHealthy(facts, name)).length
   // No pod is removed while those that stay have fewer healthy members than the smaller cluster could have.
   if (countHealthy(below(wanted)) < Math.min(wanted, countHealthy(pods))) {
-    const wait = whyNotCaughtUp(facts, below(wanted)) ?? podTroubleWait('a pod is missing', REFUSAL_MS)
+    const wait = whyNotCaughtUp(facts, below(wanted)) ?? podTroubleWait('a pod is missing', POD_FAILURE_MS)
     return { ...wait, reason: `no good copy goes before those that stay are well: ${wait.reason}` }
   }
   if (leaderPod.ordinal < wanted) return { kind: 'scale', to: wanted }
@@ -303,7 +303,9 @@ function switchoverStep(facts: DrainFacts, from: Pod, candidates: readonly Pod[]
     (member) =>
       !member.isLeader &&
       member.isHealthy &&
-      candidates.some((pod) => pod.name === member.name && !pod.mustMove && !pod.isEnding && !isNotReady(pod.node)),
+      candidates.some(
+        (pod) => pod.name === member.name && !pod.isOnDrainedNode && !pod.isEnding && !isNotReady(pod.node),
+      ),
   )
   // The forecast says who could take over from a lost leader, and a switchover has weaker conditions. So if the forecast names no member, the
   // operator still proposes a plausible one, which the leader may refuse. Otherwise a drain could hang.
@@ -348,20 +350,20 @@ function whyNotCaughtUp(facts: RolloutFacts, pods: readonly Pod[]): Wait | null 
   const problem = facts.members.find(({ name }) => name === absent?.name)?.problem
   if (absent) {
     // A restart counts as a sign of failure, because between two crashes the container runs and Kubernetes reports no error.
-    const patienceMs = problem || absent.hasRestarted ? REFUSAL_MS : undefined
+    const patienceMs = problem || absent.hasRestarted ? POD_FAILURE_MS : undefined
     return podTroubleWait(`member ${absent.name} does not stream${problem ? `: ${problem}` : ' yet'}`, patienceMs)
   }
   const behind = pods.find(({ name }) => lagOf(facts, name) > CAUGHT_UP_BYTES)
   // Readiness is checked too, because an agent's member key stays in the DCS after the agent has died.
   const unready = pods.find(({ isReady }) => !isReady)
-  if (unready) return podTroubleWait(`pod ${unready.name} is not ready`, behind ? undefined : REFUSAL_MS)
+  if (unready) return podTroubleWait(`pod ${unready.name} is not ready`, behind ? undefined : POD_FAILURE_MS)
   return behind ? podTroubleWait(`member ${behind.name} is still behind the leader`) : null
 }
 
 /** Returns how long to wait for a pod that does not run. There is no limit while an init container works, because it may take any time. */
 function waitLimitFor({ trouble, hasRestarted }: Pod): number | undefined {
   if (trouble === 'PodInitializing' && !hasRestarted) return undefined
-  return trouble === 'ContainerCreating' ? START_MS : REFUSAL_MS
+  return trouble === 'ContainerCreating' ? START_MS : POD_FAILURE_MS
 }
 
 function isHealthy({ members }: Pick<RolloutFacts, 'members'>, name: string): boolean {

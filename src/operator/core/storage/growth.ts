@@ -24,7 +24,7 @@ export interface Disk {
 }
 
 /** A volume that is filling up: its PersistentVolumeClaim, and what the agent has measured on it. */
-export interface Filling {
+export interface FillingVolume {
   readonly claim: Claim
   readonly disk: Disk
 }
@@ -33,7 +33,7 @@ export interface GrowthVerdict {
   /** Each claim is to request this size. */
   readonly size: string
   /** This volume has caused the growth. */
-  readonly cause: Filling | null
+  readonly cause: FillingVolume | null
   /** Warnings about volumes that fill up and do not grow. They contain no figures, because those would change the status in each reconcile. */
   readonly warnings: readonly string[]
 }
@@ -81,7 +81,7 @@ export function judgeGrowth(
   let size = sizeInForce(spec, claims)
   if (maxSize === null) return { size, cause: null, warnings: [] }
   const currentSize = size
-  let cause: Filling | null = null
+  let cause: FillingVolume | null = null
   const warnings: string[] = []
   for (const claim of claims) {
     const disk = disks.get(claim.pod)
@@ -120,7 +120,7 @@ function nextSize(bytes: number, { freeBytes, fullInMs }: Disk, maxSize: string)
   return amountOf(next) > 0.9 * amountOf(maxSize) ? maxSize : next
 }
 
-export function warningText({ claim, disk }: Filling, obstacle: string): string {
+export function warningText({ claim, disk }: FillingVolume, obstacle: string): string {
   return `volume ${claim.name} is filling up${disk.retained ? ` with WAL that ${disk.retained.by} retains` : ''}, and ${obstacle}`
 }
 
@@ -128,7 +128,7 @@ export function warningText({ claim, disk }: Filling, obstacle: string): string 
  * Words the Event `VolumeGrows`: the sizes, and what fills the volume, such as a replication slot, the archiver or the largest database.
  * @param contents what else is known about the volume, or an empty string
  */
-export function growthText({ claim, disk }: Filling, size: string, contents: string): string {
+export function growthText({ claim, disk }: FillingVolume, size: string, contents: string): string {
   const { retained, fullInMs, totalBytes, freeBytes } = disk
   const soon = fullInMs === null ? '' : `, and would be full in ${spanText(fullInMs)}`
   const held = retained ? `${retained.by} retains ${bytesText(retained.bytes)} of WAL` : ''
@@ -144,7 +144,7 @@ const FASTEST_BYTES_PER_MS = 50_000
 const MEASURE_INTERVAL_MS = { least: 5000, most: 120_000 }
 
 /** The disks are measured again before half of the free space can be used. */
-export function nextLookMs(disks: readonly Disk[]): number {
+export function nextMeasurementMs(disks: readonly Disk[]): number {
   const free = disks.length === 0 ? 0 : Math.min(...disks.map(({ freeBytes }) => freeBytes))
   return Math.min(MEASURE_INTERVAL_MS.most, Math.max(MEASURE_INTERVAL_MS.least, free / 2 / FASTEST_BYTES_PER_MS))
 }

@@ -31,13 +31,13 @@ export interface StorageSpec {
 export const GROW_AT_PERCENT = { least: 50, usual: 80, most: 95 } as const
 
 export function readClaimSpec(volume: FieldReader): ClaimSpec {
-  if (!volume.has('size')) volume.complain('size', 'is missing')
+  if (!volume.has('size')) volume.addProblem('size', 'is missing')
   const size = volume.text('size', MEMORY, 'a size such as 10Gi') ?? ''
   const maxSize = volume.text('maxSize', MEMORY, 'a size such as 100Gi') ?? null
   const percent = volume.number('growAtPercent', GROW_AT_PERCENT.least, GROW_AT_PERCENT.most)
   if (maxSize !== null && amountOf(maxSize) < amountOf(size))
-    volume.complain('maxSize', `is ${maxSize}: expected at least the size, ${size}`)
-  if (percent !== undefined && !volume.has('maxSize')) volume.complain('growAtPercent', 'needs maxSize')
+    volume.addProblem('maxSize', `is ${maxSize}: expected at least the size, ${size}`)
+  if (percent !== undefined && !volume.has('maxSize')) volume.addProblem('growAtPercent', 'needs maxSize')
   return {
     size,
     storageClass: volume.text('storageClass') ?? null,
@@ -52,9 +52,9 @@ export function readWalVolume(spec: FieldReader): ClaimSpec | null {
   const isInTheWay = (one: Json): boolean =>
     textAt(one, 'name') === VOLUMES.wal.name || `${textAt(one, 'mountPath')}/`.startsWith(`${WAL_MOUNT}/`)
   if (spec.list('additionalVolumes')?.some(isInTheWay))
-    spec.complain('additionalVolumes', `uses the name ${VOLUMES.wal.name} or the path ${WAL_MOUNT} of spec.walVolume`)
+    spec.addProblem('additionalVolumes', `uses the name ${VOLUMES.wal.name} or the path ${WAL_MOUNT} of spec.walVolume`)
   if (spec.list('env')?.some((one) => textAt(one, 'name') === 'PGWAL'))
-    spec.complain('env', 'has PGWAL, which spec.walVolume sets')
+    spec.addProblem('env', 'has PGWAL, which spec.walVolume sets')
   return readClaimSpec(spec.part('walVolume'))
 }
 

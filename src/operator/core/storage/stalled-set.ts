@@ -8,7 +8,7 @@ import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import { ordinalOf } from '../names.ts'
 
-export interface SetWork {
+export interface ManualPodWork {
   /** The claims and pods of the missing members, with each member's claims before its pod. The StatefulSet controller adopts the pods. */
   readonly create: readonly JsonObject[]
   readonly remove: readonly JsonObject[]
@@ -66,7 +66,7 @@ export function withoutOldPods(wanted: JsonObject, before: JsonObject | null, po
  * The pods that the operator must create and remove while the StatefulSet controller is stalled.
  * @param set the object from the API, after its controller has observed it
  */
-export function workOfStalledSet(set: JsonObject, pods: readonly JsonObject[]): SetWork {
+export function manualPodWork(set: JsonObject, pods: readonly JsonObject[]): ManualPodWork {
   const { stalling, surplus, missing } = classifyPods(set, pods)
   // The operator goes on while the selector excludes any pod, because the StatefulSet controller is not told when such a pod has gone.
   if (stalling.length === 0 && exclusionsOf(set).length === 0) return { create: [], remove: [] }

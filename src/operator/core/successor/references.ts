@@ -6,14 +6,14 @@ import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
 import { containersOf } from './quota.ts'
 
-export interface Need {
+export interface RequiredObject {
   readonly kind: 'Secret' | 'ConfigMap' | 'PersistentVolumeClaim'
   readonly name: string
   readonly keys: readonly string[]
 }
 
 /** Lists each object without which a pod of this template cannot start. */
-export function needsOf(template: JsonObject): readonly Need[] {
+export function requiredObjectsOf(template: JsonObject): readonly RequiredObject[] {
   const containers = containersOf(template)
   const volumes = listAt(template, 'spec', 'volumes')
   const holders = [
@@ -22,7 +22,7 @@ export function needsOf(template: JsonObject): readonly Need[] {
     ...volumes,
     ...volumes.flatMap((one) => listAt(one, 'projected', 'sources')),
   ]
-  const needs = new Map<string, Need>()
+  const needs = new Map<string, RequiredObject>()
   for (const holder of holders)
     for (const [field, kind] of FIELDS) {
       const source = valueAt(holder, field)
@@ -55,14 +55,14 @@ const SECRETS_STORE = 'secrets-store.csi.k8s.io'
  * mounts its volume, and labels it. An existing Secret without that label is not the driver's, so the driver will not add a key to it.
  * @param object the needed object, or `null` if it does not exist
  */
-export function mayComeWithPod(template: JsonObject, { kind }: Need, object: JsonObject | null): boolean {
+export function mayComeWithPod(template: JsonObject, { kind }: RequiredObject, object: JsonObject | null): boolean {
   const hasDriver = listAt(template, 'spec', 'volumes').some((one) => textAt(one, 'csi', 'driver') === SECRETS_STORE)
   const isOfDriver = object === null || textAt(object, 'metadata', 'labels', `${SECRETS_STORE}/managed`) === 'true'
   return kind === 'Secret' && hasDriver && isOfDriver
 }
 
 /** @param object the needed object, or `null` if it does not exist */
-export function whyUnmet({ kind, name, keys }: Need, object: JsonObject | null): string | null {
+export function whyUnmet({ kind, name, keys }: RequiredObject, object: JsonObject | null): string | null {
   if (object === null) return `${kind} "${name}" not found`
   const present = { ...mapAt(object, 'data'), ...mapAt(object, 'binaryData') }
   const key = keys.find((one) => !Object.hasOwn(present, one))

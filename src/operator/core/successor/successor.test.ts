@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { listAt, mapAt, valueAt } from '../fields.ts'
 import { exceedsQuota, shareOf } from './quota.ts'
-import { mayComeWithPod, needsOf, whyUnmet } from './references.ts'
+import { mayComeWithPod, requiredObjectsOf, whyUnmet } from './references.ts'
 import { judgeTrials, type Trials, trialSpecs, trialSubject } from './trial-pods.ts'
 
 const sized = (resources: JsonObject, more: JsonObject = {}): JsonObject => ({
@@ -50,7 +50,7 @@ test('each Secret, ConfigMap, claim or key that a pod template requires is repor
     { name: 'two', projected: { sources: [{ configMap: { name: 'p' } }] } },
     { name: 'three', persistentVolumeClaim: { claimName: 'v' } },
   ]
-  const needs = needsOf({ spec: { containers: [{ env }], initContainers: [{ envFrom }], volumes } })
+  const needs = requiredObjectsOf({ spec: { containers: [{ env }], initContainers: [{ envFrom }], volumes } })
   assert.deepEqual(
     needs.map((need) => whyUnmet(need, need.name === 's' ? { data: { a: '' } } : null)),
     [

@@ -15,10 +15,10 @@ import { podTrouble } from '../steps/pod-trouble.ts'
 import { containersOf, shareOf } from './quota.ts'
 
 /** Names one of the three trial pods. */
-export type Place = 'here' | 'anywhere' | 'elsewhere'
+export type TrialPodKind = 'here' | 'anywhere' | 'elsewhere'
 
 /** Each value is the trial pod, or Kubernetes' reason for not creating it. */
-export type Trials = Readonly<Partial<Record<Place, JsonObject | string>>>
+export type Trials = Readonly<Partial<Record<TrialPodKind, JsonObject | string>>>
 
 /**
  * `start` asks the caller to create that trial pod. `pending` and `refused` hold the change back. With `unknown` the trial proves nothing, and the
@@ -26,7 +26,7 @@ export type Trials = Readonly<Partial<Record<Place, JsonObject | string>>>
  */
 export type TrialVerdict =
   | { readonly kind: 'passed' }
-  | { readonly kind: 'start'; readonly place: Place }
+  | { readonly kind: 'start'; readonly place: TrialPodKind }
   | { readonly kind: 'pending' | 'refused' | 'unknown'; readonly reason: string }
 
 /** A trial pod counts as refused only after this time, because a registry may fail once, and a node may be about to join. */
@@ -79,7 +79,7 @@ export interface TrialPlan {
 }
 
 /** @returns the specs to try in order, because a quota may have no room for the first */
-export function trialSpecs(place: Place, plan: TrialPlan): readonly JsonObject[] {
+export function trialSpecs(place: TrialPodKind, plan: TrialPlan): readonly JsonObject[] {
   const { template, before, node, claims } = plan
   const fullRequests = requestsOf(template)
   const own = mapAt(template, 'spec', 'affinity', 'nodeAffinity')

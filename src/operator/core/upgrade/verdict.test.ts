@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { InPlacePhase, InPlaceRecord } from '../../../upgrade/core/in-place/record.ts'
-import { judgeUpgrade, mayGoOn, type UpgradeFacts } from './verdict.ts'
+import { isStepSafeInUpgrade, judgeUpgrade, type UpgradeFacts } from './verdict.ts'
 
 const RAISED: UpgradeFacts = {
   namespace: 'shop',
@@ -83,10 +83,10 @@ test("an upgrade is finished, which rules out a rollback, only with the user's c
 
 test('during an upgrade the cluster can be stopped or scaled up but not scaled down, and no switchover is made while the leader converts its data', () => {
   assert.deepEqual(
-    [0, 2, 4].map((to) => mayGoOn({ kind: 'scale', to }, at('upgraded'), 3)),
+    [0, 2, 4].map((to) => isStepSafeInUpgrade({ kind: 'scale', to }, at('upgraded'), 3)),
     [true, false, true],
   )
-  assert(!mayGoOn({ kind: 'switchover', from: 'a', to: 'b', reason: '' }, at('converting'), 3))
+  assert(!isStepSafeInUpgrade({ kind: 'switchover', from: 'a', to: 'b', reason: '' }, at('converting'), 3))
 })
 
 test('a table that cannot be analyzed does not keep the user from finishing the upgrade', () => {

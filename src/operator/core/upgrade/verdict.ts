@@ -2,14 +2,19 @@
  * A changed `spec.postgresql.version` starts a major upgrade in place. The leader's agent runs pg_upgrade, while one replica (`kept`) keeps the old
  * data as the way back. The operator steers this by writing the upgrade record in the DCS, and this file decides what it writes next.
  */
-import { canBeCalledOff, type InPlaceRecord, isOver, nextStep } from '../../../upgrade/core/in-place/record.ts'
+import {
+  canBeCalledOff,
+  type InPlaceRecord,
+  isInPlaceUpgradeOver,
+  nextStep,
+} from '../../../upgrade/core/in-place/record.ts'
 import type { RolloutStep } from '../steps/rollout.ts'
 
 /**
  * With this annotation a user agrees to an action of a major upgrade, as in `finish-7`. The number is the field `step` of the upgrade record, so an
  * annotation that stays in a manifest agrees to nothing in a later upgrade.
  */
-export const CONSENT = 'operator.matriarch/upgrade'
+export const UPGRADE_CONSENT_ANNOTATION = 'operator.matriarch/upgrade'
 
 export interface UpgradeFacts {
   readonly namespace: string
@@ -17,7 +22,7 @@ export interface UpgradeFacts {
   /** `wanted` is the manifest's major version, and `running` that of the data in use. */
   readonly wanted: number
   readonly running: number
-  /** The value of the annotation `CONSENT`. */
+  /** The value of the annotation `UPGRADE_CONSENT_ANNOTATION`. */
   readonly consent: string
   /** The record of the last upgrade, or `null` if there was none. */
   readonly record: InPlaceRecord | null
@@ -64,7 +69,7 @@ const underWay = (reason: string, write: InPlaceRecord | null = null): UpgradeVe
  */
 export function judgeUpgrade(facts: UpgradeFacts): UpgradeVerdict {
   const { record, wanted } = facts
-  if (!record || isOver(record)) return wanted === facts.running ? { kind: 'nothing' } : begin(facts)
+  if (!record || isInPlaceUpgradeOver(record)) return wanted === facts.running ? { kind: 'nothing' } : begin(facts)
   if (record.phase === 'returning') return underWay(`${record.kept} takes over with PostgreSQL ${record.old.major}`)
   if (!canBeCalledOff(record)) return wanted === record.old.major ? goBack(facts, record) : finish(facts, record)
   if (wanted === record.new.major)
@@ -156,14 +161,14 @@ const consentValue = ({ record }: UpgradeFacts, decision: Decision): string => `
 const hasConsent = (facts: UpgradeFacts, decision: Decision): boolean => facts.consent === consentValue(facts, decision)
 
 function command(facts: UpgradeFacts, decision: Decision): string {
-  return `kubectl annotate --overwrite -n ${facts.namespace} postgresql ${facts.name} ${CONSENT}=${consentValue(facts, decision)}`
+  return `kubectl annotate --overwrite -n ${facts.namespace} postgresql ${facts.name} ${UPGRADE_CONSENT_ANNOTATION}=${consentValue(facts, decision)}`
 }
 
 /**
  * During an upgrade no pod is replaced or removed. The cluster may still grow or stop, and the leader may leave a drained node once it is
  * upgraded.
  */
-export function mayGoOn(step: RolloutStep, record: InPlaceRecord | null, pods: number): boolean {
+export function isStepSafeInUpgrade(step: RolloutStep, record: InPlaceRecord | null, pods: number): boolean {
   if (step.kind === 'scale') return step.to === 0 || step.to > pods
   return step.kind === 'switchover' && record?.phase === 'upgraded'
 }

@@ -123,7 +123,7 @@ export class LastGoodParameters {
     return true
   }
 
-  end(): void {
+  endFallback(): void {
     this.#fallback = null
     this.#parts.problems.report('parameters_reverted', null)
   }
@@ -137,7 +137,7 @@ export class LastGoodParameters {
     const { good, failed, values } = this.#fallback
     if (good.every(({ name }) => valueOf(configured, name) === valueOf(failed, name)))
       return withParameters(configured, values)
-    this.end()
+    this.endFallback()
     return configured
   }
 

@@ -1,4 +1,4 @@
-import type { Reasoned } from '../../../cluster/reports/member-problem.ts'
+import type { ProblemWithReasons } from '../../../cluster/reports/member-problem.ts'
 import { inOneLine } from '../../../cluster/text/values.ts'
 import { nullableText, type SqlRow, textColumn } from '../../connection/sql.ts'
 import type { LeftOut, Setting } from '../../core/settings-plan.ts'
@@ -52,7 +52,7 @@ type RefusalParts = Pick<RunningParts, 'clock' | 'commands' | 'files' | 'log' | 
  * Finds what PostgreSQL refuses in the agent's files. A running server keeps its old values and complains only in its own log, but the next
  * start would fail. So the agent removes a refused value at once, and reports it.
  */
-export class Refusals {
+export class RefusedConfigCheck {
   readonly #parts: RefusalParts
   readonly #files: RunningParts['files']
   /** Parameters that are refused only because a library is missing. */
@@ -153,7 +153,7 @@ export class Refusals {
   }
 
   async #leaveOutMissing(name: string, signal: AbortSignal): Promise<void> {
-    const { parameters } = this.#files.compute()
+    const { parameters } = this.#files.computeParameters()
     const refused = this.#files.state.refusedValues.get(name)
     const value = refused?.value ?? valueOf(parameters, name) ?? ''
     const missing = value === '' ? [] : await this.#parts.sql.rows(MISSING_LIBRARIES, [librariesIn(value)], signal)
@@ -171,7 +171,7 @@ export class Refusals {
   }
 
   /** Reports the settings that the agent leaves out of postgresql.conf. PostgreSQL never sees them, so its log does not mention them. */
-  #leftOutReport(): Reasoned | null {
+  #leftOutReport(): ProblemWithReasons | null {
     const { refusedValues, verdicts } = this.#files.state
     // Many configurations still have a trigger file, which PostgreSQL 16 has abolished. That is only logged, and is no problem.
     const leftOut = (...reasons: readonly LeftOut[]) =>

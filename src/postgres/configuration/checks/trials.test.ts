@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Trials } from './trials.ts'
+import { SettingTrials } from './trials.ts'
 
 const never = new AbortController().signal
 
@@ -8,10 +8,13 @@ test('if the program postgres, run to validate new settings, fails for an unrela
   const world = { nowMs: 0, calls: 0 }
   const commands = { tool: async () => ((world.calls += 1), { code: 1, stderr: 'broken' }) }
   const clock = { now: () => world.nowMs, sleep: () => new Promise(() => {}) }
-  const trials = new Trials({ commands, clock } as unknown as ConstructorParameters<typeof Trials>[0], async () => true)
+  const trials = new SettingTrials(
+    { commands, clock } as unknown as ConstructorParameters<typeof SettingTrials>[0],
+    async () => true,
+  )
   const callsAt = async (nowMs: number): Promise<number> => {
     Object.assign(world, { nowMs, calls: 0 })
-    assert.equal((await trials.of([{ name: 'work_mem', value: '1MB' }], 1000, never)).size, 0)
+    assert.equal((await trials.resultsFor([{ name: 'work_mem', value: '1MB' }], 1000, never)).size, 0)
     return world.calls
   }
   assert.deepEqual([await callsAt(0), await callsAt(59_000), await callsAt(60_000)], [2, 0, 2])

@@ -1,8 +1,8 @@
 import { elapsedMs, type Instant } from '../../../cluster/time.ts'
-import { scratchPlaces, withScratchFolder } from '../../../files/scratch.ts'
+import { scratchDirectories, withScratchFolder } from '../../../files/scratch.ts'
 import { inTime } from '../../../ports/clock.ts'
 import type { Context } from '../../context.ts'
-import type { Setting, Trial } from '../../core/settings-plan.ts'
+import type { Setting, SettingTrialResult } from '../../core/settings-plan.ts'
 import { printSettings } from '../files/layout.ts'
 
 const RETRY_MS = 60_000
@@ -12,11 +12,11 @@ const RETRY_MS = 60_000
  * server gets them. The settings are passed in a separate file, so a fault in the user's files cannot change the answer, and no secret shows in the
  * process list.
  */
-export class Trials {
+export class SettingTrials {
   readonly #parts: Pick<Context, 'clock' | 'commands'>
   readonly #matchesDataVersion: (signal: AbortSignal) => Promise<boolean>
   /** The answers of the `postgres` program. Each key consists of a setting's name and its value. */
-  readonly #answers = new Map<string, Trial>()
+  readonly #answers = new Map<string, SettingTrialResult>()
   #isTrialRunning = false
   /** When a trial last ended without an answer. */
   #failedAt: Instant | null = null
@@ -40,8 +40,12 @@ export class Trials {
    * Returns the answers that are known for these settings, by lower-case name. Only the caller that starts a trial waits for it, for at most
    * `waitMs`. An answer that comes later is cached for the next call.
    */
-  async of(settings: readonly Setting[], waitMs: number, signal: AbortSignal): Promise<ReadonlyMap<string, Trial>> {
-    const answerTo = (one: Setting): Trial | undefined => this.#answers.get(keyOf(one))
+  async resultsFor(
+    settings: readonly Setting[],
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<ReadonlyMap<string, SettingTrialResult>> {
+    const answerTo = (one: Setting): SettingTrialResult | undefined => this.#answers.get(keyOf(one))
     const untried = settings.filter((one) => answerTo(one) === undefined)
     const { clock } = this.#parts
     const isBackingOff = this.#failedAt !== null && elapsedMs(this.#failedAt, clock.now()) < RETRY_MS
@@ -58,7 +62,7 @@ export class Trials {
         })
       await inTime(clock, waitMs, asking)
     }
-    const answers = new Map<string, Trial>()
+    const answers = new Map<string, SettingTrialResult>()
     for (const one of settings) {
       const answer = answerTo(one)
       if (answer) answers.set(one.name.toLowerCase(), answer)
@@ -81,9 +85,9 @@ export class Trials {
     for (const one of untried) this.#answers.set(keyOf(one), answer)
   }
 
-  async #try(settings: readonly Setting[], signal: AbortSignal): Promise<Trial> {
+  async #try(settings: readonly Setting[], signal: AbortSignal): Promise<SettingTrialResult> {
     // `/dev/shm` is preferred, because the temporary directory may be on a disk that hangs.
-    const places = ['/dev/shm', ...scratchPlaces()]
+    const places = ['/dev/shm', ...scratchDirectories()]
     const files = { 'postgresql.conf': printSettings(settings) }
     const { code, stderr } = await withScratchFolder({ prefix: 'matriarch-settings-', files, places }, (folder) =>
       this.#parts.commands.tool('postgres', ['-C', 'port', '-D', folder], { signal }),

@@ -22,11 +22,11 @@ test("default rules, an adopted server's rules and added comments in pg_hba.conf
     [own, true, null],
   ] as const) {
     await writeFile(path, text)
-    assert.equal(await edits.find(path, own, isRunning), edit, text)
+    assert.equal(await edits.findEdit(path, own, isRunning), edit, text)
   }
   await writeFile(path, 'local   all   all   peer # from before the adoption\n')
   await writeFile(`${path}.replaced`, '')
-  await edits.find(path, null, true)
-  await edits.replace(path, own)
-  assert.equal(await edits.droppedText(), null)
+  await edits.findEdit(path, null, true)
+  await edits.saveEditBeforeWrite(path, own)
+  assert.equal(await edits.overwrittenEditsText(), null)
 })

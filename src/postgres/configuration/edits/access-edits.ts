@@ -24,8 +24,8 @@ export class AccessEdits {
    * and are part of a copy.
    * @returns the edited text; `null`: there is no edit
    */
-  async find(path: string, accepted: string | null, isRunning: boolean): Promise<string | null> {
-    return this.#managed.inTurn(async () => {
+  async findEdit(path: string, accepted: string | null, isRunning: boolean): Promise<string | null> {
+    return this.#managed.serialized(async () => {
       const present = await readText(path)
       const agentTexts = [this.#managed.textOf(path), accepted].filter((text) => text !== null)
       // If the server is stopped, only a file that an agent has written can be an edit. Any other has the default rules of initdb, or of a package
@@ -39,7 +39,7 @@ export class AccessEdits {
   }
 
   /** Call this before writing `text` to `path`. If that would overwrite an edit, the edited file is saved as `.replaced` and reported. */
-  async replace(path: string, text: string): Promise<void> {
+  async saveEditBeforeWrite(path: string, text: string): Promise<void> {
     const edit = this.#edits.get(path)
     this.#edits.delete(path)
     if (haveSameRules(this.#overwrittenEdits.get(path) ?? '', text)) this.#overwrittenEdits.delete(path)
@@ -48,12 +48,12 @@ export class AccessEdits {
     const isAdoption = this.#managed.textOf(path) === null && !edit.includes(HEADER)
     const rules = new Set(rulesIn(text))
     if (isAdoption && rulesIn(edit).every((rule) => rules.has(rule))) return
-    await this.#managed.keep(path, edit)
+    await this.#managed.saveReplacedText(path, edit)
     this.#overwrittenEdits.set(path, edit)
   }
 
   /** The report of edited rules that were overwritten; `null`: there is none. The DBA acknowledges it by deleting the `.replaced` file. */
-  async droppedText(): Promise<string | null> {
+  async overwrittenEditsText(): Promise<string | null> {
     for (const path of this.#overwrittenEdits.keys())
       if (!(await exists(`${path}.replaced`))) this.#overwrittenEdits.delete(path)
     if (this.#overwrittenEdits.size === 0) return null

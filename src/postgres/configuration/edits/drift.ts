@@ -14,7 +14,7 @@ import { errorText, exists, readText } from '../../files.ts'
 import type { RunningParts } from '../configuration-files.ts'
 import { type AccessFile, accessFilesOf, accessPath, managedLines } from '../files/access-files.ts'
 import { mainFilePath, SYNC_NAMES } from '../files/main-file.ts'
-import { stampOf } from '../files/managed-files.ts'
+import { fileFingerprint } from '../files/managed-files.ts'
 import { configurationLoadedAt, waitForLoad } from '../server/pending-restart.ts'
 import { valueOf } from '../wanted/parameters.ts'
 import { editedHaSettings } from './edits.ts'
@@ -30,12 +30,12 @@ const LONGEST_PAUSE_MS = 60_000
  * Repairs the configuration of a running server after another program has changed its files. An edit that is reloaded and undone between two cycles
  * can go unnoticed.
  */
-export class Drift {
+export class ConfigurationDrift {
   readonly #parts: RunningParts
   #checked: Observation | null = null
   #isBusy = false
   /**
-   * The last attempt at a repair, which is kept as long as a difference remains. `stamps` is the fingerprint (`stampOf`) of postgresql.conf after
+   * The last attempt at a repair, which is kept as long as a difference remains. `stamps` is the fingerprint (`fileFingerprint`) of postgresql.conf after
    * that attempt.
    */
   #attempt: { readonly stamps: string; readonly pauseMs: number; readonly againAt: Instant } | null = null
@@ -62,7 +62,7 @@ export class Drift {
   async #check(seen: Observation, isRecoveryKept: boolean): Promise<void> {
     const { clock, files, log, settings } = this.#parts
     const main = mainFilePath(files.config())
-    const [state, editedForHa] = await files.managed.inTurn(async () => {
+    const [state, editedForHa] = await files.managed.serialized(async () => {
       const found = await files.managed.stateOf(main)
       if (found !== 'changed') return [found, []] as const
       const isSyncMode = syncMode(settings()) !== 'off'
@@ -71,7 +71,7 @@ export class Drift {
     const { edited, missing } = await this.#accessFiles()
     const toleratedEdits = [...edited, ...(state === 'changed' && editedForHa.length === 0 ? [basename(main)] : [])]
     const notes = [
-      await files.accessEdits.droppedText(),
+      await files.accessEdits.overwrittenEditsText(),
       toleratedEdits.length > 0 ? toleratedEditsText(toleratedEdits) : null,
     ]
     const broken = [
@@ -82,7 +82,7 @@ export class Drift {
     const namesMismatch = this.#syncNamesMismatch(seen)
     const difference = edit ?? namesMismatch
     // During a pause the agent may write nothing, so it only reports the difference.
-    if ((await files.scopeOf('repair')) === 'nothing') {
+    if ((await files.writeScopeFor('repair')) === 'nothing') {
       const unrepaired = difference ?? (isRecoveryKept ? "the standby's recovery settings are not the agent's" : null)
       return this.#report(unrepaired && `${unrepaired}. It is repaired when the pause ends`, ...notes)
     }
@@ -94,7 +94,7 @@ export class Drift {
       this.#attempt = null
       return this.#report(...notes)
     }
-    const stamps = (): Promise<string> => stampOf(main)
+    const stamps = (): Promise<string> => fileFingerprint(main)
     const last = this.#attempt?.stamps === (await stamps()) ? this.#attempt : null
     if (last && isIntact) this.#report(`${namesMismatch}, and a reload has not changed that`, ...notes)
     if (last && clock.now() < last.againAt) return
@@ -128,7 +128,7 @@ export class Drift {
     if (seen.inRecovery || syncMode(settings()) === 'off' || wanted === '' || live === wanted) return null
     const isReloading = server.reloadedAt !== null && elapsedMs(server.reloadedAt, clock.now()) < RELOAD_MS
     if (isReloading && !this.#attempt) return null
-    if (live === '' && !isReloading) files.state.noteSyncOverride(live)
+    if (live === '' && !isReloading) files.state.setSyncOverride(live)
     return `PostgreSQL runs with ${SYNC_NAMES} = '${live}' instead of '${wanted}'`
   }
 

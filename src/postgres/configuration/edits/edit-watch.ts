@@ -10,7 +10,7 @@ import { autoConfPath, mainFilePath, SYNC_NAMES } from '../files/main-file.ts'
 import type { ManagedFiles } from '../files/managed-files.ts'
 import { liveSettings } from '../server/live-settings.ts'
 import { addedSettings } from './edits.ts'
-import { type EditFacts, type FileLine, idleEditsText, valueAt } from './idle-edits.ts'
+import { type EditFacts, type FileLine, ineffectiveSettingsText, valueAt } from './idle-edits.ts'
 
 /** The lines of the files that postgresql.conf includes, except the agent's own file under `/proc/self` (standby-names-file.ts). */
 const FILE_LINES = `SELECT pg_catalog.lower(name) AS name, setting, sourcefile FROM pg_catalog.pg_file_settings
@@ -23,7 +23,7 @@ type Parts = Pick<Context, 'config' | 'log' | 'problems'> & {
 
 /**
  * A DBA's setting has no effect if the agent's next write removes its line, or if another file overrides it. This class finds such lines, at each
- * write of postgresql.conf and once after each reload. `idleEditsText` turns them into a report that says where each setting belongs.
+ * write of postgresql.conf and once after each reload. `ineffectiveSettingsText` turns them into a report that says where each setting belongs.
  */
 export class EditWatch {
   readonly #parts: Parts
@@ -61,7 +61,7 @@ export class EditWatch {
   }
 
   /** Runs `write`, and records the edits that it removes from postgresql.conf and postgresql.auto.conf. */
-  async during(config: Config, write: () => Promise<string>): Promise<string> {
+  async trackWrite(config: Config, write: () => Promise<string>): Promise<string> {
     const [main, auto] = [mainFilePath(config), autoConfPath(config)]
     const [mainBefore, autoBefore] = await Promise.all([readText(main), readText(auto)])
     const { identity } = this.#parts.server
@@ -95,7 +95,7 @@ export class EditWatch {
       )
       .map(([name, value]) => ({ name, value, file: basename(path) }))
     if (before === null || lines.length === 0) return
-    await this.#managed.keep(path, before)
+    await this.#managed.saveReplacedText(path, before)
     this.#dropped.set(path, [...(this.#dropped.get(path) ?? []).filter(({ name }) => !settings.has(name)), ...lines])
   }
 
@@ -113,7 +113,7 @@ export class EditWatch {
     if (!this.#loaded || inputs.every((one, i) => one === this.#reportedFor[i])) return
     this.#reportedFor = inputs
     const dropped = [...this.#dropped.values()].flat()
-    const text = idleEditsText({ ...this.#loaded, ...wanted, config, dropped, ...this.#atStart })
+    const text = ineffectiveSettingsText({ ...this.#loaded, ...wanted, config, dropped, ...this.#atStart })
     if (text !== null && text !== problems.ignoredSettings) log.warning(text)
     problems.ignoredSettings = text
   }

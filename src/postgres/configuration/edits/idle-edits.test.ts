@@ -4,10 +4,10 @@ import type { JsonObject } from '../../../cluster/text/json.ts'
 import { HEADER } from '../files/layout.ts'
 import { parametersFrom } from '../wanted/parameters.ts'
 import { addedSettings } from './edits.ts'
-import { type EditFacts, idleEditsText } from './idle-edits.ts'
+import { type EditFacts, ineffectiveSettingsText } from './idle-edits.ts'
 
 function text(local: JsonObject, more: Partial<EditFacts> = {}, section: JsonObject = {}): string | null {
-  return idleEditsText({
+  return ineffectiveSettingsText({
     config: { local, dynamic: { ttl: 30 }, postgresql: { section } },
     firstBootstrap: { ttl: 20, loop_wait: 5 },
     recoveryConf: new Map(),

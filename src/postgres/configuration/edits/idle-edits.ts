@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { isObject, type Json } from '../../../cluster/text/json.ts'
 import { textForm } from '../../../cluster/text/values.ts'
-import { derivedFrom, isEnforced } from '../../../config/enforced-parameters.ts'
+import { derivedParameterWarning, isEnforced } from '../../../config/enforced-parameters.ts'
 import { DYNAMIC, defaultOf } from '../../../config/keys/all.ts'
 import type { Config } from '../../../config/types.ts'
 import { unknownKeys } from '../../../config/validation/unknown-keys.ts'
@@ -49,7 +49,7 @@ const NAMES_MAX = 6
  * Dropped lines, new lines in included files and changes of `bootstrap` are known only from memory, so a restart of the agent ends their
  * report.
  */
-export function idleEditsText(facts: EditFacts): string | null {
+export function ineffectiveSettingsText(facts: EditFacts): string | null {
   const groups = new Map<string, Set<string>>()
   for (const [name, rest] of [...inServerFiles(facts), ...inConfiguration(facts)])
     groups.set(rest, (groups.get(rest) ?? new Set()).add(name))
@@ -62,7 +62,8 @@ export function idleEditsText(facts: EditFacts): string | null {
 
 function remedyFor(name: string): string {
   if (isChosenByAgent(name)) return 'Only the agent sets that'
-  if (derivedFrom(name)) return `Use ${name === 'cluster_name' ? 'scope' : 'postgresql.listen'} in the local file`
+  if (derivedParameterWarning(name))
+    return `Use ${name === 'cluster_name' ? 'scope' : 'postgresql.listen'} in the local file`
   return `Use ${isRecoverySetting(name) ? 'postgresql.recovery_conf' : 'matriarchctl edit-config --pg'}`
 }
 

@@ -26,8 +26,8 @@ async function cycle({ sql }: TestMember): Promise<void> {
 
 async function startByHand({ config, dataDir, root, postgres }: TestMember): Promise<void> {
   await promisify(execFile)(join(config().postgresql.binDir, 'pg_ctl'), ['start', '-D', dataDir, '-l', `${root}/log`])
-  postgres.settle('stopped')
-  postgres.becomes('replica')
+  postgres.syncStateWithProcess('stopped')
+  postgres.setRole('replica')
 }
 
 /**
@@ -78,7 +78,7 @@ for (const [signalFile, settings] of [
     await until(async () => (await member.ask('SELECT pg_is_in_recovery()')) === false, 'it opens', LIMIT_MS)
     assert.equal(await member.ask('SELECT count(*)::int FROM public.t'), 20)
     assert.deepEqual(reported, ['manual_recovery'])
-    member.postgres.becomes('primary')
+    member.postgres.setRole('primary')
     const isApplied = async (): Promise<boolean> => (await member.ask('SHOW work_mem')) === '7MB'
     await until(() => cycle(member).then(isApplied), 'the change is applied', LIMIT_MS)
     assert.deepEqual(member.problems.list, [])

@@ -60,7 +60,7 @@ export class ManualRecovery {
    */
   async #isPrimary(): Promise<boolean> {
     const { config, server } = this.#parts
-    if (!['ready', 'stopping'].includes(server.file()?.status ?? '')) return false
+    if (!['ready', 'stopping'].includes(server.pidFile()?.status ?? '')) return false
     return (await peekClusterState(config().postgresql.dataDir)) === 'in production'
   }
 

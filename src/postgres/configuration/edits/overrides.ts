@@ -32,7 +32,7 @@ type OverrideParts = Pick<RunningParts, 'clock' | 'files' | 'log' | 'problems' |
  * synchronous mode, so the agent removes it, except in a pause. Other overrides may be deliberate, so they stay. The unsafe ones are reported here,
  * and the rest by idle-edits.ts.
  */
-export class Overrides {
+export class AlterSystemOverrides {
   readonly #parts: OverrideParts
   #lastCheckKey = ''
   /** The server's configuration load time after an attempt to remove `synchronous_standby_names` that had no effect. */
@@ -45,7 +45,7 @@ export class Overrides {
   }
 
   /** Looks for a `synchronous_standby_names` from ALTER SYSTEM. A new agent calls this before its first write of the files, which would remove it. */
-  async adopt(signal: AbortSignal): Promise<void> {
+  async checkAtAgentStart(signal: AbortSignal): Promise<void> {
     // `isReadElsewhere`: the server was not started by the agent, and reads another postgresql.conf than the agent's.
     const altered = this.#parts.files.state.isReadElsewhere ? null : await this.#readAlterSystem(signal)
     if (altered) this.#recordSyncOverride(altered)
@@ -65,7 +65,7 @@ export class Overrides {
     if (!altered) return
     this.#lastCheckKey = this.#checkKey(loadedAt)
     const isOverridden = this.#recordSyncOverride(altered)
-    this.isKeptInPause = isOverridden && (await files.scopeOf('repair')) === 'nothing'
+    this.isKeptInPause = isOverridden && (await files.writeScopeFor('repair')) === 'nothing'
     if (isOverridden && !this.isKeptInPause) {
       await this.#removeSyncNames(signal)
       const reloadedAt = await configurationLoadedAt(sql, signal)
@@ -104,7 +104,7 @@ export class Overrides {
   #recordSyncOverride(altered: AlterSystemValues): boolean {
     const value = this.#conflictingSyncNames(altered)
     if (value !== null && roleClass(this.#parts.server.role) === 'primary')
-      this.#parts.files.state.noteSyncOverride(value)
+      this.#parts.files.state.setSyncOverride(value)
     return value !== null
   }
 

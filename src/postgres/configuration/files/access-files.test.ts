@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Config } from '../../../config/types.ts'
 import { parametersFrom } from '../wanted/parameters.ts'
-import { accessFilesOf, isForeign, managedLines, trustLines } from './access-files.ts'
+import { accessFilesOf, isAccessFileElsewhere, managedLines, trustLines } from './access-files.ts'
 
 function config(postgresql: object = {}): Config {
   const users = { superuser: { username: 'postgres' }, replication: { username: 'standby' } }
@@ -45,7 +45,7 @@ test('2.6 the agent does not manage pg_hba.conf or pg_ident.conf if hba_file or 
   assert.deepEqual(managedLines('pg_hba.conf', own, parametersFrom({ hba_file: '/conf/pg_hba.conf' })), lines)
   assert.equal(managedLines('pg_hba.conf', own, parametersFrom({ hba_file: '/etc/pg_hba.conf' })), null)
   assert.equal(managedLines('pg_ident.conf', own, new Map()), null)
-  assert.equal(isForeign('pg_ident.conf', own, parametersFrom({ ident_file: '/etc/pg_ident.conf' })), true)
+  assert.equal(isAccessFileElsewhere('pg_ident.conf', own, parametersFrom({ ident_file: '/etc/pg_ident.conf' })), true)
 })
 
 test('pg_hosts.conf is managed from PostgreSQL 19 on, unless hosts_file names another file', () => {

@@ -23,7 +23,7 @@ export function accessFilesOf(major: number): readonly AccessFile[] {
 }
 
 /** Whether the configuration points PostgreSQL to a file that the agent does not manage. */
-export function isForeign(file: AccessFile, config: Config, parameters: Parameters): boolean {
+export function isAccessFileElsewhere(file: AccessFile, config: Config, parameters: Parameters): boolean {
   const path = valueOf(parameters, FILES[file].parameter)
   return path !== undefined && path !== join(config.postgresql.configDir, file)
 }
@@ -31,7 +31,7 @@ export function isForeign(file: AccessFile, config: Config, parameters: Paramete
 /** The configured lines that the agent writes; `null`: it leaves the file alone. */
 export function managedLines(file: AccessFile, config: Config, parameters: Parameters): readonly string[] | null {
   const lines = config.postgresql[FILES[file].key]
-  return lines && lines.length > 0 && !isForeign(file, config, parameters) ? lines : null
+  return lines && lines.length > 0 && !isAccessFileElsewhere(file, config, parameters) ? lines : null
 }
 
 export function accessPath(file: AccessFile, config: Config): string {

@@ -13,7 +13,7 @@ const BYTE_ENCODING = 'latin1'
  * they were in force, and come along with a copy or rewind from such a primary.
  * @returns whether a running server must reload
  */
-export async function removeLeftoverBlock(dataDir: string, hbaPath: string): Promise<boolean> {
+export async function removeLegacyHbaBlock(dataDir: string, hbaPath: string): Promise<boolean> {
   const markedPath = await readText(join(dataDir, MARKER_FILE))
   let isChanged = markedPath !== null
   for (const path of new Set([markedPath ?? hbaPath, hbaPath])) {

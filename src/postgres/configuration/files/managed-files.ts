@@ -11,7 +11,7 @@ type ManagedParts = Pick<Context, 'log'> & {
 }
 
 /** A fingerprint of the file's metadata. It changes with any write, even with one that was undone. */
-export async function stampOf(path: string): Promise<string> {
+export async function fileFingerprint(path: string): Promise<string> {
   const found = await stat(path).catch(() => null)
   return found ? [found.ino, found.size, found.ctimeMs].join() : 'missing'
 }
@@ -30,7 +30,7 @@ export class ManagedFiles {
   async stateOf(path: string): Promise<'unknown' | 'intact' | 'touched' | 'changed'> {
     const written = this.#written.get(path)
     if (!written) return 'unknown'
-    if (written.stamp === (await stampOf(path))) return 'intact'
+    if (written.stamp === (await fileFingerprint(path))) return 'intact'
     return written.text === (await readText(path)) ? 'touched' : 'changed'
   }
 
@@ -40,7 +40,7 @@ export class ManagedFiles {
   }
 
   /** Runs `work` after all work that was passed here earlier, so that an older text of a file never replaces a newer one. */
-  inTurn<T>(work: () => Promise<T>): Promise<T> {
+  serialized<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#writing.then(work)
     this.#writing = done.catch(() => undefined)
     return done
@@ -52,21 +52,22 @@ export class ManagedFiles {
    * @returns whether the new text differs from the old one
    */
   write(path: string, put: () => Promise<string>): Promise<boolean> {
-    return this.inTurn(async () => {
+    return this.serialized(async () => {
       const before = await readText(path)
       const known = this.#written.get(path)
       const text = await put()
-      const stamp = await stampOf(path)
+      const stamp = await fileFingerprint(path)
       // If another program has already overwritten the file again, no stamp is recorded, so that the file does not count as intact.
       this.#written.set(path, { stamp: text === (await readText(path)) ? stamp : '', text })
       const isForeign = known ? before !== known.text : !before?.startsWith(HEADER)
-      if (before && before !== text && isForeign && this.#parts.server.isAlive()) await this.keep(path, before)
+      if (before && before !== text && isForeign && this.#parts.server.isAlive())
+        await this.saveReplacedText(path, before)
       return before !== text
     })
   }
 
   /** Saves a text that the agent overwrites as `<path>.replaced`, so that the DBA can recover an edit. */
-  async keep(path: string, text: string): Promise<void> {
+  async saveReplacedText(path: string, text: string): Promise<void> {
     const { dataDirectory, log } = this.#parts
     try {
       await replaceFile(`${path}.replaced`, text, (await dataDirectoryModes(dataDirectory.path)).file)

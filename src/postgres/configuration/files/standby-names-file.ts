@@ -13,7 +13,7 @@ import { closeSync, openSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { STRICT_PLACEHOLDER } from '../../../cluster/connections/standby-names.ts'
-import { namesOf, type SyncNamesFacts, standbySyncNames, usesStandbyNames } from '../../core/sync-names.ts'
+import { effectiveSyncNames, type SyncNamesFacts, standbySyncNames, usesStandbyNames } from '../../core/sync-names.ts'
 import { dataDirectoryModes, exists, TEMPORARY_DIRECTORY, updateFile } from '../../files.ts'
 
 const FILE = 'matriarch.standby.conf'
@@ -38,7 +38,7 @@ interface Include {
 
 interface Parts {
   readonly dataDirectory: { readonly path: string }
-  readonly sql: { noteNamesEmptied(): void }
+  readonly sql: { onSyncNamesEmptied(): void }
   readonly server: { current(): { readonly pid: number } | null }
 }
 
@@ -62,7 +62,7 @@ export class StandbyNamesFile {
     if (include) await this.#write(include)
     const outcome = await writeMain(include?.path ?? null)
     this.#includedPath = include?.path ?? null
-    if (namesOf(facts) === '') this.#parts.sql.noteNamesEmptied()
+    if (effectiveSyncNames(facts) === '') this.#parts.sql.onSyncNamesEmptied()
     return outcome
   }
 
@@ -85,7 +85,7 @@ export class StandbyNamesFile {
     const hasChanged = mayBeRead && (await this.#write(include))
     // After any change of the file, the server may have run with an empty `synchronous_standby_names` in between: the crash of a backend deletes
     // temporary files, so a reload may have found the file missing.
-    if (hasChanged) this.#parts.sql.noteNamesEmptied()
+    if (hasChanged) this.#parts.sql.onSyncNamesEmptied()
     return hasChanged
   }
 

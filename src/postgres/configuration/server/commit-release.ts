@@ -35,7 +35,7 @@ export class CommitRelease {
   }
 
   /** Called with each observation of the cycle. The release of waiting commits runs beside the cycles, also while the DCS is away. */
-  notice(seen: Observation): void {
+  afterObservation(seen: Observation): void {
     if (this.#run || !this.#isNeeded(seen)) return
     const run = new AbortController()
     this.#run = run
@@ -92,7 +92,7 @@ export class CommitRelease {
       await clock.sleep(POLL_MS, signal)
       if (signal.aborted || server.state !== 'running') return
       // A server that does not answer changes nothing: a running receiver stays, and no new one is started.
-      const observed = await sql.look(signal)
+      const observed = await sql.observeNow(signal)
       if (observed.kind !== 'observed') continue
       if (!this.#isNeeded(observed.observation)) return
       if (!isReceiving && observed.observation.commitsWaitFor === 'standby') void receive()

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import type { Observation } from '../../../ports/postgres-sql.ts'
-import { recoveryByLines } from '../../core/recovery-difference.ts'
-import { wrapped } from '../../restore-command/wrapper.ts'
+import { recoverySettingsFromLines } from '../../core/recovery-difference.ts'
+import { wrapRestoreCommand } from '../../restore-command/wrapper.ts'
 import { newConfigurationState } from '../state.ts'
-import type { Following } from '../wanted/following.ts'
+import type { RecoverySettings } from '../wanted/following.ts'
 import { parametersFrom } from '../wanted/parameters.ts'
 import { RecoveryCheck } from './recovery-check.ts'
 
@@ -44,11 +44,11 @@ function standby(t: { after(end: () => void): void }) {
     state,
     managed: { textOf: () => world.written },
     config: () => ({ postgresql: { dataDir, configDir: dataDir, configBaseName: 'postgresql' } }),
-    scopeOf: async () => 'all files',
+    writeScopeFor: async () => 'all files',
   }
   const rows = async () => {
     world.looks += 1
-    return recoveryByLines(new Map(Object.entries(live)), files.majorVersion).map((row) => ({
+    return recoverySettingsFromLines(new Map(Object.entries(live)), files.majorVersion).map((row) => ({
       ...row,
       changed_by: row.changedBy,
     }))
@@ -63,7 +63,7 @@ function standby(t: { after(end: () => void): void }) {
   } as unknown as ConstructorParameters<typeof RecoveryCheck>[0])
   const difference = (changes: Record<string, string> = {}, walReceiver: object | null = null) => {
     const settings = { archive_cleanup_command: 'old', primary_conninfo: RIGHT, primary_slot_name: 'n', ...changes }
-    const wanted: Following = { connection: LOGIN, settings: () => parametersFrom(settings) }
+    const wanted: RecoverySettings = { connection: LOGIN, settings: () => parametersFrom(settings) }
     return check.difference(wanted, server.state === 'running' ? ({ walReceiver } as Observation) : null, never)
   }
   return { world, server, files, difference, forgetStandby: () => rmSync(signalFile) }
@@ -148,8 +148,8 @@ for (const [version, forWrapper, forCommand] of [
     const { world, files, difference } = standby(t)
     files.majorVersion = version
     world.live['restore_command'] = 'fetch'
-    assert.equal(await difference({ restore_command: wrapped('fetch', version) }), forWrapper)
-    assert.equal(await difference({ restore_command: wrapped('other', version) }), forCommand)
+    assert.equal(await difference({ restore_command: wrapRestoreCommand('fetch', version) }), forWrapper)
+    assert.equal(await difference({ restore_command: wrapRestoreCommand('other', version) }), forCommand)
     world.passwords = 'a:1:*:r:former\n'
     assert.equal(await difference({ restore_command: 'fetch' }), 'reload')
   })

@@ -6,21 +6,21 @@ import type { Observation } from '../../../ports/postgres-sql.ts'
 import { passwordLines } from '../../connection/password-file.ts'
 import { isPromotedByHand } from '../../core/hands-off.ts'
 import {
-  differenceOf,
   mustRestartToFollow,
-  recoveryByLines,
+  recoveryDifferenceOf,
+  recoverySettingsFromLines,
   withInheritedFile,
 } from '../../core/recovery-difference.ts'
 import { isRecoverySetting, RECOVERY_NAMES } from '../../core/recovery-names.ts'
 import type { LiveSetting } from '../../core/settings-plan.ts'
 import { exists, readText } from '../../files.ts'
-import { isUnprepared } from '../../former-primary/prepare-standby.ts'
+import { needsPreparingRestart } from '../../former-primary/prepare-standby.ts'
 import { promotionSigns } from '../../lifecycle/promotion-signs.ts'
-import { unwrapped } from '../../restore-command/wrapper.ts'
+import { unwrapRestoreCommand } from '../../restore-command/wrapper.ts'
 import type { RunningParts } from '../configuration-files.ts'
 import { settingsIn } from '../files/layout.ts'
 import { autoConfPath, mainFilePath } from '../files/main-file.ts'
-import { connectsAlike, type Following } from '../wanted/following.ts'
+import { connectsAlike, type RecoverySettings } from '../wanted/following.ts'
 import { valueOf } from '../wanted/parameters.ts'
 import { liveSettings } from './live-settings.ts'
 
@@ -56,7 +56,11 @@ export class RecoveryCheck {
   }
 
   /** Says what the running server needs in order to follow as wanted. The answer is `none` if the server cannot be asked. */
-  async difference(wanted: Following, seen: Observation | null, signal: AbortSignal): Promise<RecoveryDifference> {
+  async difference(
+    wanted: RecoverySettings,
+    seen: Observation | null,
+    signal: AbortSignal,
+  ): Promise<RecoveryDifference> {
     const { clock, files, passwordFile, settings } = this.#parts
     const receiver = seen?.walReceiver
       ? { sender: seen.walReceiver.sender ?? null, slotName: seen.walReceiver.slotName }
@@ -76,7 +80,7 @@ export class RecoveryCheck {
     this.#lastMatch = found === 'none' ? { question, at: clock.now() } : null
     if (found === 'unknown') return 'none'
     const isByHand = await this.#isCausedByDba(wantedText, found)
-    this.isKeptInPause = found !== 'none' && isByHand && (await files.scopeOf('repair')) === 'nothing'
+    this.isKeptInPause = found !== 'none' && isByHand && (await files.writeScopeFor('repair')) === 'nothing'
     if (this.isKeptInPause || found === 'none') return 'none'
     // A missing standby.signal normally calls for a restart. It does not if the file is gone because the DBA is promoting the server.
     return isPromotedByHand(await promotionSigns(files.dataDir), settings().paused) ? 'none' : found
@@ -115,7 +119,7 @@ export class RecoveryCheck {
   }
 
   async #findDifference(
-    wanted: Following,
+    wanted: RecoverySettings,
     acceptsQueries: boolean,
     receiver: Receiver | null,
     signal: AbortSignal,
@@ -123,7 +127,7 @@ export class RecoveryCheck {
     const { files, passwordFile } = this.#parts
     const found = {
       hasStandbySignal: await exists(join(files.dataDir, 'standby.signal')),
-      isUnprepared: await isUnprepared(files.dataDir),
+      isUnprepared: await needsPreparingRestart(files.dataDir),
     }
     if (mustRestartToFollow(found, wanted.connection !== null)) return 'restart'
     const difference = await this.#settingsDifference(wanted, acceptsQueries, receiver, signal)
@@ -140,7 +144,7 @@ export class RecoveryCheck {
    * @returns `on its way` if the file has the wanted settings, and the server does not show them yet
    */
   async #settingsDifference(
-    wanted: Following,
+    wanted: RecoverySettings,
     acceptsQueries: boolean,
     receiver: Receiver | null,
     signal: AbortSignal,
@@ -148,7 +152,9 @@ export class RecoveryCheck {
     const { clock, files, server, sql } = this.#parts
     const path = mainFilePath(files.config())
     const differenceFromFile = (text: string | null): RecoveryDifference | 'unknown' =>
-      text === null ? 'unknown' : this.#compare(wanted, recoveryByLines(settingsIn(text), files.majorVersion), null)
+      text === null
+        ? 'unknown'
+        : this.#compare(wanted, recoverySettingsFromLines(settingsIn(text), files.majorVersion), null)
     // A standby that still starts may be waiting for WAL from a leader that is gone.
     if (isStarting(server.state)) return differenceFromFile((await readText(path)) ?? '')
     const isReloading = server.reloadedAt !== null && elapsedMs(server.reloadedAt, clock.now()) < RELOAD_MS
@@ -159,7 +165,7 @@ export class RecoveryCheck {
     return difference === 'reload' && isReloading && written === 'none' ? 'on its way' : difference
   }
 
-  #compare(wanted: Following, present: readonly LiveSetting[], receiver: Receiver | null): RecoveryDifference {
+  #compare(wanted: RecoverySettings, present: readonly LiveSetting[], receiver: Receiver | null): RecoveryDifference {
     const { files, passwordFile } = this.#parts
     const { connection } = wanted
     const settings = wanted.settings(passwordFile.path)
@@ -176,11 +182,16 @@ export class RecoveryCheck {
         return value
       if (name === 'primary_slot_name' && setting === value && value !== '' && receiver) return receiver.slotName ?? ''
       // If restore_command differs only by the agent's wrapper around it, that is not worth a restart.
-      if (name === 'restore_command' && changedBy === 'restart' && unwrapped(setting) === unwrapped(value)) return value
+      if (
+        name === 'restore_command' &&
+        changedBy === 'restart' &&
+        unwrapRestoreCommand(setting) === unwrapRestoreCommand(value)
+      )
+        return value
       return setting
     }
     const rows = present.map((row) => ({ ...row, setting: inEffect(row) }))
-    return differenceOf([...settings.values()], rows, files.majorVersion)
+    return recoveryDifferenceOf([...settings.values()], rows, files.majorVersion)
   }
 }
 

@@ -2,7 +2,7 @@ import { parseInteger } from '../../../cluster/text/values.ts'
 import type { PendingRestart } from '../../../ports/postgres-settings.ts'
 import type { CustomBootstrap } from '../files/main-file.ts'
 import { type Parameters, valueOf, withParameters } from './parameters.ts'
-import { withTodaysNames } from './wanted-parameters.ts'
+import { withModernRecoveryNames } from './wanted-parameters.ts'
 
 type ControlItems = Readonly<Record<string, string>>
 
@@ -65,6 +65,6 @@ export function planRecoveryStart(
  * raised a limit such as `max_connections`. Recovery settings that the restore tool wrote are trusted to end in a promotion.
  */
 function promotesItself({ keepExistingRecoveryConf, recoveryConf }: CustomBootstrap): boolean {
-  const action = recoveryConf && valueOf(withTodaysNames(recoveryConf), 'recovery_target_action')
+  const action = recoveryConf && valueOf(withModernRecoveryNames(recoveryConf), 'recovery_target_action')
   return keepExistingRecoveryConf || action?.toLowerCase() === 'promote'
 }

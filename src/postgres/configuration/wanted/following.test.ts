@@ -4,8 +4,8 @@ import { configOf } from '../../../../test/support/member.ts'
 import type { Member } from '../../../cluster/keys/member.ts'
 import type { StandbyCluster } from '../../../cluster/settings/settings.ts'
 import type { Upstream } from '../../../ports/upstream.ts'
-import { wrapped } from '../../restore-command/wrapper.ts'
-import { connectsAlike, following } from './following.ts'
+import { wrapRestoreCommand } from '../../restore-command/wrapper.ts'
+import { connectsAlike, recoverySettingsFor } from './following.ts'
 import { parametersFrom } from './parameters.ts'
 
 const member = (name: string) => ({ name, data: { connUrl: 'postgres://192.0.2.2:5433/postgres' } }) as Member
@@ -21,7 +21,7 @@ function settings(upstream: Upstream | null, useSlots = true): Record<string, st
   const config = configOf('node-1', '/m', 1, '', { postgresql: { replication } })
   const unusable = { recovery_target_name: 'x', recovery_target_action: 'promote', primary_conninfo: 'host=old' }
   const recoveryConf = parametersFrom({ ...unusable, restore_command: 'own', recovery_min_apply_delay: '1h' })
-  const found = following(upstream, { config, recoveryConf, useSlots, version: 150000 }).settings('/pgpass')
+  const found = recoverySettingsFor(upstream, { config, recoveryConf, useSlots, version: 150000 }).settings('/pgpass')
   return Object.fromEntries([...found].map(([name, { value }]) => [name, value]))
 }
 
@@ -37,7 +37,7 @@ test('the recovery settings of a standby name its slot and the latest timeline, 
     recovery_target_time: '',
     recovery_target_timeline: 'latest',
     recovery_target_xid: '',
-    restore_command: wrapped('own', 150000),
+    restore_command: wrapRestoreCommand('own', 150000),
   })
 })
 

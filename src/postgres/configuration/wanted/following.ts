@@ -8,11 +8,11 @@ import type { Upstream } from '../../../ports/upstream.ts'
 import { type ConnectionKeywords, parseConninfo, printConninfo } from '../../connection/conninfo.ts'
 import { upstreamKeywords } from '../../connection/credentials.ts'
 import { isChosenByAgent, STANDBY_DEFAULTS } from '../../core/recovery-names.ts'
-import { wrapped } from '../../restore-command/wrapper.ts'
+import { wrapRestoreCommand } from '../../restore-command/wrapper.ts'
 import type { ServerVersion } from '../../version.ts'
 import { type Parameters, valueOf, withParameters } from './parameters.ts'
 
-export interface Following {
+export interface RecoverySettings {
   /** The keywords of the connection to the upstream, including the password; `null`: there is no server to stream from. */
   readonly connection: ConnectionKeywords | null
   /** The recovery settings. The password file may move when it is written, so the caller passes its path after that write. */
@@ -35,7 +35,10 @@ const LIBPQ_DEFAULTS: ConnectionKeywords = {
 }
 
 /** A setting that the agent chooses is written even if it is empty, because an included file may have a value that a restore has left. */
-export function following(upstream: Upstream | null, { config, recoveryConf, useSlots, version }: Standby): Following {
+export function recoverySettingsFor(
+  upstream: Upstream | null,
+  { config, recoveryConf, useSlots, version }: Standby,
+): RecoverySettings {
   const remote = upstream?.kind === 'remote' ? upstream.standbyCluster : null
   const member = upstream?.kind === 'member' ? upstream : null
   const slot = useSlots ? (remote ? remote.primarySlotName : !member?.withoutSlot && config.name) : null
@@ -55,7 +58,8 @@ export function following(upstream: Upstream | null, { config, recoveryConf, use
   const settings = withParameters(userSettings, {
     ...STANDBY_DEFAULTS,
     primary_slot_name: connection && (slot ? slotName(slot) : ''),
-    restore_command: (remote ?? member)?.restoreCommand || (restore === undefined ? null : wrapped(restore, version)),
+    restore_command:
+      (remote ?? member)?.restoreCommand || (restore === undefined ? null : wrapRestoreCommand(restore, version)),
     archive_cleanup_command: upstreamOrUserValue('archive_cleanup_command', (remote ?? member)?.archiveCleanupCommand),
     recovery_min_apply_delay: upstreamOrUserValue('recovery_min_apply_delay', remote?.recoveryMinApplyDelay),
   })

@@ -7,7 +7,7 @@ import { clusterSettings, DEFAULT_TIMING } from '../../../cluster/settings/setti
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { limitsToRaise } from './control-file-minima.ts'
 import { type Parameters, parametersFrom, valueOf } from './parameters.ts'
-import { wantedParameters, withTodaysNames } from './wanted-parameters.ts'
+import { wantedParameters, withModernRecoveryNames } from './wanted-parameters.ts'
 
 interface Given {
   readonly version?: number
@@ -92,7 +92,7 @@ test('a recovery setting in parameters moves to recovery_conf, and overrides the
 })
 
 test('a recovery setting from before PostgreSQL 12 is translated to its current name, unless that name is configured too', () => {
-  const today = (given: JsonObject) => plain(withTodaysNames(parametersFrom(given)))
+  const today = (given: JsonObject) => plain(withModernRecoveryNames(parametersFrom(given)))
   assert.deepEqual(today({ pause_at_recovery_target: false }), { recovery_target_action: 'promote' })
   assert.deepEqual(today({ pause_at_recovery_target: true }), { recovery_target_action: 'pause' })
   const both = { recovery_target_action: 'shutdown', promote_trigger_file: 'new' }

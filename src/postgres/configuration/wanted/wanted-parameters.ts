@@ -42,7 +42,7 @@ export function wantedParameters(member: Member): WantedParameters {
   const recoveryParameters = given.filter(([name]) => isRecoverySetting(name))
   return {
     parameters: RULES.reduce((soFar, rule) => withParameters(soFar, rule(soFar, member)), serverParameters),
-    recoveryConf: withTodaysNames(new Map([...parametersFrom(postgresql.recoveryConf), ...recoveryParameters])),
+    recoveryConf: withModernRecoveryNames(new Map([...parametersFrom(postgresql.recoveryConf), ...recoveryParameters])),
   }
 }
 
@@ -68,7 +68,7 @@ function accessPaths(given: Parameters, { config }: Member): Changes {
 }
 
 /** Translates recovery settings that were written for PostgreSQL before 12. `standby_mode` has become a signal file. */
-export function withTodaysNames(given: Parameters): Parameters {
+export function withModernRecoveryNames(given: Parameters): Parameters {
   const pauses = parseBool(valueOf(given, 'pause_at_recovery_target'))
   const action = pauses === undefined ? null : pauses ? 'pause' : 'promote'
   return withParameters(given, {

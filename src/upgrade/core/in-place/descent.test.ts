@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { descent, isFinalAt } from './descent.ts'
+import { isUpgradeFinalAtPartner, recordIfUpgradedFromOwn } from './descent.ts'
 import { dutyOf } from './duty.ts'
 import { type InPlacePhase, type InPlaceRecord, inPlaceRecordOf, withInPlaceRecord } from './record.ts'
 
@@ -72,7 +72,10 @@ const CASES: readonly (readonly [string, own: Side, partner: Side, string | null
 
 for (const [title, own, partner, expected] of CASES)
   test(`a standby cluster ${expected === null ? 'refuses' : 'follows'} its partner if ${title}`, () => {
-    const found = descent({ system: own[0], record: own[1] }, { system: partner[0], record: partner[1] })
+    const found = recordIfUpgradedFromOwn(
+      { system: own[0], record: own[1] },
+      { system: partner[0], record: partner[1] },
+    )
     assert.equal(typeof found === 'string' ? null : `${found.old.system} ${found.new.system} ${found.phase}`, expected)
     if (typeof found !== 'string') assert.equal(found.kept, null)
   })
@@ -87,13 +90,16 @@ test('a site treats an upgrade that it has followed as final only once the partn
     null,
   ]
   assert.deepEqual(
-    partners.map((partner) => isFinalAt(partner, FOLLOWED)),
+    partners.map((partner) => isUpgradeFinalAtPartner(partner, FOLLOWED)),
     [true, true, false, false, false, false],
   )
 })
 
 test('a member that was down while its site rejoined the upgraded partner does not delete its old data, even after its site was promoted', () => {
-  const adopted = descent({ system: 'A', record: null }, { system: 'B', record: record('A', 'B', 'finished') })
+  const adopted = recordIfUpgradedFromOwn(
+    { system: 'A', record: null },
+    { system: 'B', record: record('A', 'B', 'finished') },
+  )
   assert.ok(typeof adopted !== 'string')
   const stored = inPlaceRecordOf(withInPlaceRecord({}, adopted))
   const cluster = { lockOwner: 'west1', leaderRuns: true, isPaused: false, clusterSystem: 'B' }

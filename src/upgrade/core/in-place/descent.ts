@@ -17,7 +17,7 @@ import { generationInForce, type InPlaceRecord, inPlaceRecordOf } from './record
  */
 export const SAVED_CONFIGURATION = `SELECT pg_catalog.convert_from(pg_catalog.pg_read_binary_file('patroni.dynamic.json'), 'UTF8') AS saved`
 
-export function savedRecord(text: string): InPlaceRecord | null {
+export function savedUpgradeRecord(text: string): InPlaceRecord | null {
   const document = parseJson(text)
   return isObject(document) ? inPlaceRecordOf(document) : null
 }
@@ -29,7 +29,7 @@ export interface Lineage {
 }
 
 /** @returns the upgrade record that this cluster is to take over from the partner, or the reason why nothing proves that their data are related */
-export function descent(own: Lineage, { system, record }: Lineage): InPlaceRecord | string {
+export function recordIfUpgradedFromOwn(own: Lineage, { system, record }: Lineage): InPlaceRecord | string {
   if (!record || generationInForce(record).system !== system)
     return 'it has no record of an in-place upgrade to these data'
   if (record.phase === 'starting' || record.phase === 'returning') return 'its upgrade or rollback has not ended yet'
@@ -47,7 +47,7 @@ export function descent(own: Lineage, { system, record }: Lineage): InPlaceRecor
 }
 
 /** Whether the partner can no longer roll back the upgrade that `own` follows. A later upgrade begins only after `upgrade finish`. */
-export function isFinalAt(partner: InPlaceRecord | null, own: InPlaceRecord): boolean {
+export function isUpgradeFinalAtPartner(partner: InPlaceRecord | null, own: InPlaceRecord): boolean {
   const { system } = own.new
   return partner?.old.system === system || (partner?.phase === 'finished' && partner.new.system === system)
 }

@@ -125,7 +125,7 @@ export function generationInForce(record: InPlaceRecord): Generation {
 }
 
 /** Whether the upgrade needs no further command, so that another one may begin. */
-export function isOver({ phase }: InPlaceRecord): boolean {
+export function isInPlaceUpgradeOver({ phase }: InPlaceRecord): boolean {
   return phase === 'finished' || phase === 'called off' || phase === 'returned'
 }
 
@@ -135,7 +135,7 @@ export function canBeCalledOff({ phase }: InPlaceRecord): boolean {
 }
 
 /** Returns the system identifier that the cluster had under the other version, or `null` if the record is not about this data. */
-export function otherSystem(record: InPlaceRecord | null, own: string | null): string | null {
+export function otherVersionSystemId(record: InPlaceRecord | null, own: string | null): string | null {
   if (!record || own === null || own !== generationInForce(record).system) return null
   return own === record.new.system ? record.old.system : record.new.system
 }

@@ -130,7 +130,12 @@ export const PLANTS: readonly Plant[] = [
   {
     name: 'a leader that has just started treats running leases as expired',
     file: REPLICA,
-    edits: [['this.#leases.look(this.#kvs.leases, options.now())', 'this.#leases.look(this.#kvs.leases, 0)']],
+    edits: [
+      [
+        'this.#leases.trackRenewals(this.#kvs.leases, options.now())',
+        'this.#leases.trackRenewals(this.#kvs.leases, 0)',
+      ],
+    ],
     seeds: 60,
   },
 ]
