@@ -114,6 +114,9 @@ export async function compareWithLeader(c: Scope & Pick<Cycle, 'journal' | 'log'
     if (leader.refused) recordRepairObstacle(memory, leader.reason)
     // A mere sign of reuse must not keep a standby out for good, where the replication user may be the only one that can log in.
     if (leader.refused && memory.divergence.reuse?.isProven === false) noteReuse(memory, null)
+    // A server that is starting or stopping sends errors too, and lets no standby stream meanwhile.
+    else if (leader.answered && source.kind === 'member' && source.member.data.state === 'running')
+      limitWaitForComparison(c, name)
     return
   }
   if (leader.kind === 'in-recovery') {
@@ -130,6 +133,7 @@ export async function compareWithLeader(c: Scope & Pick<Cycle, 'journal' | 'log'
   if (leader.history.length > 0) log.info(`primary: history=${historyExcerpt(leader.history, local.timeline)}`)
   const loss = lossOf(local, found, { end, lastChange })
   const numberUsedTwice = isNumberUsedTwice(found)
+  if (wal === 'no answer') limitWaitForComparison(c, name)
   const { reuse } = memory.divergence
   // A restarted standby replays its earlier timelines first, and those say nothing about the one in doubt.
   if (reuse && (wal === 'no answer' || (!found.needed && local.timeline < reuse.timeline)))
@@ -157,6 +161,19 @@ export async function compareWithLeader(c: Scope & Pick<Cycle, 'journal' | 'log'
     log.warning(
       `Timeline ${local.timeline} here and timeline ${local.timeline} of ${name} are two histories of one number: pg_rewind cannot help, a new copy is needed`,
     )
+}
+
+/**
+ * Drops an unproven sign of reuse once the leader's server has answered for `ttl` without allowing the comparison. A wrong clock gives such a sign
+ * too, and the obstacle may never end by itself: in strict mode, commits that wait for this standby can hold all of the leader's connections.
+ */
+function limitWaitForComparison({ memory, clock, log }: Pick<Cycle, 'memory' | 'clock' | 'log'>, leader: string): void {
+  const { reuse } = memory.divergence
+  if (!reuse || reuse.isProven) return
+  const { blockedSince = clock.now() } = reuse
+  if (elapsedMs(blockedSince, clock.now()) < memory.settings.ttlMs) return noteReuse(memory, { ...reuse, blockedSince })
+  log.warning(`${leader} has allowed no comparison of WAL for ttl, so this member streams without one`)
+  noteReuse(memory, null)
 }
 
 /**

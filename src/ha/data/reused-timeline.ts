@@ -2,8 +2,9 @@
  * A restored DCS can forget a promotion, so that another member begins a timeline with the same number. PostgreSQL takes both for one timeline. A
  * standby of one then streams the WAL of the other on top of its own, confirms its commits, and overwrites the WAL that would show the difference.
  *
- * Invariant: a member that has a sign of such a reuse gets no upstream (upstream.ts) until its WAL has been compared with the leader's (examine.ts).
- * No sign appears in an ordinary failover, because there the reserved timeline is above that of every standby.
+ * Invariant: a member that has a sign of such a reuse gets no upstream (upstream.ts) until its WAL has been compared with the leader's, or the
+ * leader has refused that comparison or prevented it for `ttl` (examine.ts). No sign appears in an ordinary failover, because there the reserved
+ * timeline is above that of every standby.
  */
 import type { Role } from '../../cluster/instance.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'

@@ -31,6 +31,8 @@ export interface Reuse {
   readonly timeline: Timeline
   /** A comparison with a leader has confirmed the sign. */
   readonly isProven: boolean
+  /** When the leader's server first answered without allowing that comparison. */
+  readonly blockedSince?: Instant
 }
 
 /** What this member knows about how its history compares with its leader's. Written only by data/divergence.ts. */
