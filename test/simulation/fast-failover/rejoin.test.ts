@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { bootHost, crashHost } from '../faults/processes.ts'
+import { commitsWithin } from '../ordinary/events.ts'
 import { LAYOUTS } from '../ordinary/table.ts'
-import { playArmed, votersOf } from './incidents.ts'
+import { cutFrom, playArmed, votersOf } from './incidents.ts'
 
 for (const isStrict of [false, true])
   test(`three members on Raft, synchronous_mode_strict ${isStrict}: fast failover is off while a lost primary is away, and on within a second of its return`, async () => {
@@ -25,3 +26,25 @@ for (const isStrict of [false, true])
       assert.deepEqual(violations, [], `away for ${awayMs} ms`)
     }
   })
+
+test('an unarmed primary that is lost while a member is off or out of its reach is replaced within ttl, if that member is there for the election', async () => {
+  for (const isOff of [true, false]) {
+    const violations = await playArmed({
+      config: { synchronous_mode: 'quorum', synchronous_mode_strict: true },
+      options: LAYOUTS['three members, Raft'],
+      async play(stage) {
+        await stage.run(12_000)
+        const { leader, standbys, world } = stage
+        const [absent = assert.fail()] = standbys
+        if (isOff) crashHost(world, absent)
+        else cutFrom(stage, leader, [absent.name])
+        await stage.run(45_000)
+        stage.expect(votersOf(stage).length === 0, 'it is not armed')
+        crashHost(world, leader)
+        bootHost(world, absent)
+        stage.expect(await commitsWithin(stage, 32_000), 'commits resume')
+      },
+    })
+    assert.deepEqual(violations, [], isOff ? 'off' : 'out of reach')
+  }
+})
