@@ -1,6 +1,6 @@
 import { type Instant, later } from '../cluster/time.ts'
 
-/** The program reads the time only through this interface, so that the simulator can supply its own. */
+/** Decisions read the time only through this interface, so that the simulator can supply its own. */
 export interface Clock {
   /** The monotonic clock, which does not jump when the wall clock is set. */
   now(): Instant

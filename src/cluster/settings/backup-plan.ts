@@ -205,7 +205,7 @@ function parseRetention({ keep_full = null, keep_days = null }: JsonObject): Ret
   return fullBackups === undefined || days === undefined ? null : { fullBackups, days }
 }
 
-/** @returns `null` if nothing is to be backed up. An invalid value counts as unset. */
+/** @returns `null` if nothing is to be backed up. An invalid value counts as unset, except that one for retention turns all retention off. */
 export function parseBackupPlan(section: Json | undefined): BackupPlan | null {
   if (!isObject(section)) return null
   const rows = BACKUP_SETTINGS

@@ -71,7 +71,7 @@ export async function publishLsnAndReleaseLock(
     c.postgres.setRole('demoted')
     await releaseLock(c, signal)
   }
-  // A caller that cancels the demotion holds the mutex, so a cancellation must end the wait for the mutex. That caller decides what becomes of
-  // the lock.
+  // A long action runs beside the cycles, so it takes their mutex before it writes to the DCS. A caller that cancels the demotion holds that mutex,
+  // so a cancellation must end the wait for it. That caller decides what becomes of the lock.
   await (plan.isLongAction ? c.mutex.runUnlessAborted(publishAndRelease, signal) : publishAndRelease())
 }

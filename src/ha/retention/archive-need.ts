@@ -56,19 +56,23 @@ export function archiveNeed({ name, memory, identity, postgres }: AgentFacts): A
   const { settings, store, position, freeLock } = memory
   const isPausedStandby = settings.paused && postgres.role !== 'promoted'
   if (isPausedStandby || settings.standbyCluster || isNostream(identity().tags)) return 'only source'
+  // While the DCS cannot be read, the last view that had a leader stands in.
   const view = store.view ?? store.lockedView
   if (!view) return 'missing WAL'
   const owner = lockOwner(view)
   if (owner !== null && owner !== name)
     return leaderMember(view)?.data.state === 'running' ? 'beside a leader' : 'nothing'
   if (lacksPrimaryRecord({ name, memory, view })) return 'missing WAL'
-  // An operator may order the promotion of any member, by a failover request that names no leader (the win is then `order`). In that case no election
-  // has shown which commits the member has.
-  const isElected =
+  // An operator may order the promotion of any member, and then no election shows which commits it has. The lock holder goes by how it has won, and
+  // takes an unknown win for an order. Any other member assumes an election, unless a pending request has a `leader` of `null`, which is an order.
+  const goesByElection =
     owner === name ? (freeLock.win ?? 'order') !== 'order' : pendingRequest(view.failover)?.leader !== null
   // The election has proven by the `sync` key that the winner has every commit. The key is not read again, because the winner rewrites it.
-  if (owner === name && isElected && isSyncActive({ view, settings }) && !settings.checkUnconfirmedLag) return 'nothing'
-  const needed = isElected ? acknowledgedEnd({ view, settings }) : view.status.lastLsn
+  // With `check_unconfirmed_lag`, WAL that no standby has confirmed is needed too.
+  if (owner === name && goesByElection && isSyncActive({ view, settings }) && !settings.checkUnconfirmedLag)
+    return 'nothing'
+  const needed = goesByElection ? acknowledgedEnd({ view, settings }) : view.status.lastLsn
+  // A restarted standby reports less WAL than it has on disk, so the measured end of that WAL (`proof`) counts too.
   const lsn = maxLsn(position.lsn, position.proof?.end ?? null)
   return lsn < needed ? 'missing WAL' : 'nothing'
 }

@@ -28,8 +28,8 @@ export async function copyMissingSlots(
   missing: readonly string[],
 ): Promise<CycleResult | null> {
   const { actions, settings, slots } = c
-  // Copying a slot restarts the server. A member that may lack WAL (`wal.doubt`) first has to stream: the leader may rely on it as its only
-  // synchronous standby, and once the leader is lost, that standby can no longer prove that it has caught up.
+  // Copying a slot restarts the server. A member that may lack WAL (`wal.doubt`) first has to stream: it may be the leader's only
+  // synchronous standby, and once the leader is lost, the member can no longer prove that it has caught up.
   if (settings.paused || actions.running || c.memory.wal.doubt !== null) return null
   const leader = leaderMember(c.view)
   if (missing.length === 0 || !leader || isFailsafeActive(c) || (await isPrimary(c))) return null
@@ -38,7 +38,7 @@ export async function copyMissingSlots(
 }
 
 /**
- * Advances the slots during a DCS outage, so that no WAL piles up behind them (spec postgres.md 7.4). That is done only in failsafe mode,
+ * Advances the slots during a DCS outage, so that no WAL piles up behind them. That is done only in failsafe mode,
  * because otherwise the leader is unknown. Missing slots are not copied meanwhile.
  */
 export async function syncSlotsWithoutStore(

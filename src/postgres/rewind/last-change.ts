@@ -19,7 +19,10 @@ const BOOKKEEPING: Readonly<Record<string, RegExp>> = {
 /** A server that shuts down writes fewer bookkeeping records in a row than this. */
 const RECORDS_MAX = 20
 
-/** Finds the last record that changes data, going back from the shutdown checkpoint. @returns `null`: a record on the way cannot be read */
+/**
+ * Finds the last record that changes data, going back from the shutdown checkpoint.
+ * @returns `null`: a record on the way cannot be read, or the search has reached its limit
+ */
 export async function findLastChange(
   commands: Commands,
   dataDir: string,

@@ -3,6 +3,13 @@
  * (`resume`), or are released without a primary (`let go`). The facts are each member's last answer to `GET /routing` (its `picture`). The `target`
  * is the server to which clients are sent now. A `handover` is a primary's announcement of a planned stop, and `isHoldExhausted` means that the clients
  * have already waited for the whole hold limit.
+ *
+ * Clients move in four cases:
+ * - After a failover or switchover they follow the higher timeline.
+ * - When a standby cluster is promoted they change sites. `isOfPartner` tells the members of the two sites apart, and a site that is a standby cluster
+ *   or is closed reports `yieldsToPartner`.
+ * - After a disaster recovery they follow the member with the later `recoveredAt`, whatever its timeline.
+ * - In a logical upgrade they follow the higher `epoch`, which here counts the moves between the old and the new cluster.
  */
 import type { RoutingState } from '../../cluster/reports/routing.ts'
 import { elapsedMs } from '../../cluster/time.ts'
@@ -133,8 +140,8 @@ function betterTarget({ members, route, now }: Facts): Target | null {
 }
 
 /**
- * The next value of `Route.isOtherSiteStandby`. `yieldsToPartner` alone is not enough: a closed site reports it too, but runs no standby, and a
- * primary that appears there would be the old one.
+ * Whether the router has seen the other site as a standby cluster, so that a primary there is a promoted one. It must have seen a running standby:
+ * a closed site also reports `yieldsToPartner`, but a primary that appears there would be the old one.
  */
 export function isOtherSiteStandby(members: Facts['members'], { target, isOtherSiteStandby: was }: Route): boolean {
   const others = members.filter(({ isAnswering, isOfPartner }) => isAnswering && isOfPartner !== target?.isOfPartner)
@@ -190,8 +197,8 @@ function writableTargets(members: Facts['members']): Target[] {
 }
 
 /**
- * Whether clients should move from `target` to `found`. Within a cluster they never move to an older timeline, nor to another member on the same
- * timeline, because such a server is a primary that was replaced. Only a logical upgrade moves them to another cluster.
+ * Whether `found` is the ordinary successor of `target`. A server on an older timeline is not, nor is another member on the same timeline, because
+ * such a server is a primary that was replaced. A server of another cluster is the successor only in a logical upgrade.
  */
 function isBetter(found: Target, target: Target | null): boolean {
   if (target === null) return true

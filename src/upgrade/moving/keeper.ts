@@ -183,8 +183,9 @@ export class UpgradeKeeper {
   async #obstacleWithoutRecord(home: Tree, budget: Budget): Promise<string | null> {
     const loaded = await home.load(budget)
     if (loaded.kind !== 'done') return `the DCS does not answer: ${loaded.reason}`
-    const abortedAt = parseUpgradePointer(loaded.value.config?.document['upgrade'])?.finishedAt ?? null
-    return abortedAt === null ? null : this.#unlessClosedSince(abortedAt - 1)
+    // An abort leaves a pointer with its own step in the old cluster's keys. This standby must know its cluster as closed since the step before.
+    const abortStep = parseUpgradePointer(loaded.value.config?.document['upgrade'])?.finishedAt ?? null
+    return abortStep === null ? null : this.#unlessClosedSince(abortStep - 1)
   }
 
   /**
@@ -317,6 +318,7 @@ export class UpgradeKeeper {
     }
     if (found.step !== wanted.step || found.isOpen !== wanted.isOpen) await server.set(wanted)
     if (record.isMoving || record.isFinished) return null
+    // Subscriptions (`follows`; `null` if there are none) must be enabled on the closed cluster, and disabled on the open one.
     // The cluster that serves the clients can still have enabled subscriptions, if its former leader was lost in the middle of a cutover or rollback.
     // They are disabled here, or each row would circle between the clusters for ever.
     if (found.follows === wanted.isOpen) await server.setFollowing(record, !wanted.isOpen)

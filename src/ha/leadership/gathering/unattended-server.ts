@@ -5,7 +5,10 @@
  *
  * A suspect's `sign` says why it is suspected: it led during a pause (`left-in-pause`), its agent has no lease guard
  * (`no-lease-guard`), it was the last leader and its guard may not have stopped it yet (`lease-may-run`), or it sends
- * WAL to this standby (`sends-wal`).
+ * WAL to this standby (`sends-wal`). Its `isPrimary` says that it has already shown itself as a running primary.
+ *
+ * In fast failover the voters end the old primary's peer lease, which makes it the *revoked* leader, and then probe its server beside the election
+ * (fast-failover/fence-check.ts). It is *unfenced* if that probe is answered although the lease guard should have suspended the server.
  */
 import { withDistance } from '../../../cluster/distance.ts'
 import { pendingRequest } from '../../../cluster/keys/failover-request.ts'
@@ -79,7 +82,7 @@ export async function probeSuspectedPrimary(
     ignoresWeakSigns,
     hasReplied,
     isReceiving: isReceiving(c.memory, local),
-    isSender: isSender(suspect, local),
+    isSender: walShowsLife(suspect, local),
     now: c.clock.now(),
   })
   noteSuspect(c.memory, verdict.suspect)
@@ -87,10 +90,10 @@ export async function probeSuspectedPrimary(
 }
 
 /**
- * Whether the WAL that this standby receives is a sign of the suspect's life. Without a lease guard, WAL that arrives through another standby counts
- * too, because nothing else would stop the primary.
+ * Whether WAL that this standby receives, if any, would be a sign of the suspect's life. For a suspect that its lease guard will stop, only a direct
+ * stream counts. Nothing is known to stop the other suspects, so for them WAL that arrives through another standby counts too.
  */
-function isSender({ server, sign }: Suspect, local: Observation | null): boolean {
+function walShowsLife({ server, sign }: Suspect, local: Observation | null): boolean {
   return sign !== 'lease-may-run' || (server.kind === 'member' && local !== null && streamsFrom(local, server.member))
 }
 
@@ -107,8 +110,8 @@ async function repliesWhileStreaming(
 }
 
 /**
- * Skips the check of a server whose agent has said that it is stopped. A postmaster that exits keeps its port while it frees
- * `shared_buffers`, and answers nothing, which would delay the switchover.
+ * In a switchover, ends the wait for the old leader's answer as soon as its agent says that the server is stopped. A postmaster that exits keeps its
+ * port while it frees `shared_buffers`, and answers nothing, which would delay the switchover.
  */
 function unlessHandedOver(
   { name, sign, isPrimary }: Suspect,
@@ -154,8 +157,8 @@ function suspects(c: SuspectScope, local: Observation | null): readonly Suspect[
 function unfencedLeader(c: SuspectScope): Suspect | null {
   const check = c.fastFailover?.unfencedLeader()
   const suspect = check && suspectFromLeader(c, check.primary)
-  // During `fast_failover_agent_grace` the server is allowed to run and answer, so only the election's own probe counts
-  // then.
+  // During `fast_failover_agent_grace` the server is allowed to run and answer, so an answer to the voters' probe
+  // proves nothing then. The election goes by `probeRole`.
   return suspect && !check.mayBeInGrace ? { ...suspect, isPrimary: true, heardAt: check.answeredAt } : null
 }
 

@@ -101,7 +101,12 @@ function silentMembers(
     .filter((member) => !answers.some((peer) => peer.name === member.name && isSettled(peer)))
 }
 
-/** Previews the election, keeps the candidates that have the required WAL, and then checks under which of them commits would resume. */
+/**
+ * Narrows the members down in three stages:
+ * 1. `prospects` is the election's own verdict on each member. A fit member `yields` if another would win with the present WAL positions.
+ * 2. `successors` are the fit candidates that also have the WAL which the asking member demands.
+ * 3. Of those, `leaders` can get the lock from the DCS, and under `writers` commits would resume too.
+ */
 function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus[]): Succession {
   const { view, settings, name, request, becomes, voters = null } = question
   const prospects = previewSuccession({ view, settings, request }, name, answers, ownAnswer(question, answers))
@@ -112,12 +117,14 @@ function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus
   const hasFailed = (member: string): boolean =>
     question.isUnpromoted === true &&
     answers.some((peer) => peer.name === member && isReachable(peer) && peer.promotionFailed)
-  // A planned stop sends the last WAL to every standby. Otherwise some member has to win with the positions as they are.
+  // With a request the stop is planned, and sends the last WAL to every standby. Otherwise some member has to win with the positions as they are.
   const hasWinner = request !== null || prospects.some(({ verdict, yields }) => verdict === 'fit' && !yields)
   const successors = judged
     .filter(({ member, verdict }) => hasWinner && verdict === 'fit' && !hasFailed(member))
     .map(({ member }) => member)
+  // A standby whose replay is delayed or paused (`replayWaits`) does not connect to a new leader, and so confirms none of its commits.
   const following = answers.filter((peer) => isReachable(peer) && !peer.replayWaits).map((peer) => peer.name)
+  // The last argument is the member to leave out: the asking one, or none if that one becomes a standby.
   const standbysOf = (primary: string): readonly string[] =>
     previewStandbys(question, primary, becomes === 'standby' ? '' : name).filter(
       (one) => one === name || following.includes(one),
@@ -132,8 +139,9 @@ function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus
     notes.push(info(`No member in site ${request.site} can take over`))
   const unfit = obstacle === 'no successor' ? judged.flatMap(logLineFor).map(({ text }) => text) : []
   const because = obstacle && `${obstacleText({ voters }, obstacle)}${unfit.length > 0 ? ` (${unfit.join('; ')})` : ''}`
-  const estimate = prospects.find(({ unknown }) => unknown !== undefined)
-  const doubt = estimate && obstacle !== 'no quorum' ? `${estimate.member} ${estimate.unknown}` : null
+  // A prospect's `unknown` says why its verdict is only an estimate.
+  const uncertain = prospects.find(({ unknown }) => unknown !== undefined)
+  const doubt = uncertain && obstacle !== 'no quorum' ? `${uncertain.member} ${uncertain.unknown}` : null
   return { winners: leaders, writers, obstacle, because, doubt, notes, considered: judged }
 }
 

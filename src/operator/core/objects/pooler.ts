@@ -72,6 +72,7 @@ export function poolerObjects(
   const matchLabels = before ? mapAt(before, 'spec', 'selector', 'matchLabels') : poolerLabels
   // A restart of the cluster leaves the pooler running, because it holds the clients' connections meanwhile.
   const { [RESTARTED_AT]: _, ...annotations } = pod.annotations
+  // The first release had other defaults for pods. An annotation marks a template with the later ones, so that older pods are not replaced for them.
   const hasNewerDefaults = hasSecondDefaultsOrLater(manifest, before && mapAt(before, 'spec', 'template'))
   const routerVariables = routerPasswords(manifest.name, applied?.nextRouters)
   const template = {
