@@ -1,3 +1,6 @@
+/*
+ * Parses the command line of `matriarch` into the mode in which the program runs, and that mode's options.
+ */
 import { parseArgs } from 'node:util'
 import { errorText } from '../cluster/text/error-text.ts'
 

@@ -25,16 +25,16 @@ const NO_QUERY: ReadonlyMap<string, string> = new Map()
 /** Parsed targets are cached, because health checks ask for the same few again and again. */
 const KEPT_TARGETS_MAX = 100
 const KEPT_LENGTH_MAX = 200
-const kept = new Map<string, Target>()
+const targetCache = new Map<string, Target>()
 
 /** Works like `parseTarget`, with a cache of recent targets. */
 export function parseTargetCached(target: string): Target {
-  const known = kept.get(target)
+  const known = targetCache.get(target)
   if (known) return known
   const parsed = parseTarget(target)
   if (target.length <= KEPT_LENGTH_MAX) {
-    if (kept.size >= KEPT_TARGETS_MAX) kept.clear()
-    kept.set(target, parsed)
+    if (targetCache.size >= KEPT_TARGETS_MAX) targetCache.clear()
+    targetCache.set(target, parsed)
   }
   return parsed
 }

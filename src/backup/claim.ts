@@ -30,6 +30,7 @@ export async function archiveUse(
   const listed = await archive.list(
     repository,
     ({ name, archivedMs }) => {
+      // The names of WAL segments and history files begin with their timeline, in eight hexadecimal digits.
       if (!/^[0-9A-F]{8}/.test(name)) return
       const timeline = Number.parseInt(name.slice(0, 8), 16)
       use.lastWriteMs = Math.max(use.lastWriteMs, archivedMs)
@@ -60,9 +61,11 @@ async function readEndedWriter(guard: string): Promise<Pick<Claimant, 'endedWrit
  * copy of another cluster.
  */
 export async function readClaimant(dataDir: string, parameters: JsonObject): Promise<Claimant | null> {
+  // The copy mark is a record in the data directory that these data are a copy of another cluster.
   const mark = await readCopyMark(dataDir)
   if (!mark) return null
   const command = parameters['archive_command']
+  // `guard` is the path of the script that guards `archive_command`, if the command goes through one.
   const guard = typeof command === 'string' ? ARCHIVE_GUARD.exec(command)?.[1] : undefined
   return {
     mark,
@@ -127,6 +130,7 @@ export class RepositoryClaim {
     const bid = await writers.add(bidOf(id), signal)
     const listed = bid.kind === 'failed' ? bid.reason : await writers.list(signal)
     if (typeof listed === 'string') return `the repository cannot be written to: ${listed}`
+    // An entry that `examine` has not seen, other than this cluster's own bid, comes from a rival.
     if (listed.some((one) => one !== bidOf(id) && !this.#others.includes(one)))
       return 'another cluster has claimed the repository at the same time: give this cluster a repository of its own'
     const added = await writers.add(id, signal)

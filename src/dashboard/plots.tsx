@@ -18,6 +18,7 @@ interface PlotProps {
   readonly histories: Histories
 }
 
+/** Draws a line for each standby, or for the `LINES_MAX` with the highest peaks of lag. */
 export function LagPlot({ scale, histories, members }: PlotProps & { readonly members: readonly string[] }) {
   const all = members
     .map((name) => ({ name, points: replicationLag(histories, name).filter((one) => overlaps(one, scale)) }))
@@ -25,6 +26,7 @@ export function LagPlot({ scale, histories, members }: PlotProps & { readonly me
   const worst = all.toSorted((a, b) => peakOf(b.points) - peakOf(a.points)).slice(0, LINES_MAX)
   const lines = all.filter((one) => worst.includes(one))
   const top = axisMaximum(peakOf(worst[0]?.points ?? []))
+  // While there are enough styles for all members, each member keeps its colour whichever lines are shown.
   const styleOf = (name: string, i: number): string =>
     `series s${members.length > LINES_MAX ? i : members.indexOf(name)}`
   return (
@@ -117,7 +119,7 @@ function peakOf(points: readonly Point[]): number {
   return points.reduce((peak, { value }) => Math.max(peak, value), 0)
 }
 
-/** A round number above the peak, whose half is round too. */
+/** Returns the top of the value axis: a round number that is at least the peak, and whose half is round too. */
 function axisMaximum(peak: number): number {
   const power = 10 ** Math.floor(Math.log10(Math.max(peak, TOP_MIN)))
   return ([1, 2, 4, 6].find((factor) => factor * power >= peak) ?? 10) * power
@@ -135,6 +137,7 @@ function splitAtGaps(points: readonly Point[]): readonly (readonly Point[])[] {
   const runs: Point[][] = []
   for (const point of points) {
     const run = runs.at(-1)
+    // A point continues the run if the gap before it is shorter than the period that the point itself covers.
     if (run && point.from - (run.at(-1)?.until ?? 0) < point.until - point.from) run.push(point)
     else runs.push([point])
   }
@@ -146,11 +149,13 @@ function heightOf(value: number, top: number): string {
   return (99 - (value / top) * 98).toFixed(1)
 }
 
+/** Returns the SVG path of a line through the points. */
 function lineOf(run: readonly Point[], scale: Scale, top: number): string {
   const corners = run.map(({ until, value }) => `${percentAt(scale, until)} ${heightOf(value, top)}`)
   return `M${percentAt(scale, run[0]?.from ?? 0)} ${heightOf(run[0]?.value ?? 0, top)}L${corners.join('L')}`
 }
 
+/** Returns the SVG path of the area under the points, drawn as steps. Its base at y = 102 lies just outside the plot. */
 function areaOf(run: readonly Point[], scale: Scale, top: number): string {
   const steps = run.map(({ until, value }) => `V${heightOf(value, top)}H${percentAt(scale, until)}`)
   return `M${percentAt(scale, run[0]?.from ?? 0)} 102${steps.join('')}V102`

@@ -60,6 +60,7 @@ function laneFor(
   state: ClusterState,
 ): readonly RolePeriod[] {
   const { lanes, events, histories } = model
+  // A member whose agent does not answer is shown as down from its last sign of life on.
   const downSince = answers ? null : state.at - (silentForMs ?? 0)
   const own = lanes.get(name) ?? []
   if (own.length > 0) return laneUntil(own, state.at, downSince)
@@ -72,6 +73,7 @@ function laneFor(
 function Lane(props: { readonly name: string; readonly lane: readonly RolePeriod[]; readonly scale: Scale }) {
   const { name, lane, scale } = props
   const shown = lane.filter((one) => overlaps(one, scale))
+  // The label for screen readers names only the last six periods.
   const words = shown.slice(-6).map(stretchText).join(', ')
   return (
     <>
@@ -101,6 +103,7 @@ function Bar(props: {
 }) {
   const { part, left, right, title } = props
   const { height } = ROLE_BARS[part]
+  // A bar is clipped just outside the chart, and keeps a minimum width so that a short period stays visible. All values are in percent.
   const x = Math.max(-1, left)
   const width = Math.max(0.2, Math.min(101, right) - x)
   return (

@@ -65,6 +65,7 @@ export interface Ha extends World {
   readonly memory: Memory
   readonly actions: LongActions
   readonly mutex: Mutex
+  /** Makes the next cycle begin at a given time, before `loop_wait` has passed. */
   readonly alarm: Alarm
   /** This is absent where fast failover is not installed. */
   readonly fastFailover?: FastFailoverHooks
@@ -84,6 +85,7 @@ export interface OneCycle {
 /** One cycle, with all that it may need. */
 export interface Cycle extends Ha, OneCycle {}
 
+/** Whether the leader key in this cycle's view names this member. That does not say that its lease still runs. */
 export function holdsLock(c: Pick<Cycle, 'view' | 'name'>): boolean {
   return lockOwner(c.view) === c.name
 }
@@ -105,6 +107,7 @@ export function journalSeen<W extends keyof Seen>(
   ha.journal.record({ kind: 'saw', what, detail: detail ?? null } as JournalEvent)
 }
 
+/** Journals what the agent has done. */
 export function journalAction<W extends keyof Done>(
   ha: Pick<Ha, 'journal'>,
   what: W,
@@ -113,6 +116,7 @@ export function journalAction<W extends keyof Done>(
   ha.journal.record({ kind: 'did', what, detail: detail ?? null } as JournalEvent)
 }
 
+/** Journals a decision of the agent. */
 export function decided<W extends keyof Decided>(
   ha: Pick<Ha, 'journal'>,
   what: W,

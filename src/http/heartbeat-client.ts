@@ -37,6 +37,7 @@ interface Connection {
   expiresAt: Instant
   /** The signal of the last request. Its listener stays attached, because heartbeats share one signal. */
   signal: AbortSignal | null
+  /** The listener for `signal`. It destroys the connection if a request is under way. */
   readonly cancel: () => void
   /** Ends the request that is under way; `null`: the connection is idle. */
   settle: ((reply: MemberReply) => void) | null
@@ -58,7 +59,7 @@ export class HeartbeatClient {
   }
 
   /**
-   * Never rejects.
+   * Sends one request, on an idle connection to that server if there is one. It never rejects: a failure is the reply `silent`.
    * @param base any URL of the server
    */
   post(base: string, body: string, { deadline, signal }: Budget): Promise<MemberReply> {
@@ -156,6 +157,7 @@ export class HeartbeatClient {
 
   #receive(connection: Connection, text: string): void {
     connection.received += text
+    // Bytes that no request waits for end the connection too. The reason then reaches no caller.
     if (!connection.settle || connection.received.length > ANSWER_MAX_BYTES)
       this.#drop(connection, `the answer is longer than ${ANSWER_MAX_BYTES} bytes`)
     else this.#handleAnswer(connection, parseAnswer(connection.received, false))

@@ -29,6 +29,7 @@ export interface Invocation {
   readonly waiting: AbortSignal | null
 }
 
+/** Lists the pods of the cluster's StatefulSet, which are named `NAME-0`, `NAME-1` and so on. */
 export async function memberPods(kubectl: Kubectl, name: string): Promise<readonly JsonObject[]> {
   const found = await kubectl.get('pods', '--selector=statefulset.kubernetes.io/pod-name')
   return listAt(found, 'items')
@@ -82,6 +83,7 @@ export async function promoteMember(
       answer = parseSwitchoverAnswer(textAt(now, 'metadata', 'annotations', SWITCHOVER_ANSWER))
       if (!answer) continue
       if (answer.isDone) return say(answer.text)
+      // `isUnknown` means that the old leader has not reported a result. The cluster's status then shows who leads. Any other answer is a failure.
       if (!answer.isUnknown) throw new Error(answer.text)
       const leader = textAt(now, 'status', 'currentPrimary')
       if (leader === to) return say(`${to} is the leader`)
@@ -98,6 +100,7 @@ export async function promoteMember(
   )
 }
 
+/** Turns a standby cluster into a primary cluster by removing `spec.standby`. */
 export async function promoteStandby(invocation: Invocation): Promise<void> {
   const { kubectl, name, say } = invocation
   if (valueAt(await kubectl.get(CLUSTERS, name), 'spec', 'standby') === undefined)
@@ -107,6 +110,7 @@ export async function promoteStandby(invocation: Invocation): Promise<void> {
   await awaitCondition(invocation, 'Writable')
 }
 
+/** Changes an annotation of the pod template, so that the operator replaces all pods. */
 export async function restart(invocation: Invocation): Promise<void> {
   const { kubectl, name, nowMs, say } = invocation
   await kubectl.patch(CLUSTERS, name, {
@@ -139,6 +143,7 @@ export async function backup(
   type: 'full' | 'incremental',
   backupName?: string,
 ): Promise<void> {
+  // This fails if the cluster does not exist.
   await kubectl.get(CLUSTERS, name)
   const metadata = { name: backupName ?? `${name}-${printMoment(nowMs).replace(/\D/g, '')}` }
   await kubectl.create({ ...BACKUP, metadata, spec: { cluster: { name }, type } })

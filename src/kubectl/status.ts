@@ -1,3 +1,7 @@
+/*
+ * Formats `kubectl matriarch status` from the `postgresql` object, its pods and its Backups. Each agent keeps its member key in an annotation of its
+ * pod, which `memberKeyOf` reads.
+ */
 import type { JsonObject } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
 import { phaseOf } from '../operator/core/backups/progress.ts'
@@ -23,6 +27,7 @@ export function statusText({ cluster, pods, backups, nowMs }: StatusFacts): stri
   const status = mapAt(cluster, 'status')
   const [word, reason] = [textAt(status, 'PostgresClusterStatus'), textAt(status, 'reason')]
   const source = textAt(cluster, 'spec', 'standby', 'standby_host')
+  // A false condition is left out if the first line already has its message.
   const unmet = listAt(status, 'conditions').filter(
     (one) => textAt(one, 'status') === 'False' && textAt(one, 'message') !== reason,
   )
@@ -118,6 +123,7 @@ export function podState(pod: JsonObject, pods: readonly JsonObject[]): string {
   if (isDeposed(pod, pods)) return 'unknown'
   const member = memberKeyOf(pod)
   const container = listAt(pod, 'status', 'containerStatuses').find((one) => textAt(one, 'name') === 'postgres')
+  // The most telling state wins: why the container waits, then what the agent has published, and last the pod's phase.
   const agent = textAt(member, 'replication_state') || textAt(member, 'state')
   return textAt(container, 'state', 'waiting', 'reason') || agent || textAt(pod, 'status', 'phase')
 }

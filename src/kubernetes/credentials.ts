@@ -1,3 +1,6 @@
+/*
+ * Finds the address of the Kubernetes API and the credentials for it, in the pod's service account or in kubeconfig files.
+ */
 import { existsSync, readFileSync } from 'node:fs'
 import { delimiter, dirname, resolve } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
@@ -46,12 +49,14 @@ export function readApiServer(
   }
 }
 
+/** The keys of a kubeconfig whose values are paths. A relative path counts from the folder of the file that has it. */
 const FILE_KEYS = ['certificate-authority', 'client-certificate', 'client-key', 'tokenFile']
 
 /** Merges the files of KUBECONFIG as kubectl does: missing ones are skipped, and the first entry with a name wins. */
 function readKubeconfigs(pathList: string): JsonObject {
   const paths = pathList.split(delimiter).filter(Boolean)
   const present = paths.filter((path) => existsSync(path))
+  // If no file exists at all, the attempt to read the first one gives the error message.
   const files = (present.length > 0 ? present : paths).map((path) => {
     const parsed = parseYaml(read(path).toString('utf8'))
     if (parsed.kind === 'error') throw new Error(`${path}: ${parsed.message}`)
@@ -92,6 +97,7 @@ function fromKubeconfig(path: string, wanted: string | null): ApiServer {
   if (!cluster || !/^https?:\/\/[^/]+$/.test(server)) {
     throw new Error(`${path}: the cluster of context '${name}' has no server of the form https://host[:port]`)
   }
+  // A kubeconfig has a certificate or key either inline, in base64 under `KEY-data`, or as a path under `KEY`.
   const file = (section: JsonObject, key: string): Buffer | undefined => {
     if (isTruthy(section[`${key}-data`])) return Buffer.from(textForm(section[`${key}-data`]), 'base64')
     return isTruthy(section[key]) ? read(textForm(section[key])) : undefined

@@ -13,6 +13,7 @@ export type Template =
   | { readonly kind: 'template'; readonly parts: readonly (string | Conversion)[] }
   | { readonly kind: 'broken'; readonly reason: string }
 
+/** Matches `%%` or a conversion. The groups are the attribute, the flags, the width, the precision and the type. */
 const CONVERSION = /%(?:\((\w+)\)([-#0+ ]*)(\d*)(?:\.(\d+))?([diouxXeEfFgGcrsa])|(%))/g
 
 /** Reads a printf-style template. One without any `%(attr)` is broken (spec configuration.md 13.1). */
@@ -56,6 +57,7 @@ export function convert(value: string | number, { flags, width, precision, type 
   return body.padStart(width)
 }
 
+/** Formats the value without padding. The types `s`, `r` and `a` print any value as text. */
 function converted(value: string | number, flags: string, precision: number | null, type: string): string {
   if (typeof value === 'string' || 'sra'.includes(type)) {
     const text = String(value)

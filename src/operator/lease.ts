@@ -63,6 +63,10 @@ export class Lease {
     await this.#release()
   }
 
+  /**
+   * Renews the Lease until the signal aborts, or too little of the time to work is left for another renewal. `first` is the end of that time after
+   * the first claim.
+   */
   async #renew(first: Instant, signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps
     let until = first
@@ -91,6 +95,7 @@ export class Lease {
     const version = textAt(found.object, 'metadata', 'resourceVersion')
     const holder = textAt(found.object, 'spec', 'holderIdentity')
     if (this.#seen?.version !== version) this.#seen = { version, since: clock.now() }
+    // The Lease can be taken if it has no holder, is this operator's own, or has not changed for `LEASE_MS`.
     const isFree = holder === '' || holder === identity || elapsedMs(this.#seen.since, clock.now()) > LEASE_MS
     if (!isFree) {
       reportToHealth(null)

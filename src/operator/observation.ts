@@ -84,6 +84,7 @@ const ASKED_MAX = 5
 const ANSWER_MAX = 256 * 1024
 /** Matches the codes of the problems that keep a member from running or streaming. */
 const BLOCKING_PROBLEM = /^(cannot_|data_unusable|disk_full)/
+/** The states in `GET /cluster` in which a member's PostgreSQL runs. */
 const HEALTHY = new Set(['running', 'streaming', 'in archive recovery'])
 
 interface ObserveInput {
@@ -117,6 +118,7 @@ export async function observe(
   // Ready pods are asked first, because one that is not ready may be cut off and answer late or with a stale view.
   const asked = pods.filter(({ ip }) => ip !== '').sort((a, b) => Number(b.isReady) - Number(a.isReady))
   const scope = { api, namespace: manifest.namespace, budget }
+  // `trust` is the CA for pods whose REST API has TLS, or the reason why it cannot be read. In that case those pods are not asked.
   const trust = asked.some((pod) => pod.hasRestTls) ? await restTrust(scope, manifest.name).catch(errorText) : null
   let distrust = typeof trust === 'string' ? trust : null
   const agents = new Map(
@@ -125,6 +127,8 @@ export async function observe(
       return typeof tls === 'string' ? [] : [[name, agentAt(ip, password, tls)] as const]
     }),
   )
+  // The first agent that answers supplies the list of members. `silent` collects the pods that were unreachable, so that a silent leader is not asked
+  // twice.
   const silent = new Set<string>()
   for (const [pod, agent] of [...agents].slice(0, ASKED_MAX)) {
     const topology = await agent.cluster({ signal }).catch((error: unknown) => {
@@ -144,6 +148,7 @@ export async function observe(
       silent.has(leader?.name ?? '') ? null : dashboardStateOf(leaderAgent, signal),
       api.get({ apiVersion: 'v1', kind: 'Endpoints', namespace: manifest.namespace, name: manifest.name }, budget),
     ])
+    // The problems and the verdict on writes come from the leader's agent if it answers, and otherwise from the agent that has answered.
     const state = leaderState ?? (agent === leaderAgent ? null : await dashboardStateOf(agent, signal))
     const version = status?.server_version
     return {
@@ -304,6 +309,7 @@ function readMember(member: TopologyMember, hasRunningLeader: boolean): Member {
     isStandbyLeader: role === 'standby_leader',
     isSynchronous: role === 'sync_standby' || role === 'quorum_standby',
     isCutOff,
+    // A replica that is only `running`, and not known to stream, counts as healthy only if its lag is known.
     isHealthy: HEALTHY.has(state) && !isCutOff && (isLeader || state !== 'running' || typeof lag === 'number'),
     lagBytes: typeof lag === 'number' ? lag : null,
     problem: parseProblems(problems).find(({ code }) => BLOCKING_PROBLEM.test(code))?.text ?? '',

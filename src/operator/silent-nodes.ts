@@ -39,6 +39,7 @@ interface Deps {
 const ROUND_MS = 2000
 /** The timeout covers one retransmission, which Linux sends 1 s after a lost SYN. */
 const PROBE_MS = 1500
+/** A pooler pod counts as lost after its node has been silent for this many rounds. */
 const POOLER_LOST_ROUNDS = 2
 /** A silent member is reported for this many rounds. By then Kubernetes has marked the pods of a lost node, so a longer silence has another cause. */
 const RECENT_ROUNDS = 30
@@ -109,6 +110,7 @@ export class SilentNodes {
       }),
     )
     const answering = [...byNode.keys()].filter((node) => this.#silentRounds.get(node) === 0)
+    // If most nodes are silent, the operator itself is probably cut off.
     if (signal.aborted || silent.size > answering.length) return
     const lost = ready.filter(({ pooler, node }) => pooler && this.#silentRounds.get(node) === POOLER_LOST_ROUNDS)
     await Promise.all(lost.map((pod) => this.#reportLostPooler(pod, ready, signal)))
@@ -156,8 +158,8 @@ export function scheduledPodOf(pod: JsonObject, cluster: string, pooler: string 
 }
 
 /**
- * A refused connection also shows that the host is up. A sidecar proxy in the operator's pod accepts every connection, so with one no node is ever
- * silent.
+ * Whether the host answers a TCP connection attempt. A refused connection also shows that the host is up. A sidecar proxy in the operator's pod
+ * accepts every connection, so with one no node is ever silent.
  */
 export function probeHost(host: string, signal: AbortSignal, port = PORT): Promise<boolean> {
   return new Promise((resolve) => {

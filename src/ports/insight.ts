@@ -76,7 +76,7 @@ export interface ElectionProspect {
   readonly detail?: Position
   /** The reason why an election rule excludes the member, for rules that have no `verdict` value of their own. */
   readonly because?: string
-  /** The member is fit, but with the present WAL positions another member wins. */
+  /** The member is fit, but with the present WAL positions another member wins the election. */
   readonly yields?: true
   /** Why the verdict is only an estimate. Messages print this text after the member's name. */
   readonly unknown?: string
@@ -147,7 +147,7 @@ export interface Insight extends Distance {
   walHistory(sinceMs: number): readonly WalSample[]
   /** The long operations that this member is running. */
   work(): readonly RunningWork[]
-  /** Takes a sample on demand, at most once a second. */
+  /** Takes a sample of the server's activity on demand, at most once a second. */
   activity(): Promise<Activity>
   /** Runs the checkup on demand, which can take minutes. */
   checkup?(): Promise<Checkup>
@@ -169,9 +169,9 @@ export interface Insight extends Distance {
   fastFailover?(): FastFailoverState | null
   /** Returns what is known of the partner site, without asking it. It is `null` unless this member leads a cluster with `partner_site`. */
   otherSite?(): OtherSiteReport | null
-  /** This agent was told to end. */
+  /** Whether this agent was told to end. */
   isAgentStopping?(): boolean
-  /** `null`: PostgreSQL does not answer. */
+  /** Queries the settings that decide whether commits are durable and wait for standbys. It is `null` if PostgreSQL does not answer. */
   commitSettings(signal: AbortSignal): Promise<CommitSettings | null>
   /** Sends a request with the certificates and the password that members use to call each other. */
   ask(apiUrl: string, request: MemberRequest, budget: Budget): Promise<MemberReply>

@@ -25,6 +25,7 @@ import { errorText } from './files.ts'
 
 const POLL_MS = 500
 const POLLS_PER_WARNING = 60
+/** At most this many bytes of the lock file are read. */
 const HOLDER_MAX = 200
 /** The exit code of flock(1) for a lock that another process holds. BusyBox gives it for errors too, but then with a message. */
 const CONFLICT = 1
@@ -75,6 +76,7 @@ export async function lockDataDirectory(
   return !signal.aborted
 }
 
+/** Makes one attempt to get the shared lock as the invariant demands. The namespace's name includes the boot ID, which tells hosts apart. */
 async function tryLock(descriptor: number): Promise<boolean> {
   const ownNamespace = `${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()} ${readlinkSync('/proc/self/ns/pid')}\n`
   if (await flock(descriptor, '-x')) {
@@ -93,7 +95,10 @@ function readHolderNamespace(descriptor: number): string {
   return buffer.toString('utf8', 0, readSync(descriptor, buffer, 0, HOLDER_MAX, 0))
 }
 
-/** Node.js has no flock(2). The lock belongs to the open file, so it outlives the program that takes it. */
+/**
+ * Runs flock(1) for an exclusive lock (`-x`), a shared one (`-s`) or to unlock (`-u`), because Node.js has no flock(2). It returns false on a
+ * conflict. The lock belongs to the open file, so it outlives the program that takes it.
+ */
 function flock(descriptor: number, operation: '-x' | '-s' | '-u'): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const child = spawn('flock', ['-n', operation, '3'], { stdio: ['ignore', 'ignore', 'pipe', descriptor] })

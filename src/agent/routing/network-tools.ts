@@ -27,6 +27,7 @@ export function networkTools(random: Random): NetworkTools {
       await ip('replace', address)
     },
     remove: async (address) => {
+      // An address that is already gone counts as removed.
       await ip('del', address).catch((error: unknown) => {
         if (!/Cannot assign requested address|Address not found/.test(String(error))) throw error
       })
@@ -72,8 +73,8 @@ class IpBatch {
 }
 
 /**
- * Linux sends no gratuitous ARP when an address moves. But to reach an unknown neighbour it broadcasts an ARP request with the sender's
- * address, and every host that hears the request updates its ARP cache.
+ * Sends an empty UDP packet from the virtual IP, to announce that address. Linux sends no gratuitous ARP when an address moves. But to reach an
+ * unknown neighbour it broadcasts an ARP request with the sender's address, and every host that hears the request updates its ARP cache.
  */
 function sendFrom(from: string, to: string): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -98,6 +99,7 @@ export function neighbour({ ip, prefix }: Pick<VirtualIpConfig, 'ip' | 'prefix'>
   const network = own - (own % size)
   // The network address and the broadcast address are excluded.
   const any = network + 1 + Math.floor(random.next() * (size - 2))
+  // If the pick is the virtual IP itself, the next address is taken, or the first one at the end of the subnet.
   const other = any === own ? (any + 1 < network + size - 1 ? any + 1 : network + 1) : any
   return [24, 16, 8, 0].map((shift) => Math.floor(other / 2 ** shift) % 256).join('.')
 }

@@ -38,14 +38,14 @@ const POLLED_MS = 5000
  * Tells routers, which point a PgBouncer at the primary, where clients can write, and moves the virtual IP with the primary.
  * - A router long-polls `pollRouting` for this member's state. The state's `seq` changes with its content.
  * - Before a planned stop, `hold` adds a `handover` to the state. It asks the routers to hold (pause) their clients, so that these wait instead of
- *   failing. Each router reports the result to `answer`, and `release` ends the hold.
+ *   failing. Each router reports the result to `recordHoldAnswer`, and `release` ends the hold.
  * - After the cutover of a logical upgrade, each router calls `recordArrival` once it has moved its clients to this cluster.
  */
 export class Routing implements Routers, RoutingApi {
   readonly #parts: RoutingParts
   readonly #roster: RouterRoster
   readonly #server: ServerWatch
-  /** Wakes everything that waits for a change of the picture or for a router's answer. */
+  /** Wakes everything that waits for a change of the routing state or for a router's answer. */
   readonly #changes: Notifier
   /** Distinguishes this run of the agent from earlier ones, which used the same sequence numbers. */
   readonly #runId: string
@@ -91,6 +91,7 @@ export class Routing implements Routers, RoutingApi {
     })
   }
 
+  /** Answers a router's long poll as soon as the state's `seq` differs from `since`, the last one that the router has seen, or after `waitMs`. */
   async pollRouting(
     { router, scope, since, waitMs, isPoolerFailing, isLeaving = false }: Parameters<RoutingApi['pollRouting']>[0],
     signal: AbortSignal,
@@ -98,7 +99,9 @@ export class Routing implements Routers, RoutingApi {
     const { clock, facts } = this.#parts
     // A router of another cluster holds no clients of this one, so it is not recorded and no stop waits for it.
     if (scope !== null && scope !== facts().scope) return this.#currentState()
+    // The roster lists the connected routers. `leave` ends this request, and says whether the router was still there for the answer.
     const leave = this.#roster.enter(router)
+    // This router's entry is updated from its request, and routers that have left are dropped.
     this.#failing = this.present.filter((one) => (one === router ? isPoolerFailing : this.#failing.includes(one)))
     if (this.present.includes(router)) this.#routerWatch.setLeaving(router, isLeaving)
     const deadline = later(clock.now(), waitMs)
@@ -128,6 +131,7 @@ export class Routing implements Routers, RoutingApi {
   /** Records a router's answer to a hold. Returns false if that hold is not in force. */
   recordHoldAnswer(answer: HoldAnswer): boolean {
     const isAsked = this.#askedRouters.includes(answer.router)
+    // An answer to the last hold proves the router reliable, even if that hold has already ended.
     if (isAsked && answer.handover === this.#handoverId()) this.#reliable.add(answer.router)
     if (this.#handover?.id !== answer.handover) return false
     if (isAsked) this.#answers.set(answer.router, answer)
@@ -153,6 +157,7 @@ export class Routing implements Routers, RoutingApi {
     return missing()
   }
 
+  /** The names of the routers that are connected to this member. */
   get present(): readonly string[] {
     return this.#roster.present()
   }
@@ -249,6 +254,7 @@ export class Routing implements Routers, RoutingApi {
     this.#hasMissedAnswer ||= silent.length > 0
   }
 
+  /** Builds the answer to a router, and advances `seq` if its content has changed. The age of a handover (`ageMs`) does not count as a change. */
   #currentState(): RoutingState {
     const { isClosed, ...facts } = this.#parts.facts()
     const { seen } = this.#server

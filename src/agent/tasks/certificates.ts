@@ -41,7 +41,10 @@ const POLL_MS = 50
 const TLS_SETTINGS = `SELECT pg_catalog.json_object_agg(name, pg_catalog.current_setting(name)) AS settings
 FROM pg_catalog.unnest(ARRAY['ssl', 'ssl_cert_file', 'ssl_key_file', 'ssl_ca_file']) name`
 
-/** Some certificates, with the content that their files had when they were read. */
+/**
+ * Some certificates, with the content that their files had when they were read. `uses` are those that servers present, and `trusted` the other
+ * certificate files, such as CAs.
+ */
 interface Snapshot {
   readonly uses: readonly CertificateUse[]
   readonly trusted: readonly TrustFile[]
@@ -103,6 +106,7 @@ export class CertificateKeeper implements CertificateApi {
     this.#reportProblems()
   }
 
+  /** The background task. It also runs whenever its `key` changes, that is after each start or reload of PostgreSQL. */
   readonly job: Job = { key: () => this.#serverConfigVersion() ?? 'no server', run: (signal) => this.#check(signal) }
 
   /** Returns a value that changes with each start or reload of PostgreSQL, or `null` if the server cannot be asked. */
@@ -143,6 +147,7 @@ export class CertificateKeeper implements CertificateApi {
 
   #reportProblems(): void {
     const { clock, problems, log } = this.#parts
+    // Once the server has named its certificate, that replaces the one in the agent's configuration.
     const own = {
       ...this.#configuredFiles,
       uses: this.#configuredFiles.uses.filter((use) => !(this.#serverFiles && isPostgresCertificate(use))),
@@ -177,6 +182,7 @@ export class CertificateKeeper implements CertificateApi {
     return this.#changes.run(() => this.#change(change, signal)).catch(errorText)
   }
 
+  /** Replaces the file, and waits until the agent has reloaded it. Returns why that failed, or `null`. */
   async #change(change: CertificateChange, signal: AbortSignal): Promise<string | null> {
     const { document, requestReload, clock, log } = this.#parts
     const refusal = await changeHostCertificates(document(), change, clock.wallMs())

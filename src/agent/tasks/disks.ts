@@ -42,6 +42,7 @@ export class Disks {
     return this.#found
   }
 
+  /** Takes one sample of each disk. `wal` is the last sample of the task `walSpace`, whose `retention` says what retains WAL, if anything does. */
   async measure(now: Instant, wal: WalSample | null): Promise<TaskOutcome> {
     const { postgresql, store } = this.#config()
     const paths = {
@@ -63,6 +64,7 @@ export class Disks {
       if (!hasWal || !retention) return { ...disk, fullInMs: trend.fullInMs() }
       return { ...disk, fullInMs: leftMs ?? trend.fullInMs(), retained: { by: retention.by, bytes: retention.bytes } }
     })
+    // The problem `raft_storage` already covers the Raft log's disk, so that disk is not reported twice.
     const isRaftDiskReported = this.#problems.list.some(({ code }) => code === 'raft_storage')
     return { problem: diskProblem(this.#found.filter(({ of }) => of !== 'raft' || !isRaftDiskReported)) ?? inodes }
   }
@@ -72,6 +74,7 @@ export class Disks {
     if (disk.of !== 'data') return {}
     const isNearlyFull = (freeBytes: number): boolean =>
       freeBytes < disk.totalBytes * NEARLY_FULL || diskProblem([{ ...disk, freeBytes }]) !== null
+    // The last measurement is kept until the disk has twice the room that counts as nearly full.
     if (!isNearlyFull(disk.freeBytes / 2)) this.#otherFiles.forget()
     const otherBytes = isNearlyFull(disk.freeBytes)
       ? this.#otherFiles.bytes(now, this.#config().postgresql.dataDir, hasWal)
@@ -79,6 +82,7 @@ export class Disks {
     return otherBytes === null ? {} : { otherBytes }
   }
 
+  /** Predicts in how many milliseconds the retained WAL will have used up its room. The trend begins anew when something else retains the WAL. */
   #timeUntilRetainedWalFills(now: Instant, retention: WalSample['retention']): number | null {
     if (retention === null || retention.roomBytes === null) {
       this.#retained = null
@@ -112,13 +116,17 @@ async function deviceOf(path: string | null): Promise<number | null> {
   return path === null ? null : ((await stat(path).catch(() => null))?.dev ?? null)
 }
 
+/** For each disk: what is on it, the end of the message when it is full, and the end of the message when it is almost full. */
 const PROBLEM_PHRASES = {
   data: ['its data directory', 'PostgreSQL cannot write. Never delete files in pg_wal', 'PostgreSQL ends'],
   wal: ['its WAL (pg_wal)', 'PostgreSQL cannot write. Never delete files in pg_wal', 'PostgreSQL ends'],
   raft: ['its Raft log (raft.data_dir)', 'or this member loses the DCS', 'this member loses the DCS'],
 } as const
 
-/** The text has no figures, because it is published in the member key, which would otherwise be rewritten in every cycle. */
+/**
+ * Reports the first disk that is full or almost full. The limit for the latter is 2% of the disk, but at least 64 MB and at most 2 GB. The text has
+ * no figures, because it is published in the member key, which would otherwise be rewritten in every cycle.
+ */
 export function diskProblem(disks: readonly Space[]): ProblemWithReasons | null {
   for (const { of, freeBytes, totalBytes } of disks) {
     const [what, effect, risk] = PROBLEM_PHRASES[of]
@@ -142,7 +150,10 @@ async function inodeProblem(paths: Readonly<Record<'data' | 'wal', string>>): Pr
   return null
 }
 
-/** A file system without a limit on inodes, such as Btrfs, reports that it has none at all. */
+/**
+ * Describes a lack of inodes: fewer are free than both 2% and `FEW_INODES`. A file system without a limit on inodes, such as Btrfs, reports that it
+ * has none at all.
+ */
 export function inodeLack(found: { readonly files: number; readonly ffree: number } | null): string | null {
   if (!found || found.ffree < 0 || found.ffree >= Math.min(found.files * 0.02, FEW_INODES)) return null
   return found.ffree === 0 ? 'has no free inodes' : 'has few inodes left'

@@ -79,6 +79,7 @@ export async function awaitRollbackReplica(c: Cycle, name: string): Promise<void
     const [status] = await withBudget(clock, CATCH_UP_MS, signal, (budget) =>
       peers.statuses([{ name, apiUrl }], budget),
     )
+    // `end` is where the shutdown checkpoint's record starts, so the replica has that record only if its position is beyond `end`.
     return status?.kind === 'reachable' && status.lsn > end
   })
   if (!hasAll) throw new Error(`${name}, the way back, does not have all WAL`)
@@ -113,8 +114,8 @@ export async function startPrimary(c: Cycle): Promise<void> {
 }
 
 /**
- * Whether the leader could not deliver a copy now. Its keys outlive its host, so its server is asked before a replica deletes its data of the other
- * version.
+ * Whether the leader could not deliver a copy now. The leader's keys in the DCS outlive its host, so its server is asked before a replica deletes its
+ * data of the other version.
  */
 export async function isLeaderLost(c: Cycle): Promise<boolean> {
   const member = leaderMember(c.view)

@@ -69,6 +69,7 @@ const INSECURE_API_REFUSAL = 'secrets are handed over only where restapi has aut
 export class StorageKeeper implements BackupStorageApi {
   readonly #parts: StorageParts
   readonly #end = new AbortController()
+  /** The settings that are in pgBackRest's file. `#installedId` is their hash. */
   #installed: Storage | null = null
   #installedId: string | null = null
   /** The settings that the step `offer` has tried on this member. They are installed once the DCS has their ID. */
@@ -90,7 +91,7 @@ export class StorageKeeper implements BackupStorageApi {
     this.#end.abort()
   }
 
-  /** Makes one attempt to put the file in place. */
+  /** Makes one attempt to put the file in place. If the agent manages no file (`managedFile` is `null`), no repeat is scheduled. */
   async run(): Promise<TaskOutcome> {
     const facts = this.#parts.facts()
     this.#failure = await this.#install(facts).catch(errorText)
@@ -98,6 +99,7 @@ export class StorageKeeper implements BackupStorageApi {
     return managedFile(facts.plan) === null ? { problem, nextMs: NEVER_MS } : { problem, failed: problem !== null }
   }
 
+  /** Writes pgBackRest's file with the settings whose hash the DCS has. Returns why that failed, or `null`. */
   async #install(facts: StorageFacts): Promise<string | null> {
     const { plan, scope, source, systemIdentifier } = facts
     const file = managedFile(plan)
@@ -121,6 +123,7 @@ export class StorageKeeper implements BackupStorageApi {
     return null
   }
 
+  /** Asks the other members in turn for the settings with this hash. Returns the settings, or why no member has handed them over. */
   async #fetch(id: string, { peers }: StorageFacts): Promise<Storage | string> {
     const { clock, ask } = this.#parts
     const { signal } = this.#end
@@ -162,6 +165,7 @@ export class StorageKeeper implements BackupStorageApi {
     return this.#wouldExposeSecrets(storage, isGuarded) ? INSECURE_API_REFUSAL : storage
   }
 
+  /** Settings with secrets may pass through the REST API only if it has authentication, and either has TLS or is reachable only from this host. */
   #wouldExposeSecrets(storage: Storage, isGuarded: boolean): boolean {
     return secretsOf(storage).length > 0 && !(isGuarded && this.#parts.facts().isPrivate)
   }
@@ -183,7 +187,8 @@ export class StorageKeeper implements BackupStorageApi {
     if (!isPlainPath(folder)) return `config_dir ${inOneLine(folder, 100)}: expected an absolute path without spaces`
     if (!isStanza(stanza))
       return `pgBackRest needs a name of letters, digits and . _ -, not ${stanza}: set backup.stanza`
-    // The repository in use is not checked for abandoned WAL. A refusal would protect nothing, and would prevent a change of its keys.
+    // With a `timeline`, the trial also checks the repository for abandoned WAL. The repository in use is not checked for that, because a refusal
+    // would protect nothing, and would prevent a change of its keys.
     const isInUse = managedFile(plan) !== null && this.#installed && locationOf(this.#installed) === locationOf(storage)
     const file = configFileIn(folder, stanza)
     const trial = { storage, file, stanza, source, systemIdentifier, timeline: isInUse ? undefined : timeline }

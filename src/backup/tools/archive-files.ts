@@ -7,12 +7,16 @@ import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool
 import type { Repository } from '../core/repository.ts'
 import type { ArchivedFile } from '../core/wal-archive.ts'
 
+/** `walFolders` names the folders that hold the cluster's WAL in pgBackRest's repositories. WAL-G does not need it. */
 type WalLocation = Pick<Repository, 'walFolders'>
 
 /** Reads the WAL archive of a repository. Nothing here writes to it. */
 export interface ArchiveFiles {
   list(location: WalLocation, onFile: (file: ArchivedFile) => void, signal: AbortSignal): Promise<ToolOutcome>
-  /** @param dataDir the data directory of a member on this host, without which pgBackRest delivers no segment */
+  /**
+   * Fetches the segment `name` into `folder`.
+   * @param dataDir the data directory of a member on this host, without which pgBackRest delivers no segment
+   */
   segment(
     location: WalLocation,
     request: { readonly name: string; readonly folder: string; readonly dataDir: string | null },
@@ -23,6 +27,7 @@ export interface ArchiveFiles {
 const FILE_LIMIT_MS = 60_000
 const LIST_LIMIT_MS = 300_000
 const DONE: ToolOutcome = { kind: 'done', output: '' }
+/** Matches a file in the JSON of `pgbackrest repo-ls`. The groups are its name, its size and its time in seconds. */
 const JSON_ENTRY = /([^"/]{1,100})":\{"type":"file","size":(\d+),"time":(\d+)[,}]/g
 /**
  * How many characters of one chunk of a listing are kept for the next. This is longer than any entry, so an entry that spans two chunks is not

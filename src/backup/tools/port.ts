@@ -57,13 +57,14 @@ export interface BackupTool {
   readonly stanza: string
   /** The command by which a user runs the tool. Messages that give advice quote it. */
   readonly command?: readonly string[]
+  /** Lists the WAL archive, and fetches single segments from it. */
   readonly archive: ArchiveFiles
   /** The files in the repository that record which cluster writes to it. */
   readonly writers: WriterFiles
   /** @param major selects the backups from before an upgrade, if one repository has several versions */
   list(signal: AbortSignal, major?: string): Promise<RepositoryOutcome>
   /**
-   * Returns the history files of the archive, or the reason why they cannot be read.
+   * Returns the timeline history files of the archive, or the reason why they cannot be read.
    * @param live the timeline of the cluster, if it is known
    */
   histories(repository: Repository, live: Timeline | null, signal: AbortSignal): Promise<Histories | string>
@@ -73,7 +74,10 @@ export interface BackupTool {
    * ancestors.
    */
   completeHistories?(repository: Repository, leader: LeaderFiles, signal: AbortSignal): Promise<ToolOutcome>
-  /** A tool whose repository needs no preparation does not have this method. */
+  /**
+   * Prepares the repository for this cluster, or with `upgrade` for its new major version. A tool whose repository needs no preparation does not have
+   * this method.
+   */
   createStanza?(source: BackupSource, signal: AbortSignal, how?: 'create' | 'upgrade'): Promise<ToolOutcome>
   backup(
     type: BackupType,

@@ -2,6 +2,7 @@ import { isObject, type Json } from '../../cluster/text/json.ts'
 import { type Issue, issue, oneOf, strictInteger, text, wrong } from '../validation/check.ts'
 import { section, sectionWithVariables } from './key.ts'
 
+/** The placeholder in `synchronous_standby_names`. No member may have this name, or it would confirm commits that are meant to wait. */
 export const RESERVED_NAME = '__patroni_strict_sync_replica_placeholder__'
 const memberName = text((name) => (name === RESERVED_NAME ? 'Wrong value' : null))
 const siteName = text((site) => (site === '' ? 'expected the name of a site, not an empty text' : null))
@@ -10,8 +11,8 @@ const LEVELS = 'DEBUG, INFO, WARNING, ERROR, CRITICAL'
 
 /**
  * Declares the configuration keys for the member's identity, and for the agent's work besides managing PostgreSQL. Each key has its description for
- * the manual, and its default and check. The second argument of `section` says whether a change needs a restart of the agent (`agent`) or only a
- * `reload`.
+ * the manual, and its default and check. `otherwise` describes in words a default that is computed, and `env` says how the key's environment variable
+ * is read. The second argument of `section` says whether a change needs a restart of the agent (`agent`) or only a `reload`.
  */
 export const MEMBER_KEYS = [
   ...section('', 'agent', {

@@ -27,6 +27,7 @@ export const UNSUPPORTED_TLS_LAYOUT =
 export function hostTls(document: JsonObject): HostTls | null {
   const uses = certificateUses(document)
   const [first] = uses
+  // The set has four elements only if the three paths differ from each other and none is empty.
   if (!first || new Set([first.file, first.keyFile, first.authorityFile, '']).size < 4) return null
   const { file, keyFile, authorityFile } = first
   const isShared = uses.every(
@@ -64,7 +65,8 @@ export async function changeHostCertificates(
   if (unreadable) return `${unreadable} cannot be read`
   const faultsBefore = judgeCertificates(uses, before, nowMs).findings
   const after = judgeCertificates(uses, new Map([...before, [files[part], text]]), nowMs).findings
-  // Only new faults refuse the change. An existing fault, such as an expired certificate, must not prevent the first step of its own repair.
+  // Only new faults refuse the change, and a mere `expiry` warning never does. An existing fault, such as an expired certificate, must not prevent
+  // the first step of its own repair.
   const newFaults = after.filter(
     (one) => one.kind !== 'expiry' && !faultsBefore.some((old) => old.message === one.message),
   )

@@ -78,6 +78,7 @@ export function certificateUses(document: JsonObject): readonly CertificateUse[]
 function postgresUse(document: JsonObject): CertificateUse {
   const at = (path: string): string => textAt(document, ['postgresql', ...path.split('.')])
   const mode = (user: string): string => at(`authentication.${user}.sslmode`)
+  // The CA file is that of the first of the agent's two users that verifies the server's certificate.
   const verifier = ['superuser', 'replication'].find((user) => mode(user).startsWith('verify-'))
   const rootFile = verifier ? at(`authentication.${verifier}.sslrootcert`) : ''
   const usesTcp = !flagAt(document, ['postgresql', 'use_unix_socket'])
@@ -136,6 +137,7 @@ export function judgeCertificates(
     const authorities = texts.get(use.authorityFile)
     // `undefined` means that there is no CA file to check against, and `null` that no CA in it has signed the certificate.
     const signingCa = authorities === undefined ? undefined : signingAuthority(chain, certificatesIn(authorities))
+    // The dates of two certificates matter: the server's own, which comes first in the chain, and that of its CA.
     const expiring = [
       ...chain.slice(0, 1).map((one) => ({ one, file: use.file })),
       ...(signingCa ? [{ one: signingCa, file: use.authorityFile }] : []),

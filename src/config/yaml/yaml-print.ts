@@ -23,6 +23,7 @@ export function printYaml(value: Json, { width = 200, sortKeys = true }: YamlPri
   const layout = { width, sortKeys }
   if (isCollection(value)) return `${collectionLines(value, 0, layout).join('\n')}\n`
   const text = scalarText(value, 0, 2, layout)
+  // As in PyYAML, a document that is one unquoted scalar ends with the marker `...`.
   return /^['"[{]/.test(text) ? `${text}\n` : `${text}\n...\n`
 }
 
@@ -111,16 +112,20 @@ function numberText(value: number): string {
   return `${mantissa.includes('.') ? mantissa : `${mantissa}.0`}e${exponent.startsWith('-') ? '-' : '+'}${digits}`
 }
 
+/** Matches what only double quotes can preserve: a character that needs an escape, or a blank next to a line break. */
 const NEEDS_ESCAPES = /[^\n\x20-\x7e\xa0-\ud7ff\ue000-\ufefe\uff00-\ufffd\u{10000}-\u{10fffe}]|[\u2028\u2029]| \n|\n /u
+/** This pattern and the next match text that would be read as YAML syntax without quotes. */
 const STARTS_LIKE_SYNTAX = /^(?:[#,[\]{}&*!|>'"%@`]|[-?:](?:[ \n]|$)|---|\.\.\.)/
 const READS_AS_SYNTAX = /:(?:[ \n]|$)|[ \n]#|\n|^ | $/
 
 function quoting(text: string): 'plain' | 'single' | 'double' {
   if (NEEDS_ESCAPES.test(text)) return 'double'
+  // Text needs quotes if it would be read as another type, such as `yes` or `1`, or as one of the special keys of YAML 1.1.
   const safe = scalarKind(text) === 'text' && text !== '=' && text !== '<<'
   return safe && !STARTS_LIKE_SYNTAX.test(text) && !READS_AS_SYNTAX.test(text) ? 'plain' : 'single'
 }
 
+/** Where a text begins (`column`), the line break with indentation that continues it (`margin`), and the column after which it is folded. */
 interface Fold {
   readonly column: number
   readonly margin: string
@@ -152,6 +157,7 @@ function singleQuoted(text: string, fold: Fold): string {
   return quoted
     .split(/(\n+)/)
     .map((part, i) => {
+      // The odd parts are runs of line breaks. In single quotes a lone line break reads as a blank, so each run gets one more.
       if (i % 2 === 1) return `\n${'\n'.repeat(part.length - 1)}${fold.margin}`
       return folded(part, i === 0 ? fold : { ...fold, column: fold.margin.length - 1 })
     })

@@ -51,6 +51,7 @@ export interface YamlError {
   readonly key: string
 }
 
+/** Matches a character that YAML does not allow in a document. */
 const UNPRINTABLE = /[^\t\n\r\x20-\x7e\x85\u00a0-\ud7ff\ue000-\ufefe\uff00-\ufffd\u{10000}-\u{10ffff}]/u
 
 /** Matches a no-break space where text pasted from a web page has them: in the indentation, after a dash or after the colon of a key. */
@@ -151,6 +152,7 @@ function parse(text: string, lineCounter: LineCounter): Document.Parsed {
   })
 }
 
+/** Thrown by `Reader` for a node that cannot be turned into data. `offset` is the node's position in the text. */
 class Unreadable extends Error {
   readonly offset: number
   constructor(message: string, node: Node) {
@@ -161,6 +163,7 @@ class Unreadable extends Error {
 
 const TAG = 'tag:yaml.org,2002:'
 
+/** The size of a value with all its aliases expanded. */
 interface Size {
   readonly entries: number
   readonly depth: number
@@ -216,7 +219,10 @@ class Reader {
     return value
   }
 
-  /** If there is no entry at `path`, this returns the place of its nearest parent, with `written` set to `null`. */
+  /**
+   * Returns where the entry at `path` stands in the text. If there is none, it returns the place of its nearest parent, with `written` set to `null`.
+   * `top` is the offset of the document's root.
+   */
   placeOf(root: Json, path: Path, top: number): Position {
     let place: Position = { offset: top, written: null }
     let value: Json | undefined = root
@@ -266,6 +272,7 @@ class Reader {
 
   #entriesToMerge(node: Node): Entry[] {
     const value = this.read(node)
+    // Of several merged mappings the first wins in YAML. The list is reversed, because here a later entry overwrites an earlier one.
     const sources = Array.isArray(value) ? (value as readonly Json[]).toReversed() : [value]
     return sources.flatMap((source) => {
       if (typeof source !== 'object' || source === null || Array.isArray(source))
@@ -314,6 +321,7 @@ function keyText(key: Json, node: Node): string {
   return String(key)
 }
 
+/** Throws if the node has an explicit tag other than the `known` standard ones. */
 function refuseTag(node: { readonly tag?: string } & Node, known: readonly string[]): void {
   const tag = node.tag
   if (tag !== undefined && tag !== '!' && !known.some((name) => tag === TAG + name))

@@ -62,6 +62,7 @@ ${errors.length === 0 ? '<p>None.</p>' : `<table>${errors.join('\n')}</table>`}
 `
 }
 
+/** Draws one row (lane) each for the events, the outages, any harm to the data and every member, above a time axis. */
 function timeLine(report: Report): string {
   const total = Math.max(1, report.durationMs)
   const share = (ms: number): string => `${((100 * ms) / total).toFixed(2)}%`
@@ -70,6 +71,8 @@ function timeLine(report: Report): string {
   const tick = (ms: number, label: string): string => `<b style="left:${share(ms)}">${label}</b>`
   const lane = (name: string, kind: string, parts: readonly string[]): string =>
     `<div>${escaped(name)}</div><div class="lane ${kind}">${parts.join('')}</div>`
+  // The ticks of the axis are a round number of seconds apart, so that there are at most eight. None is in the last 4%, where its label would not
+  // fit.
   const step = ([1, 2, 5, 10, 20, 30, 60, 120, 300].find((one) => one * 8000 >= total) ?? total / 8000) * 1000
   const axis = Array.from({ length: Math.ceil((0.96 * total) / step) }, (_, i) =>
     tick(i * step, `${Math.round((i * step) / 1000)} s`),

@@ -1,3 +1,7 @@
+/*
+ * `matriarchctl pause` and `resume`. They change `pause` in the dynamic configuration through a member's REST API, and can wait until every member
+ * key shows the change.
+ */
 import { memberNamed } from '../../cluster/keys/view.ts'
 import { groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { type Group, loopWaitSeconds, type Target } from '../dcs/snapshot.ts'
@@ -75,6 +79,7 @@ async function waitForAll(
   })
   if (allConfirmed) return true
   const activeButUnaware = unconfirmed.filter((target) => hasRewrittenKey(target, current))
+  // A member that has not written its key at all may be down, which is only a warning. One that has written it without the change is a failure.
   if (activeButUnaware.length === 0) {
     log.warning(`No word yet from ${unconfirmed.map(({ name }) => name).join(', ')}`)
     return true

@@ -19,6 +19,7 @@ import { isStrict } from './verdict.ts'
 
 const SUSPEND_FLAG = '--suspend-strict-mode'
 const NO_STANDBY = 'no synchronous standby streams'
+/** How long the cluster may take to accept commits once no standby is awaited any more. */
 const COMMITS_LIMIT_MS = 120_000
 /** A standby may first need a copy of the whole database. */
 const STANDBY_LIMIT_MS = 86_400_000
@@ -30,7 +31,7 @@ export const SUSPEND_OPTION = flag(
   'Suspend synchronous_mode_strict until a standby streams, so that commits have one copy instead of waiting',
 )
 
-/** The sentence about strict mode in the confirmation prompt. */
+/** The sentence about strict mode in the confirmation prompt. `suspends` says whether the user has given `--suspend-strict-mode`. */
 export function strictModeText(settings: ClusterSettings, suspends: boolean): string {
   if (settings.isStrictModeSuspended || (suspends && isStrict(settings)))
     return 'synchronous_mode_strict is suspended: commits have only one copy until a standby streams. Then it is in force again.\n'
@@ -62,7 +63,7 @@ export function warnWithoutStandby({ log }: Session, { view, settings }: Group):
 /**
  * Suspends strict mode until a standby has the new data. The leader ends the suspension as soon as the `sync` key lists a standby, and the standbys
  * that it lists now still have the old data. So the key is deleted first. Emptying its list would not be enough: while the key names the leader, the
- * leader writes the standbys that it remembers back into it.
+ * leader writes the standbys that it remembers back into the key.
  */
 export async function suspendStrictMode(session: Session, cluster: string, group: number | null): Promise<void> {
   const { view, settings } = (await readSnapshot(session, cluster, group)).groups[0]
@@ -103,11 +104,13 @@ export async function applyStrictModeChoice(
   )
 }
 
+/** Whether commits wait: strict mode is on, and no standby in the `sync` key streams. */
 function lacksStandby({ view, settings }: Group): boolean {
   const isStreaming = (name: string): boolean => memberNamed(view, name)?.data.replicationState === 'streaming'
   return isStrict(settings) && !view.sync.voters.some(isStreaming)
 }
 
+/** Whether commits wait for a standby, and one of the present members can become that standby. */
 function expectsStandby(group: Group): boolean {
   const leader = lockOwner(group.view)
   return leader !== null && lacksStandby(group) && hasFutureStandby(group.view.members, leader)
@@ -171,6 +174,7 @@ async function awaitWritable(
   return obstacle
 }
 
+/** Asks the leader's agent, and returns why the cluster takes no commits now, or `null` if it takes them. */
 async function commitObstacle(session: Session, group: Group): Promise<string | null> {
   const member = leaderMember(group.view)
   if (!member) return 'it has no leader'

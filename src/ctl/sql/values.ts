@@ -6,6 +6,7 @@ import { type Json, parseJson } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { parseArray, type SqlArray } from './array-text.ts'
 
+/** These constants are type OIDs from `pg_type`. */
 const BOOLEAN = 16
 const INTEGERS = [20, 21, 23, 26]
 const FLOATS = [700, 701]
@@ -65,6 +66,7 @@ function printArray(array: SqlArray, element: number): string {
     const isPlain = element === BOOLEAN || INTEGERS.includes(element) || FLOATS.includes(element)
     // A JSON value in a list is quoted only if it is a string.
     if (JSON_TYPES.includes(element)) return textForm([parseJson(item) ?? item]).slice(1, -1)
+    // `textForm` prints a list in Python's notation, so a list of one item without its brackets is that item in Python's quotes.
     return isPlain ? printed : textForm([printed]).slice(1, -1)
   })
   return `[${items.join(', ')}]`

@@ -45,7 +45,9 @@ export async function checkUpgrade(
     const source = await inspectSource(server)
     session.terminal.writeError('Trying the schema on the new version ...\n')
     const found = await findInstallation(to, binDir, signal)
+    // The schema is tried only if the target version is newer than the running one.
     const trial = Math.floor(source.version / 10_000) < to ? { login: server.login } : null
+    // `found` is the installation of the new version, or else the places that were searched for it.
     const target: TargetFacts =
       'binDir' in found
         ? await withProgress(session, 'Trying the definitions', LIMIT_MS, () =>
@@ -68,6 +70,7 @@ export async function checkUpgrade(
   }
 }
 
+/** Warns that an in-place upgrade leaves the standby cluster of `partner_site` behind. */
 function partnerSiteWarnings(dynamic: JsonObject): readonly Finding[] {
   const partner = parsePartnerSite(dynamic['partner_site'])
   if (!partner) return []

@@ -20,7 +20,7 @@ export interface ListedVoter {
 }
 
 /**
- * Reads the voters from etcd's member list.
+ * Reads the voters from etcd's member list, which came from the URL `listedBy`.
  * @returns `null` if the list does not tell the servers apart. A gRPC proxy lists itself, without a peer URL, and servers may all advertise the
  * address of one load balancer.
  */
@@ -53,6 +53,7 @@ export function etcdVoters({ http, clock, endpoints, list }: Deps): Voters {
     for (;;) {
       const answer = await http.request({ method: 'GET', url: `${url}/version` }, budget)
       if (answer.kind === 'response' && answer.status < 500) return
+      // Only a `stale` failure is retried: the server had closed the idle connection, which does not show that it is down.
       if (answer.kind === 'response' || !answer.stale) throw new Error('no answer')
     }
   }
@@ -69,6 +70,7 @@ export function etcdVoters({ http, clock, endpoints, list }: Deps): Voters {
   return {
     hosts: () => hostsIn(endpoints()),
     async ask(budget) {
+      // The list gets a third of the time, so that the rest is left for asking the voters.
       const voters = await list(shortenBudget(clock, budget, timeLeftMs(clock, budget) / 3))
       return voters && Promise.all(voters.map((voter) => ask(voter, budget)))
     },

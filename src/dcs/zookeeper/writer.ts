@@ -67,6 +67,7 @@ export class ZnodeWriter {
       if (outcome.kind !== 'again') return outcome
       doubtful ||= outcome.doubtful
       reason = outcome.reason ?? reason
+      // With the effort `once`, a write is repeated only after a znode has changed under it, and not after a failure, which has a `reason`.
       if (budget.signal.aborted || (outcome.reason !== undefined && write.effort === 'once')) break
     }
     return { kind: 'unknown', reason }
@@ -104,6 +105,7 @@ export class ZnodeWriter {
     }
   }
 
+  /** Deletes all znodes of the cluster, and lists them again until none is left. */
   async deleteAll(budget: Budget): Promise<WriteOutcome> {
     const { session, base } = this.#deps
     for (;;) {
@@ -128,6 +130,10 @@ export class ZnodeWriter {
     }
   }
 
+  /**
+   * Reads the znodes that the write depends on, checks its conditions, and sends the transaction. `to` is the new value, or `null` for a deletion,
+   * and `to.onSession` makes the znode ephemeral. `when` lists alternatives, of which one must hold with all its conditions.
+   */
   async #attempt(
     write: Write,
     connection: Connection,
@@ -148,6 +154,7 @@ export class ZnodeWriter {
     }
     const node = nodes.found.get(key)
     const present = node ? storedValue(key, node) : null
+    // The znode already has the wanted text and, if it is to be ephemeral, belongs to this session.
     const isOurs = to !== null && present?.text === to.text && (!to.onSession || node?.stat.owner === session.id)
     if (doubtful && (to ? isOurs : present === null)) {
       const lease = to?.onSession ? await this.#leaseOf(key, to.text, budget) : null
@@ -175,6 +182,7 @@ export class ZnodeWriter {
   /** Whether this is an unconditional write of this member's own key. No other member writes that key, so it need not be read first. */
   #isOwnKeyOverwrite({ key, to, when }: Write): boolean {
     const { mirror, session } = this.#deps
+    // The mirror must show that this session owns the znode, and that its text really changes.
     const known = mirror?.ready && to?.onSession ? mirror.cache.get(key) : null
     const isConditional = when.some((conditions) => conditions.length > 0)
     return !isConditional && known !== null && known.text !== to?.text && known.session === String(session.id)
@@ -184,6 +192,7 @@ export class ZnodeWriter {
     return { kind: 'set', path: this.#path(key), text: to?.text ?? '', version: ANY_VERSION }
   }
 
+  /** Sends the steps as one transaction, and turns the answer into the outcome of the write or a `Retry`. */
   async #send(
     write: Write,
     steps: readonly Step[],
@@ -202,6 +211,7 @@ export class ZnodeWriter {
     if (outcome.kind === 'refused') {
       return this.#handleRefusal(outcome.fault, steps[outcome.step], connection, doubtful, budget)
     }
+    // A key's version is the ID of the transaction (zxid) that last wrote it. If the steps end with a mere check, the key keeps its version.
     const isUnchanged = steps.at(-1)?.kind === 'check'
     const written = isUnchanged && node ? String(node.stat.writtenBy) : String(zxid)
     this.#updateCache(write, node, version(written))
@@ -245,11 +255,13 @@ export class ZnodeWriter {
     )
   }
 
+  /** Returns the lease of an ephemeral key, or `null` unless ZooKeeper confirms that this session holds it. */
   async #leaseOf(key: string, text: string, budget: Budget): Promise<Lease | null> {
     const proven = await this.confirmOwnership({ key, text }, budget)
     return proven.kind === 'kept' ? proven.lease : null
   }
 
+  /** Reads znodes. With `catchUp` the server first catches up with its leader (ZooKeeper's `sync`), so that the answer is not stale. */
   async #read(
     connection: Connection,
     keys: readonly string[],

@@ -67,13 +67,15 @@ export function withOutages(stories: readonly Incident[], events: readonly Journ
   for (const firstStart of events.filter((event) => isStep(event, 'did', 'start agent'))) {
     const starts = startsAfterSilence(events, firstStart)
     if (starts.length === 0) continue
+    // The outage is dated from the last cycle that any member had journalled. It ends when a member leads again (`backAt`).
     const from = Math.max(...starts.map(({ previous }) => previous?.until ?? 0))
     const leaderBack = events.find(
       (one) => one.at >= firstStart.at && (isPromotion(one) || isLeading(one) || isLedByOther(one, starts)),
     )
     const backAt = leaderBack?.at ?? Number.POSITIVE_INFINITY
     const leaderChange = all.find(({ leaders, anchor }) => leaders && anchor.at >= firstStart.at && anchor.at <= backAt)
-    // The start of an agent after the primary was back belongs to the outage only if that agent was down during the outage.
+    // The outage absorbs the change of leader, and the starts, crashes and DCS failures until the primary was back. A later start of an agent belongs
+    // to it only if that agent was down during the outage.
     const absorbed = all.filter(
       (one) =>
         one === leaderChange ||
@@ -87,6 +89,7 @@ export function withOutages(stories: readonly Incident[], events: readonly Journ
       .filter(({ at }) => at >= firstStart.at)
       .sort((one, other) => one.at - other.at)
     const leader = leaderAmong(starts, lastLeaderAfter(events, firstStart)) ?? firstStart
+    // If the outage ended with a change of leader, the incident takes over the fields of that change, including its kind.
     const story: Incident = {
       kind: 'outage',
       subject: leader.member,

@@ -37,10 +37,15 @@ const TITLES: Readonly<Record<Incident['kind'], string>> = {
   rejoin: 'Rejoin of the site',
 }
 
+/**
+ * Returns the heading: what happened, when and to whom. `leaders` has the former and the new leader, and is `null` if the leader has not changed.
+ * `isSeenLate` means that the incident began at an unknown time before its first event.
+ */
 export function incidentTitle(story: Incident): string {
   const { from, leaders, subject, outage } = story
   // The title of an outage says "after", because the only known time is that of the last journal record, and the members went down later.
   const when = `${outage ? 'after' : story.isSeenLate ? 'before' : 'at'} ${printSeconds(from)}`
+  // An outage that ended with the same leader, and without `matriarchctl recover` (`isRecovery`), is titled with the members that were down.
   if (outage && !story.request?.isRecovery && (!leaders || leaders.after === subject))
     return `Outage ${when}: ${namesText(outage.members)}`
   const who = leaders
@@ -51,6 +56,7 @@ export function incidentTitle(story: Incident): string {
   return `${titleOf(story)} ${when}: ${who}`
 }
 
+/** Special cases have a title of their own, and all others that of their kind. `anchor` is the event that defines the incident. */
 function titleOf(story: Incident): string {
   if (story.request?.isRecovery) return 'Disaster recovery'
   if (story.outage) return 'Outage and failover'
@@ -82,6 +88,7 @@ function steps(story: Incident): Step[] {
 /** Whether the event adds nothing to the rest of the incident's timeline. */
 function isRedundant(event: JournalEvent, { leaders }: Incident): boolean {
   const { kind, member } = event
+  // That a member sees itself as the new leader is no news.
   if (isStep(event, 'saw', 'leader')) return textOf(event.detail.to) === member
   // The verdicts of the members that lost the election decided nothing, and their results already say that they lost.
   return kind === 'considered' && leaders !== null && member !== leaders.after && member !== leaders.before

@@ -182,13 +182,16 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
   const { host, port } = member ? memberAddress(member) : { host: null, port: null }
   const isLeader = report !== null && leads(facts, seen as AnsweringMember)
   const leader = leaderOf(facts)
+  // LSNs can be compared only if the member's WAL is part of the leader's history.
   const hasKnownLag = !isLeader && report && leader && followsHistory(facts, report, leader.report)
   const behind = (lsn: number | null | undefined): number | null =>
     !hasKnownLag || leader.report.lsn == null || lsn == null ? null : Math.max(0, leader.report.lsn - lsn)
   const candidate = facts.candidates.find((one) => one.member === name)
   const upstream = report?.upstream == null ? null : memberAt(facts, report.upstream)
+  // The sync state comes from `pg_stat_replication` of the member's upstream, which is taken to be the leader if no other member is.
   const sender = facts.members.find((one) => one.name === upstream) ?? leader
-  // A WAL receiver calls itself streaming until wal_receiver_timeout, even if the host of its sender has lost power.
+  // `silentOwner` is `unknown` if neither the lock holder's agent nor its PostgreSQL answers. A WAL receiver calls itself streaming until
+  // wal_receiver_timeout, even if the host of its sender has lost power.
   const isSenderLost = facts.silentOwner === 'unknown' && upstream === lockOwner(facts.view)
   return {
     name,
@@ -225,6 +228,7 @@ function memberState(facts: ClusterFacts, seen: SeenMember): MemberState {
   }
 }
 
+/** Whether no member leads, and this one was the last leader and is now silent or stopped. */
 function hasLedLast(facts: ClusterFacts, { name, report }: SeenMember): boolean {
   const hasNoLeader = leaderOf(facts) === null && lockOwner(facts.view) === null
   return hasNoLeader && name === (report === null ? lastLeaderOf(facts.view) : stoppedLastLeader(facts))
@@ -235,10 +239,12 @@ function displayedRole(facts: ClusterFacts, { name, report }: SeenMember, isLead
   if (isLeader) return facts.settings.standbyCluster ? 'standby leader' : 'leader'
   const role = rowRole(name, facts.view, facts.settings)
   const isDemoted = report?.holdsLock === false && report.inRecovery === true
+  // The view still shows this member as the leader, but it has been demoted or another member leads.
   const isFormerLeader = (role === 'leader' || role === 'standby_leader') && (isDemoted || leaderOf(facts) !== null)
   return isFormerLeader ? 'replica' : role.replace('_', ' ')
 }
 
+/** Returns the name of the member whose PostgreSQL has this address, or the address itself if no member has it. */
 function memberAt({ view }: ClusterFacts, address: string): string {
   const found = view.members.find((member) => {
     const { host, port } = memberAddress(member)

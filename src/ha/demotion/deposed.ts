@@ -20,6 +20,7 @@ export async function stopDeposedPrimary(c: Cycle, { server, lock, action }: Sur
     c.actions.abort()
     return result('promotion-cancelled-lock-lost')
   }
+  // A long action, such as a restart or a promotion, is under way.
   if (action) {
     c.log.info(`The leader lock was lost during '${action.text}', so the primary is demoted`)
     await stepDown(c, 'lock lost during a long action')
@@ -31,6 +32,7 @@ export async function stopDeposedPrimary(c: Cycle, { server, lock, action }: Sur
     return result('lock-lost-while-starting')
   }
   const outcome = whyDeposed(c, lock)
+  // The cluster has been turned into a standby cluster, so the primary is demoted as part of that change, unless its renewal was refused.
   if (c.settings.standbyCluster && lock !== 'lost') return beginClusterDemotion(c, outcome)
   await stepDown(c, 'lock not held')
   return outcome
@@ -54,7 +56,7 @@ function beginClusterDemotion(c: Cycle, outcome: CycleResult): CycleResult {
   return beginOrBusy(c, longAction('demote-cluster'), outcome, (signal) => demoteCluster(c, signal))
 }
 
-/** In a pause the DBA decides which of two primaries stays, and has to know that there are two. */
+/** Leaves the primary running. In a pause the DBA decides which of two primaries stays, and has to know that there are two. */
 export function toleratePrimary(c: Pick<Cycle, 'name' | 'view' | 'log' | 'postgres'>, { role }: Facts): CycleResult {
   const leader = leaderMember(c.view)
   if (leader?.data.role === 'primary' && leader.name !== c.name)

@@ -35,6 +35,7 @@ export async function sayFarewell(ha: FarewellScope, checkpoint: Lsn, signal: Ab
   const { name, clock, peers, log } = ha
   const promises = openFailsafeConsents(ha)
   if (promises === null) return
+  // `members` may still keep a promise. `outage` is the number by which this agent has named the DCS outage for which they gave it.
   const { members, outage } = promises
   // A released member asks this agent at once, and must not hear that failsafe mode is still active here.
   endFailsafeOutage(ha)
@@ -55,7 +56,10 @@ export async function sayFarewell(ha: FarewellScope, checkpoint: Lsn, signal: Ab
   journalAction(ha, 'end failsafe', { asked: members.map((member) => member.name), released })
 }
 
-/** Polls, because the last WAL may still be on its way, also through a cascading standby. */
+/**
+ * Whether the member is a standby that has received the shutdown checkpoint's record, which starts at `checkpoint`. It polls, because the last WAL
+ * may still be on its way, also through a cascading standby.
+ */
 async function awaitCheckpointOn(
   ha: FarewellScope,
   member: PeerAddress,
@@ -63,6 +67,7 @@ async function awaitCheckpointOn(
   signal: AbortSignal,
 ): Promise<boolean> {
   const { memory, clock, peers } = ha
+  // `lockedView` is the last view that had a leader. Only its timeline history is used, so that WAL of a diverged timeline does not count.
   const view = memory.store.lockedView ?? EMPTY_VIEW
   const found = await withBudget(clock, ANSWER_MS, signal, (budget) =>
     pollUntil(clock, { everyMs: POLL_MS, limitMs: ANSWER_MS, signal: budget.signal }, async () => {

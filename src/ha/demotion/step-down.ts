@@ -93,6 +93,7 @@ export async function stepDown(c: Cycle, reason: keyof typeof REASONS): Promise<
 }
 
 function mustEndAction({ actions }: Pick<Cycle, 'actions'>, ends: NonNullable<StepDown['ends']>): boolean {
+  // A start of PostgreSQL may go on although no long action runs any more.
   if (ends === 'any start') return true
   const { running } = actions
   return running !== null && (ends === 'any' || ends.includes(running.kind))

@@ -19,7 +19,9 @@ const CRASH_RECOVERY_BYTES = 16 * 1024 * 1024
 /** Whether this cluster replaces its crashed primary `name` by a synchronous standby, rather than wait for crash recovery. */
 export function prefersFailover(facts: ClusterFacts & { readonly name: string }): boolean {
   const { view, settings, name } = facts
+  // `primary_race_backoff` delays the election, so with it a failover would not be faster.
   if (!settings.failsOverOnCrash || settings.paused || settings.primaryRaceBackoffMs > 0) return false
+  // Only a `sync` key that names this primary proves that a standby has all its commits.
   if (!isSyncActive(facts) || !isSyncLeader(view.sync, name)) return false
   // A pending manual failover may promote an asynchronous member, which would lose commits.
   // A request without a leader is a manual failover. No request at all gives `undefined`, which passes.
@@ -56,6 +58,7 @@ export interface CrashFacts {
 /** @returns why a promotion ends the outage sooner than crash recovery; `null`: it does not */
 export function whyPromotionIsFaster({ control, recoveringMs, successors }: CrashFacts): string | null {
   if (!hasCrashed(control) || control.redoLsn === null) return null
+  // Crash recovery replays from the last checkpoint's redo point to the end of the WAL, which is estimated from what the standbys have received.
   const walBytes = Math.max(...successors.map(({ lsn }) => lsn)) - control.redoLsn
   // A standby replays all that it has received before it is promoted.
   // So a failover helps only if some successor has no more WAL left to replay than crash recovery has, or just a little.
@@ -64,6 +67,7 @@ export function whyPromotionIsFaster({ control, recoveringMs, successors }: Cras
   return recoveringMs >= CRASH_RECOVERY_MS ? `crash recovery has not ended after ${Math.round(recoveringMs)} ms` : null
 }
 
+/** The WAL that a standby has received but not replayed yet, in bytes. It is 0 if the member key does not say. */
 function replayLag({ data: { receiveLsn, replayLsn } }: Member): number {
   return receiveLsn === null || replayLsn === null ? 0 : receiveLsn - replayLsn
 }

@@ -61,6 +61,7 @@ type Planner = SuccessorSearch & ServerScope & Pick<Cycle, 'probes' | 'alarm' | 
 export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
   const { memory, postgres, clock, log, alarm } = c
   await watchProgress(c)
+  // If this member cannot write its Raft log either, the timeouts are capped at `raft_stall_timeout`.
   const settings = hasFailingRaftLog(c) ? withRaftLimit(c.settings) : c.settings
   // While the server starts, `primary_start_timeout` applies instead of the stall timeout. Each crash restarts that limit, so a crash loop that this
   // host's disk explains (`isLocal`) still counts.
@@ -80,6 +81,7 @@ export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
     log.warning(`The stalled primary keeps the leader lock: ${BLOCKER_TEXTS[plan.blockedBy]}`)
     decided(c, 'keep stalled primary', { cause, blockedBy: plan.blockedBy })
   }
+  // The alarm starts a cycle at the deadline, and every `STALL_CYCLE_MS` as long as nothing blocks the failover.
   if (plan.at !== null && plan.at > clock.now()) alarm.set(plan.at)
   if (plan.blockedBy === null) alarm.set(later(clock.now(), STALL_CYCLE_MS))
   if (!isDue || hasJustRecovered(c, deadline.stall)) return null
@@ -115,11 +117,12 @@ async function planFailover(
   const cycleMs = deadline.quickMs === null ? settings.loopWaitMs : QUICK_LOOK_MS
   const sharedStallUntil = later(before.sharedAt ?? LONG_AGO, graceMs + cycleMs)
   const at = Math.max(deadline.at, sharedStallUntil, testWriteHungAt(c, deadline)) as Instant
+  // A second attempt for the same stall (`recordedAt`) is exempt from the rate limit, which its own record would otherwise trigger.
   const allowedAt = later(now, before.recordedAt === null ? rateLimitLeftMs(c) : 0)
   if (allowedAt > Math.max(at, now)) return { ...waiting, at: allowedAt, blockedBy: 'rate_limit' }
   // An asynchronous primary in a crash loop waits for a successor that streams, or its last commits would be lost.
   const awaitsStream = deadline.stall.cause === 'crash_loop' && !isSyncActive(c)
-  // Candidates are asked early: a hung test write takes seconds to tell from a slow one.
+  // The candidates are asked from `graceMs` before the deadline on, because it takes seconds to tell a hung test write from a slow one.
   if (elapsedMs(now, deadline.at) > graceMs) return { ...waiting, at: awaitsStream ? null : at }
   const candidates = await judgeCandidates(c, deadline.stall)
   if (candidates === 'none') return { ...waiting, blockedBy: 'no_candidate' }
@@ -127,6 +130,7 @@ async function planFailover(
   // With a timeout below 20 s, a candidate's test write would need that whole timeout to count as hung. So a pending test write already counts
   // as a sign that the candidate shares the stalled storage.
   if (candidates === 'pending' && deadline.quickMs !== null) return { ...waiting, at, sharedAt: now }
+  // If no candidate can test its disk, the primary gets the longer time limit of an unconfirmed stall.
   const uncheckedDueAt = later(deadline.stall.since, unconfirmedLimitMs(settings))
   if (candidates === 'unchecked' && uncheckedDueAt > Math.max(at, now)) return { ...waiting, at: uncheckedDueAt }
   const isDue = candidates !== 'pending' && deadline.hasEnoughSamples && clock.now() >= at
@@ -155,6 +159,7 @@ async function awaitStreamingSuccessor(c: Planner): Promise<boolean> {
     recordServerRan(c.memory, c.clock.now())
     return seen.walSenders.some((one) => one.state === 'streaming' && successors.includes(nameOf(one.applicationName)))
   })
+  // The poll has ended without a result, so the next cycle goes on with it at once.
   if (found === null) c.alarm.set(c.clock.now())
   return found === true
 }
@@ -200,11 +205,13 @@ async function judgeCandidates(
     askMembersToProbe(c, members, 'candidate'),
     c.storeFailed ? askMembersToProbe(c, members, 'dcs') : null,
   ])
-  // If the DCS is down for all, no member can be elected, and a stopped primary could not even serve again when its stall ends.
+  // While the DCS does not answer this member, only the candidates that still reach it count. If the DCS is down for all, no member can be elected,
+  // and a stopped primary could not even serve again when its stall ends.
   const statuses = peerStatuses.filter(
     (peer) => !members.some(({ name }, i) => name === peer.name && dcs && dcs[i] !== 'passed'),
   )
-  // Standbys receive the same WAL, so their disks may be as full. A test write that needs no new space would still pass.
+  // In a crash loop that this host's disk explains (`isLocal`), a candidate with a full disk counts as failed. Standbys receive the same WAL, so
+  // their disks may be as full, and a test write that needs no new space would still pass.
   const isFull = (name: string): boolean =>
     !!memberNamed(c.view, name)?.data.problems.some(({ code }) => code === 'disk_full')
   const probes = members.map(({ name }, i) => (stall.isLocal && isFull(name) ? 'failed' : tests[i]))
@@ -213,6 +220,7 @@ async function judgeCandidates(
   // A standby in the `sync` key usually wins before one outside it, so the working disk of the latter is no reason for a failover.
   const synchronous = succession.winners.filter((name) => isSyncActive(c) && isSyncMember(c.view.sync, name))
   const likely = synchronous.length > 0 ? synchronous : succession.winners
+  // Whether one of the likely winners has given one of these answers to the test write.
   const isPossibleWith = (...answers: readonly ProbeAnswer[]): boolean =>
     members.some(({ name }, i) => likely.includes(name) && answers.includes(probes[i] ?? 'pending'))
   if (isPossibleWith('passed')) return 'ready'
@@ -221,7 +229,10 @@ async function judgeCandidates(
   return probes.includes('failed') ? 'stalled' : 'none'
 }
 
-/** The probes are read again, because asking the candidates has taken time since the sample. */
+/**
+ * Whether the probe that showed the stall succeeds by now. The probes are read again, because asking the candidates has taken time since the sample.
+ * A probe's `openSince` is `null` once its series of failed or unfinished attempts has ended.
+ */
 function hasJustRecovered({ probes }: Pick<Cycle, 'probes'>, { cause, confirmed }: OpenStall): boolean {
   const readings = probes.read()
   if (readings === null || !confirmed || cause === 'unreachable' || cause === 'crash_loop') return false

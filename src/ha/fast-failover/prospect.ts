@@ -19,7 +19,10 @@ import type { Candidate } from './enrollment.ts'
 
 type Scope = Pick<PeerLeaseContext, 'name' | 'clock' | 'signal' | 'memory' | 'peers' | 'raftGroup' | 'storeServers'>
 
-/** Asks these members for their WAL positions. That recurs in each cycle, so it is not logged. */
+/**
+ * Asks these members for their WAL positions. That recurs in each cycle, so it is not logged. Their addresses come from `lockedView`, the last view
+ * in which the lock had an owner.
+ */
 export function askReplicas(c: Scope, asked: readonly Candidate[], limitMs: number): Promise<readonly PeerStatus[]> {
   const members = c.memory.store.lockedView?.members.filter(({ name }) => asked.some((one) => one.name === name)) ?? []
   return withBudget(c.clock, limitMs, c.signal, (budget) => c.peers.statuses(addressesOf(members), budget, 'quiet'))
@@ -37,12 +40,15 @@ export function whyFailoverCannotHelp(
   const { name, memory } = c
   const view = currentView(c)
   if (view === null) return null
+  // A member is present if its agent answers, even if that agent reports a stopped server.
   const isPresent = (member: string): boolean =>
     member === name ||
     enrolled.some((one) => one.name === member) ||
     answers.some((peer) => peer.name === member && (peer.kind === 'reachable' || peer.stopped))
   const absent = view.members.map((member) => member.name).filter((member) => !isPresent(member))
+  // The question is a failover without an operator's `request`, after this member's host is `lost`.
   const question = { view, settings: memory.settings, name, request: null, becomes: 'lost', absent } as const
+  // These are the voters of the DCS, either the embedded Raft or an external one. They show whether the DCS would keep its majority.
   const voters = raftVoters(c, view, absent) ?? storeVoters(c.storeServers?.(), view.members)
   const succession = judgeSuccession({ ...question, voters }, answers)
   // `writers` are the possible winners under which commits would resume. `doubt` is set if missing answers leave that open.
@@ -50,7 +56,9 @@ export function whyFailoverCannotHelp(
   return `a failover would not bring commits back, because ${succession.because}`
 }
 
-/** The last view is from the start of a cycle, and lacks the `sync` key that the cycle has written. */
+/**
+ * Returns the last view with the `sync` key as this primary has last written it. The view alone is from the start of a cycle, and lacks that write.
+ */
 function currentView({ name, memory }: Scope): ClusterView | null {
   const [view, key] = [memory.store.lockedView, memory.sync.key]
   return view && key
@@ -58,7 +66,10 @@ function currentView({ name, memory }: Scope): ClusterView | null {
     : view
 }
 
-/** A connection to a host that lost power stays open for some seconds, so an absent member counts as no voter. */
+/**
+ * Returns the voters of the embedded Raft, or `null` with another DCS. A connection to a host that lost power stays open for some seconds, so an
+ * absent member does not count as present even while it is connected.
+ */
 function raftVoters(c: Scope, { members }: ClusterView, absent: readonly string[]): Layout['voters'] {
   const group = c.raftGroup?.()
   if (!group) return null

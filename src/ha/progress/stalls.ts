@@ -12,6 +12,7 @@ import type { StallSign } from './findings.ts'
 export interface OpenStall extends StallSign {
   /** The earliest `since` that the stall has had. Reports show this time. */
   readonly beganAt: Instant
+  /** How many cycles have seen the stall, and how many of them with its confirmation. */
   readonly samples: number
   readonly confirmedSamples: number
   /** Time in which the agent itself did not run, and so saw nothing. */
@@ -27,6 +28,7 @@ export interface OpenStall extends StallSign {
 export interface Deadline {
   readonly stall: OpenStall
   readonly at: Instant
+  /** At least `SAMPLES_MIN` cycles have seen the stall. Until then no failover is due, even after `at`. */
   readonly hasEnoughSamples: boolean
   /** The short time limit for a hung disk (below 20 s), if that has set `at`; `null`: `at` comes from a longer timeout. */
   readonly quickMs: number | null
@@ -34,7 +36,11 @@ export interface Deadline {
 
 const SAMPLES_MIN = 3
 
-/** @param blindMs how much of the time since the last sample the agent did not run */
+/**
+ * Returns the stalls that are open after this cycle's `findings`. A stall without a finding has ended. One whose `since` has changed is counted anew,
+ * and keeps only its `beganAt`.
+ * @param blindMs how much of the time since the last sample the agent did not run
+ */
 export function nextStalls(
   before: readonly OpenStall[],
   findings: readonly StallSign[],
@@ -83,6 +89,7 @@ export function firstDeadline(
   return deadlines.toSorted((a, b) => a.at - b.at)[0] ?? null
 }
 
+/** Whether another host could be free of this stall. A crash loop counts only if this host's disk explains it (`isLocal`). */
 function leadsToFailover({ cause, confirmed, isLocal }: StallSign): boolean {
   if (cause === 'crash_loop') return isLocal === true
   if (cause === 'unreachable') return confirmed
@@ -95,6 +102,7 @@ function leadsToFailover({ cause, confirmed, isLocal }: StallSign): boolean {
  */
 export function withRaftLimit(settings: ClusterSettings): ClusterSettings {
   const { raftStallTimeoutMs: limitMs, primaryStallTimeoutMs, primaryStartTimeoutMs } = settings
+  // A timeout of 0 means "off". So `raft_stall_timeout` also applies where `primary_stall_timeout` is 0.
   if (limitMs === 0) return settings
   return {
     ...settings,

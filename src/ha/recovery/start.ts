@@ -18,6 +18,9 @@ import type { CrashRecovery, ServerStart } from '../state/server-start.ts'
 import { setAwaitingStandbysSince } from '../sync/readiness.ts'
 import { type Cycle, type Ha, holdsLock } from '../world.ts'
 
+/**
+ * The record before any start. `walOnDisk` is `unread` until a cycle has decided whether a start is due, and `null` if none is or the end is unknown.
+ */
 export const NO_START: ServerStart = {
   order: null,
   failed: false,
@@ -70,6 +73,7 @@ export async function readWalEndBeforeStart(
   c: Pick<Cycle, 'memory' | 'settings' | 'postgres' | 'dataDirectory' | 'view' | 'name' | 'signal'>,
 ): Promise<void> {
   const { memory, settings, postgres, dataDirectory } = c
+  // No position is announced in a pause or after a failed start, when the server may stay down. The lock's holder has no election to take part in.
   const isAboutToStart = !postgres.isAlive() && !settings.paused && !holdsLock(c) && !memory.start.failed
   const control = isAboutToStart ? await dataDirectory.controlData(c.signal) : null
   change(memory, { walOnDisk: control && endOfWal(control) })
@@ -100,6 +104,7 @@ export function clearUnreadWalEnd(memory: StartMemory): void {
  */
 function endOfWal(control: ControlData): WalOnDisk | null {
   const { checkpointLsn, checkpointTimeline, minRecoveryLsn, minRecoveryTimeline } = control
+  // On a standby, the minimum recovery point may lie beyond the last checkpoint.
   if (minRecoveryLsn !== null && minRecoveryLsn > (checkpointLsn ?? 0))
     return { lsn: minRecoveryLsn, timeline: minRecoveryTimeline }
   return checkpointLsn === null ? null : { lsn: checkpointLsn, timeline: checkpointTimeline }
@@ -122,9 +127,11 @@ export async function permissionToLaunch(
   c: Pick<Ha, 'memory' | 'dataDirectory' | 'fence' | 'clock' | 'fastFailover'>,
 ): Promise<Pick<LaunchRequest, 'mayLaunch' | 'launched'> | null> {
   const { memory, fence } = c
+  // `allowsLaunch` disarms fast failover. It is false while the voters may still revoke the lock, and then no primary may start.
   if ((await c.fastFailover?.allowsLaunch()) === false && (await comesUpAsPrimary(c))) return null
   // This cluster has been demoted to a standby cluster by `swap-clusters`, so no member may take writes.
   if (isDemotedBySwap(memory.settings) && (await comesUpAsPrimary(c))) return null
+  // The fence is not armed for a standby, during a bootstrap or in a pause. `{}` permits the launch without conditions.
   if (memory.settings.paused || !(await comesUpAsPrimary(c))) return {}
   if (!isLeader(c) || !(await fence.activate(memory.lease.until, memory.lease.termMs))) return null
   setAwaitingStandbysSince(memory, c.clock.now())

@@ -90,15 +90,20 @@ export interface Facts {
   readonly isStandbyCluster: boolean
 }
 
+/** Whether the DCS has confirmed in this cycle that this member holds the lock. */
 export function isLockConfirmed({ lock }: Pick<Facts, 'lock'>): boolean {
   return lock === 'renewed' || lock === 'won'
 }
 
+/** Whether the server takes writes or soon may: it is a primary, is being promoted, or is starting as the leader or as a primary. */
 function mayWrite({ server, role }: Facts): boolean {
   return server === 'opening' || role !== 'standby'
 }
 
-/** The first rule that applies names the situation. docs/development/situations.md describes each. */
+/**
+ * The first rule that applies names the situation, so each rule may assume that none above it applies. If none does, the member is a working
+ * `primary`. docs/development/situations.md describes each situation.
+ */
 const RULES = [
   ['primary cut off', (f) => f.lock === 'unknown' && mayWrite(f) && !f.isPaused],
   ['cut off', (f) => f.lock === 'unknown'],

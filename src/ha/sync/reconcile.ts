@@ -1,6 +1,7 @@
 /**
  * The `sync` key and `synchronous_standby_names` cannot be changed together, and a wrong order could let a failover lose commits. So the planner
- * (plan.ts) names one safe write at a time. This file gathers its facts and carries out its steps.
+ * (plan.ts) names one safe write at a time. This file gathers its facts and carries out its steps. Here "the key" is the `sync` key, and "the
+ * setting" is `synchronous_standby_names`.
  */
 
 import { pollUntil } from '../../ports/clock.ts'
@@ -30,10 +31,13 @@ export async function reconcile(c: SyncScope, policy: Policy, goal: Setting): Pr
       // Without a readable `sync` key every member may be elected. So a missing key gets a warning, unless this primary has named no voter.
       const { leader } = c.view.sync
       const isKeyExpected = leader !== null || Boolean(c.memory.sync.key?.voters.size)
+      // `key` is what this primary believes the key to be, normally its own last write. `isKeyStored` says whether the DCS is known to hold exactly
+      // that.
       const key = trustedKey(c)
       updateSyncMemory(c.memory, { key })
       const isKeyStored = isSyncKeyStored(c, key)
       const step = nextStep({ ...policy, ...observed, goal, key, isKeyStored })
+      // `revoke` empties the key, because it lets a standby be elected that the present setting does not guarantee to have every commit.
       if (step.kind === 'revoke')
         c.log.warning(
           `The sync key allows a failover to (${key.voters.print()}) with quorum ${key.quorum}, which could lose commits under synchronous_standby_names = '${observed.text}'. These standbys leave the key until they have caught up`,

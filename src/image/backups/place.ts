@@ -47,6 +47,7 @@ export interface Bucket {
   readonly isDerived: boolean
 }
 
+/** For each cloud, the variables that name only a bucket (`buckets`), and those that give a whole URL (`prefixes`) and take precedence. */
 const CLOUDS = [
   { kind: 's3', buckets: ['WAL_S3_BUCKET'], prefixes: ['WALG_S3_PREFIX', 'WALE_S3_PREFIX'] },
   { kind: 'gs', buckets: ['WAL_GS_BUCKET', 'WAL_GCS_BUCKET'], prefixes: ['WALG_GS_PREFIX', 'WALE_GS_PREFIX'] },
@@ -74,6 +75,9 @@ export function readBucket(variables: Variables, request: ArchiveRequest): Bucke
   return null
 }
 
+/**
+ * Returns Spilo's default path, `/spilo/PREFIXscopeSUFFIX`. Without a variable for it, the prefix is the namespace and a dash, except in `default`.
+ */
 function derivedPath(variables: Variables, { prefix, scope }: ArchiveRequest): string {
   const ofPod = variables.text('DCS_ENABLE_KUBERNETES_API') && variables.text('POD_NAMESPACE')
   const namespace = variables.text('NAMESPACE') ?? ofPod ?? 'default'
@@ -82,6 +86,7 @@ function derivedPath(variables: Variables, { prefix, scope }: ArchiveRequest): s
   return `/spilo/${before}${scope}${variables.text(`${prefix}WAL_BUCKET_SCOPE_SUFFIX`) ?? ''}`
 }
 
+/** Returns the directory of an archive on a file system, or `null` if none is set. */
 export function readFolder(variables: Variables, { prefix }: ArchiveRequest): string | null {
   return (
     variables.matching(`${prefix}WALG_FILE_PREFIX`, /^\/.+$/, 'a path that begins with /')?.replace(/\/$/, '') ?? null

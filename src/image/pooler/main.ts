@@ -57,6 +57,7 @@ async function superviseRouter(end: AbortSignal): Promise<never> {
   }
 }
 
+/** Starts PgBouncer once the router has written the primary's address. Returns 1 if PgBouncer exits by itself, and 0 when the pod ends in order. */
 async function runPgBouncer(tlsFiles: readonly string[], end: AbortSignal): Promise<number> {
   say('PgBouncer starts when the router has found the primary')
   await pollUntil(clock, { everyMs: POLL_MS, signal: end }, () => existsSync(FILES.databases))
@@ -66,6 +67,7 @@ async function runPgBouncer(tlsFiles: readonly string[], end: AbortSignal): Prom
   return Promise.race([once(pgbouncer, 'exit').then(() => 1), served.then(() => 0)])
 }
 
+/** Makes PgBouncer reload whenever its TLS files change. It returns when the pod is told to end. */
 async function reloadOnNewCertificates(
   paths: readonly string[],
   pgbouncer: ChildProcess,
@@ -98,6 +100,7 @@ async function hasClients(): Promise<boolean> {
   return (await Promise.all(tables)).some((table) => CLIENT.test(table))
 }
 
+/** Starts a child without the environment variables that hold passwords. */
 function start(program: string, args: readonly string[]): ChildProcess {
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.includes('PASSWORD')))
   return spawn(program, args, { stdio: 'inherit', env })

@@ -26,6 +26,7 @@ export function ensureCertificates(scope: ReconcileScope): Promise<string | null
   const { manifest, settings, recent } = scope
   const { tls } = manifest.spec.pod
   const own = { name: certificateSecret(manifest.name), hosts: hostNames(manifest, settings), days: SERVER_DAYS }
+  // `unlessDone` skips the work if it has succeeded with the same `spec.tls` within the last minute.
   return recent.unlessDone(`${manifest.uid} certificates`, tls, () =>
     tls ? checkUserSecrets(scope, tls) : issueOrRenew(scope, own).catch(troubleWith(own.name)),
   )
@@ -63,12 +64,17 @@ async function checkUserSecrets({ api, manifest, budget }: ReconcileScope, tls: 
     const found = await api.get(reference, budget)
     if (found.kind === 'absent') return `spec.tls names the Secret ${name}, which is not there`
     if (found.kind !== 'done') return apiFailureText(reference, found)
+    // An absolute path does not name a key of the Secret, so it is not checked.
     if (file !== null && !file.startsWith('/') && !secretData(found.object)[file])
       return `spec.tls names the Secret ${name}, which has no ${file}`
   }
   return null
 }
 
+/**
+ * Creates the Secrets of the CA and of the certificate `name` if they are missing, and renews the latter if that is due. Returns the reason for a
+ * failure, or `null`.
+ */
 async function issueOrRenew(
   scope: ReconcileScope,
   { name, hosts, days }: { readonly name: string; readonly hosts: readonly string[]; readonly days: number },

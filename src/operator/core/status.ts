@@ -66,10 +66,11 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   const healthy = members?.filter(({ isHealthy }) => isHealthy).length ?? 0
   const wanted = manifest.spec.instances
   const waiting = activityText(facts)
-  // The crash is quoted instead of the wait, whose text changes between two crashes.
+  // For a cluster that has never run, a crash loop is quoted instead of the wait, whose text changes between two crashes.
   const crash = hasNeverRun(previous) ? crashLoop(facts) : null
   const { word, stalledSince, disruptedSince, isOverdue } = judgeStatusWord(facts, nowIso)
-  // An outage gets a fixed text. The agents' own sentence may say how long it has lasted, and each new text would cause an Event.
+  // A wait or an outage that has lasted too long (`isOverdue`) counts as a failure. An outage gets a fixed text. The agents' own sentence may say how
+  // long it has lasted, and each new text would cause an Event.
   const failures = isOverdue
     ? [...facts.failures, crash ?? waiting ?? 'the cluster does not take writes']
     : facts.failures
@@ -89,6 +90,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   ]
     .filter(Boolean)
     .join('; ')
+  // The status gives the first failure, or else what is under way, or else a summary of the running cluster.
   const state = failures[0] ?? waiting ?? `${runningText}${ignored}${unsynced}`
   const reason = manifest.isDeleted ? `${DELETION_PENDING} ${manifest.deletionAwaits.join(' and ')}; ${state}` : state
   return {
@@ -122,9 +124,11 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
 /** A standby cluster takes no writes, and counts as serving its clients while it follows its source. */
 const isServing = ({ writes }: WriteVerdict): boolean => writes === 'yes' || writes === 'follows'
 
+/** Gathers the facts from which `judgeWord` chooses `PostgresClusterStatus`, and decides whether the present wait is overdue. */
 function judgeStatusWord(facts: StatusFacts, nowIso: string): JudgedWord {
   const { manifest, previous, pods, members, verdict, failures, isUpgrading, isHandingOver = false } = facts
   const activity = activityOf(facts)
+  // A cluster that its manifest makes read-only, or stops, refuses writes on purpose. It does not count as down.
   const isReadOnly =
     parseBool(manifest.spec.parameters['default_transaction_read_only'] ?? false) === true &&
     members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)
@@ -153,6 +157,7 @@ function judgeStatusWord(facts: StatusFacts, nowIso: string): JudgedWord {
   )
 }
 
+/** Describes a pod with the current template that is in a crash loop, or returns `null`. */
 function crashLoop({ pods }: StatusFacts): string | null {
   const pod = pods.find(({ isCurrent, isEnding, presentCrash }) => isCurrent && !isEnding && presentCrash)
   return pod ? `pod ${pod.name} keeps crashing: ${pod.presentCrash}` : null
@@ -163,6 +168,7 @@ function uncheckedCondition(what: string): Condition {
   return { ...condition('ChangeChecked', false, message), status: 'Unknown', reason: 'CheckSkipped' }
 }
 
+/** Builds `TeamsSynced`. If this reconcile has not checked the teams, the previous condition stays. */
 function teamsCondition({ teams, previous }: StatusFacts): Condition | null {
   if (teams !== 'unknown') return teams ? condition('TeamsSynced', teams.isSynced, teams.message) : null
   const last = listAt(previous, 'conditions').find((one) => textAt(one, 'type') === 'TeamsSynced')
@@ -236,6 +242,7 @@ function activityText(facts: ActivityFacts): string | null {
   return activity && stepText(activity)
 }
 
+/** Returns what is under way: the members' next step, or else a wait for the poolers or for a slow query of the operator. */
 function activityOf({
   step,
   poolers,

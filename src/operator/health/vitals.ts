@@ -83,7 +83,10 @@ export class Vitals {
     return silentMs > STUCK_MS ? `the operator has not asked for its Lease for ${Math.round(silentMs / 1000)} s` : null
   }
 
-  /** A standby operator is ready too. Otherwise a Deployment with two replicas would never be available. */
+  /**
+   * Answers the readiness probe, with `null` for ready. An operator that only waits for the Lease is ready too. Otherwise a Deployment with two
+   * replicas would never be available.
+   */
   whyNotReady(): string | null {
     return this.whyNotAlive() ?? this.#lastLeaseAttempt.trouble
   }

@@ -42,11 +42,12 @@ export async function planBootstrapSql(
 
 interface LoadedScript extends BootstrapScript {
   readonly sql: string
+  /** The `resourceVersion` of the script's ConfigMap or Secret. */
   readonly version: string
 }
 
 /**
- * This runs after the manifest's users and databases exist.
+ * Runs the scripts on a healthy leader if the status has them as `Pending` or `Failed`. It is called after the manifest's users and databases exist.
  * @returns what went wrong
  */
 export async function runBootstrapSql(
@@ -68,6 +69,7 @@ export async function runBootstrapSql(
   // `attempt` identifies these versions of the manifest and the scripts. The status has it only after a failure, which is then not repeated.
   const attempt = [manifest.generation, ...scripts.map(({ version }) => version)].join('/')
   if (record['attempt'] === attempt) return textAt(record, 'message')
+  // `since` is when the scripts were planned.
   const since = textAt(record, 'since')
   try {
     const outcome = await withLeader(scope, leader, passwords, (access) => runAll(access, scripts, since))
@@ -92,7 +94,10 @@ async function load(
   return { ...script, sql, version: textAt(found.object, 'metadata', 'resourceVersion') }
 }
 
-/** @throws for a transient failure */
+/**
+ * Runs the scripts in order up to the first that fails, and returns the phase and message for the status.
+ * @throws for a transient failure
+ */
 async function runAll(
   access: LeaderLogin,
   scripts: readonly LoadedScript[],

@@ -1,7 +1,7 @@
 /*
- * Gives the system users in the leader the passwords of their Secrets. The Secret `NAME.applied` says only what the operator last wrote, and volumes
- * can come back without it or from before it. So the operator logs in and compares. If PostgreSQL refuses every password that it knows, the leader's
- * agent sets the superuser's through the Unix socket, as it does for a clone.
+ * Sets the passwords of the system users in the leader's PostgreSQL to those in their Secrets. The Secret `NAME.applied` says only what the operator
+ * last wrote, and a cluster's volumes may be reused without that Secret, or be older than it. So the operator logs in and compares. If PostgreSQL
+ * refuses every password that the operator knows, the leader's agent sets the superuser's through the Unix socket, as it does for a clone.
  */
 import type { Client } from 'pg'
 import { type MatriarchClient, RefusedError } from '../../client/client.ts'
@@ -60,12 +60,14 @@ export async function ensureServerPasswords(
   const secret = secretOf(manifest, superuser, settings)
   const cannotSet = (why: string): string =>
     `the system passwords, such as in Secret ${secret}, cannot be set: ${why}. Set them by hand, and delete the Secret ${appliedSecret(name)}`
+  // `unlessDone` skips the check if it has succeeded with the same input within the last minute.
   const input = [wanted, leader.uid, isEdited, mayRepair, areRefused]
   let isChecked = false
   const failure = await recent.unlessDone(`${manifest.uid} system passwords`, input, async () => {
     try {
       const first = await loginAndSetPasswords(scope, task)
       if (first.kind === 'refused' && !mayRepair) return cannotSet(first.refusal)
+      // `obstacle` is why the agent could not set the superuser's password. If it has set it, the login is tried again.
       const obstacle = first.kind === 'refused' ? await askAgentToSetPassword(scope, task) : null
       const last = first.kind === 'refused' && obstacle === null ? await loginAndSetPasswords(scope, task) : first
       if (last.kind === 'refused') {
@@ -137,7 +139,8 @@ async function setChangedPasswords(
   for (const { rolname, stored } of rows) {
     const password = passwords.get(rolname) ?? ''
     const isRefused = areRefused && rolname === settings.replication_username
-    // The server may well have a password that cannot be compared: one outside of ASCII, or one whose hash is too costly.
+    // A password outside of ASCII, or one whose hash is too costly, cannot be compared with the stored one, and may well be right. It is set only
+    // after an edit of a Secret or, with a costly hash, if the leader refuses it for the replicas.
     const isUnknown = scramSecret(password) === null || (isTooCostly(stored) && !isRefused)
     if (isSecretOf(stored, rolname, password) || (!isEdited && isUnknown)) continue
     if ((await setPassword(client, rolname, password, stored)) > 0) changed.push(rolname)

@@ -57,7 +57,9 @@ const MONITOR_INHERITS = 'default_transaction_read_only,DateStyle'
 const REOPEN_MS = 500
 const REOPEN_LIMIT_MS = 10_000
 const LOCKED_POLL_MS = 1000
-/** While logins wait for a lock, the agent tries its own after this many polls, because the lock may be in another database. */
+/**
+ * While logins wait for a lock, the agent still tries to log in once in this many polls, because the lock may be in another database than its own.
+ */
 const LOCKED_POLLS = 20
 const OPEN_LIMIT_MS = 3000
 /** The time limit for an observation. The server cancels the statement after 2 s; a server that does not even do that hangs. */
@@ -68,6 +70,7 @@ const READINESS_LIMIT_MS = 1000
 const STATEMENT_LIMIT_MS = 2500
 const ARCHIVE_POLL_MS = 200
 const SESSIONS_LIMIT_MS = 1000
+/** The SQLSTATE of a statement that `statement_timeout` has cancelled. */
 const QUERY_CANCELLED = '57014'
 const SHUTTING_DOWN = 'the database system is shutting down'
 
@@ -99,8 +102,8 @@ interface SessionHooks {
  * The agent's own connections to its server, and the statements that it runs there. Two connections stay open: `heartbeat` for the HA cycle, and one
  * for the REST server. Slow statements, such as a checkpoint, get a connection of their own.
  *
- * An observation is the result of the one status query (monitoring/observation.ts). `observe` runs it once per HA cycle, and `look` runs it afresh
- * for other callers.
+ * An observation is the result of the one status query (monitoring/observation.ts). `observe` runs it once per HA cycle, and `observeNow` runs it
+ * afresh for other callers.
  *
  * An exclusive lock on a system catalog, as VACUUM FULL takes, blocks every login although the server is healthy. This class also detects that
  * (`loginLock`), so that it is not taken for a hang.
@@ -309,13 +312,15 @@ export class SqlSessions implements ServerSql {
    */
   async #updateLoginLock(look: StatusQueryResult, signal: AbortSignal): Promise<void> {
     if (look.kind !== 'observed' && look.sqlState === QUERY_CANCELLED) {
-      // A server that is only slow gets no further query in this cycle, unless the last cycle has met the same.
+      // The status query has timed out. A server that is only slow should get no further query, so the locks are read only if an earlier timeout has
+      // already made the agent suspect one.
       if (this.#suspectsCatalogLock) this.loginLock = await this.#readLock(signal)
       this.#suspectsCatalogLock = true
       return
     }
     if (look.kind !== 'observed') {
-      // Who holds the lock is no longer known. The attempts to reopen the heartbeat connection find out whether it is still there.
+      // Who holds the lock is no longer known, which `UNSEEN_LOCK` stands for. The attempts to reopen the heartbeat connection find out whether it is
+      // still there.
       if (this.loginLock !== null) this.loginLock = this.heartbeat.isOpen ? null : UNSEEN_LOCK
       if (this.loginLock !== null && this.#reopenLoops === 0) this.#reopenInBackground()
       return
@@ -344,6 +349,7 @@ export class SqlSessions implements ServerSql {
     return postmaster !== null && hasWaitingLogin(postmaster.pid)
   }
 
+  /** Reports the problem `cannot_query` while the server answers the status query with an error, and clears it otherwise. */
   #reportRefusal({ isQueryRefused, ...look }: StatusQueryResult): ObservationOutcome {
     const { log, problems } = this.#context
     const text =
@@ -391,6 +397,7 @@ export class SqlSessions implements ServerSql {
     }
   }
 
+  /** Opens the connection unless it is open, and records the login's result in `logins`. It returns the failure, or `null` on success. */
   async #open(connection: SqlConnection, budget: Budget): Promise<SqlOutcome | null> {
     const wasOpen = connection.isOpen
     const failure = await connection.open(budget)
@@ -400,13 +407,15 @@ export class SqlSessions implements ServerSql {
 
   /**
    * Runs the status query on one connection.
-   * @param wanted whether the query reads the facts in the system catalogs anew. While a catalog lock is suspected, it avoids the catalogs
+   * @param wanted `read` reads the facts in the system catalogs anew, and `cache` reuses the last ones. While a catalog lock is suspected, the query
+   * avoids the catalogs in either case
    */
   async #queryStatus(connection: SqlConnection, wanted: CatalogUse, signal: AbortSignal): Promise<StatusQueryResult> {
     const finalFailure = (reason: string): StatusQueryResult => ({ kind: 'unreachable', reason, final: true })
     if (!this.#server.isAlive()) return finalFailure('PostgreSQL is not running')
     if (this.#server.state === 'restarting') return finalFailure('PostgreSQL is restarting')
     if (this.isNotThereYet()) return finalFailure('PostgreSQL is starting')
+    // In the next two cases a new login would only hang. `silent` means that the server gave no answer at all, not even an error.
     if (!connection.isOpen && this.#hooks?.isPostmasterSilent())
       return { kind: 'unreachable', reason: 'the postmaster does not answer', silent: true, final: true }
     if (!connection.isOpen && this.loginLock !== null)
@@ -421,6 +430,7 @@ export class SqlSessions implements ServerSql {
     const budget = budgetOf(clock, OBSERVATION_LIMIT_MS, signal)
     const failure = await this.#open(connection, budget)
     const catalogs = this.#suspectsCatalogLock || this.loginLock !== null ? 'avoid' : wanted
+    // Each variant of the query is a prepared statement with a name of its own.
     const name = catalogs === 'read' ? 'matriarch_status' : `matriarch_status_${catalogs}`
     const outcome =
       failure ?? (await connection.query(observationQuery(connection.serverVersion, catalogs), [], budget, name))
@@ -440,6 +450,7 @@ export class SqlSessions implements ServerSql {
     }
     // Asking again would not help: the server is slow, or refuses the statement itself.
     const isCancelled = outcome.kind === 'error' && outcome.sqlState === QUERY_CANCELLED
+    // The attempt has used up nearly all of its time.
     const isLate = clock.now() - startedAt > OBSERVATION_LIMIT_MS - 500
     return {
       kind: 'unreachable',

@@ -90,6 +90,7 @@ export interface StartVerdict {
   readonly because: string
 }
 
+/** Decides what becomes of a data directory that has a marker. `because` is a phrase for the log, in which "it" is that directory. */
 export function startVerdict(facts: MarkedFacts): StartVerdict {
   const { content, origin, rewind } = facts
   if (origin === 'other')
@@ -106,6 +107,10 @@ export function startVerdict(facts: MarkedFacts): StartVerdict {
   return { step: isDispensable(facts) ? disposal : 'leave', because: 'it was never finished' }
 }
 
+/**
+ * Half-rewound data stay untouched without a leader. With one, they are moved aside only if a start was requested and no second rewind can finish
+ * them.
+ */
 function afterRewind({ replacements, rewind, isStartAsked }: MarkedFacts): StartVerdict['step'] {
   if (replacements !== 'leader') return 'leave'
   return isStartAsked && rewind === 'lost' ? 'move aside' : 'rewind again'

@@ -80,6 +80,7 @@ export async function runPgRewind(
       const errorLine = lastErrorLine(result) ?? ''
       if (NO_CONNECTION.test(errorLine)) return { outage: errorLine, ...result }
       const segment = missingSegment(result)
+      // The agent fills a gap only if there is a `restore_command` that pg_rewind has not already tried itself.
       if (!segment || !restoreCommand || options.includes(RESTORE_WAL_OPTION)) return result
       const gap = await fillGap(context, restoreCommand, segment, signal)
       if (gap !== 'filled') return gap === 'late' ? withLateArchive(context, result, segment) : result
@@ -107,6 +108,7 @@ async function watchedRewind(context: RewindContext, tool: SourceTool): Promise<
   const finished = new AbortController()
   const lateSegments: string[] = []
   let lastFetched = null as string | null
+  // Each child of pg_rewind is a running restore_command, whose command line names the segment that it fetches.
   const watch = async (pid: number): Promise<void> => {
     let last = { pid: 0, since: clock.now() }
     while (!finished.signal.aborted) {
@@ -124,6 +126,7 @@ async function watchedRewind(context: RewindContext, tool: SourceTool): Promise<
   }
   const result = await runSourceTool(context, { ...tool, onStart: (pid) => void watch(pid) })
   finished.abort()
+  // If an outage has ended pg_rewind before it began to write, its last fetch may be incomplete too.
   const wasCutOff = result.outage !== undefined && !hasBegunToWrite(result)
   const segment = lateSegments[0] ?? (wasCutOff ? lastFetched : null)
   if (segment === null || result.code === 0) return result
@@ -174,9 +177,9 @@ export function missingSegment({ stderr }: Pick<RunResult, 'stderr'>): string | 
 }
 
 /**
- * Restores a segment as PostgreSQL does: through a shell in the data directory, and under a temporary name. It returns `lateSegments` if the archive
- * has not answered in time, and `open` (the gap remains) for any other failure. Invariant: `filled` means that `pg_wal` has one more whole segment.
- * None is replaced, so the repeats of pg_rewind come to an end.
+ * Restores a segment as PostgreSQL does: through a shell in the data directory, and under a temporary name. It returns `late` if the archive has not
+ * answered in time, and `open` (the gap remains) for any other failure. Invariant: `filled` means that `pg_wal` has one more whole segment. None is
+ * replaced, so the repeats of pg_rewind come to an end.
  */
 async function fillGap(
   context: RewindContext,

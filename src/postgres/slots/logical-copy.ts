@@ -20,7 +20,9 @@ type QuestionContext = Pick<Context, 'config' | 'connector' | 'clock' | 'log'>
 /** A slot as it lies on the primary's disk. */
 export interface SlotCopy {
   readonly name: string
+  /** The content of the slot's state file. */
   readonly state: Uint8Array
+  /** The slot's positions on the primary when the file was read. */
   readonly original: PrimarySlotState
 }
 
@@ -37,7 +39,7 @@ function positionColumns(version: ServerVersion): string {
 ${version >= 130000 ? "wal_status = 'lost'" : 'false'} AS is_lost`
 }
 
-function originalOf(row: SqlRow): PrimarySlotState {
+function slotStateOf(row: SqlRow): PrimarySlotState {
   return {
     restartLsn: parseLsn(row['restart_lsn']),
     confirmedFlushLsn: parseLsn(row['confirmed_flush_lsn']),
@@ -63,7 +65,10 @@ async function askLeader(
   return queryOnce(context, session, { ...question, limitMs: ANSWER_LIMIT_MS }, signal)
 }
 
-/** Reads the state files of the wanted slots from the primary. A slot that differs from its configured definition is left out. */
+/**
+ * Reads the state files of the wanted slots from the primary. A slot that differs from its configured definition is left out, and so is a `failover`
+ * slot, which PostgreSQL 17 and later synchronize themselves.
+ */
 export async function readSlots(
   context: QuestionContext,
   leader: Member,
@@ -88,7 +93,7 @@ WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_type = 'logical' AND slot_name
     const want = wanted.find((slot) => slot.name === name)
     const { state } = row
     if (want?.database === row['database'] && want?.plugin === row['plugin'] && state instanceof Uint8Array)
-      return [{ name, state, original: originalOf(row) }]
+      return [{ name, state, original: slotStateOf(row) }]
     context.log.warning(
       `Logical slot ${name} is not copied: its database or plugin on the primary differs from its entry in slots`,
     )
@@ -99,22 +104,22 @@ WHERE NOT pg_catalog.pg_is_in_recovery() AND slot_type = 'logical' AND slot_name
 /** Writes the copies while the server is down. After a crash each slot is either complete or absent. */
 export async function writeSlots(dataDir: string, slots: readonly Pick<SlotCopy, 'name' | 'state'>[]): Promise<void> {
   const modes = await dataDirectoryModes(dataDir)
-  const all = join(dataDir, 'pg_replslot')
+  const slotsDir = join(dataDir, 'pg_replslot')
   for (const { name, state } of slots) {
-    const making = join(all, `${name}.tmp`)
-    const place = join(all, name)
-    await rm(making, { recursive: true, force: true })
-    await mkdir(making, { mode: modes.directory })
-    await chmod(making, modes.directory)
-    await writeFile(join(making, 'state'), state, { mode: modes.file, flush: true })
-    await syncDirectory(making)
-    await rm(place, { recursive: true, force: true })
-    await rename(making, place)
-    await syncDirectory(all)
+    const temporaryDir = join(slotsDir, `${name}.tmp`)
+    const slotDir = join(slotsDir, name)
+    await rm(temporaryDir, { recursive: true, force: true })
+    await mkdir(temporaryDir, { mode: modes.directory })
+    await chmod(temporaryDir, modes.directory)
+    await writeFile(join(temporaryDir, 'state'), state, { mode: modes.file, flush: true })
+    await syncDirectory(temporaryDir)
+    await rm(slotDir, { recursive: true, force: true })
+    await rename(temporaryDir, slotDir)
+    await syncDirectory(slotsDir)
   }
 }
 
-/** These slots as the primary has them, by name; `null`: it cannot be asked now. */
+/** These slots as the primary has them, by name; `null`: the leader cannot be asked now, or is still in recovery. */
 export async function readPrimarySlots(
   context: QuestionContext,
   leader: Member,
@@ -129,7 +134,7 @@ pg_catalog.pg_is_in_recovery() AS recovering FROM pg_catalog.pg_get_replication_
   return new Map(
     outcome.rows.map((row) => {
       const type = row['type'] === 'logical' ? 'logical' : 'physical'
-      return [textColumn(row, 'name'), { type, catalogXmin: nullableText(row, 'catalog_xmin'), ...originalOf(row) }]
+      return [textColumn(row, 'name'), { type, catalogXmin: nullableText(row, 'catalog_xmin'), ...slotStateOf(row) }]
     }),
   )
 }

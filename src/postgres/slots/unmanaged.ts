@@ -57,6 +57,8 @@ export class UnmanagedSlots {
     const isManaged = (name: string): boolean => this.#configured.has(name) || isConfiguredSlot(settings, name)
     this.#configured = new Set(seen.slots.map(({ name }) => name).filter(isManaged))
     this.#isPrimary = !seen.inRecovery
+    // A primary forgets a slot that it no longer keeps. A former primary remembers it for `leftBehind` until the DCS has a record of it, or the DBA
+    // has accepted its gap (`isGapAcknowledged`). A member of a standby cluster forgets it at once.
     for (const [name, { position }] of this.#lastUses) {
       const isKnownToDcs =
         entryForSlot(view.status.logicalSlots, name) !== undefined || isGapAcknowledged(settings, name, position)
@@ -71,7 +73,10 @@ export class UnmanagedSlots {
   }
 }
 
-/** Opens a gap for each expired slot, and takes it back if the consumer returns before the slot is dropped. */
+/**
+ * Returns the slot records for the DCS with a gap for each expired slot. A gap is taken back if the consumer returns before the slot is dropped. Only
+ * a primary changes the records.
+ */
 export function withGapsOfExpiredSlots(
   records: SlotRecords,
   expired: readonly string[],
@@ -83,7 +88,8 @@ export function withGapsOfExpiredSlots(
   for (const { name, active, database, plugin, restartLsn, confirmedFlushLsn } of seen.slots) {
     const gap = changed.get(name)?.gap
     const lsn = confirmedFlushLsn ?? ZERO_LSN
-    // A slot of the same name that was created after the drop begins at the gap or later.
+    // A slot that is active and began before its gap is the original, so its consumer has lost nothing. A slot of the same name that was created
+    // after the drop begins at the gap or later.
     if (gap?.cause === 'unmanaged' && active && restartLsn !== null && restartLsn < gap.at) changed.delete(name)
     if (gap || active || !expired.includes(name) || isGapAcknowledged(settings, name, lsn)) continue
     const definition = { database: database ?? '', plugin: plugin ?? '', failover: false }
@@ -92,7 +98,7 @@ export function withGapsOfExpiredSlots(
   return Object.fromEntries(changed)
 }
 
-/** Whether the DCS has the gap that dropping this slot makes. */
+/** Whether the DCS has the gap that dropping this slot makes, or the DBA has already accepted that gap. */
 export function isGapPublished({ name, confirmedFlushLsn }: SlotFact, { view, settings }: SlotSituation): boolean {
   return (
     entryForSlot(view.status.logicalSlots, name)?.gap !== undefined ||

@@ -74,8 +74,11 @@ export interface WalVerdict {
 
 /** The threshold must leave room for the WAL that is written during one check and one checkpoint. */
 const LEAST_SEGMENTS = 8
+/** Without a usable `min_free_wal_space`, the threshold is this share of the disk. */
 const DEFAULT_SHARE = 0.1
+/** WAL that only the last checkpoint or `wal_keep_size` retains counts as filling the disk from this share of it on. */
 const USUAL_WAL_SHARE = 0.15
+/** The archiver or a permanent slot counts as stuck if it retains this many segments. */
 const BLOCKING_SEGMENTS = 4
 
 /** The free space below which the agent acts (`min_free_wal_space`), and the reason if the configured value is refused. */
@@ -98,19 +101,26 @@ export function freeSpaceThreshold(
 export function judgeWalSpace(facts: WalFacts): WalVerdict {
   const { disk, users, settings } = facts
   const { segmentBytes, segments } = disk
+  // `segments` has the start positions of the files in pg_wal. Those beyond the end of the WAL are recycled ones, which are room too.
   const roomBytes = disk.freeBytes + segments.filter((start) => start > users.end).length * segmentBytes
   const isShort = roomBytes < freeSpaceThreshold(settings.minFreeWalBytes, disk).bytes
   const oldest = least(segments) ?? 0
-  const all = holders(facts, roomBytes)
+  // The holder that retains the most WAL comes first. None can retain more than pg_wal has.
+  const sortedHolders = holders(facts, roomBytes)
     .map((holder) => ({ ...holder, position: Math.max(holder.position, oldest) }))
     .sort((one, other) => one.position - other.position)
-  const afterCheckpoint = all.filter(({ kind }) => kind !== 'checkpoint')
-  const oldestNeededLsn = afterCheckpoint.find((holder) => !mayGiveUp(holder))?.position ?? users.end
+  // These would still retain WAL after a new checkpoint. `oldestNeededLsn` is how far WAL could be removed after giving up every slot that permits
+  // it.
+  const holdersAfterCheckpoint = sortedHolders.filter(({ kind }) => kind !== 'checkpoint')
+  const oldestNeededLsn = holdersAfterCheckpoint.find((holder) => !mayGiveUp(holder))?.position ?? users.end
+  // A remedy is used only while room is short, and only if it frees `wanted` bytes and at least two segments.
   const freesEnough = (gain: number, wanted: number): boolean => isShort && gain >= Math.max(wanted, 2 * segmentBytes)
-  const holder = all.find(({ kind }) => isShort || (kind !== 'checkpoint' && kind !== 'wal_keep_size')) ?? null
+  const holder =
+    sortedHolders.find(({ kind }) => isShort || (kind !== 'checkpoint' && kind !== 'wal_keep_size')) ?? null
   // A restartpoint does not wait for the archiver, unless archive_mode is `always`.
   // So none is forced on a former primary with unarchived WAL. On any standby it frees WAL only up to the primary's last checkpoint.
-  const risksArchive = users.inRecovery && !users.archivesAsStandby && all.some(({ kind }) => kind === 'archiver')
+  const risksArchive =
+    users.inRecovery && !users.archivesAsStandby && sortedHolders.some(({ kind }) => kind === 'archiver')
   const heldBytes = Math.max(0, users.end - (holder?.position ?? users.end))
   // Every server keeps some WAL for these two reasons. That WAL explains a full disk only if it takes a good part of it.
   const isRoutine = holder?.kind === 'checkpoint' || holder?.kind === 'wal_keep_size'
@@ -120,11 +130,13 @@ export function judgeWalSpace(facts: WalFacts): WalVerdict {
     heldBytes,
     isFilling:
       heldBytes >= Math.max(roomBytes / 2, 3 * segmentBytes, isRoutine ? disk.totalBytes * USUAL_WAL_SHARE : 0),
-    giveUp: all.filter(mayGiveUp).filter(({ position }) => freesEnough(oldestNeededLsn - position, roomBytes)),
+    giveUp: sortedHolders
+      .filter(mayGiveUp)
+      .filter(({ position }) => freesEnough(oldestNeededLsn - position, roomBytes)),
     needsCheckpoint:
       !settings.paused &&
       !risksArchive &&
-      freesEnough((afterCheckpoint[0]?.position ?? users.end) - oldest, roomBytes / 2),
+      freesEnough((holdersAfterCheckpoint[0]?.position ?? users.end) - oldest, roomBytes / 2),
   }
 }
 

@@ -30,6 +30,7 @@ export class RaftClient implements KeyAccess {
   readonly #addresses: readonly string[]
   readonly #deps: NodeDeps
   readonly #mesh: Mesh
+  /** The index of the address that is tried first. */
   #preferred = 0
 
   private constructor(options: ClientOptions, deps: NodeDeps, trust: RaftCredentials) {
@@ -51,6 +52,10 @@ export class RaftClient implements KeyAccess {
     return new RaftClient(options, deps, { secret, tls: options.tls ?? null })
   }
 
+  /**
+   * Sends a command, and tries the other members until one gives a result or the budget ends. `hops: 1` lets a follower forward it to the Raft
+   * leader.
+   */
   async submit(command: Command, budget: Budget): Promise<SubmitOutcome> {
     let reason = 'no time left'
     while (this.#mayTry(budget)) {
@@ -95,6 +100,7 @@ export class RaftClient implements KeyAccess {
     return { kind: 'nobody', reason: [...reasons].join('; ') || 'no time left' }
   }
 
+  /** Asks the member at `address` once, for at most `ATTEMPT_MS`. The outcome `nobody` means that no answer came. */
   async askAt(address: string, request: Request | HostRequest, budget: Budget): Promise<AskOutcome> {
     const { clock } = this.#deps
     const limited = atMost(clock, budget, ATTEMPT_MS)

@@ -16,6 +16,7 @@ export function frame(body: Buffer): Buffer {
 
 /** Cuts a stream of bytes into frames. */
 export class FrameReader {
+  /** The bytes of the frame that has not arrived completely yet. */
   #kept: Buffer = Buffer.alloc(0)
 
   /** @returns the frames that are now complete, or `null` if a frame is longer than `FRAME_MAX` */
@@ -45,6 +46,7 @@ export const PART_BYTES = 64 * 1024
 /** A reassembled text may be at most this long. */
 export const TEXT_MAX = 64 * 1024 * 1024
 
+/** Returns the body of a frame that carries a whole text. */
 export function wholeText(body: Buffer): Buffer {
   return Buffer.concat([Buffer.from([WHOLE]), body])
 }

@@ -106,6 +106,7 @@ export class Pooler {
       if (pause === 'late') this.#log.error(`${this.config.socket}: its console has not answered in time`)
       if (pause === 'late' || pause === null) return { outcome: 'failed', open: 0 }
       const refusal = await Promise.race([pause.ended, late])
+      // PgBouncer refuses PAUSE with "already" if it is paused, so the clients wait in that case too.
       if (refusal === null || /already/.test(refusal)) return { outcome: 'held', open: 0 }
       if (refusal === 'late') return { outcome: 'busy', open: await this.#openTransactions().catch(() => AT_LEAST_ONE) }
       this.#log.error(`${this.config.socket}: PAUSE was refused: ${refusal}`)
@@ -115,6 +116,7 @@ export class Pooler {
     }
   }
 
+  /** Queues the start of a pause. If that fails, it logs why and clears `#pause`, so that the next hold tries again. */
   #begin(order: HoldOrder): Promise<Pause | null> {
     const pause = this.#commands
       .runOnce(() => this.#beginPause(order))
@@ -253,6 +255,7 @@ export class Pooler {
       // RELOAD reads the include file, and undoes the settings that were made for the PAUSE, even those of a router that was killed.
       const refusal = await console.tryCommand('RELOAD')
       if (refusal !== null) this.#log.error(`${this.config.socket}: RELOAD was refused: ${refusal}`)
+      // For `FAST_LOGIN_RETRY_MS` a failed login to the new server is retried at once, so that one early failure does not keep the clients waiting.
       const retry = setting(await console.ask('SHOW CONFIG'), 'server_login_retry')
       await console.tryCommand('SET server_login_retry = 0')
       const reason = await console.tryCommand('RESUME')
@@ -279,6 +282,7 @@ export class Pooler {
     }
   }
 
+  /** Gives PgBouncer's process ID to the dead man's switch, which resumes it with a signal. */
   async #armDeadMan(settings: readonly ConsoleRow[]): Promise<void> {
     const file = setting(settings, 'pidfile')
     const pid = file === null ? Number.NaN : Number((await readFile(file, 'utf8').catch(() => '')).trim() || Number.NaN)
@@ -296,7 +300,10 @@ export class Pooler {
   }
 }
 
-/** Lists the addresses to which PgBouncer sends writing clients. With the database entry "*" it may not know any database yet. */
+/**
+ * Lists the addresses to which PgBouncer sends writing clients. It lists none if "*" is among the read-only databases, because their rows cannot be
+ * told apart then. With "*" among the writable ones, PgBouncer may not know any database yet.
+ */
 export async function writerAddresses(
   console: Console,
   { readers }: Pick<PoolerConfig, 'readers'>,
@@ -307,6 +314,7 @@ export async function writerAddresses(
   return [...new Set(ours.map((row) => `${String(row['host'])}:${String(row['port'])}`))]
 }
 
+/** Sums a column of SHOW POOLS over all pools except that of the admin console. */
 async function countOf(console: Console, column: string): Promise<number> {
   const rows = await console.ask('SHOW POOLS')
   return rows.reduce((sum, row) => sum + (row['database'] === 'pgbouncer' ? 0 : Number(row[column] ?? 0)), 0)

@@ -33,6 +33,7 @@ export interface PeerClusterAccess {
   readonly security?: Readonly<Record<string, string>>
 }
 
+/** Returns the PostgreSQL addresses of a cluster's members. */
 export function serversOf({ members }: ClusterView): PeerClusterAccess['hosts'] {
   return members.flatMap((member) => {
     const { host, port } = memberAddress(member)
@@ -50,7 +51,9 @@ export interface SubscriptionState {
 }
 
 /**
- * Creates the role, the publications and the guard against DDL, which the new cluster then inherits as a copy. It is idempotent.
+ * Creates the role, the publications and the guard against DDL, which the new cluster then inherits as a copy. The role's comment stores this
+ * cluster's state (`SIDE_COMMENT` reads it): the last `step` of the upgrade record that it has seen, and whether it is open to clients. The call is
+ * idempotent.
  * @throws {ServerRefused}
  */
 export async function prepareSource(server: Server, databases: readonly string[]): Promise<void> {
@@ -156,8 +159,8 @@ export async function subscribe(server: Server, slots: Slots, from: PeerClusterA
 }
 
 /**
- * Enables or disables the subscriptions of one cluster. A cluster that is at another `step` of the upgrade record refuses, because a delayed
- * request could make both clusters replicate from each other.
+ * Enables or disables the subscriptions of one cluster. A cluster that is at another `step` of the upgrade record refuses, because a delayed request
+ * could make both clusters replicate from each other. `SIDE_LOCK` keeps that step from changing meanwhile.
  * @throws {ServerRefused}
  */
 export async function setSubscriptionsEnabled(
@@ -180,7 +183,8 @@ END $following$`
  * @throws {ServerRefused}
  */
 export async function advanceSubscriptionsTo(server: Server, step: number, position: string): Promise<void> {
-  // txid_current() assigns a transaction ID, without which the commit would not wait until its WAL is on disk.
+  // `stepGuardSql` fails if the cluster has seen a later step. txid_current() assigns a transaction ID, without which the commit would not wait until
+  // its WAL is on disk.
   const sql = `SELECT pg_catalog.pg_replication_origin_advance('pg_' || oid, '${position}'), pg_catalog.txid_current()
     FROM pg_catalog.pg_subscription WHERE subname = '${NAME}'`
   await server.rows(MAINTENANCE_DATABASE, `${stepGuardSql(step)}; ${sql}`)
@@ -248,6 +252,7 @@ export async function unsubscribe(server: Server, databases: readonly string[]):
     server,
     Object.fromEntries(databases.map((database) => [database, ''])),
   )
+  // With its slot name removed, DROP SUBSCRIPTION does not try to drop the slot. `null` stands for that last statement.
   for (const database of databases.filter((one) => !missing.includes(one)))
     for (const change of ['DISABLE', 'SET (slot_name = NONE)', null])
       await server.rows(

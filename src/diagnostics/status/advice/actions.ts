@@ -33,6 +33,7 @@ export interface Action {
   }
 }
 
+/** The buttons for the whole cluster: pause or resume, and the cancellation of a scheduled switchover (`planned`). */
 export function clusterActions({ scope, settings, planned }: ClusterState): readonly Action[] {
   const pause: Action = settings.paused
     ? {
@@ -63,14 +64,17 @@ export function clusterActions({ scope, settings, planned }: ClusterState): read
   return [pause, cancel]
 }
 
+/** The buttons for one member. `member.answers` says whether its agent answers. */
 export function memberActions(state: ClusterState, member: MemberState): readonly Action[] {
   const { scope } = state
   const { name } = member
   const leader = state.members.find(({ isLeader }) => isLeader)
   const actions: Action[] = []
-  // In quorum mode a standby that is no voter can win an election, but a switchover to it is refused.
+  // In quorum mode a standby that is no voter can win an election, but a switchover to it is refused. Without synchronous replication `state.sync` is
+  // `null`, and every standby passes.
   const isVoter = state.sync?.voters.some((voter) => voter.toLowerCase() === name.toLowerCase()) ?? true
-  // An unfit member gets no button either, because it does not count as able to take over.
+  // `takeover.can` is the forecast of `status` that the member could become the leader. It is false for a member with a defect, such as a missing
+  // library.
   if (member.takeover?.can && leader && isVoter)
     actions.push({
       name: 'switchover',
@@ -124,6 +128,7 @@ function restart({ scope }: ClusterState, { name, isLeader, pendingRestart }: Me
   }
 }
 
+/** The path by which the agent that serves the dashboard passes an action on to the member `name`. */
 function toMember(name: string, action: string): string {
   return `dashboard?member=${encodeURIComponent(name)}&action=${action}`
 }

@@ -29,6 +29,7 @@ import { lockedOutText, otherAccessRules, refusedLogins } from './rehearsal.ts'
 import { lateStandbysText, linkProblems } from './slow-failover.ts'
 import { candidateWords, takeoverOf } from './takeover.ts'
 
+/** Reports that no standby could take over from the leader. That is only a warning while the verdict on some candidate is uncertain. */
 export function noSuccessorProblem(facts: ClusterFacts): FoundProblem | null {
   const { members, settings, candidates } = facts
   if (members.length < 2 || leaderOf(facts) === null || settings.standbyCluster || successors(facts).length > 0)
@@ -64,6 +65,7 @@ export function singleCopyProblem(facts: ClusterFacts): FoundProblem | null {
   if (leader.report.problems.some(({ code }) => code === 'strict_mode_suspended')) return null
   // A member that was shut down leaves the list of members, but stays a Raft voter or keeps its slot.
   const hasAbsent = raftGroup ? absentVoters(facts) !== null : view.status.retainSlots.length > 1
+  // For a single member, `expect_redundancy` decides. If it is not set, the note appears only if another member seems to be absent.
   if (members.length < 2 && !(settings.expectsRedundancy ?? hasAbsent)) return null
   return {
     code: 'single_copy',
@@ -73,6 +75,10 @@ export function singleCopyProblem(facts: ClusterFacts): FoundProblem | null {
   }
 }
 
+/**
+ * Lists what would make a failover fail: faults of the DCS, refused logins, single points of failure, blocked connections and differing pg_hba.conf
+ * rules.
+ */
 export function missingRedundancy(facts: ClusterFacts, memberProblems: readonly Problem[]): readonly FoundProblem[] {
   const rules = otherAccessRules(facts)
   const layout = layoutOf(facts)
@@ -93,18 +99,22 @@ function singlePointProblems(
   layout: Layout | null,
   memberProblems: readonly Problem[],
 ): readonly FoundProblem[] {
+  // The forecast needs a current view of the DCS, and a cluster that serves its clients now (`isAsIntended`).
   if (!layout || !hasRecentDcsContact(facts) || !isAsIntended(verdictOf(facts))) return []
   const isBroken = ({ name, report }: SeenMember): boolean =>
     name !== layout.leader &&
     !report?.isStreaming &&
     memberProblems.some(({ member, severity }) => member === name && severity !== 'note')
   if (facts.members.some(isBroken) || absentVoters(facts) || noSuccessorProblem(facts)) return []
+  // With fewer than three hosts, a single point of failure is reported only if `expect_redundancy` asks for it, or is unset and a failover seems
+  // intended.
   const isSmall = (layout.voters?.total ?? facts.members.length) < 3
   if (isSmall && !(facts.settings.expectsRedundancy ?? isMeantToFailOver(facts, layout))) return []
   const acceptSmallCluster = proposeRemedy(
     'edit_config',
     'If the cluster is meant to be this small, set expect_redundancy to false.',
   )
+  // If a successor would lack a standby only because a login is refused, that refusal is already reported.
   const isLockedOut = lockedOutText(facts, layout.leader) !== ''
   const points = singlePointsOfFailure(layout).filter(({ obstacle }) => obstacle !== 'no standby' || !isLockedOut)
   return points.map(({ obstacle, text, todo }) => {

@@ -44,9 +44,12 @@ const ONLY_BY_SWITCHOVER = 'could take over, but only by a switchover; otherwise
 export function takeoverOf(facts: ClusterFacts, candidate: ElectionProspect): Takeover {
   const { member } = candidate
   const layout = layoutOf(facts)
+  // The member must be one that the election would accept, and must have no defect that is certain.
   const can = successors(facts).includes(member) && !defectsOf(facts, member)?.isSure
-  const lockedOut = can ? whyNoCommits(facts, member) : null
-  if (lockedOut !== null) return { can: false, words: lockedOut }
+  // In strict mode even a winner is of no use if none of its standbys can log in to it.
+  const noCommitsReason = can ? whyNoCommits(facts, member) : null
+  if (noCommitsReason !== null) return { can: false, words: noCommitsReason }
+  // The loss of the leader's host may take more with it, such as the majority of the DCS. Then only a switchover to this member works.
   const obstacle = can && layout ? outcomeOfHostLoss({ ...layout, successors: [member] }, layout.leader).obstacle : null
   if (layout && obstacle !== null) {
     const reservation = obstacleText(layout, obstacle)
@@ -120,6 +123,7 @@ function defectsOf(facts: ClusterFacts, member: string): { readonly words: strin
  */
 export function candidateWords(facts: ClusterFacts, { member, verdict, detail, because }: ElectionProspect): string {
   const { members } = facts
+  // Some rules of the election have no `verdict` value of their own. If such a rule excludes the member, `because` has its reason.
   if (because !== undefined) return `stands back: ${because}`
   const slots = brokenSlotsPhrase(facts, member)
   const unfit = defectsOf(facts, member)

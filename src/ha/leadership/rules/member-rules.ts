@@ -67,7 +67,11 @@ export const tooFarBehind: MemberRule<DataFacts, Lag> = {
   name: 'too-far-behind',
   prevents: 'More than maximum_lag_on_failover of acknowledged commits is lost with a failover.',
   objection({ position, view, settings, isRequested }) {
+    // After a clean shutdown of an asynchronous primary, a member that lacks any of its WAL is refused, whatever `maximum_lag_on_failover` allows. In
+    // all other cases `shortBytes` is 0.
     const shortBytes = bytesShortOfShutdown({ view, settings }, position)
+    // `lastLsn` is the leader's last published WAL position. `acknowledgedEnd` is lower in synchronous mode if the standbys had not confirmed that
+    // much.
     const neededLsn = isRequested ? view.status.lastLsn : acknowledgedEnd({ view, settings })
     const lostBytes = shortBytes || lostBytesIfPromoted({ view, settings }, position, neededLsn)
     if (shortBytes === 0 && lostBytes <= settings.maximumLagOnFailover) return null
@@ -80,6 +84,7 @@ export const oldTimeline: MemberRule<DataFacts, OldTimeline> = {
   prevents: 'With check_timeline a member that never followed the last promotion takes the cluster back before it.',
   objection({ position: { timeline }, view, settings }) {
     const known = clusterTimeline(view.history)
+    // The rule applies only with `check_timeline`, and not in a standby cluster. A member whose timeline is unknown fails it.
     if (settings.standbyCluster || !settings.checkTimeline || (timeline !== null && timeline >= known)) return null
     return { rule: 'old-timeline', timeline, clusterTimeline: known }
   },
@@ -103,12 +108,12 @@ export function dataObjection(facts: DataFacts): MemberObjection | null {
   return DATA_RULES.map((rule) => rule.objection(facts)).find(Boolean) ?? null
 }
 
-/** The WAL position that another member reports. */
+/** The WAL position that another member reports. The report does not say where the member left its earlier timelines (`timelineSwitches`). */
 export function positionOf({ lsn, timeline }: Reachable): WalPosition {
   return { lsn, timeline, timelineSwitches: null }
 }
 
-/** A member and what speaks against it, for the journal. */
+/** A member and what speaks against it, for the journal. For a member that lags, `ownLsn` is the position that it should have reached. */
 export function consideredAs(member: PeerStatus, objection: MemberObjection | null): Considered {
   const named: Considered = { member: member.name, verdict: objection?.rule ?? 'fit' }
   if (member.kind === 'unreachable') return named

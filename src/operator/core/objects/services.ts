@@ -5,6 +5,7 @@ import { memberKeyOf } from '../member-key.ts'
 import { labelsOf, podsService, ROLE, type Role, replicaService, roleLabels } from '../names.ts'
 import type { Settings } from '../settings.ts'
 
+/** A source range that admits no client to a load balancer. */
 const NO_CLIENT_RANGE = '127.0.0.1/32'
 
 /**
@@ -49,7 +50,7 @@ export function services(
   ]
 }
 
-/** In Patroni and in Matriarch 5.0, a new leader may leave the leader label on the old leader's pod. */
+/** Matches the agent versions up to 5.0. In Patroni and in Matriarch 5.0, a new leader may leave the leader label on the old leader's pod. */
 const LEAVES_STALE_LABELS = /^([0-4]|5\.0)\./
 
 /**
@@ -73,6 +74,7 @@ interface ClientService {
   readonly ignoresReadiness?: boolean
 }
 
+/** Builds a Service through which clients reach port 5432. */
 export function clientService(
   manifest: Manifest,
   settings: Settings,

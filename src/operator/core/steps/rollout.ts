@@ -58,7 +58,7 @@ export interface Member {
   readonly lagBytes: number | null
   /** Its agent has published this problem. */
   readonly problem?: string
-  /** Why it runs with its last good parameters instead of the configured ones. */
+  /** Why PostgreSQL runs with its last good parameters instead of the configured ones. */
   readonly fallback?: string
   /** Whether it could take over if the leader were lost, as the agents forecast it. */
   readonly fitness?: 'fit' | 'unfit' | 'unknown'
@@ -114,6 +114,7 @@ export const POD_FAILURE_MS = 60_000
 /** A pod that shows no error gets this long to attach its volumes and to start. */
 export const START_MS = 100_000
 
+/** A wait for a pod or member that does not work. Without `patienceMs` it never becomes overdue. */
 const podTroubleWait = (reason: string, patienceMs?: number): Wait => ({
   kind: 'wait',
   reason,
@@ -154,10 +155,12 @@ export function nextStep(facts: RolloutFacts): RolloutStep {
   if (wanted > currentSize) return { kind: 'scale', to: Math.max(wanted, facts.stoppedWith ?? 0) }
   if (wanted === 0) return { kind: 'nothing' }
   const step = wanted < currentSize ? scaleDownStep(facts, leaderPod) : updateStep(facts, leaderPod)
+  // In a pause no step of an update or a scale-down is taken, because an agent would not start PostgreSQL in a new pod.
   if (!facts.isPaused || step.kind === 'nothing') return step
   return { kind: 'wait', reason: 'the cluster is paused', isForPods: step.kind === 'wait' && step.isForPods === true }
 }
 
+/** Waits for a pod that is ending. On a lost node it never ends by itself, so that wait is overdue at once. */
 function waitForPod({ name, nodeName, node }: Pod): Wait {
   const reason = `pod ${name} is ending${nodeName === undefined ? '' : ` on node ${nodeName}`}`
   if (node?.state !== 'lost') return podTroubleWait(reason)
@@ -184,6 +187,7 @@ export function drainStep(facts: DrainFacts): RolloutStep {
     const step = switchoverStep(facts, pod, steady, `its node ${pod.nodeName} is not ready`)
     if (step.kind === 'switchover') return step
   }
+  // Otherwise the leader moves only off a drained node, within a maintenance window and outside a pause.
   const isDue = pod?.isOnDrainedNode && !pod.isEnding && !isPaused && isInWindow
   if (!isDue) return { kind: 'nothing' }
   // The drain evicts the former leader as soon as it has stepped down. In strict mode the new leader then needs a third member to commit.
@@ -225,9 +229,11 @@ function updateStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutSte
       !isReady && (!isHealthy(facts, name) || pods.every((pod) => pod.name === name || isHealthy(facts, pod.name))),
   )
   const isDown = !members?.some((member) => member.isHealthy)
+  // While no pod is known to lead and some member is healthy, an election may be under way, so that pod is not replaced yet.
   if (broken && (leaderPod || isDown)) return { kind: 'replace', pod: broken, reason: OUTDATED }
   // With `ordered_ready`, Kubernetes creates a pod only when the earlier ones are ready.
   const isDue = pods.every(({ isReady }) => isReady)
+  // So a missing pod can become overdue only once all existing pods are ready.
   if (pods.length < currentSize)
     return podTroubleWait(`${pods.length} of ${currentSize} pods are there`, isDue ? POD_FAILURE_MS : undefined)
   // The old template may also keep a replica from streaming, for example with an outdated replication password. Such replicas are replaced one at a
@@ -237,20 +243,23 @@ function updateStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutSte
     return { kind: 'replace', pod: cutOff[0], reason: OUTDATED }
   // The new template may be the repair of a sidecar. So the update does not wait for the leader's old pod, as long as the leader itself works.
   // The exception is a pod that has to be ready before Kubernetes would create a deleted replica again.
-  const precedesOthers = ({ ordinal }: Pod): boolean => facts.isOrdered === true && ordinal < currentSize - 1
-  const awaited = pods.filter((pod) => pod.isCurrent || !isWorkingLeader(facts, pod) || precedesOthers(pod))
+  const blocksLaterPods = ({ ordinal }: Pod): boolean => facts.isOrdered === true && ordinal < currentSize - 1
+  const awaited = pods.filter((pod) => pod.isCurrent || !isWorkingLeader(facts, pod) || blocksLaterPods(pod))
   const obstacle = whyNotCaughtUp(facts, awaited)
   if (obstacle !== null) return obstacle
   if (!leaderPod) return podTroubleWait('no member is the leader')
   if (facts.hold) return facts.hold
+  // A pod with the new template that has just crashed may show that the template is faulty, so the update goes no further yet.
   const recentlyCrashed = pods.find(({ isCurrent, recentCrash }) => isCurrent && recentCrash)
   if (recentlyCrashed && pods.some(({ isCurrent }) => !isCurrent))
     return podTroubleWait(
       `pod ${recentlyCrashed.name} has to keep running first: ${recentlyCrashed.recentCrash}`,
       START_MS,
     )
+  // The replica that lags most is replaced first, and of equal ones that with the highest ordinal.
   const [next] = outdated.sort((a, b) => lagOf(facts, b.name) - lagOf(facts, a.name) || b.ordinal - a.ordinal)
   if (next) return { kind: 'replace', pod: next, reason: OUTDATED }
+  // All replicas are current. The leader has to move only if its pod is outdated, or is on a drained node and not the only one.
   if (leaderPod.isCurrent && !leaderPod.isOnDrainedNode) return restartStep(facts)
   if (leaderPod.isCurrent && isEvictable(facts)) return restartStep(facts)
   if (leaderPod.isCurrent && !facts.isInWindow)
@@ -289,6 +298,7 @@ function scaleDownStep(facts: RolloutFacts, leaderPod: Pod | undefined): Rollout
   }
   if (leaderPod.ordinal < wanted) return { kind: 'scale', to: wanted }
   const reason = `pod ${leaderPod.name} is one of those that go`
+  // The leader's pod is to be removed, so a member that stays should take over.
   const direct = switchoverStep(facts, leaderPod, below(wanted), reason)
   if (direct.kind === 'switchover' || !facts.isSynchronous || whyNotCaughtUp(facts, below(wanted)) !== null)
     return direct
@@ -312,6 +322,7 @@ function switchoverStep(facts: DrainFacts, from: Pod, candidates: readonly Pod[]
   const others = streaming.filter(
     ({ lagBytes, isSynchronous }) => lagBytes !== null && (isSynchronous || !facts.isSynchronous),
   )
+  // The first of these groups that is not empty is used. Within it, synchronous standbys come first, and then those with the least lag.
   const choices = [
     streaming.filter(({ fitness }) => fitness === 'fit'),
     others.filter(({ fitness }) => fitness !== 'unfit'),
@@ -370,6 +381,7 @@ function isHealthy({ members }: Pick<RolloutFacts, 'members'>, name: string): bo
   return members?.find((member) => member.name === name)?.isHealthy ?? false
 }
 
+/** Returns a member's lag in bytes: 0 for the leader, and infinity if it is unknown. */
 function lagOf({ members }: RolloutFacts, name: string): number {
   const member = members?.find((one) => one.name === name)
   return member?.isLeader ? 0 : (member?.lagBytes ?? Number.POSITIVE_INFINITY)

@@ -5,6 +5,7 @@ import type { Context } from '../../context.ts'
 import type { Setting, SettingTrialResult } from '../../core/settings-plan.ts'
 import { printSettings } from '../files/layout.ts'
 
+/** After a trial without an answer, no other is started for this long. */
 const RETRY_MS = 60_000
 
 /**
@@ -75,17 +76,20 @@ export class SettingTrials {
    * @param accepted settings that the `postgres` program accepts together; the accepted ones of `untried` are appended
    */
   async #bisect(accepted: Setting[], untried: readonly Setting[], signal: AbortSignal): Promise<void> {
-    const answer = await this.#try([...accepted, ...untried], signal)
+    const answer = await this.#runPostgresWith([...accepted, ...untried], signal)
     if (answer !== 'accepted' && untried.length > 1) {
       await this.#bisect(accepted, untried.slice(0, untried.length >> 1), signal)
       return this.#bisect(accepted, untried.slice(untried.length >> 1), signal)
     }
+    // A refusal is blamed on the one untried setting only if `postgres` accepts the other settings without it.
     if (answer === 'accepted') accepted.push(...untried)
-    else if ((await this.#try(accepted, signal)) !== 'accepted') throw new Error('postgres fails for another reason')
+    else if ((await this.#runPostgresWith(accepted, signal)) !== 'accepted')
+      throw new Error('postgres fails for another reason')
     for (const one of untried) this.#answers.set(keyOf(one), answer)
   }
 
-  async #try(settings: readonly Setting[], signal: AbortSignal): Promise<SettingTrialResult> {
+  /** Lets `postgres -C` read a file with these settings. It exits with 1 if it refuses one, and any other failure is thrown. */
+  async #runPostgresWith(settings: readonly Setting[], signal: AbortSignal): Promise<SettingTrialResult> {
     // `/dev/shm` is preferred, because the temporary directory may be on a disk that hangs.
     const places = ['/dev/shm', ...scratchDirectories()]
     const files = { 'postgresql.conf': printSettings(settings) }

@@ -21,6 +21,7 @@ import { editedHaSettings } from './edits.ts'
 
 /** The HA cycle waits at most this long for the check of the files, in case the disk hangs. */
 const WAIT_MS = 1500
+/** For this long after a reload, the server may still show the old `synchronous_standby_names`. */
 const RELOAD_MS = 1000
 /** The pause before a repair is repeated. It doubles up to `LONGEST_PAUSE_MS` while the difference remains. */
 const FIRST_PAUSE_MS = 2000
@@ -32,11 +33,12 @@ const LONGEST_PAUSE_MS = 60_000
  */
 export class ConfigurationDrift {
   readonly #parts: RunningParts
+  /** The observation for which the files were last checked. Each observation is checked only once. */
   #checked: Observation | null = null
   #isBusy = false
   /**
-   * The last attempt at a repair, which is kept as long as a difference remains. `stamps` is the fingerprint (`fileFingerprint`) of postgresql.conf after
-   * that attempt.
+   * The last attempt at a repair, which is kept as long as a difference remains. `stamps` is the fingerprint (`fileFingerprint`) of postgresql.conf
+   * after that attempt.
    */
   #attempt: { readonly stamps: string; readonly pauseMs: number; readonly againAt: Instant } | null = null
 
@@ -47,6 +49,7 @@ export class ConfigurationDrift {
   /** @param isRecoveryKept the DBA has changed the standby's recovery settings, and the agent leaves them because the cluster is paused */
   async check(seen: Observation, isRecoveryKept: boolean, signal: AbortSignal): Promise<void> {
     const { clock, files, server } = this.#parts
+    // The role `promoted` means that a promotion is under way.
     if (seen === this.#checked || this.#isBusy || server.state !== 'running' || server.role === 'promoted') return
     if (files.state.customBootstrap) return
     this.#checked = seen
@@ -62,6 +65,7 @@ export class ConfigurationDrift {
   async #check(seen: Observation, isRecoveryKept: boolean): Promise<void> {
     const { clock, files, log, settings } = this.#parts
     const main = mainFilePath(files.config())
+    // `state` says how postgresql.conf compares with what the agent last wrote, and `editedForHa` lists the changed settings on which HA depends.
     const [state, editedForHa] = await files.managed.serialized(async () => {
       const found = await files.managed.stateOf(main)
       if (found !== 'changed') return [found, []] as const
@@ -95,6 +99,7 @@ export class ConfigurationDrift {
       return this.#report(...notes)
     }
     const stamps = (): Promise<string> => fileFingerprint(main)
+    // The backoff of the last attempt counts only while no program has changed the file since.
     const last = this.#attempt?.stamps === (await stamps()) ? this.#attempt : null
     if (last && isIntact) this.#report(`${namesMismatch}, and a reload has not changed that`, ...notes)
     if (last && clock.now() < last.againAt) return
@@ -107,6 +112,7 @@ export class ConfigurationDrift {
     }
   }
 
+  /** Finds the access files, such as pg_hba.conf, that the agent manages and that another program has edited or deleted. */
   async #accessFiles(): Promise<Record<'edited' | 'missing', readonly AccessFile[]>> {
     const { files } = this.#parts
     const config = files.config()
@@ -121,6 +127,10 @@ export class ConfigurationDrift {
     return { edited, missing }
   }
 
+  /**
+   * Describes how a primary's `synchronous_standby_names` differs from the agent's value in synchronous mode. It is `null` if they agree, or a reload
+   * may still be taking effect. An empty value is also recorded (`setSyncOverride`), because commits have then waited for no standby.
+   */
   #syncNamesMismatch(seen: Observation): string | null {
     const { clock, files, server, settings } = this.#parts
     const wanted = valueOf(files.inForce.parameters, SYNC_NAMES) ?? ''
@@ -132,6 +142,7 @@ export class ConfigurationDrift {
     return `PostgreSQL runs with ${SYNC_NAMES} = '${live}' instead of '${wanted}'`
   }
 
+  /** Rewrites postgresql.conf and the missing access files. It reloads the server if `needsReload` is set or the access rules have changed. */
   async #repair(needsReload: boolean): Promise<void> {
     const { clock, files, server, sql } = this.#parts
     const before = await configurationLoadedAt(sql, server.watchSignal)

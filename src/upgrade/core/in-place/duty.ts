@@ -50,6 +50,7 @@ export type Duty =
 /** What a member has to do for an upgrade in place now. Each duty can be begun again after a crash. */
 export function dutyOf(facts: DutyFacts): Duty {
   const { record, name, ownSystem } = facts
+  // An upgrade can be called off in the phases `preparing` and `converting`.
   if (record && canBeCalledOff(record)) return dutyBeforeSwitch(facts, record)
   if (facts.hasWorkFolder) return { kind: 'settle files' }
   // An `adopted` record was copied from the partner site by a rejoin. It only selects the binaries, and gives no member a duty.
@@ -57,6 +58,7 @@ export function dutyOf(facts: DutyFacts): Duty {
   const { phase, kept, leader } = record
   const hasRollbackData = name === kept && ownSystem === record.old.system
   if (hasRollbackData && (phase === 'starting' || phase === 'upgraded')) return { kind: 'keep the way back' }
+  // While the upgrade or its rollback takes effect, only the member that has the data for it leads, and all others stay down.
   if (phase === 'starting') return { kind: name === leader && ownSystem === record.new.system ? 'lead' : 'stay down' }
   if (phase === 'returning') return { kind: hasRollbackData ? 'lead' : 'stay down' }
   return dutyAfterSwitch(facts, record)
@@ -85,7 +87,9 @@ function dutyAfterSwitch(facts: DutyFacts, record: InPlaceRecord): Duty {
   const isRolledBack = record.phase === 'returned'
   const abandoned = isRolledBack ? record.new : record.old
   if (ownSystem !== abandoned.system) return { kind: 'serve' }
+  // Another member's primary runs, and the DCS has the system identifier of the version in force.
   const isReplaced = leaderRuns && lockOwner !== name && clusterSystem === generationInForce(record).system
   if (!isReplaced || isPaused) return { kind: 'stay down' }
+  // After a rollback the former leader's data hold the commits made on the new version, so they are kept.
   return { kind: isRolledBack && name === record.leader ? 'put data aside' : 'delete data' }
 }
