@@ -55,6 +55,7 @@ export interface ControlParts {
   readonly terminate: () => void
 }
 
+/** The conditions that a restart request may set: the member's role, a PostgreSQL version, and that a restart is pending. */
 const conditionsOf = (
   request: RestartRequest,
 ): { role: string | null; postgresVersion: string | null; restartPending: boolean } => ({
@@ -100,6 +101,7 @@ export function createControl(parts: ControlParts): AgentControl {
         at: request.schedule,
         request: raw,
         timeoutMs: request.timeoutMs ?? null,
+        // By this time the agent can tell later whether the server has been restarted in the meantime.
         postmasterStartTime: seen.kind === 'observed' ? seen.observation.postmasterStartTime : null,
       })
       await publishMember(ha, new AbortController().signal)
@@ -128,12 +130,13 @@ export function createControl(parts: ControlParts): AgentControl {
   }
 }
 
-/** Returns the REST address of each member, as last read from the DCS. */
+/** Returns the REST address of each member, from the last DCS view that had a leader (`lockedView`). */
 export function knownMembers({ memory }: Ha): Readonly<Record<string, string>> {
   const members = memory.store.lockedView?.members ?? []
   return Object.fromEntries(members.flatMap(({ name, data }) => (data.apiUrl ? [[name, data.apiUrl]] : [])))
 }
 
+/** Assembles the member's status from memory, without a query to PostgreSQL or the DCS. */
 function memberStatus({
   ha,
   loop,
@@ -149,6 +152,8 @@ function memberStatus({
 }: ControlParts): MemberStatus {
   const { memory, actions, postgres, configuration, sql, fence, name, problems } = ha
   const { store, position, report, settings } = memory
+  // These are the facts that this member reports to the candidates of an election. `view` is `null` if it is so old that another member may have led
+  // since, and `isIncomplete` says that this member may lack WAL that it has confirmed.
   const { view, proof, isIncomplete, ...voteFields } = voterFacts(ha)
   return {
     name,
@@ -216,6 +221,7 @@ async function restartNow(ha: Ha, request: RestartRequest, signal: AbortSignal):
   if (begun.kind === 'busy') return { ok: false, text: `${begun.running.text} already in progress` }
   ha.wake()
   const outcome = await Promise.race([begun.ended, aborted(signal)])
+  // A server that runs again only because the agent has reverted its new parameters counts as a failed restart.
   const hasFallenBack = ha.problems.list.some(({ code }) => code === 'parameters_reverted')
   if (outcome === 'running' && !hasFallenBack) return { ok: true, text: 'restarted successfully' }
   if (outcome === 'failed' || outcome === 'running') return { ok: false, text: 'restart failed' }

@@ -41,7 +41,7 @@ export interface GuardParts {
   readonly cleanUpAtExit: () => Promise<void>
 }
 
-/** Builds the lease guard, if the configuration wants it and this platform has it. */
+/** Builds the agent's access to the lease guard. If the guard is turned off or this platform has none, `fence` does nothing. */
 export function guardFor(config: Config, deps: LeaseGuardDeps): GuardParts {
   const leaseLocation = new LeaseFileLocator(config.postgresql.dataDir, deps.log)
   const file = (): Promise<string> => leaseLocation.path()
@@ -62,12 +62,14 @@ export function guardFor(config: Config, deps: LeaseGuardDeps): GuardParts {
 async function hasDeadline(file: LeaseFile): Promise<boolean> {
   try {
     const record = await file.read()
+    // A deadline of 0 means that the guard is disarmed.
     return record !== null && record.deadlineMs !== 0
   } finally {
     await file.close()
   }
 }
 
+/** Returns the lease guard, or a fence that does nothing if the guard is turned off or this platform has none. */
 function fenceFor(config: Config, file: () => Promise<string>, deps: LeaseGuardDeps): Fence {
   const { mode, safetyMarginMs } = config.fence
   if (mode === 'off') return noFence

@@ -30,6 +30,7 @@ export interface DynamicConfiguration {
 
 /**
  * Parses a dynamic document. A bad value is replaced by the last good one, and never keeps the others from taking effect.
+ * @param minimum the lowest `ttl`, `loop_wait` and `retry_timeout` that are allowed
  * @param previous the `document` that this function returned last, or `{}` at first
  */
 export function readDynamic(
@@ -74,6 +75,7 @@ function withGoodSections(document: JsonObject, previous: JsonObject): JsonObjec
   return { ...good, postgresql: withGoodMapping(postgresql, before, 'parameters') }
 }
 
+/** Keeps the value of `key` if it is a mapping or empty. Any other value is replaced by the previous one, or removed if there was none. */
 function withGoodMapping(document: JsonObject, previous: JsonObject, key: string): JsonObject {
   const value = document[key]
   if (isObject(value) || !isTruthy(value)) return document

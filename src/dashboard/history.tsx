@@ -23,10 +23,12 @@ const BUTTONS_MAX = 4
 export function History({ model, state }: { readonly model: Model; readonly state: ClusterState }) {
   const zoom = model.zoom ?? firstZoom(model, state)
   const span = 'lastMs' in zoom ? { from: state.at - zoom.lastMs, until: state.at } : zoomedSpan(zoom, model, state)
+  // A story is one event that the members' journals tell of. The incidents among them are numbered, for the buttons and the marks on the axis.
   const incidents = model.stories.filter(isIncident).map((story, i) => ({ story, number: i + 1 }))
   const shown = incidents.filter(({ story }) => overlaps(story, span))
   const scale: Scale = {
     ...span,
+    // The model has the pointer's place as a share of the axis, and the scale needs it as a time.
     cursor: model.cursor === null ? null : span.from + model.cursor * (span.until - span.from),
     marks: shown
       .filter(({ story }) => story.from >= span.from)
@@ -77,12 +79,13 @@ function isIncident({ kind }: Incident): boolean {
 function firstZoom({ stories, lanes }: Model, { at, settings }: ClusterState): Zoom {
   const last = lastMajorIncident(stories)
   const agoMs = last ? at - spanAround(last, settings.ttlMs).from : Number.POSITIVE_INFINITY
+  // `lanes` has each member's roles over time, so its earliest entry shows how far back anything is known.
   const knownMs = at - Math.min(at, ...[...lanes.values()].map((lane) => lane[0]?.from ?? at))
   const { ms } = RANGES.slice(0, 2).find((range) => range.ms >= agoMs) ?? RANGES[2]
   return { lastMs: Math.min(ms, Math.max(knownMs, 60_000)) }
 }
 
-/** Returns the time range that is shown for an incident (a `Incident`). The range grows while the incident is still going on. */
+/** Returns the time range that is shown for an incident. The range grows while the incident is still going on. */
 function zoomedSpan(incident: Span, { stories }: Model, { at, settings }: ClusterState): Span {
   const { from, until } = spanAround(stories.find((one) => one.from === incident.from) ?? incident, settings.ttlMs)
   return { from, until: Math.max(incident.until, Math.min(until, at)) }

@@ -37,6 +37,7 @@ export class LiveStateWatch {
     follow()
   }
 
+  /** Keeps the live stream open, and connects again at most once a second. */
   async #run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const began = performance.now()
@@ -56,6 +57,10 @@ export class LiveStateWatch {
     else void this.#handleSilence()
   }
 
+  /**
+   * Puts a state into the page's model. `access` is the member's word on actions: only with `guarded`, an API with authentication, does the page
+   * offer them.
+   */
   #show(state: ClusterState, access: unknown): void {
     this.#heardAt = performance.now()
     const before = currentModel().state
@@ -75,7 +80,7 @@ export class LiveStateWatch {
 
 /** Lists the other members that serve this page. */
 export function otherPages(state: ClusterState | null): readonly string[] {
-  // `matriarchctl dashboard` switches to another member by itself.
+  // Below another path than `/` the page is served by `matriarchctl dashboard`, which switches to another member by itself.
   if (BASE !== '/') return []
   const urls = (state?.members ?? []).flatMap(({ hasPage, apiUrl }) => (hasPage && apiUrl !== null ? [apiUrl] : []))
   const origins = urls.flatMap((url) => (URL.canParse(url) ? [new URL(url).origin] : []))

@@ -39,6 +39,7 @@ export function readHumanLogin(
   if (pam === null && validator === null)
     return { role: variables.text('HUMAN_ROLE'), rules: [], parameters: {}, files: [], problem: null }
   const role = variables.matching('HUMAN_ROLE', /^[\w.-]{1,63}$/, 'the name of a role') ?? DEFAULT_ROLE
+  // In pg_hba.conf, `+role` matches every member of that role.
   const rule = `hostssl all +${role} all`
   // /etc/pam.d/postgresql is a link to this file. The account check is pam_permit, because team members have no account in the container.
   const text = `auth required ${pam?.module}\naccount required pam_permit.so\n`
@@ -68,6 +69,7 @@ interface PamLine {
   readonly problem: string | null
 }
 
+/** Builds the PAM line for `PAM_MODULE`, with `PAM_OAUTH2` as its arguments. Returns `null` if no module is set. */
 function readPam(variables: Variables, facts: ImageFacts): PamLine | null {
   const module = variables.word('PAM_MODULE')
   if (module === null) return null
@@ -84,7 +86,10 @@ const TOKENINFO = /^https:\/\/[^ /?]+[/?]\S* [^ =[]+( [^ =[]+=\S*| \[[^=\]]+=[^\
 /** Together with the module's name and the CA file, this stays below the 1,024 bytes that PAM reads of a line. */
 const TOKENINFO_MAX_BYTES = 700
 
-/** As in Spilo, a wrong `PAM_OAUTH2` does not keep the server from starting. */
+/**
+ * Builds the PAM line for the image's own module, which validates a token at the URL in `PAM_OAUTH2`. As in Spilo, a wrong value does not keep the
+ * server from starting: `pam_deny` then refuses these logins.
+ */
 function readTokeninfo(variables: Variables, facts: ImageFacts): PamLine {
   const options = (variables.text('PAM_OAUTH2') ?? '').trim().replace(/\s+/g, ' ')
   const ca = variables.matching(

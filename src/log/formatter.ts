@@ -19,7 +19,10 @@ export type FormatterOutcome =
 const DEFAULT_FORMAT = '%(asctime)s %(levelname)s: %(message)s'
 const KNOWN = new Set(Object.keys(ATTRIBUTES))
 
-/** Makes the formatter that section `log` describes (spec configuration.md 13.1, 13.2). */
+/**
+ * Makes the plain or JSON formatter that section `log` describes. Formats have the syntax of Python's logging module (spec configuration.md 13.1,
+ * 13.2).
+ */
 export function formatterFor(config: LogConfig, process: Omit<AttributeContext, 'dateFormat'>): FormatterOutcome {
   const context = { ...process, dateFormat: config.dateFormat }
   return config.type === 'json' ? jsonFormatter(config, context) : plainFormatter(config, context)
@@ -45,6 +48,7 @@ function plainFormatter(config: LogConfig, context: AttributeContext): Formatter
   return { kind: 'ok', formatter: { format, needsPlace }, warnings }
 }
 
+/** One field of a JSON log line: the record's attribute, such as `asctime`, and the key under which it is written. */
 interface Field {
   readonly attribute: string
   readonly key: string
@@ -69,6 +73,7 @@ function jsonFormatter(config: LogConfig, context: AttributeContext): FormatterO
   return { kind: 'ok', formatter: { format, needsPlace }, warnings }
 }
 
+/** Reads `log.format` for JSON logs. It is a template, or a list of attribute names and of mappings from an attribute to its key. */
 function fieldsOf(format: Json, warnings: string[]): Field[] {
   if (typeof format === 'string') return templateFields(format)
   if (!Array.isArray(format)) {
@@ -89,6 +94,7 @@ function fieldsOf(format: Json, warnings: string[]): Field[] {
   })
 }
 
+/** Lists the attributes that a template names as `%(name)`. */
 function templateFields(template: string): Field[] {
   return Array.from(template.matchAll(/%\((\w+)\)/g), ([, name = '']) => ({ attribute: name, key: name }))
 }

@@ -46,6 +46,7 @@ export type Measured = {
   readonly runningMs: number
   /** For this long the observer's own member led, so it received no heartbeats. */
   readonly leadingMs: number
+  /** For this long the observer has received heartbeats. */
   readonly heartbeatMs: number
   readonly dcsGapMs: number
   readonly silences: readonly { readonly ms: number; readonly agoMs: number }[]
@@ -64,6 +65,7 @@ type Ending = Pick<LeaderChange, 'cause' | 'headStartMs'>
 /** One member's time as leader, until another takes the lock. */
 interface LeaderTerm {
   readonly leader: string
+  /** When the last read was sent that showed this leader's lock. */
   lockSeenAt: Instant
   /** A switchover or failover request was due. */
   isRequested: boolean
@@ -98,7 +100,11 @@ export class Recorder {
     return this.#term?.leader ?? null
   }
 
-  /** @param at when the read was sent */
+  /**
+   * Records a read of the DCS. The term's ending is judged when its lock is first missed, and the change is recorded when another member has the
+   * lock.
+   * @param at when the read was sent
+   */
   recordView(view: ClusterView, settings: ClusterSettings, at: Instant, wallMs: number): void {
     const sinceMs = elapsedMs(this.#readAt, at)
     this.#readAt = at
@@ -149,6 +155,7 @@ export class Recorder {
   }
 }
 
+/** Whether a switchover or failover request is pending, and is unscheduled or has reached its time. */
 function isRequestDue(view: ClusterView, wallMs: number): boolean {
   const request = pendingRequest(view.failover)
   const scheduled = request?.scheduledAt ? parseTimestamp(request.scheduledAt) : null
@@ -159,12 +166,15 @@ function isRequestDue(view: ClusterView, wallMs: number): boolean {
 function endingOf(term: LeaderTerm, settings: ClusterSettings, now: Instant): Ending {
   const { beat, down, lockSeenAt } = term
   const verdict = (cause: Cause, ms: number | null): Ending => ({ cause, headStartMs: settings.paused ? null : ms })
+  // How long the lock outlasted the last heartbeat. It is infinite, and so proves no lost host, if none arrived or only the leader's observer has
+  // ended.
   const silentMs = beat && !term.hasObserverEnded ? elapsedMs(beat.at, lockSeenAt) : Number.POSITIVE_INFINITY
   // The lock of a lost host expires after `ttl`, or somewhat later if the DCS servers elect a leader of their own meanwhile. So a silence of up to
   // twice `ttl` counts as a lost host.
   if (silentMs > STOPPED_MS && silentMs <= 2 * settings.ttlMs) return verdict('silent', silentMs)
   if (term.isRequested) return verdict('requested', null)
   if (silentMs > STOPPED_MS || elapsedMs(lockSeenAt, now) > DCS_GAP_MS) return verdict('unobserved', null)
+  // The heartbeats came to the end. They show whether PostgreSQL was down when the lock was last seen.
   if (!down || elapsedMs(down.seenAt, lockSeenAt) > STOPPED_MS) return verdict('other', null)
   const downMs = Math.max(0, elapsedMs(down.since, lockSeenAt))
   // An agent would fail over sooner only with `primary_start_timeout` 0. Otherwise it restarts the server, as Patroni does. No gain is claimed

@@ -17,6 +17,7 @@ const SILENCES_SHOWN = 5
 
 /** This is one observer's answer to `GET /report/member`. */
 export type ObserverMeasurements = Measured & {
+  /** The observer's own problems, which the report lists as `problems`. */
   readonly troubles: readonly string[]
   /** What an agent would do differently from Patroni with this member's configuration. */
   readonly migration: readonly string[]
@@ -34,6 +35,7 @@ export interface ReportFacts {
   /** The member whose observer makes this report. */
   readonly teller: string
   readonly wallMs: number
+  /** The cluster's dynamic configuration. */
   readonly dynamic: JsonObject
   /** The key is the member's name. A text says why its observer is missing. */
   readonly observers: ReadonlyMap<string, ObserverMeasurements | string>
@@ -106,6 +108,7 @@ const NOT_CHECKED: LatentFault = {
   todo: 'Run an observer of this release there that reaches PostgreSQL and the DCS, and wait for loop_wait.',
 }
 
+/** Converts to seconds, rounded to one decimal. */
 const seconds = (ms: number): number => Math.round(Math.max(0, ms) / 100) / 10
 
 export function reportOf(facts: ReportFacts): Report {
@@ -115,17 +118,18 @@ export function reportOf(facts: ReportFacts): Report {
     typeof measured === 'string' ? [] : [[member, measured] as const],
   )
   const isoTimeAgo = (agoMs: number): string => new Date(wallMs - agoMs).toISOString()
+  // A silence is a gap between two heartbeats from the leader's observer. A timeout shorter than such a gap could cause a needless failover.
   const silences = answers
     .flatMap(([member, measured]) => measured.silences.map((one) => ({ ...one, member })))
     .sort((a, b) => b.ms - a.ms)
     .slice(0, SILENCES_SHOWN)
   const safeMs = silences[0] ? smallestSafeTimeoutMs(silences[0].ms) : null
-  const wantedMs = Math.max(safeMs ?? 0, 1000 * SETTINGS.fast_failover_timeout.read(peerLeaseTimeout(facts.dynamic)))
+  const assumedMs = Math.max(safeMs ?? 0, 1000 * SETTINGS.fast_failover_timeout.read(peerLeaseTimeout(facts.dynamic)))
   const obstacles = [
     ...answers.flatMap(([member, { obstacle }]) => (obstacle === null ? [] : [`${member}: ${obstacle}`])),
     ...(silences[0] && safeMs === null ? ['no permitted timeout is safe'] : []),
   ]
-  const timeoutMs = obstacles.length === 0 ? wantedMs : null
+  const timeoutMs = obstacles.length === 0 ? assumedMs : null
   return {
     scope,
     at: isoTimeAgo(0),
@@ -192,7 +196,10 @@ function groupSameChanges(answers: Answers): readonly (readonly ObservedChange[]
   return groups
 }
 
-/** If observers disagree on a change, the report takes the cause that comes first in `CAUSES`, and then the least gain over Patroni. */
+/**
+ * If observers disagree on a change, the report takes the cause that comes first in `CAUSES` (so a refuted `silent` loses), and then the least gain
+ * over Patroni.
+ */
 function smallestClaimFirst(a: ObservedChange, b: ObservedChange): number {
   return CAUSES.indexOf(a.cause) - CAUSES.indexOf(b.cause) || (a.headStartMs ?? -1) - (b.headStartMs ?? -1)
 }

@@ -54,15 +54,18 @@ environment:
   OPERATOR_LISTEN                        [HOST]:PORT for /healthz, /readyz and /metrics; empty: no port is opened
 `
 
+/** The time limit for each read from the API server at the start. */
 const START_MS = 60_000
+/** How long the exit waits for pending output. */
 const END_MS = 1000
+/** The gateway takes its time limits from a cluster's timing settings. The operator has none, so it passes their defaults. */
 const TIMING = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }
 
 /**
  * Runs `matriarch operator`.
  * @returns the exit code
  */
-async function perform(args: readonly string[]): Promise<number> {
+async function runOperator(args: readonly string[]): Promise<number> {
   if (args[0] === 'definition') {
     process.stdout.write(`${JSON.stringify({ apiVersion: 'v1', kind: 'List', items: definitions() }, null, 2)}\n`)
     return 0
@@ -98,6 +101,7 @@ async function perform(args: readonly string[]): Promise<number> {
   if (settings === null) return logging.flush().then(() => 1)
   isDebugging = settings.debug_logging
   const watched = process.env['WATCHED_NAMESPACE'] || settings.watched_namespace || ownNamespace
+  // The empty name stands for all namespaces.
   const namespaces = watched === '*' ? [''] : watched.split(/[\s,]+/).filter(Boolean)
   const controllerId = process.env['CONTROLLER_ID'] ?? ''
   const common = { api, clock: systemClock, log, settings, vitals }
@@ -135,6 +139,7 @@ function connect(log: Log, closing: AbortSignal): KubernetesApi {
     bypass: false,
     closing,
   })
+  // The gateway begins without an address (`NO_ACCESS`). `refresh` supplies the address and the credentials, or returns why it cannot.
   const gateway = new Gateway(NO_ACCESS, {
     clock: systemClock,
     random: systemRandom,
@@ -155,29 +160,34 @@ function connect(log: Log, closing: AbortSignal): KubernetesApi {
   return new KubernetesApi(gateway)
 }
 
-/** @returns `null` if the settings cannot be read, since falling back to the defaults might replace every pod */
+/**
+ * Reads the OperatorConfiguration or the ConfigMap that the environment names. Without either, the defaults apply.
+ * @returns `null` if a protective setting is refused, or if the settings cannot be read, since falling back to the defaults might replace every pod
+ */
 async function readSettings(
   api: KubernetesApi,
   ownNamespace: string,
   log: Log,
   signal: AbortSignal,
 ): Promise<Settings | null> {
-  const object = process.env['POSTGRES_OPERATOR_CONFIGURATION_OBJECT'] ?? ''
-  const map = process.env['CONFIG_MAP_NAME'] ?? ''
+  const configurationName = process.env['POSTGRES_OPERATOR_CONFIGURATION_OBJECT'] ?? ''
+  const configMapName = process.env['CONFIG_MAP_NAME'] ?? ''
   let document: JsonObject = {}
-  if (object !== '' || map !== '') {
-    const [namespace = '', name = ''] = map.includes('/') ? map.split('/') : [ownNamespace, map]
+  if (configurationName !== '' || configMapName !== '') {
+    const [namespace = '', name = ''] = configMapName.includes('/')
+      ? configMapName.split('/')
+      : [ownNamespace, configMapName]
     const reference =
-      object === ''
+      configurationName === ''
         ? { apiVersion: 'v1', kind: 'ConfigMap', namespace, name }
-        : { apiVersion: API_VERSION, kind: 'OperatorConfiguration', namespace: ownNamespace, name: object }
+        : { apiVersion: API_VERSION, kind: 'OperatorConfiguration', namespace: ownNamespace, name: configurationName }
     const found = await api.get(reference, budgetOf(systemClock, START_MS, signal))
     if (found.kind !== 'done') {
       const reason = found.kind === 'absent' ? 'not found' : found.reason
       log.critical(`Settings cannot be read from ${reference.kind} ${reference.namespace}/${reference.name}: ${reason}`)
       return null
     }
-    const part = found.object[object === '' ? 'data' : 'configuration']
+    const part = found.object[configurationName === '' ? 'data' : 'configuration']
     document = isObject(part) ? part : {}
   }
   const { settings, problems, unknown, refusals } = parseSettings(document, yamlValue)
@@ -189,7 +199,7 @@ async function readSettings(
   return { ...settings, operator_namespace: settings.operator_namespace || ownNamespace }
 }
 
-perform(process.argv.slice(2))
+runOperator(process.argv.slice(2))
   .then((code) => exitAfterOutput(code, END_MS))
   .catch((error: unknown) => {
     process.stderr.write(`matriarch operator: ${errorText(error)}\n`)

@@ -17,6 +17,7 @@ import { newestHistoryFile, walFolder } from './history-files.ts'
  * directory, so that replicas, rewinds and backups have it too. Its one line begins with the ID, so that shell scripts can read it.
  */
 export const COPY_MARK = 'matriarch.copy'
+/** This empty file exists while the backup repository refuses the cluster as a writer. */
 const REFUSED = 'matriarch.copy.refused'
 
 /**
@@ -60,6 +61,8 @@ export async function readCopyMark(dataDir: string): Promise<CopyMark | null> {
   const path = join(dataDir, COPY_MARK)
   const text = await readTextIfExists(path)
   if (text === null) return null
+  // The line is `ID [FORKED_ABOVE] [standby] [refused=MS]`. `standby` marks a copy that began as a standby cluster. `refused` is the time of a major
+  // upgrade that the copy had while it was not allowed to write to its repository.
   const [, id, above = '0', standby, refused] =
     /^([-0-9a-f]{36})(?: (\d{1,10}))?( standby)?(?: refused=(\d{1,15}))?\n$/.exec(text) ?? []
   if (id === undefined) throw new Error(`${path} is damaged: copy it from another member`)

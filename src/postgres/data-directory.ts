@@ -52,11 +52,13 @@ export class LocalDataDirectory implements DataDirectory {
     return inspectDataDirectory(this.path)
   }
 
+  /** Reads pg_control. Returns `null` if the directory has no `PG_VERSION`, or while a copy is still filling it. */
   async controlData(signal: AbortSignal): Promise<ControlData | null> {
     if (dataDirectoryVersion(this.path) === 0 || this.#server.state === 'creating replica') return null
     return readControlData(this.#context.commands, this.path, signal)
   }
 
+  /** The identifier is cached until `forgetSystemIdentifier`, which must be called when the data are replaced. */
   async systemIdentifier(signal: AbortSignal): Promise<string | null> {
     if (this.#systemIdentifier === null) {
       const found = (await this.controlData(signal))?.systemIdentifier ?? null
@@ -78,6 +80,7 @@ export class LocalDataDirectory implements DataDirectory {
     return exists(join(this.path, 'backup_label'))
   }
 
+  /** Whether the directory has the agent's cached copy of the dynamic configuration. */
   get hasSavedConfiguration(): boolean {
     return existsSync(cachePath(this.path))
   }
@@ -116,6 +119,7 @@ export class LocalDataDirectory implements DataDirectory {
     await note().remove()
   }
 
+  /** Moves the data to another name instead of deleting them, unless the server runs. A failure is only logged. */
   async moveAside(): Promise<void> {
     this.forgetSystemIdentifier()
     const { log, note } = this.#context

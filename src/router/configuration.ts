@@ -56,6 +56,7 @@ const HOLD_LIMIT_MAX_S = 100
 /** Only these characters are allowed, because a database name is written into the pooler's configuration. */
 const DATABASE = /^[\w.$-]{1,63}$/
 
+/** The keys below each cluster whose values may come from a file, such as `password_file`. */
 const SECRETS = [
   ['credentials', 'password'],
   ['credentials', 'next_passwords'],
@@ -81,6 +82,7 @@ export async function loadRouterConfiguration(path: string): Promise<RouterConfi
 /** The host part of a router's default name is cut to this length, which leaves room for the port within the limit of 64 characters. */
 const HOST_MAX = 58
 
+/** Parses a configuration from its text, without reading the files of secrets. */
 export function readRouterConfiguration(source: string): RouterConfiguration {
   const document = parseDocument(source)
   return typeof document === 'string' ? { kind: 'problems', problems: [document] } : toConfiguration(document, [])
@@ -113,6 +115,7 @@ function toConfiguration(document: JsonObject, findings: Finding[]): RouterConfi
       scopes[1] ?? '',
       `${place} serves ${scopes[0]} too: each cluster needs a PgBouncer and a file of its own`,
     )
+  // Every finding that is no warning counts as fatal.
   const messagesOf = (severity: string): readonly string[] =>
     findings.filter((one) => (one.severity === 'warning') === (severity === 'warning')).map(printFinding)
   const problems = messagesOf('fatal')
@@ -174,6 +177,7 @@ function clusterRoute(scope: string, section: Section): ClusterRoute {
       keyPassword: tls.text('key_password'),
     },
     holdLimitMs: seconds * 1000,
+    // A cluster needs a `pgbouncer` section unless it has one for HAProxy.
     poolers: section.get('haproxy') && !section.get('pgbouncer') ? [] : poolers(section.section('pgbouncer')),
     haproxy: section.get('haproxy') ? haproxy(section.section('haproxy')) : null,
   }
@@ -208,6 +212,10 @@ function haproxy(section: Section): HaproxyConfig {
   return { socket, backend }
 }
 
+/**
+ * Reads the section `pgbouncer`, with one entry for each PgBouncer socket. `include` is the file into which the router writes the servers' addresses.
+ * `databases` go to the primary, and `readers` are for clients that only read.
+ */
 function poolers(section: Section): readonly PoolerConfig[] {
   refuseUnknownKeys(section, ['sockets', 'include', 'databases', 'readers', 'server_ca', 'lookup'])
   const sockets = section.list('sockets') ?? []
@@ -253,11 +261,13 @@ function withLookup(section: Section, { databases, readers }: Routes): Routes & 
       `runs in the database ${database}, but that name is an alias of ${target}: rename the alias`,
     )
   if (database in databases || database in readers) return { databases, readers, lookup }
+  // The added route joins `databases`, unless this PgBouncer serves only readers.
   return Object.keys(databases).length > 0
     ? { databases: { ...databases, [database]: null }, readers, lookup }
     : { databases, readers: { ...readers, [database]: null }, lookup }
 }
 
+/** Reads a mapping from the database names that clients use to those on the server. `null` means the same name, and `*` any database. */
 function databaseNames(section: Section, key: string): readonly (readonly [string, string | null])[] {
   return Object.entries(section.mapping(key)).map(([name, serverName]) => {
     const isValid =

@@ -53,6 +53,7 @@ export async function adopt(argv: readonly string[]): Promise<number> {
   }
 }
 
+/** `owner` is the user of the data directory, and `connection` leads to the running server, if there is one. */
 interface InspectedHost {
   readonly facts: Facts
   readonly owner: ServerOwner
@@ -130,17 +131,19 @@ async function inspectHost(options: AdoptOptions): Promise<InspectedHost> {
   try {
     const server = connection && running !== null ? await findServer(running, connection) : null
     const agentRuns = present !== null && (await agentReport(present)) !== null
+    // If this host's agent runs already, it has joined, and `--join` is only being repeated.
     const joins = other !== null && !agentRuns
     const knownConfig = other ?? present
+    // The cluster is looked up only where something can answer: the running agents, or an external DCS.
     const cluster =
       knownConfig && (joins || agentRuns || isExternalStore(knownConfig)) ? await findCluster(knownConfig) : null
     const document = present ?? newDocument(options, { server, dataDir, other, cluster })
-    const isNew = !present && !joins && isExternalStore(document)
+    const needsLookupByNewFile = !present && !joins && isExternalStore(document)
     const facts: Facts = {
       server,
       data: (await inspectDataDirectory(dataDir)).kind === 'empty' ? 'empty' : 'there',
       file: { path, isThere: present !== null, document },
-      cluster: isNew ? await findCluster(document) : cluster,
+      cluster: needsLookupByNewFile ? await findCluster(document) : cluster,
       joins,
       agentRuns,
       hasService,
@@ -197,6 +200,7 @@ interface ConfigurationSources {
   readonly cluster: FoundCluster | null
 }
 
+/** Builds this host's configuration: from the other member's file with `--join`, and otherwise from the running server. */
 function newDocument(options: AdoptOptions, { server, dataDir, other, cluster }: ConfigurationSources): JsonObject {
   const environment = readEnvironment(process.env).document
   const address = options.address ?? onlyAddress()
@@ -223,6 +227,7 @@ function newDocument(options: AdoptOptions, { server, dataDir, other, cluster }:
   return firstConfiguration(server, place, environment, () => randomBytes(16).toString('hex'))
 }
 
+/** Returns the host's only IPv4 address apart from loopback. Throws if it has none or several. */
 function onlyAddress(): string {
   const all = Object.values(networkInterfaces()).flatMap((those) => those ?? [])
   const outward = all.filter(({ internal, family }) => !internal && family === 'IPv4').map(({ address }) => address)

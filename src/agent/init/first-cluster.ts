@@ -36,8 +36,11 @@ interface MemberFile {
 const FILE = 'patroni.yml'
 
 /**
- * Reads the cluster that the new standby cluster is to follow. It prefers the files of a member on this host, which have the current passwords,
- * hosts and settings, to the directory that `init` wrote when that cluster was created. Throws with the reason if neither can be used.
+ * Reads the cluster that the new standby cluster is to follow. It prefers the files of a member on this host, which have the current passwords, hosts
+ * and settings, to the directory that `init` wrote when that cluster was created. Throws with the reason if neither can be used.
+ * @param directory the directory that `init` wrote, with a folder for each member
+ * @param configDir where a member on this host has its files
+ * @param ca the directory of `--ca`
  */
 export async function readFirstCluster(directory: string, configDir: string, ca: string): Promise<FirstCluster> {
   if (!existsSync(join(directory, TLS_FILES.ca)))
@@ -67,6 +70,7 @@ export async function readFirstCluster(directory: string, configDir: string, ca:
   return { path, file, names, authorities, ...(present ?? { dynamic: sectionOf(bootstrap, 'dcs'), major: null }) }
 }
 
+/** Reads the directory's patroni.yml. The list is empty if there is none. */
 function memberIn(directory: string): readonly MemberFile[] {
   const path = join(directory, FILE)
   if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) return []
@@ -80,6 +84,7 @@ function memberIn(directory: string): readonly MemberFile[] {
   return [{ path, file: parsed.value }]
 }
 
+/** Reads the dynamic configuration that the agent has cached in the data directory, and the data's version. Returns `null` without such a cache. */
 async function readLiveState(dataDir: string): Promise<Pick<FirstCluster, 'dynamic' | 'major'> | null> {
   const cache = await loadCache(dataDir)
   if (cache.kind === 'unreadable') throw new Error(cache.reason)

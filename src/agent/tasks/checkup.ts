@@ -109,6 +109,10 @@ export class Checkups {
     run: (signal) => this.#checkFiles(signal),
   }
 
+  /**
+   * Reports what PostgreSQL could not load from its access files and parameter files. The check is skipped if the last one found no fault, and there
+   * was neither a reload nor an edit of a parameter file since.
+   */
   async #checkFiles(signal: AbortSignal): Promise<TaskOutcome> {
     const { ha, config, server } = this.#parts
     const { sql } = server.ports
@@ -123,6 +127,7 @@ export class Checkups {
     this.#rulesDigest = (await accessRulesDigest(ask, config().postgresql)) ?? this.#rulesDigest
     if (found === null) return { failed: true }
     const tools = { commands: new Commands(config, ha.clock), clock: ha.clock }
+    // `confirmedErrors` drops those errors of pg_file_settings that would not fail a start. A list of faults is `null` if it could not be read.
     const parameterFaults = await parameterFileFaults(
       (text) =>
         queryOnce(
@@ -134,9 +139,9 @@ export class Checkups {
       (errors) => confirmedErrors(errors, config().postgresql.dataDir, tools, signal),
     )
     this.#lastCleanFileCheck = found.length === 0 && parameterFaults?.length === 0 ? { paths, mark } : null
-    const isReported = (fault: string): boolean =>
+    const isReportedElsewhere = (fault: string): boolean =>
       ha.problems.list.some(({ code, text }) => code === 'parameter_refused' && text.includes(fault))
-    const faults = [...found, ...(parameterFaults ?? []).filter((fault) => !isReported(fault))]
+    const faults = [...found, ...(parameterFaults ?? []).filter((fault) => !isReportedElsewhere(fault))]
     const ignoresReloads = parameterFaults?.some((fault) => /unrecognized|syntax error|could not open/.test(fault))
     const effect = ignoresReloads ? '. It also ignores reloads, which a failover needs' : ''
     const problem =
@@ -144,6 +149,7 @@ export class Checkups {
     return { problem, failed: parameterFaults === null && found.length === 0 }
   }
 
+  /** Runs the checks now, and returns this member's report for `doctor`. Concurrent calls share one read of the backup repository. */
   async checkup(): Promise<Checkup> {
     const { ha, config, server, runTask, signal } = this.#parts
     this.#repositoryRead ??= this.#readRepository().finally(() => (this.#repositoryRead = null))
@@ -165,6 +171,7 @@ export class Checkups {
     }
   }
 
+  /** Looks for missing libraries and changed collations, has the files checked anew, and reports the findings as problems of this member. */
   async #checkServer(signal: AbortSignal): Promise<TaskOutcome> {
     const { ha, server, runTask, wake } = this.#parts
     const { clock, problems, log } = ha
@@ -232,6 +239,7 @@ export class Checkups {
         return [{ code: 'not_checked', severity: 'unknown', text, todo: remedyForError(error) ?? 'Check again.' }]
       }
       const member = memberNamed(view, peer)
+      // `ageMs` is `null` if no replication login to that member was attempted. The rewind login to the leader is left to `#tryRewindLogin`.
       const needsRewind = postgresql.useRewind && member && ageMs !== null && peer !== lockOwner(view)
       const refusal = needsRewind ? await questions.loginRefusalOf({ kind: 'member', member }, 'rewind', signal) : null
       return [
@@ -242,6 +250,7 @@ export class Checkups {
     return (await Promise.all(logins.map(faultsOf))).flat()
   }
 
+  /** Checks this member's access to the backup repository. Returns `null` if no backups are configured. */
   async #readRepository(): Promise<Checkup['repository']> {
     const { ha, config, server, signal } = this.#parts
     const plan = ha.memory.settings.backup
@@ -252,7 +261,10 @@ export class Checkups {
   }
 }
 
-/** The plugins come from the configuration, because a standby may have no copy of a permanent slot yet. */
+/**
+ * Lists the output plugins of the permanent logical slots. They come from the configuration, because a standby may have no copy of a permanent slot
+ * yet.
+ */
 function outputPlugins({ useSlots, permanentSlots }: ClusterSettings): readonly string[] {
   const slots = useSlots ? Object.values(permanentSlots) : []
   return slots.flatMap((slot) =>

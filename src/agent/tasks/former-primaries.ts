@@ -11,11 +11,13 @@ import type { ServerRole } from '../../ports/postgres-recovery.ts'
 /** An entry expires this long after the DCS or the server last reported it as a primary. Later, another server may have its address. */
 const REMEMBERED_MS = 600_000
 
+/** A server as its member key described it, and when it was last known to be a primary. */
 interface Entry {
   readonly member: Member
   at: Instant
 }
 
+/** What `find` needs. `ask` calls a member's REST API, and `roleOf` asks its PostgreSQL directly, which works without its agent. */
 export interface PrimarySearch {
   readonly view: ClusterView
   readonly self: Addresses & { readonly name: string }
@@ -42,6 +44,7 @@ export class FormerPrimaries {
   /** The key is the member's name and address. */
   readonly #entries = new Map<string, Entry>()
 
+  /** Remembers each member whose key says that it is a running primary, and forgets one whose key says otherwise. A missing key changes nothing. */
   recordView(view: ClusterView | null, now: Instant): void {
     for (const [id, { at }] of this.#entries) if (elapsedMs(at, now) > REMEMBERED_MS) this.#entries.delete(id)
     for (const member of view?.members ?? []) {
@@ -73,6 +76,7 @@ async function checkStillPrimary(member: Member, search: PrimarySearch, budget: 
   const { view, self } = search
   const { name, data } = member
   const address = hostPortOfUrl(data.connUrl) ?? ''
+  // `listed` has the addresses that belong to this member name now, and `data` those of the remembered server.
   const listed = name === self.name ? self : memberNamed(view, name)?.data
   if (listed && isOnAnotherHost(data, listed)) {
     const [former, current] = await Promise.all(
@@ -81,8 +85,10 @@ async function checkStillPrimary(member: Member, search: PrimarySearch, budget: 
     // The postmasters' start times are compared, because the member's old and new address may lead to the same server.
     return former && former !== current ? { name, address, isNamesake: true } : null
   }
-  const isRenamed = view.members.some((one) => one.name !== name && hostPortOfUrl(one.data.connUrl) === address)
-  if (name === self.name || name === lockOwner(view) || isRenamed) return null
+  const isAddressOfOtherMember = view.members.some(
+    (one) => one.name !== name && hostPortOfUrl(one.data.connUrl) === address,
+  )
+  if (name === self.name || name === lockOwner(view) || isAddressOfOtherMember) return null
   return (await search.roleOf(member, budget.signal)) === 'primary' ? { name, address, isNamesake: false } : null
 }
 

@@ -28,12 +28,14 @@ export const patchConfig: Handler = (request, call) =>
     if (!current) return errorPage(503)
     const { document, version } = current
     const merged = mergePatch(document, patch)
+    // `mergePatch` returns the same object if the patch changes nothing.
     if (merged !== document) {
       const invalid = refuseInvalid(document, merged)
       if (invalid) return invalid
       const written = await withRequestBudget(call, writeLimitMs(call), (budget) =>
         call.control.dcs.writeConfig(merged, version, budget),
       )
+      // A final refusal would happen again, as for a value that is too large. Any other means that another client has changed the key meanwhile.
       if (written.kind === 'refused') return written.isFinal ? rejectedByDcs(written.reason) : errorPage(409)
       if (written.kind === 'unknown') return storeUnavailable()
       warnOfUnusable(merged, call)
@@ -106,6 +108,7 @@ function writeLimitMs(call: Call): number {
   return call.status.settings.retryTimeoutMs
 }
 
+/** Passes the request's body to `answer` if it is a JSON object, and otherwise refuses the request. */
 async function withObject(
   request: ApiRequest,
   call: Call,

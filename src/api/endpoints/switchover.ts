@@ -54,8 +54,8 @@ async function serveManualRequest(asked: ManualAction, requestBody: Body, call: 
 }
 
 /**
- * @param isWarm the candidates have already loaded the primary's hot blocks into their caches. That takes seconds, so all checks run again
- * afterwards
+ * Checks the request against a fresh view, has the candidates warm their caches if that is configured, and then writes the request.
+ * @param isWarm the candidates have already loaded the primary's hot blocks into their caches. That takes seconds, so all checks run again afterwards
  */
 async function checkAndWrite(
   asked: ManualAction,
@@ -75,6 +75,7 @@ async function checkAndWrite(
 
   // A switchover first tests the replication logins to the possible new leaders. For a scheduled one, the leader does that when it is due.
   const triesLogins = request.action === 'switchover' && !request.scheduledAt && !isWarm
+  // Of a scheduled request only the named site is checked now, because the members' state can change before it is due.
   const [refusal, successors] = await Promise.all([
     request.scheduledAt ? (unknownSite(view, request)?.text ?? null) : obstacle(view, settings, request, call),
     triesLogins ? call.control.checkSuccessors(view, failoverKeyOf(request), call.signal) : null,
@@ -106,6 +107,7 @@ async function obstacle(
   )
 }
 
+/** The value for the `failover` key. With `gentle`, the leader refuses the switchover rather than end a client's transaction. */
 function failoverKeyOf({
   leader,
   candidate,
@@ -125,6 +127,7 @@ function failoverKeyOf({
   }
 }
 
+/** Writes the `failover` key, even if the client disconnects meanwhile. Unless the request is scheduled, it then waits for the outcome. */
 async function writeAndAwait(before: ClusterView, request: ManualRequest, call: Call): Promise<ApiResponse> {
   const { control, status } = call
   // The subscription begins before the request is written, because the leader may act on it before this member's next read.
@@ -199,6 +202,7 @@ async function whyNoWrites(
   const hasStreamingStandby = view.members.some(
     ({ data }) => data.replicationState === 'streaming' && data.timeline === leader.timeline,
   )
+  // This is what the member keys say against writes. It is the answer if the leader cannot be asked.
   const publishedObstacle =
     writeObstacle(leader.role, leader.problems) ?? (awaitsStandby && !hasStreamingStandby ? NO_STANDBY : null)
   const { apiUrl } = leader
@@ -218,6 +222,10 @@ async function whyNoWrites(
     : null
 }
 
+/**
+ * Whether the leader's commits wait for a standby: in strict mode, or if the `sync` key names one. That is not so in a pause, or while strict mode is
+ * suspended.
+ */
 function commitsNeedStandby(view: ClusterView, settings: ClusterSettings): boolean {
   if (syncMode(settings) === 'off' || settings.paused) return false
   if (leaderMember(view)?.data.problems.some(({ code }) => code === 'strict_mode_suspended')) return false

@@ -63,7 +63,10 @@ export function printHistory(records: readonly HistoryRecord[]): Json {
   })
 }
 
-/** Converts the key to the form that `parseTimelineHistory` returns for a history file. */
+/**
+ * Converts the key to the form that `parseTimelineHistory` returns for a history file. Where a later PITR has forked before a switchpoint,
+ * `withRealEnds` lowers that switchpoint.
+ */
 export function switchesIn(history: History | null): readonly TimelineSwitch[] {
   return withRealEnds(
     (history?.records ?? []).map(({ timeline, lsn, reason }) => ({ timeline, switchpoint: lsn, reason })),
@@ -103,6 +106,7 @@ export function withSkippedTimelines(
   switches: readonly TimelineSwitch[],
   current: Timeline,
 ): readonly TimelineSwitch[] {
+  // `asWritten` undoes the correction of switchpoints for a later PITR. `count` is how many timeline numbers were skipped after this switch.
   return asWritten(switches).flatMap((one, i) => {
     const count = (switches[i + 1]?.timeline ?? current) - one.timeline - 1
     if (count <= 0 || count > MAX_SKIPPED_TIMELINES) return [one]
@@ -128,7 +132,7 @@ export function sharedWalEnd(
   ownHistory: readonly TimelineSwitch[] | null = null,
 ): Lsn {
   const records = switchesIn(history)
-  const ends = (ownHistory ?? []).flatMap((switched) => {
+  const possibleForks = (ownHistory ?? []).flatMap((switched) => {
     const left = records.find((record) => record.timeline === switched.timeline)
     // `written` is the switchpoint before the correction for a later PITR.
     const differs = left && (left.written ?? left.switchpoint) !== (switched.written ?? switched.switchpoint)
@@ -136,7 +140,7 @@ export function sharedWalEnd(
   })
   if (own !== UNKNOWN_TIMELINE && own < clusterTimeline(history)) {
     const left = records.findLast((record) => record.timeline <= own) ?? records[0]
-    if (left) ends.push(left.switchpoint)
+    if (left) possibleForks.push(left.switchpoint)
   }
-  return ends.reduce((least, end) => (end < least ? end : least), position)
+  return possibleForks.reduce((least, end) => (end < least ? end : least), position)
 }

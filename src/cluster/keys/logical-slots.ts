@@ -72,11 +72,12 @@ export function hasSlotGap(record: SlotRecord | undefined): boolean {
   return record?.gap !== undefined && record.gap.cause !== 'ahead'
 }
 
-/** The slots that a successor must have. */
+/** The slots that a successor must have: all recorded ones, except those that the primary itself lacks or has lost. */
 export function requiredSlots(records: SlotRecords | undefined): readonly string[] {
   return Object.entries(records ?? {}).flatMap(([name, record]) => (hasSlotGap(record) ? [] : [name]))
 }
 
+/** The required slots that a member lacks, and those of which its copy is `unverified`. */
 export interface SlotShortfall {
   readonly missing: readonly string[]
   readonly unverified: readonly string[]
@@ -96,6 +97,7 @@ export function slotShortfallText({ missing, unverified }: SlotShortfall): strin
   return unverified.length > 0 ? `has not yet verified its copy of ${named(unverified)}` : null
 }
 
+/** Parses a map by slot name, and leaves out invalid names and unreadable values. */
 function bySlot<T>(value: JsonObject, read: (one: Json) => T | null): Record<string, T> {
   return Object.fromEntries(
     Object.entries(value).flatMap(([name, one]) => {
@@ -126,6 +128,7 @@ function parseSlotRecord(value: Json): SlotRecord | null {
   const lsn = parseLsn(value['lsn'])
   const timeline = parseTimeline(value['timeline'])
   if (lsn === null || timeline === null || typeof database !== 'string' || typeof plugin !== 'string') return null
+  // A cause that this release does not know still counts as a gap.
   const cause = value['gap'] === undefined ? null : (GAP_CAUSES.find((one) => one === value['gap']) ?? 'missing')
   const gap = cause && { gap: { cause, at: parseLsn(value['gap_at']) ?? lsn } }
   const more = {

@@ -81,6 +81,7 @@ export type Seen = {
   readonly 'stall began': StallDetail
   /** `forMs`: how long the stall lasted in total. */
   readonly 'stall ended': Omit<StallDetail, 'detail'>
+  /** The DCS has no `initialize` key, but the cluster may already have data, so this member does not bootstrap a new one. */
   readonly 'no initialize key, yet there may be data': { readonly member: string | null }
 }
 
@@ -122,6 +123,7 @@ export type Decided = {
   readonly 'history is a prefix of the leader': HistoryComparison
 }
 
+/** A member's WAL history beside the leader's. `switchpoint` is where the leader left the member's timeline. */
 type HistoryComparison = {
   readonly because: string
   readonly localTimeline: number
@@ -239,6 +241,7 @@ export interface JournalSteps {
   readonly did: Done
 }
 
+/** The union of `{ kind, what, detail }` over all steps of one kind. */
 type Step<K extends keyof JournalSteps> = {
   readonly [W in keyof JournalSteps[K]]: {
     readonly kind: K

@@ -89,6 +89,7 @@ export class Section {
     return isTruthy(value)
   }
 
+  /** Returns the default of the settings table if the key is missing, or is no integer. */
   integer(key: string): number {
     const fallback = Number(this.defaultOf(key))
     const value = this.get(key)
@@ -105,6 +106,7 @@ export class Section {
     return {}
   }
 
+  /** A reader for a nested mapping, which adds its findings to the same list. */
   section(key: string): Section {
     return new Section(this.mapping(key), this.#at(key), this.#findings)
   }

@@ -58,6 +58,7 @@ function rulesBelow(section: string): Record<string, Rule> {
   return Object.fromEntries([...ordered].map((name) => [name, ruleAt(prefix + name)]))
 }
 
+/** The rule for a dotted path: a plain key's own rule, or for a section a check of all its keys. */
 function ruleAt(path: string): Rule {
   const rules = rulesBelow(path)
   const own = KEYS.find((key) => key.path === path)?.rule
@@ -66,6 +67,7 @@ function ruleAt(path: string): Rule {
   return { check: path === 'tags' ? allOf(exclusiveTags, check) : check, mandatory: MANDATORY_SECTIONS.test(path) }
 }
 
+/** Refuses a pair of tags that set the same thing in two ways. */
 const exclusiveTags: Check = (value) =>
   [
     ['nofailover', 'failover_priority'],
@@ -76,7 +78,7 @@ const exclusiveTags: Check = (value) =>
     return [{ path: [], shown: '', message, kind: 'value' }]
   })
 
-/** Everything that is wrong with a local configuration. */
+/** Everything that is wrong with a local configuration. It needs one of the DCS sections (`STORE_KINDS`), and of a witness only those are checked. */
 export async function configurationIssues(document: JsonObject, context: Context): Promise<readonly Issue[]> {
   const stores = Object.fromEntries(STORE_KINDS.map((kind) => [kind, ruleAt(kind)]))
   return mapping(isWitness(document) ? stores : rulesBelow(''), STORE_KINDS)(document, context)
@@ -89,6 +91,7 @@ export function configurationSchema(): JsonObject {
     $schema: 'https://json-schema.org/draft/2020-12/schema',
     title: 'Configuration of a member (patroni.yml)',
   }
+  // A path with a placeholder in angle brackets names no fixed key, so it is left out.
   return KEYS.filter(({ path }) => !path.includes('<')).reduce<JsonObject>(withKey, { ...head, anyOf, ...rest })
 }
 
@@ -98,6 +101,7 @@ function withKey(schema: JsonObject, { path, meaning, default: value, schema: ow
   return changedAt(schema, path.split('.'), (checked) => ({ ...own, ...checked, ...documentation }))
 }
 
+/** Returns the schema with `change` applied to the property at this path. Missing sections on the way are created. */
 function changedAt(
   schema: JsonObject,
   [key = '', ...rest]: readonly string[],

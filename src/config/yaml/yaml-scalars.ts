@@ -12,6 +12,7 @@ const BINARY = /^[-+]?0b[01_]+$/
 const OCTAL = /^[-+]?0[0-7_]+$/
 const DECIMAL = /^[-+]?(?:0|[1-9][0-9_]*)$/
 const HEX = /^[-+]?0x[0-9a-fA-F_]+$/
+/** An integer in base 60, such as `1:30` for 90. */
 const SEXAGESIMAL = /^[-+]?[1-9][0-9_]*(?::[0-5]?[0-9])+$/
 const FLOAT = /^(?:[-+]?[0-9][0-9_]*\.[0-9_]*(?:[eE][-+][0-9]+)?|\.[0-9][0-9_]*(?:[eE][-+][0-9]+)?)$/
 const SEXAGESIMAL_FLOAT = /^[-+]?[0-9][0-9_]*(?::[0-5]?[0-9])+\.[0-9_]*$/
@@ -51,7 +52,10 @@ export function resolveScalar(text: string): Json {
   }
 }
 
-/** Returns undefined for a literal without digits, such as `0b_`. */
+/**
+ * Converts an integer in any of YAML's bases. It returns the decimal text if a double cannot hold the value, and undefined for a literal without
+ * digits, such as `0b_`.
+ */
 export function integerValue(text: string): number | string | undefined {
   const digits = text.replaceAll('_', '')
   const negative = digits.startsWith('-')

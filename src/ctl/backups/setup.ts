@@ -42,6 +42,7 @@ export interface SetupRequest {
   readonly cluster: string
   readonly storage: Storage
   readonly configDir: string | null
+  /** New replicas are to be restored from the backups. */
   readonly replicasFromBackup: boolean
   readonly force: boolean
 }
@@ -60,6 +61,7 @@ interface ClusterState {
 const endpoint = 'backup-storage'
 /** How long to wait for a member's answer to one set-up step. It is longer than the member's own limit for the step. */
 const STEP_MS = 250_000
+/** How long to wait for a leader, and for every member to be ready. */
 const SETTLE_MS = 120_000
 const POLL_MS = 1000
 
@@ -70,6 +72,7 @@ export async function setUpBackups(session: Session, request: SetupRequest): Pro
   if (configDir !== null && !isPlainPath(configDir))
     throw new UsageError(`Invalid value for '--config-dir': '${configDir}' is not an absolute path without spaces.`)
   const { settings } = await groupToSetUp(session, cluster)
+  // `present` is the pgBackRest configuration file that an earlier setup has installed. Its directory is kept unless `--config-dir` names another.
   const present = managedFile(settings.backup)
   const folder = configDir ?? (present === null ? CONFIG_DIR : dirname(present))
   const before = await awaitReadyCluster(session, cluster, null).catch(rethrowAsUnchanged)
@@ -200,6 +203,7 @@ function toRestart(members: readonly MemberStorage[]): readonly MemberStorage[] 
   return members.filter(({ state }) => state['archive_mode'] === 'off')
 }
 
+/** Whether the leader needs a restart for `archive_mode`, and no replica could take over from it by a switchover. */
 function needsRestartInPlace({ members, leader }: ClusterState): boolean {
   return toRestart(members).includes(leader) && promotionCandidates(leader.group).length === 0
 }

@@ -38,7 +38,7 @@ export interface StorageChoice {
 const PASSPHRASE = 'PGBACKREST_REPO1_CIPHER_PASS'
 
 /**
- * Reads the storage options, with the secrets from the environment or a prompt.
+ * Reads the storage options, with the secrets from the environment or a prompt. Returns `null` if no location was given.
  * @param option the name of the command-line option whose value is `location`, for error messages
  */
 export async function readStorage(
@@ -47,6 +47,7 @@ export async function readStorage(
   location: string | null,
   { s3Region, s3Endpoint, s3CaFile, encrypted }: StorageChoice,
 ): Promise<Storage | null> {
+  // `bucket` is undefined if the location is a directory, or is not given.
   const [, bucket, prefix = ''] = /^s3:\/\/([^/]*)(.*)$/.exec(location ?? '') ?? []
   if (bucket === undefined && (s3Region ?? s3Endpoint ?? s3CaFile) !== null)
     throw new UsageError(`--s3-region, --s3-endpoint and --s3-ca-file need ${option} s3://BUCKET/PATH.`)
@@ -85,7 +86,7 @@ export function storageOfHost(stanza: string): Promise<Storage | null> {
   return installedStorage(configFileIn(CONFIG_DIR, stanza))
 }
 
-/** Gives `use` the command that starts pgBackRest for this storage, and leaves no file behind. */
+/** Gives `use` the command that starts pgBackRest for this storage, and leaves no file behind. Without a storage, `use` gets `null`. */
 export function withStorage<T>(
   { tools }: Pick<Session, 'tools'>,
   storage: Storage | null,

@@ -17,6 +17,7 @@ import { integer } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
 
+/** A CA that can sign, with the directory that has its files. `root` is the certificate at the top of its chain. */
 export interface Authority extends Signer {
   readonly directory: string
 }
@@ -40,6 +41,7 @@ export function trustedDirectory(directory: string | null, authorities: string, 
   return path
 }
 
+/** Calls `read` on the directory of `--ca`, and turns a missing option or a failure into the command's error. */
 function fromDirectory<T>(directory: string | null, read: (directory: string) => T): T {
   if (directory === null) throw new UsageError("Missing option '--ca'.")
   try {
@@ -82,6 +84,7 @@ export function writeDirectory(directory: string, files: Readonly<Record<string,
   }
 }
 
+/** Whether the CA's root certificate is among `authorities`, a PEM text with the CAs that a host trusts. */
 export function isTrusted({ root }: Pick<Authority, 'root'>, authorities: string): boolean {
   return certificatesIn(authorities).some((one) => one.raw.equals(root.raw))
 }

@@ -14,7 +14,10 @@ const CLUSTER_WIDE_ENDPOINTS: readonly MemberCall['endpoint'][] = ['config', 'sw
 
 type CallTarget = Pick<Target, 'name' | 'member'> & Partial<Pick<Target, 'group'>>
 
-/** Sends one request to a member's REST server. A member without an address counts as unreachable. */
+/**
+ * Sends one request to a member's REST server. The result is `not sent` if the member has no address, or if another member answers a GET in its
+ * place. A request that changes one particular member names it (`only`), so that no other member carries it out.
+ */
 export async function callMember(session: Session, target: CallTarget, call: MemberCall): Promise<MemberAnswer> {
   const { apiUrl } = target.member.data
   if (apiUrl === null) return { kind: 'not sent', reason: `member ${target.name} has no REST address` }
@@ -39,7 +42,10 @@ function addressee({ name, member, group }: CallTarget): Addressee {
   return { name, cluster: group?.cluster, mustConfirmName }
 }
 
-/** Like `callMember`, but for any address, and without a progress display. */
+/**
+ * Like `callMember`, but for any address, and without a progress display. The advice for a failed connection names the section of the configuration
+ * file to check, which is `tls` in a router's file.
+ */
 export async function callAt(
   { members, config }: Session,
   apiUrl: string,

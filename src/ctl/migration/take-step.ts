@@ -43,8 +43,10 @@ export async function migrateMember(
       `${member.name} is not run by ${AGENT_TITLES[to]} after ${LIMIT_MS / 60_000} minutes. The cluster stays paused. To go back: start ${back} on ${hostText(member)} again, then: ${program} resume --wait ${placeText(place)}`,
     )
   }
-  const isSame = member.startedAt !== null && member.startedAt === after.startedAt
-  terminal.write(`${member.name} is run by ${AGENT_TITLES[to]}; PostgreSQL ${isSame ? 'went on' : 'was restarted'}\n`)
+  const isSamePostmaster = member.startedAt !== null && member.startedAt === after.startedAt
+  terminal.write(
+    `${member.name} is run by ${AGENT_TITLES[to]}; PostgreSQL ${isSamePostmaster ? 'went on' : 'was restarted'}\n`,
+  )
   await setPause(session, false, { ...place, wait: true })
 }
 
@@ -92,7 +94,8 @@ async function awaitAgentExchange(
     })
     if (snapshot === null) continue
     const member = (await readMigrationStates(session, snapshot.groups[0])).find(({ name }) => name === before.name)
-    // `silence` is the reason why the member's agent does not answer, or `null` if it does.
+    // `silence` is the reason why the member's agent does not answer, or `null` if it does. `startedAt` is its postmaster's start time, and `kind`
+    // says which program runs the member. A former leader must have the lock again.
     const isBack = member?.silence === null && member.startedAt !== null && member.isLeader === before.isLeader
     if (isBack && member.kind === to) {
       line.clear()

@@ -25,10 +25,12 @@ import { type MemberAddress, readJournals } from '../why/journals.ts'
 
 /** No request to a member outlasts this. */
 export const REPORT_MS = 120_000
+/** The bundle has the journals of this many days. */
 const DAYS = 7
 /** The width is so large that no line is wrapped, because the redaction would miss a secret that is split over two lines. */
 const UNLIMITED_WIDTH = 100_000
 
+/** The commands whose output goes into the bundle. */
 const DIAGNOSES: readonly (readonly [file: string, command: AnyCommand, ...flags: string[]])[] = [
   ['status.txt', status],
   ['status.json', status, '--json'],
@@ -90,6 +92,7 @@ async function readFacts(
     readJournals(session, answering, session.clock.wallMs() - DAYS * 86_400_000),
   ])
   gaps.push(...withoutJournal.map(({ member, reason }) => `the journal of ${member}: ${reason}`))
+  // A cluster that was never initialized has no dynamic configuration, so it counts as empty and not as unknown.
   const isNew = view !== null && view.config === null && view.initialize === null
   return {
     view,
@@ -100,6 +103,7 @@ async function readFacts(
   }
 }
 
+/** Gets the dynamic configuration from a member, or else from the cache in this host's data directory if that belongs to the same cluster. */
 async function configurationWithoutDcs(
   session: Session,
   { cluster }: KeyTreeId,
@@ -129,6 +133,7 @@ async function documentOf(
   return `its agent answers ${answer.status}, ${inOneLine(answerText(answer.body), 200)}`
 }
 
+/** Runs the commands of `DIAGNOSES` in this process, and returns their output by file name. Failures are appended to `gaps`. */
 async function diagnose(
   session: Session,
   { cluster, group }: KeyTreeId,

@@ -35,6 +35,7 @@ const POLL_MS = 2000
  */
 const SWITCHOVER_RETRY_MS = 120_000
 
+/** A step that acts on a member: its restart, or a switchover away from it. */
 type Action = Extract<RollingStep, { readonly member: LiveMember }>
 
 /** How a restart or switchover ended. `delayed`: it is not possible yet, and is tried again for up to `limitMs`. */
@@ -71,7 +72,10 @@ export async function rollingUpdate(
     )
 }
 
-/** @returns how many members it has restarted */
+/**
+ * Restarts the selected members of one group. It reads their state anew before each step, and waits while no step is safe.
+ * @returns how many members it has restarted
+ */
 async function updateGroup(
   session: Session,
   cluster: string,
@@ -181,6 +185,7 @@ async function switchOver(session: Session, { member, candidate }: Action & { ki
   const call = { method: 'POST', endpoint: 'switchover', body, limitMs: BACK_IN_SERVICE_MS } as const
   const answer = await callMember(session, member, call)
   const text = answer.kind === 'answered' ? answerText(answer.body) : answer.reason
+  // With 412 the leader says that the switchover is not possible now.
   if (hasStatus(answer, 412)) return delayed(`the switchover is refused: ${text}`, SWITCHOVER_RETRY_MS)
   if (!hasStatus(answer, 200)) return { kind: 'failed', name, reason: `the switchover has not succeeded: ${text}` }
   session.terminal.write(`${text}\n`)

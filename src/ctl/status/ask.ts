@@ -38,6 +38,7 @@ export async function askAgents(session: Session, cluster: string, group: number
   const decided = new Promise<void>((resolve) => {
     decide = resolve
   })
+  // Asks one agent, at most once, and then every member that this agent reaches (`answers`).
   const ask = async (url: string): Promise<void> => {
     const origin = URL.canParse(url) ? new URL(url).origin : url
     if (asked.has(origin)) return
@@ -56,10 +57,11 @@ export async function askAgents(session: Session, cluster: string, group: number
   }
   const all = Promise.all([
     ...ownAgents(session, cluster, group).map(ask),
-    // With the router's file the DCS is read through the same agents, whose failures would be listed twice.
+    // If `matriarchctl` runs with a router's configuration file, it reads the DCS through the same agents, whose failures would be listed twice.
     storedUrls(session, cluster, group, session.config.router ? [] : failed).then((urls) => Promise.all(urls.map(ask))),
   ])
   await Promise.race([decided, all])
+  // Among reports that reach equally many members, the one whose agent has read the DCS most recently wins.
   const [best] = reports.sort((a, b) => reachedCount(b) - reachedCount(a) || a.storeHeardMsAgo - b.storeHeardMsAgo)
   return { state: best ?? null, failed }
 }
@@ -88,6 +90,7 @@ function isEnough(reports: readonly ClusterState[]): boolean {
   return answering.every((name) => reports.some(({ teller }) => teller === name))
 }
 
+/** Reads the members' REST addresses from the DCS. It appends to `failed` why that read has failed, or why a member cannot start. */
 async function storedUrls(
   session: Session,
   cluster: string,

@@ -7,6 +7,7 @@ import type { DcsTiming, Lease } from '../../ports/dcs.ts'
 import type { Log } from '../../ports/log.ts'
 import { durationMs, leastTtlMs } from './errors.ts'
 
+/** `held`: this agent has a session, which lasts as `lease` says. `forbidden`: the ACL token lacks a right. */
 export type SessionOutcome =
   | { readonly kind: 'held'; readonly id: string; readonly lease: Lease }
   | { readonly kind: 'forbidden'; readonly reason: string }
@@ -21,6 +22,7 @@ interface Deps {
   readonly name: string
   /** The catalog node to which the sessions of this cluster belong. */
   readonly node: string
+  /** The health checks whose failure is to end the session. With any, the session belongs to the node of the local Consul agent. */
   readonly checks: readonly string[]
 }
 
@@ -63,6 +65,7 @@ export class OwnSession {
   #creating: Promise<SessionOutcome> | null = null
   /** The minimum TTL that the server has reported. */
   #leastTtlMs = 0
+  /** The ACL token was allowed to register the separate catalog node at the last attempt. */
   #mayUseOwnNode = true
 
   constructor(deps: Deps) {
@@ -87,6 +90,7 @@ export class OwnSession {
     return this.renew(budget)
   }
 
+  /** Renews the session, or creates one if there is none or Consul has ended it. */
   async renew(budget: Budget): Promise<SessionOutcome> {
     const held = this.#held
     // A session keeps the TTL it was made with: a new `ttl` needs a new one, to which the keys are bound anew.
@@ -157,6 +161,7 @@ export class OwnSession {
     if (isObject(created) && typeof created['ID'] === 'string' && answer.kind === 'answer') {
       return this.#recordRenewal(created['ID'], ttlMs, { sentAt: answer.sentAt, lastsMs: ttlMs * TTL_MULTIPLIER })
     }
+    // Consul's refusal of a short TTL names its minimum, with which the session is then requested again.
     const least = answer.kind === 'answer' ? leastTtlMs(answer.body) : null
     if (least === null || least <= ttlMs) return failed(answer)
     log.warning(
@@ -166,6 +171,7 @@ export class OwnSession {
     return this.#create(budget)
   }
 
+  /** Remembers the session. A late answer does not replace the lease of a later renewal. */
   #recordRenewal(id: string, ttlMs: number, lease: Lease): SessionOutcome {
     if (!this.#held || this.#held.id !== id || this.#held.lease.sentAt < lease.sentAt) this.#held = { id, ttlMs, lease }
     return { kind: 'held', id, lease }

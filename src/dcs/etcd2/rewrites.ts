@@ -33,6 +33,8 @@ export class Rewrites {
 
   /** Call this before the existing leader key is written. @returns why the leader key must not be written, or `null` if it may be */
   async announce({ strictVersion, effort }: Write, budget: Budget): Promise<string | null> {
+    // Before a rewrite (`strictVersion`) the key `rewritten` is written. Before this agent's first renewal it is deleted, and later renewals leave it
+    // alone.
     if (this.#isMarkerOurs && !strictVersion) return null
     const { gateway, prefix } = this.#parts
     const answer = await gateway.call(
@@ -59,9 +61,11 @@ export class Rewrites {
   async afterRenewals(announced: Version, budget: Budget): Promise<Version> {
     const leader = await this.#read(KEYS.leader, budget)
     const [created, modified] = [indexOf(leader, 'createdIndex'), indexOf(leader, 'modifiedIndex')]
+    // `announced` stays if the leader key is unreadable, was created anew since that version, or has not changed at all.
     if (created === null || modified === null || isNewer(created, announced) || !isNewer(modified, announced))
       return announced
     const rewritten = indexOf(await this.#read(MARKER_KEY, budget), 'modifiedIndex')
+    // The changes were only renewals if `rewritten` exists and is older than the announced version.
     return rewritten !== null && isNewer(announced, rewritten) ? version(modified) : announced
   }
 

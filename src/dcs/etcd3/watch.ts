@@ -29,6 +29,7 @@ export type WatchMessage =
   /** The server has ended the watch. `compacted`: it no longer has the requested revision. */
   | { readonly kind: 'ended'; readonly error: ServerError; readonly compacted: boolean }
 
+/** Asks for every change below `prefix` that is newer than `afterRevision`. */
 export function watchRequest(prefix: string, afterRevision: string): JsonObject {
   return { create_request: { ...rangeOfPrefix(prefix), start_revision: nextRevision(afterRevision) } }
 }
@@ -52,6 +53,7 @@ export async function* readWatch(stream: HttpStream): AsyncGenerator<WatchMessag
   }
 }
 
+/** Parses one message. One that cannot be read ends the watch, because it may have held a change. */
 export function readMessage(document: Json | undefined): WatchMessage {
   if (!isObject(document)) return ended('a message that is not a JSON object')
   const result = document['result']
@@ -78,6 +80,7 @@ function readChange(event: Json): KeyEvent | null {
   if (!isObject(event)) return null
   const kv = readKeyValue(event['kv'])
   if (!kv) return null
+  // The type is the name or the number of etcd's enum value. Any other event is a put.
   if (event['type'] === 'DELETE' || event['type'] === 1) {
     const raw = event['kv']
     return { kind: 'delete', key: decode((raw as JsonObject)['key']), modRevision: kv.modRevision }

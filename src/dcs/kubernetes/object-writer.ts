@@ -51,13 +51,13 @@ export class ObjectWriter {
   async write(part: Part, write: Write, budget: Budget, beside?: ExtraWrite): Promise<WriteOutcome> {
     const { known, places, clock } = this.#parts
     const { key, to } = write
-    let isFresh = false
+    let wasReadInThisWrite = false
     let unanswered: { readonly changes: AnnotationChanges; readonly lease: Lease | null } | null = null
     for (let round = 1; round <= ROUNDS; round += 1) {
       if (known.get(part) === undefined) {
         const read = await this.readAgain(part, budget)
         if (typeof read === 'string') return { kind: 'unknown', reason: read }
-        isFresh = true
+        wasReadInThisWrite = true
       }
       const object = known.get(part) ?? null
       // If the object has the values of an attempt whose answer was lost, that attempt was applied, because no other client writes exactly these
@@ -68,18 +68,20 @@ export class ObjectWriter {
       const present = keys.get(key) ?? null
       const isMet = (condition: Condition): boolean =>
         conditionHolds(condition, keys) || isOnlyRenewalSince(write, condition, object)
+      // The write applies if all conditions of any one list in `when` hold. `to` is the new value, or `null` for a deletion.
       if (!write.when.some((conditions) => conditions.every(isMet))) {
-        if (isFresh) return { kind: 'not-applied', present, lease: null }
+        if (wasReadInThisWrite) return { kind: 'not-applied', present, lease: null }
         // The known object may be outdated, so it is read again before the write is refused.
         const read = await this.readAgain(part, budget)
         if (typeof read === 'string') return { kind: 'unknown', reason: read }
-        isFresh = true
+        wasReadInThisWrite = true
         continue
       }
       if (to === null && present === null) return { kind: 'applied', version: null, lease: null }
       const besideChanges = beside ? annotationsFor(beside.key, beside.text) : {}
       const changes = { ...this.#changes(part, write, object), ...besideChanges }
       const lease = key === KEYS.leader && to ? { sentAt: clock.now(), lastsMs: this.#parts.timing.now.ttlMs } : null
+      // These pods still have the leader's label. It is removed once this member has written the lock.
       const formerLeaders = lease ? labelledAsLeader(this.#parts) : []
       const answer = await this.#send(part, write, object, changes, budget)
       if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
@@ -98,7 +100,7 @@ export class ObjectWriter {
       this.#parts.member?.mirror.drop(reason)
       const read = await this.readAgain(part, budget)
       if (typeof read === 'string') return { kind: 'unknown', reason: read }
-      isFresh = true
+      wasReadInThisWrite = true
     }
     return { kind: 'unknown', reason: `others keep writing ${places.nameOf(part)}` }
   }
@@ -119,7 +121,7 @@ export class ObjectWriter {
     return (await this.write('config', { key: KEYS.initialize, to: null, when, effort: 'persist' }, budget)).kind
   }
 
-  /** Reads the object from the API server. @returns the object, or a string that says why it cannot be read */
+  /** Reads the object from the API server. @returns the object, `null` if it does not exist, or a string that says why it cannot be read */
   async readAgain(part: Part, budget: Budget): Promise<KubeObject | null | string> {
     const { gateway, places, known, clock } = this.#parts
     const askedAt = clock.now()
@@ -133,6 +135,7 @@ export class ObjectWriter {
     return object
   }
 
+  /** Patches the object at its known resourceVersion, or creates it if it does not exist. */
   async #send(
     part: Part,
     { key, to, effort }: Write,
@@ -165,6 +168,7 @@ export class ObjectWriter {
     })
   }
 
+  /** The annotations that this write sets, or removes by `null`. The leader key consists of several. */
   #changes(part: Part, { key, to, when, strictVersion }: Write, object: KubeObject | null): AnnotationChanges {
     const { clock, timing, member, places, name } = this.#parts
     if (key !== KEYS.leader) {
@@ -182,6 +186,7 @@ export class ObjectWriter {
     return isMarked ? { ...changes, [REWRITTEN_AFTER]: object.resourceVersion } : changes
   }
 
+  /** Records a successful write in the cache and the mirror, so that the next read need not wait for the watch. */
   #applied(part: Part, { key, to }: Write, object: KubeObject, lease: Lease | null): WriteOutcome {
     const { known, member } = this.#parts
     if (key === KEYS.leader && to) this.#hasWrittenLock = true

@@ -63,6 +63,7 @@ const REBUILD_PAUSE_MS = 1000
  */
 export class Mirror {
   readonly cache = new Cache()
+  /** This agent's writes in progress, whose changes notify no listener. */
   readonly ownWrites = new OwnWrites()
   /** The most recent reason why the copy could not be used. */
   trouble = 'not connected yet'
@@ -80,6 +81,7 @@ export class Mirror {
   #wasUnreachable = false
   /** Since when the DCS is known to have a newer revision than the copy. */
   #behindSince: Instant | null = null
+  /** The readers that wait in `#whenReady`. */
   #waiting: (() => void)[] = []
 
   constructor(source: Source, deps: MirrorDeps) {
@@ -144,21 +146,22 @@ export class Mirror {
   }
 
   /**
-   * Waits until the copy can be relied on. If the DCS has been ahead for `patienceMs` and the watch has reported nothing, a listing has to
-   * confirm the copy, because the watch may be connected to a hung server through a proxy that still works.
-   * @returns false when the budget ended first
+   * Waits until the copy can be relied on. If the DCS has been ahead for `patienceMs` and the watch has reported nothing, a listing has to confirm
+   * the copy, because the watch may be connected to a hung server through a proxy that still works.
+   * @returns false if the budget ended first, or that listing has failed
    */
   async whenCurrent(budget: Budget, patienceMs: number): Promise<boolean> {
     if (!(await this.#whenReady(budget))) return false
     const { clock } = this.#deps
     if (this.#behindSince === null || clock.now() < later(this.#behindSince, patienceMs)) return true
-    const missed = await this.#list(budget)
-    if (typeof missed === 'string') return false
+    const unknownChanges = await this.#list(budget)
+    if (typeof unknownChanges === 'string') return false
     this.#behindSince = null
-    if (missed > 0) this.drop('it has missed changes')
+    if (unknownChanges > 0) this.drop('it has missed changes')
     return true
   }
 
+  /** Waits until the keys are listed and the watch has begun. Returns false if the budget ends or the mirror is closed first. */
   async #whenReady(budget: Budget): Promise<boolean> {
     if (this.#ready) return true
     const time = this.#deps.clock.deadline(budget.deadline, budget.signal)
@@ -218,19 +221,21 @@ export class Mirror {
     return typeof listing === 'string' ? listing : this.#applyListing(listing)
   }
 
+  /** Makes the copy equal to the listing, apart from keys that the agent does not use. Returns how many changes that took. */
   #applyListing(listing: Listing): number {
     const { revision, keys } = listing
-    const missed = this.cache.changesIn({ revision, keys: keys.filter(({ key }) => isKnownKey(key)) })
-    const applied = missed.map((change) => ({ change, before: this.cache.applyUnchecked(change) }))
+    const unknownChanges = this.cache.changesIn({ revision, keys: keys.filter(({ key }) => isKnownKey(key)) })
+    const applied = unknownChanges.map((change) => ({ change, before: this.cache.applyUnchecked(change) }))
     this.cache.advanceTo(revision)
     this.#notify(applied)
-    return missed.length
+    return unknownChanges.length
   }
 
   #applyChanges(changes: readonly Change[], complete = changes.at(-1)?.revision): void {
     const applied: Applied[] = []
     for (const change of changes.filter(({ key }) => isKnownKey(key))) {
       const before = this.cache.apply(change)
+      // `before` is undefined if the cache has ignored the change as outdated, and `null` if the key is new.
       if (before !== undefined) applied.push({ change, before })
     }
     if (complete !== undefined) this.cache.advanceTo(complete)

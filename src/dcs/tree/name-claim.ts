@@ -27,9 +27,9 @@ export class NameClaim {
   /** The addresses that this agent has published, by their text. A reload may change them. */
   readonly #ownAddresses = new Map<string, Addresses>()
   /** The sessions whose member key this agent has overwritten. */
-  readonly #overwritten = new Set<string | null>()
+  readonly #overwrittenSessions = new Set<string | null>()
   /** The version of this agent's last write of the member key. */
-  #written: Version | null = null
+  #lastWrittenVersion: Version | null = null
   /** The DCS has been out of reach since this agent's last write, so its key may have expired and another agent may have taken the name rightly. */
   #wasDcsUnreachable = false
   #objection: string | null = null
@@ -78,8 +78,8 @@ export class NameClaim {
     this.#ownSessions.add(this.#session())
     this.#ownAddresses.set(`${connUrl} ${apiUrl}`, { connUrl, apiUrl })
     if (written === null) return
-    if (before) this.#overwritten.add(before.session)
-    this.#written = written.version
+    if (before) this.#overwrittenSessions.add(before.session)
+    this.#lastWrittenVersion = written.version
     this.#ownSessions.add(written.session)
     this.#wasDcsUnreachable = false
   }
@@ -88,10 +88,15 @@ export class NameClaim {
     this.#wasDcsUnreachable = true
   }
 
+  /**
+   * Whether another running agent has written this member key. It has not if the key is older than this agent's last write, or has one of its
+   * sessions. It has if the key comes from another host. With the same addresses, an unknown session is a rival only if this agent has overwritten
+   * its key before, or has been without the DCS.
+   */
   #isRival({ data, version: found, session }: Member): boolean {
-    if (this.#written === null || isNewer(this.#written, found)) return false
+    if (this.#lastWrittenVersion === null || isNewer(this.#lastWrittenVersion, found)) return false
     if (session !== null && this.#ownSessions.has(session)) return false
     if ([...this.#ownAddresses.values()].every((own) => isOnAnotherHost(data, own))) return true
-    return session !== null && (this.#wasDcsUnreachable || this.#overwritten.has(session))
+    return session !== null && (this.#wasDcsUnreachable || this.#overwrittenSessions.has(session))
   }
 }

@@ -68,16 +68,20 @@ export async function examineDirectory(
     isUnknownStandby,
     isRejoining: rejoinedIfStillPending(c) !== null,
   }
-  const standing = judgeDataDirectory(facts)
-  const { problem, notes = [] } = standing
+  const verdict = judgeDataDirectory(facts)
+  const { problem, notes = [] } = verdict
   for (const [level, text] of notes) log[level](text)
+  // This clears the problem `data_unusable`, unless the disk hangs and so shows nothing.
   if (disk.kind !== 'hanging' && problem?.code !== 'data_unusable') problems.report('data_unusable', null)
   if (problem && problems.report(problem.code, problem.text))
     log.error(`This member cannot be started: ${problem.text}`)
-  return standing
+  return verdict
 }
 
-/** Writes the system identifier of usable data to `initialize` if that key has none. `null`: the cycle may go on with these data. */
+/**
+ * Writes the system identifier of usable data (the verdict's `registers`) to `initialize` if that key has none.
+ * @returns what keeps this member from going on, or `null` if the cycle may go on with these data
+ */
 export async function admitData(
   c: RegisterScope,
   { obstacle, registers }: DataDirectoryVerdict,
@@ -88,6 +92,7 @@ export async function admitData(
 
 /** The duty of a member whose data are unusable: it stands down, and fills an empty data directory by a bootstrap or a copy. */
 export async function handleUnusableData(c: Cycle, obstacle: Obstacle): Promise<CycleResult> {
+  // `disown`: the server is a standby that this agent has never managed, and it keeps running when the agent exits.
   if (obstacle.server === 'disown') recordJoinAborted(c.memory)
   if (!(await standDown(c, obstacle))) return result('stop-failed')
   return obstacle.outcome === 'fill' ? fillEmptyDirectory(c) : obstacle.outcome
@@ -119,6 +124,7 @@ async function stopServerWithoutData({
   return true
 }
 
+/** Finds what the data directory holds. If it has files, the system identifier in pg_control shows whether they are a database. */
 async function readDisk(c: DiskScope): Promise<Disk> {
   const found = await unlessDiskHangs(c, () => inspectAfterCleanup(c))
   if (!found) return { kind: 'hanging' }
@@ -134,10 +140,10 @@ async function readDisk(c: DiskScope): Promise<Disk> {
  */
 async function inspectAfterCleanup(c: DiskScope): Promise<Disk | null> {
   const { dataDirectory } = c
-  const { startGuard: unfinished } = c.recovery
+  const { startGuard: markerGuard } = c.recovery
   let content = await dataDirectory.inspect()
-  if (content.kind !== 'inaccessible' && unfinished && (await unfinished.isMarked())) {
-    const work = await unfinished.cleanUp(await findReplacements(c))
+  if (content.kind !== 'inaccessible' && markerGuard && (await markerGuard.isMarked())) {
+    const work = await markerGuard.cleanUp(await findReplacements(c))
     dataDirectory.forgetSystemIdentifier()
     content = await dataDirectory.inspect()
     if (work !== null && content.kind === 'present') return { kind: 'unfinished', work }
@@ -157,6 +163,7 @@ async function findReplacements(c: DiskScope): Promise<NewDataSource> {
   const own = await c.dataDirectory.systemIdentifier(signal)
   const isForeign = hasSystemId && own !== null && own !== view.initialize
   const member = holdsLock(c) ? null : leaderMember(view)
+  // The source of a copy is the leader, or else the remote primary of a standby cluster.
   const source: Upstream | null = member ? { kind: 'member', member } : remoteMember(c)
   const hasBackup = c.copies.needNoSource(settings)
   // A replica method that needs no source would not connect to the leader, so the leader is checked as a source for pg_basebackup.
@@ -172,7 +179,9 @@ async function findReplacements(c: DiskScope): Promise<NewDataSource> {
  */
 async function runsAsUnknownStandby(c: StandbyScope): Promise<boolean> {
   const request = requestInForce(c)
+  // A request without a leader is a manual failover.
   const isFailoverCandidate = request?.leader === null && request.candidate === c.name
+  // `callbacks.attempted` is true once this agent has fired a callback, as it does when it starts or takes over a server.
   return !isFailoverCandidate && !c.callbacks.attempted && c.postgres.isAlive() && !(await isPrimary(c))
 }
 
@@ -195,6 +204,7 @@ async function registerSystemId(c: RegisterScope, system: string): Promise<boole
   return !isRefused || !(await reloadView(c)) || [initialize, system].includes(c.view.initialize)
 }
 
+/** Borrows the lock to empty the `status` and `history` keys. Returns whether that has succeeded, and the view was read again. */
 async function forgetOldDatabase(c: StoreReader & Pick<Cycle, 'view' | 'signal' | 'log'>): Promise<boolean> {
   const outcome = await resetRecords(c, NO_STATUS)
   if (outcome === 'no lock') return false

@@ -19,9 +19,11 @@ export type DataVerdict = 'replaceable' | 'other-system' | 'unreadable-wal' | 'm
 export interface DataFacts {
   readonly local: LocalPosition
   readonly leader: LeaderHistory
+  /** How the local timeline history and WAL compare with the leader's. `because` names the case. */
   readonly found: HistoryComparison
   readonly isOtherSystem: boolean
   readonly isWalReadable: boolean
+  /** The local server runs. */
   readonly isRunning: boolean
 }
 
@@ -31,7 +33,8 @@ export function judgeData({ local, leader, found, isOtherSystem, isWalReadable, 
   if (local.timeline > leader.timeline || (local.timeline === leader.timeline && local.lsn > leader.lsn))
     return 'more-wal'
   if (found.because === 'other-wal') return 'other-wal'
-  // The local WAL has diverged at the switchpoint where the leader left this timeline, so the fork point is known.
+  // The local WAL has diverged at the switchpoint where the leader left this timeline, so the fork point is known. Either it goes on past that point,
+  // or a former primary's shutdown checkpoint does not end exactly there.
   if (found.because === 'past-switch' || found.because === 'shutdown-checkpoint-lost') return 'replaceable'
   // Even a member whose WAL ends before the switchpoint may have commits that the leader lacks, if the leader went on from an older disk and
   // wrote other WAL at the same positions.

@@ -57,10 +57,12 @@ export function isCountedBySyncKey(facts: ClusterFacts, name: string): boolean {
  */
 export function checkWal(facts: WalCheckFacts): WalCheck {
   const { wal, name } = facts
+  // Damaged WAL is marked as a primary's, unless the server is to start as a standby and did not crash as a primary.
   const kind = facts.start === 'standby' && !facts.hasCrashed ? 'unreadable' : 'unreadable primary'
   if (wal.damage !== null) return { objection: wal.damage, doubt: { kind, evidence: wal.damage } }
   const ownEnd = `its WAL ends at ${printLsn(wal.lsn)}`
   // WAL up to `position` counts as lost only if the `sync` key relies on this member, and a torn last record does not explain the difference.
+  // `pagesEnd` is the end of the written pages, and a torn record lies between `wal.lsn` and it.
   const isLost = (position: Lsn): boolean =>
     isCountedBySyncKey(facts, name) && !(position % PAGE_BYTES === 0 && position <= wal.pagesEnd)
   const published = ownPublishedLsn(facts)
@@ -74,8 +76,8 @@ export function checkWal(facts: WalCheckFacts): WalCheck {
     const evidence = `${ownEnd}, but its replication slot had reached ${printLsn(confirmed)}`
     return { objection: evidence, doubt: { kind: 'lost', evidence } }
   }
-  const more = evidenceOfMoreWal(facts) ?? unknownVoter(facts)
-  return { objection: more === null ? null : `${ownEnd}, but ${more}`, doubt: null }
+  const otherEvidence = evidenceOfMoreWal(facts) ?? unknownVoter(facts)
+  return { objection: otherEvidence === null ? null : `${ownEnd}, but ${otherEvidence}`, doubt: null }
 }
 
 /**
@@ -88,6 +90,7 @@ function ownPublishedLsn({ view: { status, history }, name, wal }: WalCheckFacts
   return isOwn && wal.timeline <= current ? status.lastLsn : null
 }
 
+/** Says who has WAL beyond this member's on the same timeline: the cluster's history, or another member. Returns `null` if neither has. */
 function evidenceOfMoreWal({ view, wal, answers }: WalCheckFacts): string | null {
   const ended = view.history?.records?.find(({ timeline }) => timeline === wal.timeline)
   if (ended && ended.lsn > wal.lsn) return `timeline ${wal.timeline} went on to ${printLsn(ended.lsn)}`
@@ -105,6 +108,8 @@ function evidenceOfMoreWal({ view, wal, answers }: WalCheckFacts): string | null
 function unknownVoter(facts: WalCheckFacts): string | null {
   const { view, name, wal, start, answers } = facts
   const mayLead = !isLocked(view) || lockOwner(view) === name
+  // `opensAsStandby` is false if the server would accept no connections as a standby, because its WAL has no complete snapshot of running
+  // transactions.
   if (start !== 'crash recovery' || !mayLead || !wal.opensAsStandby || !isCountedBySyncKey(facts, name)) return null
   const isKnown = (voter: string): boolean => answers.some((peer) => peer.kind === 'reachable' && peer.name === voter)
   const unknown = view.sync.voters.find((voter) => voter !== name && !isKnown(voter))

@@ -32,9 +32,11 @@ export class EchoWatch {
   readonly session: EchoSession
   readonly #c: Scope
   readonly #vote: WatchedVote
+  /** The session's `state_change` at the last poll that saw it. */
   #mark: string | null = null
+  /** What the last poll has shown of the session. `gone` is final. */
   #state: 'seen' | 'gone' | 'unknown' = 'unknown'
-  /** When the last poll began, and when the last one began that saw the session. */
+  /** `#triedAt` is when the last poll began, and `#seenAt` when the last one began that saw the session. */
   #triedAt: Instant = LONG_AGO
   #seenAt: Instant = LONG_AGO
   #lastHeartbeatAt: Instant = LONG_AGO
@@ -50,6 +52,7 @@ export class EchoWatch {
 
   /**
    * Records a heartbeat of the primary's agent, and starts the polling if it does not run.
+   * @param graceMs the primary's `fast_failover_agent_grace`, which limits how long echoes may go on after this heartbeat
    * @returns whether the voter sees the session, which permits the guard's echoes
    */
   onHeartbeat({ enrolledMs }: Vote, graceMs: number): boolean {
@@ -73,6 +76,7 @@ export class EchoWatch {
     this.#endsAt = LONG_AGO
   }
 
+  /** Polls the session until the vote is no longer promised, the session is gone, or the lease has ended and no echo can have renewed it. */
   async #run(): Promise<void> {
     const { clock, signal } = this.#c
     this.#isRunning = true
@@ -88,13 +92,21 @@ export class EchoWatch {
     this.#isRunning = false
   }
 
-  /** The earliest of: a quarter of the timeout without news, the regular poll, and the deciding poll at the end of the lease. */
+  /**
+   * When the next poll is due. It is the earliest of: a quarter of the timeout without news, the regular poll, and the deciding poll at the end of
+   * the lease.
+   */
   #nextLookAt(vote: Vote): Instant {
     const silentSince = this.#state === 'seen' ? Math.max(this.#lastHeartbeatAt, this.#triedAt) : this.#triedAt
-    const lastAt = this.#triedAt < leaseOverAt(vote) ? leaseOverAt(vote) : Number.POSITIVE_INFINITY
-    return Math.min(silentSince + vote.timeoutMs / LOOKS_PER_TIMEOUT, this.#triedAt + AT_REST_MS, lastAt) as Instant
+    const decidingPollAt = this.#triedAt < leaseOverAt(vote) ? leaseOverAt(vote) : Number.POSITIVE_INFINITY
+    return Math.min(
+      silentSince + vote.timeoutMs / LOOKS_PER_TIMEOUT,
+      this.#triedAt + AT_REST_MS,
+      decidingPollAt,
+    ) as Instant
   }
 
+  /** Polls once. If the mark has changed, an echo has come since the last poll that saw the session, and the promise is prolonged. */
   async #look(): Promise<void> {
     const { clock, signal, echoes } = this.#c
     this.#triedAt = clock.now()

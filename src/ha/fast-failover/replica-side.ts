@@ -36,7 +36,7 @@ const LEAVING_REPEAT_MS = 50
 const ECHO_POLL_MS = 25
 /** The voter prepares for the leader race this long before its promise ends, if the other voters are near. */
 const PREPARE_RACE_MS = 150
-/** After this share of the timeout, two heartbeats in a row are missing. */
+/** After this share of the timeout without a heartbeat, two heartbeats in a row are missing. */
 const SILENT_SHARE = 0.45
 
 /** A replica's part: it votes, and revokes the leader key when too few voters hear the primary to renew its lease. */
@@ -53,11 +53,14 @@ export class ReplicaSide {
   /** Watches the queries (echoes) by which the primary's lease guard can renew the lease while its agent is silent. */
   #echoWatch: EchoWatch | null = null
   #consentedAt: Instant = LONG_AGO
-  /** When this voter last tried to revoke the leader key, in an unbroken series of attempts. It is set only with a DCS that cannot be restored. */
-  #triedAt: Instant = LONG_AGO
+  /**
+   * When `#extendRevokeWindow` last restarted the time in which this voter may revoke the leader key. It is set only with a DCS that cannot be
+   * restored.
+   */
+  #revokeWindowRenewedAt: Instant = LONG_AGO
   #noEnrollmentUntil: Instant = LONG_AGO
   /** The ticket of the last epoch whose primary has asked for its release. */
-  #releaseAsked: string | null = null
+  #releaseAskedTicket: string | null = null
 
   constructor(context: PeerLeaseContext) {
     this.#c = context
@@ -84,6 +87,7 @@ export class ReplicaSide {
       return null
     const { primary, answeredAt } = check
     if (elapsedMs(answeredAt, clock.now()) >= memory.settings.ttlMs && !isLeader(this.#c)) return null
+    // With `fast_failover_agent_grace`, echoes to the other voters may have kept the lease running, so the server may have answered by right.
     const mayBeInGrace = memory.settings.agentGraceMs > 0 && vote.state === 'promised' && mayBeOutvoted(vote)
     return { primary, answeredAt, mayBeInGrace }
   }
@@ -106,6 +110,7 @@ export class ReplicaSide {
    */
   receive(request: VoterRequest): PeerLeaseAnswer {
     const { clock, log } = this.#c
+    // `vote` is this voter's state after the request, or the reason for a refusal.
     const vote = request.kind === 'enroll' ? this.#enroll(request) : judgeRequest(this.#vote, request, clock.now())
     if (typeof vote === 'string') return { kind: 'refused', reason: vote }
     if (request.kind === 'consent' && this.#fenceCheck?.showsLife)
@@ -114,12 +119,13 @@ export class ReplicaSide {
       return { kind: 'refused', reason: "the primary's lease guard may still reach this member's PostgreSQL" }
     if (request.kind === 'consent') this.#endEchoes()
     if (request.kind === 'enroll') this.#echoWatch = null
+    // The first heartbeat of an epoch shows that the primary relies on the peer lease, so the watch for missing heartbeats begins.
     const isArmedNow = vote.heartbeat !== null && !this.#vote?.heartbeat
     this.#vote = vote
     if (isArmedNow)
       this.#watchHeartbeats(vote.ticket).catch((error: unknown) => log.error('Unexpected exception', error))
     if (request.kind === 'consent') this.#consentedAt = clock.now()
-    if (request.kind === 'release') this.#releaseAsked = vote.ticket
+    if (request.kind === 'release') this.#releaseAskedTicket = vote.ticket
     if (request.kind === 'revoked') {
       journalSeen(this.#c, 'leader key revoked', { leader: vote.leader })
       this.#recordRevocation(vote)
@@ -159,6 +165,9 @@ export class ReplicaSide {
       await this.#revokedNotice.sleep(withDistance(NOTICE_MS, 'message', this.#c.peers))
   }
 
+  /**
+   * Whether another voter may be revoking the leader key now: this one has just consented, or has missed heartbeats and its consent is not needed.
+   */
   #mayBeRevokedNow(vote: Vote): boolean {
     const now = this.#c.clock.now()
     if (vote.state === 'consented') return elapsedMs(this.#consentedAt, now) < REVOKE_WITHIN_MS
@@ -186,7 +195,7 @@ export class ReplicaSide {
     const deadline = later(promisedUntil, silenceMs)
     if (clock.now() >= deadline) return
     // A primary of an earlier version does not know the message `leaving`. It asks to be released when it misses the acknowledgements.
-    while (!signal.aborted && this.#releaseAsked !== ticket) {
+    while (!signal.aborted && this.#releaseAskedTicket !== ticket) {
       if (clock.now() >= deadline) return log.warning(`Fast failover: ${leader} has not taken the release of this vote`)
       const answer = url
         ? await withBudget(clock, roundTripMs, signal, (budget) => send(url, { kind: 'leaving', ticket }, budget))
@@ -196,6 +205,7 @@ export class ReplicaSide {
     }
   }
 
+  /** Begins a new epoch with a new ticket, at the primary's request. A string says why this member refuses to be a voter. */
   #enroll({ leader, timeout_ms: timeoutMs }: Extract<VoterRequest, { kind: 'enroll' }>): Vote | string {
     const { memory, clock, newTicket, name } = this.#c
     if (memory.settings.peerLeaseMs === null) return 'fast_failover is off'
@@ -250,6 +260,7 @@ export class ReplicaSide {
     return mayBeAsked && this.#fenceCheck?.showsLife ? this.#probe(DCS_REPEAT_MS) : clock.sleep(DCS_REPEAT_MS, signal)
   }
 
+  /** Begins the check of the silent primary's PostgreSQL. A first query measures how long an answer takes while the lease still runs. */
   #beginCheck({ leader, promisedUntil }: Vote): void {
     const { lockedView } = this.#c.memory.store
     const primary = lockedView && memberNamed(lockedView, leader)
@@ -257,6 +268,7 @@ export class ReplicaSide {
     void this.#lastFenceCheck?.measure()
   }
 
+  /** Probes the old primary's PostgreSQL for this long, or only waits if there is no check. */
   #probe(forMs: number): Promise<void> {
     return this.#fenceCheck?.probe(forMs) ?? this.#c.clock.sleep(forMs, this.#c.signal)
   }
@@ -278,9 +290,11 @@ export class ReplicaSide {
     return Math.min(withDistance(PREPARE_RACE_MS, 'request', this.#c.peers), timeoutMs * SILENT_SHARE)
   }
 
-  /** How much longer this voter may delete the leader key. */
+  /** How much longer this voter may delete the leader key. `revocableFrom` is normally the end of its promise. */
   #leftToRevokeMs({ revocableFrom }: Vote): number {
-    return REVOKE_WITHIN_MS - elapsedMs(Math.max(revocableFrom, this.#triedAt) as Instant, this.#c.clock.now())
+    return (
+      REVOKE_WITHIN_MS - elapsedMs(Math.max(revocableFrom, this.#revokeWindowRenewedAt) as Instant, this.#c.clock.now())
+    )
   }
 
   /**
@@ -291,9 +305,13 @@ export class ReplicaSide {
   #extendRevokeWindow(vote: Vote): void {
     const { clock, memory, isDcsRestorable } = this.#c
     const mayKeyLive = elapsedMs(vote.promisedUntil, clock.now()) < memory.settings.ttlMs
-    if (!isDcsRestorable && mayKeyLive && this.#leftToRevokeMs(vote) > 0) this.#triedAt = clock.now()
+    if (!isDcsRestorable && mayKeyLive && this.#leftToRevokeMs(vote) > 0) this.#revokeWindowRenewedAt = clock.now()
   }
 
+  /**
+   * Asks the other voters for their consent, and revokes the leader key if enough give it. The heartbeat says how many consents are needed, including
+   * this voter's own. A primary of an earlier release sends no number, and all voters must then consent.
+   */
   async #tryToRevoke(vote: Vote, heartbeat: Heartbeat): Promise<void> {
     if (this.#fenceCheck?.showsLife)
       return this.#c.log.info(`Fast failover: no heartbeat from ${vote.leader}, but its PostgreSQL answers`)
@@ -306,6 +324,10 @@ export class ReplicaSide {
       void this.#revoke(vote, heartbeat, [this.#c.name, ...others])
   }
 
+  /**
+   * Deletes the leader key at the version that the heartbeat names (`lock`), and tells the other voters. If the DCS refuses, this voter stops
+   * watching the epoch.
+   */
   async #revoke(vote: Vote, heartbeat: Heartbeat, consenting: readonly string[]): Promise<void> {
     const c = this.#c
     const { leader, ticket, timeoutMs, promisedUntil } = vote
@@ -329,6 +351,7 @@ export class ReplicaSide {
     await this.#askOthers(vote, heartbeat, 'revoked', heartbeat.voters.length - 1)
   }
 
+  /** Remembers that the leader key was revoked, by this voter or another, and starts a cycle for the election. */
   #recordRevocation(vote: Vote): void {
     const { ticket } = vote
     const { memory, clock, wake } = this.#c

@@ -27,7 +27,7 @@ const FIRST_POLL_MS = 4
 const FIRST_ANSWER_MS = 200
 /** One cycle polls for at most this long, and the next cycle goes on. */
 const IN_CYCLE_MS = 1000
-/** For this long, a round does not wait for the old primary's answer. */
+/** For this long after the polling began, a round of questions does not wait for the old primary's answer. */
 const WITHOUT_OLD_PRIMARY_MS = 3000
 
 /** `answers` has the answers of the last round, so that the next step need not ask again. */
@@ -42,11 +42,13 @@ type Outcome =
 /** The last check of a lock holder before its promotion. It waits for voters at most `ttl`, over several cycles. */
 export async function collectPromises(c: Scope): Promise<Outcome> {
   const { memory, view, name, settings, clock } = c
-  // `order` is a manual failover: a user has named this member, and so accepts the loss of commits.
+  // `lease.taken` says that this agent acquired the lock itself, and did not just find its name there after a restart. `order` is a manual failover:
+  // a user has named this member, and so accepts the loss of commits.
   const wonBy = memory.lease.taken ? memory.freeLock.win : null
   if (wonBy === 'order' || settings.paused) return { kind: 'promote' }
-  // This member's WAL may be incomplete.
+  // `wal.doubt` is evidence that this member lacks WAL that it has confirmed.
   if (memory.wal.doubt !== null) return { kind: 'give up', because: incompleteWalText(memory.wal.doubt) }
+  // No promises are needed outside quorum mode, or if the `sync` key shows that this member needs no other member's vote.
   if (!isQuorumActive(c) || votesNeeded(view.sync, name) === 0) return { kind: 'promote' }
   const since = beginPromiseWait(memory, clock.now())
   const until = later(clock.now(), cappedCycleWaitMs(c, IN_CYCLE_MS))
@@ -55,6 +57,7 @@ export async function collectPromises(c: Scope): Promise<Outcome> {
     await clock.sleep(ms, c.signal)
     verdict = await askVoters(c, since)
   }
+  // `boundedWait` returns `null` once the time limit is over. Until then the alarm starts the next cycle at once.
   const wait = verdict.kind === 'wait' && boundedWait('votes', since, { settings, now: clock.now() }, verdict.because)
   if (wait) {
     c.alarm.set(clock.now())
@@ -65,15 +68,18 @@ export async function collectPromises(c: Scope): Promise<Outcome> {
   return { kind: verdict.kind === 'wait' ? 'overdue' : 'give up', because: verdict.because }
 }
 
+/** Asks the voters once, and judges their answers against the end of this member's own WAL. `since` is when the polling began. */
 async function askVoters(c: Scope, since: Instant): Promise<Promises> {
   const { memory, view, name } = c
   const { sync } = view
-  // This is read before the voters are asked, because an earlier answer may lack the old primary's last commits.
+  // `hasEnded`: the old primary's agent has said earlier that its server is no primary any more. It is read before the voters are asked, because an
+  // answer from before that end may lack the old primary's last commits.
   const hasEnded = memory.lease.taken && memory.freeLock.isOldPrimaryEnded
   c.sql.forgetObservation()
   const position = await ownPosition(c)
   if (position === null) return { kind: 'wait', because: 'the end of its own WAL is not known' }
   const voters = votersToAsk(c)
+  // `reserved` is the highest timeline that a leader has reserved in the DCS.
   const facts = { name, sync, position, hasEnded, reserved: view.status.timeline ?? null }
   const waitedMs = elapsedMs(since, c.clock.now())
   // The old primary is usually lost and will not answer. So a round of questions does not wait for it at first, provided that enough standbys
@@ -82,6 +88,7 @@ async function askVoters(c: Scope, since: Instant): Promise<Promises> {
     hasEnded ||
     waitedMs >= WITHOUT_OLD_PRIMARY_MS ||
     answers.filter(({ kind }) => kind === 'reachable').length < votesNeeded(sync, name)
+  // The round ends as soon as the promises suffice, or only the old primary (the leader in the `sync` key) has not answered and is not needed.
   const isEnough = (answers: readonly PeerStatus[]): boolean =>
     judgePromises({ ...facts, answers }).kind === 'promote' ||
     (!needsOldPrimary(answers) &&
@@ -101,6 +108,7 @@ async function askVoters(c: Scope, since: Instant): Promise<Promises> {
   return { ...verdict, answers }
 }
 
+/** The other members that the `sync` key names, including the old primary. */
 function votersToAsk({ memory, view, name, settings }: Scope): readonly PeerAddress[] {
   const listed = otherAddresses({ view, settings, name, lockedView: memory.store.lockedView })
   // Members that took part in the election, and that the DCS no longer lists.

@@ -29,19 +29,24 @@ const BLOCKED_MS = 1000
 
 /** The duty of a leader whose promotion has been requested, but whose server is still in recovery. */
 export async function watchPromotion(c: Cycle, { lock }: Facts): Promise<CycleResult> {
+  // The `sync` key and `synchronous_standby_names` are kept current during the promotion too.
   await syncStep(c)
   return (
     (await freeStuckPromotion(c)) ?? (lock === 'won' ? result('acquired-lock') : result('leader-with-lock', c.name))
   )
 }
 
-/** @returns `null`: this member keeps the lock */
+/**
+ * Measures how long replay has stood still, terminates the sessions that block it, and hands the lock over if that does not help in time.
+ * @returns `null`: this member keeps the lock
+ */
 async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
   const { memory, settings, clock } = c
   const seen = await observeServer(c)
   if (!seen?.inRecovery || settings.paused) return null
   const now = clock.now()
   const { replay, handedOverAt } = memory.promotion
+  // `replay` is the position that the last cycle saw, with the time since which replay has been there.
   const since = replay?.lsn === seen.replayedLsn ? replay.since : now
   const stalledMs = Math.round(elapsedMs(since, now))
   const isStalled = stalledMs >= BLOCKED_MS
@@ -54,7 +59,9 @@ async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
     journalSeen(c, 'promotion stalled', { stalledMs, pendingBytes })
   }
   await terminateBlockers(c, 'always')
+  // A member that has just handed over waits before it does so again, so that the lock does not keep going round.
   const mayHandOver = handedOverAt === null || elapsedMs(handedOverAt, now) >= STALL_STEP_DOWN_INTERVAL_MS
+  // A `primary_stall_timeout` of 0 turns the handover off.
   if (settings.primaryStallTimeoutMs === 0) return null
   const because = `its promotion makes no progress (wait event: ${seen.activity?.startupWait ?? 'none'})`
   // `wait` is `null` once replay has stood still for longer than its time limit.
@@ -71,10 +78,12 @@ async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
 
 /** @returns whether another member can take over without losing any WAL */
 async function prepareHandover(c: SyncScope & SuccessorSearch, seen: Observation): Promise<boolean> {
-  // A server that has not streamed since its start does not show how much WAL is on its disk. That was measured before the promotion.
+  // A server that has not streamed since its start does not show how much WAL is on its disk. `proof` has that end, as it was measured before the
+  // promotion.
   const { proof } = c.memory.position
   const end = provenWalEnd(seen, proof) ?? observedWalEnd(seen)
   if (end === null) return false
+  // Only a standby in the `sync` key may take over, so those that have all of this server's WAL are written into it first.
   if (syncMode(c.settings) !== 'off') await nameCaughtUpStandbys(c, end)
   const requiredTimeline = proof?.replayed?.timeline ?? null
   if (!(await hasUntriedSuccessor(c, { requiredLsn: end, requiredTimeline }))) return false

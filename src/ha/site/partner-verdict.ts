@@ -32,6 +32,7 @@ export const ordinaryFailoverMs = ({ ttlMs, loopWaitMs }: ClusterSettings): numb
 export interface SiteStartFacts extends Pick<Partner, 'inServiceUntil' | 'mayLeadUntil' | 'inquiry' | 'record'> {
   readonly hasPartner: boolean
   readonly isPaused: boolean
+  /** This member's PostgreSQL runs. */
   readonly isAlive: boolean
   /** This member's server runs as a primary, or was told to promote. */
   readonly isPrimary: boolean
@@ -92,6 +93,7 @@ interface News {
   readonly suspicion: string | null
 }
 
+/** Judges the findings, but not those that the last primary's record already has, such as a drill that it has seen. */
 export function newPartnerFindings({ inquiry, record }: Pick<Partner, 'inquiry' | 'record'>): News {
   const known = record === null || record === 'damaged' ? NO_SIGNS : record
   const findings = downgradeKnownFindings(inquiry.findings, known)
@@ -101,10 +103,12 @@ export function newPartnerFindings({ inquiry, record }: Pick<Partner, 'inquiry' 
   return { findings, proof: proofAmong(findings) ?? hearsay, suspicion: suspicionIn(findings) }
 }
 
+/** Whether the partner's last answers still let this member start and lead. */
 export function isCleared({ mayLeadUntil }: Pick<Partner, 'mayLeadUntil'>, now: Instant): boolean {
   return mayLeadUntil !== null && now < mayLeadUntil
 }
 
+/** Decides from this member's own state if that suffices, and otherwise from the answers of the other members and of the partner. */
 export function judgeSiteStart(f: SiteStartFacts): SiteStartVerdict {
   const news = newPartnerFindings(f)
   const isSuspected = (news.proof ?? news.suspicion) !== null
@@ -117,6 +121,10 @@ export function judgeSiteStart(f: SiteStartFacts): SiteStartVerdict {
   return judgeAnswers(f, news)
 }
 
+/**
+ * Decides for a member that has not seen its site in service lately. `round` is the current round of questions to the partner's servers, and
+ * `hasAsked` says that an earlier round was judged.
+ */
 function judgeAnswers(f: SiteStartFacts, { findings, proof, suspicion }: News): SiteStartVerdict {
   const { round, hasAsked } = f.inquiry
   const openKind = f.isPaused ? 'open for now' : 'cleared'
@@ -135,17 +143,23 @@ function judgeAnswers(f: SiteStartFacts, { findings, proof, suspicion }: News): 
   // This member does not report `site_held` itself, or two such members would keep each other down for ever.
   if (f.heldMember !== null && !f.isPaused && !findings.some(isAnswer))
     return { kind: 'asking', reason: `the partner site does not answer, and ${f.heldMember} suspects its promotion` }
+  // The site opens. `doubt` is the gravest finding that leaves the partner's role open. Outside a pause, a server that is still slow or failing
+  // counts too.
   const [doubt] = (f.isPaused ? DOUBTFUL_KINDS : [...DOUBTFUL_KINDS, 'failing', 'slow']).flatMap((kind) =>
     findings.filter((one) => one.kind === kind),
   )
   return { kind: openKind, ...(doubt && { doubt: findingText(doubt) }) }
 }
 
-/** With these findings the site opens, but reports `partner_in_doubt`. The gravest comes first. */
+/**
+ * With these findings the site opens, but reports `partner_in_doubt`. The gravest comes first. `primary` is a primary that shows no takeover, and
+ * `any role` a server that does not tell its role, but whose history shows no takeover.
+ */
 const DOUBTFUL_KINDS: readonly Finding['kind'][] = ['primary', 'any role']
 
 export const isSlowOrFailing = ({ kind }: Finding): boolean => kind === 'slow' || kind === 'failing'
 
+/** Waits for a server of the partner that is slow or answers with an error. Returns `null` if there is none, or the time for that wait is over. */
 function waitForSlowServer({ inquiry, now }: SiteStartFacts, findings: readonly Finding[]): SiteStartVerdict | null {
   const slow = findings.find(isSlowOrFailing)
   const until = inquiry.slowPartnerDeadline ?? later(now, SLOW_PARTNER_MS)

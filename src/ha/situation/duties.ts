@@ -34,6 +34,7 @@ import type { Survey } from './survey.ts'
 
 const PROMOTION_POLL_MS = 1000
 
+/** `facts` is what the cycle has found about the server, the lock and the role. */
 type Step<Outcome> = (c: Cycle, facts: Survey) => Promise<Outcome> | Outcome
 
 interface Duty {
@@ -44,7 +45,10 @@ interface Duty {
   readonly does: Step<CycleResult>
 }
 
-/** What the agent does in each situation. */
+/**
+ * What the agent does in each situation. Two checks recur: `handOverIfDue` passes the lock on, on request or if the server is of no use to clients,
+ * and `armFenceOrStepDown` steps down if the lease guard or the watchdog cannot be armed.
+ */
 export const DUTIES: Readonly<Record<Situation, Duty>> = {
   primary: {
     says: 'The member has the lock and its server takes writes. The agent reconciles synchronous replication and the `history` key.',
@@ -71,6 +75,7 @@ export const DUTIES: Readonly<Record<Situation, Duty>> = {
   },
   'primary cut off': {
     says: 'The DCS does not answer, and the server takes writes. The agent demotes it before its lease ends, unless failsafe mode keeps it. That mode keeps no stalled primary that the others can replace.',
+    // `leadByConsent` keeps the primary by failsafe consent, and `leadWithinLease` retries the DCS while the lease still runs.
     unless: [endStallWithoutDcs, leadByConsent, leadWithinLease],
     does: endWritesWithoutDcs,
   },
@@ -98,8 +103,8 @@ export const DUTIES: Readonly<Record<Situation, Duty>> = {
     says: 'A long action runs on a member without the lock. The member takes no part in an election until it ends.',
     does: (c, { action, lock }) => {
       if (lock === 'free') c.log.info('not healthy enough for leader race')
-      // A rewind or copy from a silent source is cancelled when the view shows a new primary. No DCS event announces the end of a promotion, so
-      // this member polls.
+      // A rewind or copy from a silent source is cancelled when the view shows a new primary. A leader whose role is still `replica` is being
+      // promoted. No DCS event announces the end of that, so this member polls.
       if (!c.postgres.isAlive() && leaderMember(c.view)?.data.role === 'replica')
         c.alarm.set(later(c.clock.now(), PROMOTION_POLL_MS))
       return result('action-in-progress', action?.text ?? '')
@@ -107,6 +112,8 @@ export const DUTIES: Readonly<Record<Situation, Duty>> = {
   },
   'stopped leader': {
     says: 'The member has the lock and its server is down. The agent fails over, starts it on its timeline, or starts it as a standby to promote it again.',
+    // The first check fails over if that ends the outage sooner than crash recovery, which has not begun yet (`null`). The second does so if
+    // `primary_start_timeout` is 0, or if the server exited during its promotion.
     unless: [(c) => failOverIfFaster(c, null), failOverAtOnce, awaitDiskSpace, startInPlace],
     does: rejoin,
   },

@@ -25,6 +25,7 @@ export interface NodesFacts extends DrainFacts {
 /** The condition's reason is the most urgent finding, and its message lists all findings. */
 export function nodesCondition(facts: NodesFacts): Condition {
   const { pods, unreadNodes } = facts
+  // `trouble` says why Kubernetes does not run a pod. A pod that has such a reason and no node could not be scheduled.
   const unscheduled = pods.filter(({ nodeName, trouble }) => nodeName === undefined && trouble !== null)
   const findings = Object.entries({
     NodeNotReady: pods
@@ -48,6 +49,10 @@ export function nodesCondition(facts: NodesFacts): Condition {
   return { type: NODES_HEALTHY, status, reason, message: message.slice(0, MESSAGE_MAX) }
 }
 
+/**
+ * Says why a drain waits for the leader's pod, or returns `null`. The leader's budget blocks the eviction until the operator has switched over
+ * (`drainStep`), which it does only in a maintenance window (`isInWindow`). The only member of a cluster may be evicted instead (`isEvictable`).
+ */
 function drainBlockedByLeader(facts: NodesFacts): string | null {
   const { pods, members, protects, isPaused, isInWindow } = facts
   const leader = members?.find(({ isLeader }) => isLeader)
@@ -75,6 +80,7 @@ function drainsBlockedByLabels(facts: NodesFacts): readonly string[] {
   })
 }
 
+/** Says that a drain waits for the last ready standby, which a budget protects if commits need one. Returns `null` if no drain does. */
 function drainBlockedByStandby({ pods, members, protects }: NodesFacts): string | null {
   const [last, ...others] = pods.filter(
     ({ name, isReady, isEnding }) => isReady && !isEnding && members?.some((one) => one.name === name && !one.isLeader),

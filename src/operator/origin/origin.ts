@@ -38,7 +38,7 @@ interface NewCluster {
  * Gives the pods of a clone or a standby cluster what they need from their source, before they are created. A cluster that has its data needs no
  * source any more.
  * @param ended the deleted cluster that had this namespace and name, if the operator has seen all its pods stop
- * @returns why the pods cannot be created yet
+ * @returns why the pods cannot be created yet, or `null` if they can
  */
 export async function prepareOrigin(
   {
@@ -65,6 +65,7 @@ export async function prepareOrigin(
         await scope.api.delete({ ...SECRET, namespace: scope.namespace, name }, scope.budget)
       return null
     }
+    // Without `CLONE_METHOD` in the Secret this clone has not begun, so an existing volume of the first pod has the data of an earlier cluster.
     const claim = claimOf(manifest.name, 0)
     if (
       !('CLONE_METHOD' in existing) &&
@@ -73,6 +74,7 @@ export async function prepareOrigin(
       return `spec.clone needs new volumes, and ${claim} is there already: remove the section to go on with its data, or clone under another name`
     const variables = await cloneVariables(cluster, clone)
     if (typeof variables === 'string') return variables
+    // The recovery target is new or has changed, and may lie in WAL that the source has not archived yet.
     if (Object.keys(variables).some((key) => key.startsWith('CLONE_TARGET_') && variables[key] !== existing[key]))
       await archiveWal(cluster, variables['CLONE_SCOPE'] ?? '')
     // `BACKUP_TAKE_OVER` is the time by which the repository's former cluster should have stopped. Later reconciles do not move it forward, because
@@ -113,6 +115,7 @@ async function endedWriter(cluster: NewCluster, ended: Predecessor | null): Prom
   return (await isOwnRepository(cluster, place)) ? `${ended.timeline} ${ended.backup}` : null
 }
 
+/** Whether these variables locate the repository to which the new cluster will write its own backups. */
 async function isOwnRepository({ scope, manifest, settings }: NewCluster, former: Variables): Promise<boolean> {
   const own = await readRepositoryVariables(scope, mapAt(wantedStatefulSet(manifest, settings), 'spec', 'template'))
   return addressOf(own) === addressOf(former)
@@ -128,6 +131,7 @@ async function sharePasswords({ scope, manifest, settings }: NewCluster, host: s
     const name = secretOf(manifest, user, settings)
     const own = manifest.spec.userSecrets.get(user)?.name
     if ((await readObject(scope, SECRET, name)) || (own && (await readObject(scope, SECRET, own)))) continue
+    // The source may keep the password in a Secret that its manifest names. That one is used only if its annotation says that it is this user's.
     const named = textAt(object, 'spec', 'userSecrets', user, 'name')
     const owner = named && textAt(await readObject(scope, SECRET, named), 'metadata', 'annotations', USER_ANNOTATION)
     const from = owner === user ? named : secretOf({ name: source }, user, settings)
@@ -159,6 +163,7 @@ async function cloneVariables(cluster: NewCluster, clone: CloneSpec): Promise<Va
   return clone.kind === 'server' ? fromServer(cluster, clone.cluster, source) : fromArchive(cluster, clone, source)
 }
 
+/** The variables for a pg_basebackup of a running cluster, or a text that says what stands in the way. */
 async function fromServer(
   { scope, manifest, settings }: NewCluster,
   name: string,
@@ -179,6 +184,10 @@ async function fromServer(
   )
 }
 
+/**
+ * The variables for a restore from a cluster's backup repository, or a text that says what stands in the way. `source` is that cluster's object, or
+ * `null` if it was deleted.
+ */
 async function fromArchive(
   { scope, manifest, settings }: NewCluster,
   { cluster, target, given }: Extract<CloneSpec, { kind: 'archive' }>,
@@ -192,6 +201,7 @@ async function fromArchive(
   const isInEnvironment = manifest.spec.pod.env.some((entry) => textAt(entry, 'name').startsWith('CLONE_'))
   if (!hasAddress(place) && !isInEnvironment)
     return `spec.clone.cluster is ${cluster}, and no place of its backups is known: set spec.clone.backup or spec.clone.s3_wal_path`
+  // The assumed path ends in the new cluster's own UID, under which the source has stored nothing.
   if (place['WAL_BUCKET_SCOPE_SUFFIX'] === `/${manifest.uid}` && !('WALG_S3_PREFIX' in place))
     return `spec.clone.uid is missing: the path of the backups has the metadata.uid that ${cluster} had`
   // `given` are the repository settings in `spec.clone`. They may name another repository, which the source's status does not describe.
@@ -204,6 +214,7 @@ async function fromArchive(
   )
 }
 
+/** The variables for a restore of a completed Backup, whose Secret locates its repository, or a text that says what stands in the way. */
 async function fromBackup(
   { scope, manifest, settings }: NewCluster,
   { backup: name, target }: Extract<CloneSpec, { kind: 'backup' }>,
@@ -241,6 +252,7 @@ function whyTargetIsTooEarly({ CLONE_TARGET_TIME: timestamp = '' }: Variables, f
   return `spec.clone.timestamp is ${timestamp}: expected a time after ${first}, when the backup was finished`
 }
 
+/** Returns an error text if the repository's variables name a path that no volume of the new pods provides. */
 function missingVolume(place: Variables, set: JsonObject): string | null {
   const [container] = listAt(set, 'spec', 'template', 'spec', 'containers')
   const path = unmountedPath(

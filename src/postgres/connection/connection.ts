@@ -31,7 +31,10 @@ import {
   type SqlRow,
 } from './sql.ts'
 
-/** The parsers by type OID. Only types that JavaScript can hold exactly are converted. All others stay the text that PostgreSQL sent. */
+/**
+ * The parsers by type OID. Only types that JavaScript can hold exactly are converted. All others stay the text that PostgreSQL sent. In order, the
+ * OIDs are bool, bytea, int8, int2, int4, oid, json, float4, float8 and jsonb.
+ */
 const PARSERS: Readonly<Record<number, (text: string) => unknown>> = {
   16: (text) => text === 't',
   17: (text) => (text.startsWith('\\x') ? Buffer.from(text.slice(2), 'hex') : text),
@@ -59,7 +62,10 @@ export interface OwnSessions {
   readonly isSuperuser: (user: string | undefined) => boolean
 }
 
-/** What the connections of one connector share. Servers are named `host:port`. */
+/**
+ * What the connections of one connector share. Servers are named `host:port`. `refusesTls` has those that have said that they lack TLS, and
+ * `versions` what each reported at the last login.
+ */
 interface ConnectorState {
   readonly refusesTls: Set<string>
   readonly versions: Map<string, ServerVersion>
@@ -82,6 +88,7 @@ export function sqlConnector(clock: Clock, own?: OwnSessions): SqlConnector {
 interface Session {
   readonly client: pg.Client
   readonly socket: Socket
+  /** The names of the statements that were prepared in this session. */
   readonly prepared: Set<string>
 }
 
@@ -178,6 +185,7 @@ class PgConnection implements SqlConnection {
     return within(this.#clock, shorter, (signal) => this.#tryHosts(keywords, signal))
   }
 
+  /** Tries the hosts in order, and keeps the first session that fits `target_session_attrs`. Returns the last failure, or `null`. */
   async #tryHosts(keywords: ConnectionKeywords, signal: AbortSignal): Promise<Unreachable | null> {
     const found = await connectionAttempts(keywords, this.#shared.refusesTls)
     if (found.kind === 'impossible') return { kind: 'unreachable', reason: found.reason }
@@ -201,6 +209,7 @@ class PgConnection implements SqlConnection {
     return failure
   }
 
+  /** Logs in to one host, with the session settings for the version that it is expected to have. */
   async #logIn(
     keywords: ConnectionKeywords,
     host: HostAttempts,
@@ -212,13 +221,15 @@ class PgConnection implements SqlConnection {
     const target = { isSuperuser: own.isSuperuser(keywords['user']), inherits: keywords['inherits']?.split(',') ?? [] }
     const major = majorNumber(versions.get(key) ?? own.version())
     let result = await this.#tryWithAndWithoutTls(keywords, host, { ...target, major }, signal)
-    // The server may lack a setting of the expected version, which must not lock the agent out.
+    // The server may lack a setting of the expected version, which must not lock the agent out. `major: 0` sends only the settings that every version
+    // has.
     if (result.kind === 'unreachable' && result.sourceFile === 'guc.c' && SETTING_REFUSED.test(result.sqlState ?? ''))
       result = await this.#tryWithAndWithoutTls(keywords, host, { ...target, major: 0 }, signal)
     if (result.kind === 'connected') versions.set(key, result.version)
     return result
   }
 
+  /** Tries the host's `ways`, which are TLS and plain text as `sslmode` permits them. */
   async #tryWithAndWithoutTls(
     keywords: ConnectionKeywords,
     host: HostAttempts,
@@ -239,6 +250,7 @@ class PgConnection implements SqlConnection {
     return failure
   }
 
+  /** Makes this the current session. If it ends other than by `close`, the listeners of `onLost` are told. */
   #adopt(session: Session, version: ServerVersion): void {
     this.#session = session
     if (version !== UNKNOWN_VERSION) this.serverVersion = version
@@ -249,6 +261,7 @@ class PgConnection implements SqlConnection {
     })
   }
 
+  /** Sends a statement within the budget. Of several statements in one text, the rows of the last are returned. */
   #run(session: Session, budget: Budget, send: () => Promise<pg.QueryResult<SqlRow>>): Promise<SqlOutcome> {
     return within(this.#clock, budget, async (signal) => {
       try {
@@ -274,6 +287,7 @@ function statusUpdateFor(message: Buffer): Buffer {
   const end = message.readBigUInt64BE(message.toString('latin1', 0, 1) === 'w' ? 9 : 1)
   const reply = Buffer.alloc(34)
   reply.write('r')
+  // These are the written, flushed and replayed positions of a standby status update (`r`).
   for (const offset of [1, 9, 17]) reply.writeBigUInt64BE(end, offset)
   return reply
 }
@@ -367,6 +381,7 @@ interface Connected {
   readonly version: ServerVersion
 }
 
+/** Makes one login attempt. `target` selects the session settings to send; `null`: none. A replication connection gets all values as text. */
 async function connectOnce(
   keywords: ConnectionKeywords,
   { host, port, way }: HostAttempts & { readonly way: HostAttempts['ways'][number] },
@@ -397,8 +412,8 @@ async function connectOnce(
   try {
     const logIn = async (): Promise<void> => {
       await client.connect()
-      const rest = target && !replication ? newerSettings(target.major, majorNumber(version)) : ''
-      if (rest) await client.query(rest)
+      const missingSettings = target && !replication ? newerSettings(target.major, majorNumber(version)) : ''
+      if (missingSettings) await client.query(missingSettings)
     }
     await closeOnAbort(socket, signal, logIn, new Error('no connection in time'))
     return { kind: 'connected', session: { client, socket, prepared: new Set() }, version }

@@ -11,6 +11,7 @@ const REPORT_BROKEN_AFTER_MS = 2000
 /** These failures are reported elsewhere: a start or shutdown, too many connections, and a server that does not answer. */
 const OTHER_STATES = /^(57P0[1-3]|53300)$/
 const NO_ANSWER = /^(cancelled|no (answer|connection) in time|the database system is shutting down)$/
+/** The SQLSTATEs `undefined_file`, `io_error`, `data_corrupted` and `index_corrupted`. */
 const DAMAGE = /^(58P01|58030|XX001|XX002)$/
 /** The source files of PostgreSQL's storage layer. A missing library, an extension or a login trigger raises the same SQLSTATEs from other files. */
 const STORAGE = /^(md|bufmgr|slru|relmapper|postinit|nbtpage|heapam)\.c$/
@@ -51,7 +52,10 @@ export class Logins {
     return this.#failure && state === 'running' && this.#failure.since >= stateSince ? this.#failure : null
   }
 
-  /** @param failure `null`: the login has succeeded, or its server is gone */
+  /**
+   * Records a login attempt, and reports or clears the problem.
+   * @param failure `null`: the login has succeeded, or its server is gone
+   */
   recordAttempt(failure: SqlFailure | null): void {
     const { clock, config, log, problems } = this.#context
     const fault = failure && this.#server.state === 'running' && this.#server.isAlive() ? loginFault(failure) : null
@@ -66,6 +70,7 @@ export class Logins {
     this.#failure = { fault, since, at, error }
     if (failure.sqlState === undefined && elapsedMs(since, at) < REPORT_BROKEN_AFTER_MS) return
     const user = config().postgresql.superuser.username ?? defaultUser()
+    // The SQLSTATE class 28 is a refused authorization.
     const isAccess = failure.sqlState?.startsWith('28') === true
     const advice = isAccess ? '. See postgresql.authentication.superuser in its file, and pg_hba.conf' : ''
     const text = `the agent cannot log in to its own PostgreSQL as ${user}: ${error}${advice}`

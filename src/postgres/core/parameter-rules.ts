@@ -26,6 +26,7 @@ export function parameterRules(): ReadonlyMap<string, readonly Rule[]> {
   if (parsed) return parsed
   const rules = new Map<string, Rule[]>()
   for (const row of SERVER_PARAMETERS.trim().split('\n')) {
+    // A row is `VERSIONS TYPE [LIMITS]: NAMES`. The versions `12-17` mean from 12 up to but not including 17, and `12+` means from 12 on.
     const [, versions = '', type = '', limits = '', names = ''] = /^(\S+) (\w+)(?: (.*))?: (.+)$/.exec(row) ?? []
     const [from = '', till] = versions.split(/[-+]/)
     const rule = { from: versionOf(from), till: till ? versionOf(till) : Infinity, kind: kindOf(type, limits) }
@@ -40,6 +41,7 @@ function versionOf(text: string): number {
   return major * 10_000 + minor
 }
 
+/** `limits` is `a|b` for an enum, `or a|b` for a Boolean that takes these words too, and `MIN..MAX [UNIT]` for a number. */
 function kindOf(type: string, limits: string): Kind {
   if (type === 'string') return { type }
   if (type === 'bool') return limits ? { type: 'enum or bool', words: limits.replace('or ', '').split('|') } : { type }
@@ -59,7 +61,7 @@ export function knownParameters(): ReadonlySet<string> {
 }
 
 export interface TableVerdict {
-  /** The value to write; `null`: the given value is not valid for the parameter's type. */
+  /** The value to write; `null`: the given value is not valid for the parameter's type, and is left out. */
   readonly value: string | null
   /** What is wrong with the given value. */
   readonly complaint: string | null

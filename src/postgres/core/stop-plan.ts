@@ -26,6 +26,7 @@ export type StopPhase = 'signal' | 'sessions' | 'senders' | 'checkpoint' | 'last
 
 export interface StopFacts {
   readonly phase: StopPhase
+  /** For how long the shutdown has been in this phase. */
   readonly phaseMs: number
   /** For how long the shutdown has made no progress. */
   readonly stalledMs: number
@@ -41,7 +42,7 @@ export interface StopLimits {
   readonly ttlMs: number
   /** Without progress for so long the server is killed; `null`: never. */
   readonly stallMs: number | null
-  /** The server seems to hang: the CHECKPOINT before the stop signal has run out of time. */
+  /** The server seems to hang: it has just failed to answer, or the CHECKPOINT before the stop signal was given up. */
   readonly isSuspect: boolean
 }
 
@@ -76,13 +77,14 @@ export function killAfterMs(requested: StopMode, isSuspect: boolean): number {
   return requested === 'immediate' && isSuspect ? SUSPECT_IMMEDIATE_LIMIT_MS : IMMEDIATE_LIMIT_MS
 }
 
+/** Whether the cluster takes no writes until this stop has ended. Unless the caller says otherwise, that is so for a restart. */
 export function blocksWritesNow(request: Pick<StopRequest, 'blocksWrites' | 'forRestart'>): boolean {
   return request.blocksWrites?.() ?? request.forRestart === true
 }
 
 /**
- * Returns a function that is called with a value at each check, and says for how long that value has been unchanged. Time in which the agent itself
- * did not run is not counted.
+ * Returns a function that is called with a value at each check, and says for how long that value has been unchanged. One interval between calls
+ * counts as at most three poll intervals, so that time in which the agent itself did not run adds little.
  */
 export function unchangedTimer(began: Instant): (value: string, now: Instant) => number {
   let last: string | null = null
@@ -106,6 +108,10 @@ export function planStop(facts: StopFacts, limits: StopLimits): StopStep {
   return { kind: limitMs !== null && stalledMs >= limitMs ? 'kill' : 'wait' }
 }
 
+/**
+ * The WAL senders to disconnect now. All logical ones go once this phase has lasted `retry_timeout`. Without logical senders, a lagging physical one
+ * goes after `retry_timeout` without progress.
+ */
 function blockingSenders({ senders, phaseMs, stalledMs }: StopFacts, limits: StopLimits): readonly Sender[] {
   const logical = senders.filter(({ isLogical }) => isLogical)
   if (logical.length > 0) return phaseMs >= limits.retryTimeoutMs ? logical : []
@@ -118,7 +124,10 @@ function blockingSenders({ senders, phaseMs, stalledMs }: StopFacts, limits: Sto
     .slice(0, 1)
 }
 
-/** While the stop holds up the cluster's writes, the archiver gets `retry_timeout` for one file and `ttl` in all. The rest is archived later. */
+/**
+ * While the stop holds up the cluster's writes, the archiver gets `retry_timeout` for one file and `ttl` in all. The rest is archived later.
+ * Otherwise the WAL senders are ended after `retry_timeout` without progress, and the archiver gets `ARCHIVE_FILE_MS` for each file.
+ */
 function afterCheckpoint(facts: StopFacts, { retryTimeoutMs, ttlMs }: StopLimits): StopStep {
   const { senders, stalledMs, phaseMs, blocksWrites } = facts
   if (blocksWrites) return { kind: stalledMs >= retryTimeoutMs || phaseMs >= ttlMs ? 'skip-rest' : 'wait' }

@@ -20,6 +20,7 @@ const COPY_LIMIT_MS = 120_000
 /** Saving leaves this much free, because the rewind or the new copy needs room on what is usually the same disk. */
 const RESERVE_BYTES = 256 * 1024 ** 2
 
+/** The files to save. `path` is the directory that has them. */
 export interface WalFiles {
   readonly path: string
   readonly segmentBytes: number
@@ -72,7 +73,7 @@ export class SavedWal {
       .sort((a, b) => b.found_at - a.found_at)
   }
 
-  /** Deletes what has expired, and notices what a DBA has removed. It touches no disk while nothing is saved. Never fails. */
+  /** Deletes what has expired, except in a pause, and notices what a DBA has removed. It touches no disk while nothing is saved. Never fails. */
   async refresh(): Promise<void> {
     const { config, log } = this.#context
     const isKnownEmpty = this.#readFrom === config().divergedWal.dir && this.#onDisk.length === 0
@@ -119,6 +120,10 @@ export class SavedWal {
     return latest
   }
 
+  /**
+   * Copies the segments that fit into the size limit, and the history files. A file that cannot be copied is named in the report, and the others are
+   * still copied. `onProgress` gets the report after each file, so that `save` has one if the time runs out.
+   */
   async #write(
     found: DivergedWal,
     { path, segments, segmentBytes, historyFiles }: WalFiles,
@@ -168,6 +173,7 @@ export class SavedWal {
     }
   }
 
+  /** Reads the report of each save on the disk. Unless a later read has begun, it also keeps them in memory, with shortened lists of tables. */
   async #readReports(): Promise<readonly DivergedWal[]> {
     const { dir } = this.#context.config().divergedWal
     this.#readCount += 1
@@ -209,7 +215,7 @@ async function writeReport(report: DivergedWal): Promise<void> {
   await syncDirectory(report.directory)
 }
 
-/** A hard link would not do, because pg_rewind overwrites segments in place. */
+/** Copies a file and syncs it, so that it appears whole or not at all. A hard link would not do, because pg_rewind overwrites segments in place. */
 export async function copyDurably(from: string, to: string, signal: AbortSignal): Promise<void> {
   const unfinished = `${to}.tmp`
   try {

@@ -28,7 +28,8 @@ const LONGEST_HOOK_PAUSE_MS = 100
  * Stops PostgreSQL by signals, never by pg_ctl. A demotion can act at two moments within the shutdown. `onSafePoint` runs once no client can write.
  * `onShutdownCheckpoint` runs once that checkpoint is written, and may release the leader lock before the postmaster has exited. A shutdown that
  * hangs becomes an immediate one, and then a kill.
- * @param isCalledOff asked after the CHECKPOINT, which may take minutes, and before `before_stop`, which nothing would undo
+ * @param isCalledOff returns true to give the stop up. It is asked after the CHECKPOINT, which may take minutes, and before `before_stop`, which
+ * nothing would undo
  */
 export async function stopServer(
   parts: LifecycleParts,
@@ -68,6 +69,7 @@ export async function stopServer(
 type RequestWithSafePoint = StopRequest & { readonly onSafePoint: () => Promise<void> }
 type ShutdownOutcome = 'was-not-running' | 'signalled' | 'failed' | 'called off'
 
+/** Runs the CHECKPOINT and `before_stop`, signals the postmaster, and waits for its end. `signalled` means that this call has stopped the server. */
 async function shutDown(
   parts: LifecycleParts,
   request: RequestWithSafePoint,
@@ -85,6 +87,7 @@ async function shutDown(
   if (isCalledOff && (await isCalledOff())) return 'called off'
   if (!request.forRestart) server.setState('stopping')
   const { beforeStop } = config().postgresql
+  // The time limit of `before_stop`: `retry_timeout` in an immediate stop, that of the CHECKPOINT in an urgent stop, and otherwise none.
   const usualMs = request.mode === 'immediate' ? parts.settings().retryTimeoutMs : (request.checkpointLimitMs ?? null)
   const hookMs = isSuspect ? SUSPECT_HOOK_MS : usualMs
   if (beforeStop) await raceWithTimeout(parts, hookMs, signal, (limited) => [runHook(parts, beforeStop, limited)])
@@ -92,6 +95,7 @@ async function shutDown(
     log.warning(`PostgreSQL runs in single-user mode as process ${postmaster.pid}, which the agent does not stop`)
     return 'failed'
   }
+  // The WAL senders are listed now, because a server that shuts down answers no query. The watch ends those that hold up the shutdown.
   const senders = request.mode === 'immediate' || isSuspect ? [] : await askSenders(parts, signal)
   const { beforeSignal } = request
   if (beforeSignal)
@@ -150,7 +154,7 @@ async function checkpointBeforeStop(
 }
 
 /**
- * Watches the shutdown to its end. The watch may cut it short: `skip-rest` asks for an immediate shutdown, and `kill` for a kill.
+ * Watches the shutdown to its end. `watchStop` may cut it short: its result `skip-rest` asks for an immediate shutdown, and `kill` for a kill.
  * @returns false if the wait was aborted, or the server cannot be ended
  */
 async function awaitShutdown(shutdown: Shutdown, before: Pick<WatchedStop, 'senders' | 'isSuspect'>): Promise<boolean> {
@@ -197,11 +201,15 @@ interface Shutdown {
   readonly signal: AbortSignal
 }
 
-/** Waits until the postmaster has reacted to the signal. From then on it refuses new connections. */
+/**
+ * Waits until the postmaster has reacted to the signal. From then on it refuses new connections. Returns false if it has exited, or the wait was
+ * aborted.
+ */
 async function awaitShutdownBegin({ parts, postmaster, signal }: Shutdown): Promise<boolean> {
   const { clock, server } = parts
   while (!signal.aborted) {
     if (!isRunning(parts, postmaster)) return false
+    // This is the status line of postmaster.pid. A missing status counts as a shutdown too.
     if (['stopping', ''].includes(server.pidFile()?.status ?? '')) return true
     await clock.sleep(POLL_MS, signal)
   }
@@ -235,6 +243,7 @@ async function awaitShutdownCheckpoint({ parts, postmaster, request, signal }: S
   let pauseMs = FIRST_HOOK_PAUSE_MS
   while (!signal.aborted && isRunning(parts, postmaster)) {
     const state = await peekClusterState(dataDir)
+    // `state` is that of pg_control, or `null` if it is unknown. A standby writes no shutdown checkpoint, so the hook is not called for it.
     if (state === 'shut down in recovery') return
     if (state === 'shut down' || state === null) {
       const control: ControlData | null = positions ? null : await readControlData(commands, dataDir, signal)
@@ -254,7 +263,10 @@ async function awaitShutdownCheckpoint({ parts, postmaster, request, signal }: S
   }
 }
 
-/** Call this after SIGQUIT. It reads only /proc, because the data disk may hang. */
+/**
+ * After SIGQUIT, waits briefly for the server's end, and then kills it. Returns false if the wait was aborted, or the kill has failed. It reads only
+ * /proc, because the data disk may hang.
+ */
 async function awaitExitOrKill(
   { parts: { clock, server }, postmaster, request, signal }: Shutdown,
   isSuspect: boolean,

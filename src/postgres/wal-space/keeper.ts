@@ -45,6 +45,7 @@ export interface WalKeeperHost {
   readonly signal: AbortSignal
 }
 
+/** `by` names what retains the WAL, such as a slot or the archiver, and `bytes` is how much it retains. */
 interface WalRetention {
   readonly by: string
   readonly bytes: number
@@ -94,6 +95,7 @@ export class WalKeeper implements GivenUpSlots {
    * that gap in the DCS.
    */
   slotsToGiveUp: readonly string[] = []
+  /** The logical slots that this agent has dropped, each with the server's WAL position at that time. */
   readonly dropped = new Map<string, Lsn>()
   #retention: WalRetention | null = null
   readonly #parts: Parts
@@ -101,7 +103,7 @@ export class WalKeeper implements GivenUpSlots {
   readonly #slotStandstills = new Standstills()
   /** Physical slots that were given up, with the position to which they were advanced. An entry stays until its consumer has passed that. */
   readonly #advanced = new Map<string, Lsn>()
-  /** Repairs that run, or that changed nothing and back off. */
+  /** Repairs that run (`againAt` is `null`), or that changed nothing and back off. */
   readonly #repairs = new Map<string, { readonly againAt: Instant | null; readonly failures: number }>()
   #lastFacts: WalFacts | null = null
   /** Whether the agent has archived all the WAL that it can since the last check. With `archive_library` it can archive none. */
@@ -118,10 +120,10 @@ export class WalKeeper implements GivenUpSlots {
   }
 
   /** Checks the disk once. If the disk has little room, the outcome asks for another check before the next cycle. */
-  async run(watch: WalKeeperHost): Promise<TaskOutcome> {
-    if (watch.signal.aborted) return {}
-    const repeatMs = Math.max(MIN_PAUSE_MS, (await this.#check(watch)) / FASTEST_BYTES_PER_MS)
-    return repeatMs < watch.cluster().settings.loopWaitMs ? { repeatMs } : {}
+  async run(host: WalKeeperHost): Promise<TaskOutcome> {
+    if (host.signal.aborted) return {}
+    const repeatMs = Math.max(MIN_PAUSE_MS, (await this.#check(host)) / FASTEST_BYTES_PER_MS)
+    return repeatMs < host.cluster().settings.loopWaitMs ? { repeatMs } : {}
   }
 
   close(): void {
@@ -132,30 +134,32 @@ export class WalKeeper implements GivenUpSlots {
     return walFolder(this.#parts.config().postgresql.dataDir)
   }
 
-  /** @returns the free bytes */
-  async #check(watch: WalKeeperHost): Promise<number> {
+  /** Measures the disk, gives up slots if that is needed, and writes or releases the reserve. Returns the free bytes. */
+  async #check(host: WalKeeperHost): Promise<number> {
     const { problems, log, server } = this.#parts
     const disk = await readWalDisk(this.#directory)
     if (!disk) {
       this.#reset()
-      watch.onSample(null)
+      host.onSample(null)
       return Number.POSITIVE_INFINITY
     }
     const walBytes = disk.segments.length * disk.segmentBytes
     const reserved = await reserveBytes(this.#directory)
-    const { bytes, refusal } = freeSpaceThreshold(watch.cluster().settings.minFreeWalBytes, disk)
+    // `bytes` is the free space below which the disk counts as short. `refusal` says why the configured threshold is not used.
+    const { bytes, refusal } = freeSpaceThreshold(host.cluster().settings.minFreeWalBytes, disk)
     if (problems.report('wal_threshold_refused', refusal)) log.error(String(refusal))
-    // If all WAL is small compared with the free space, it does not matter what retains it.
+    // If all WAL is small compared with the free space, it does not matter what retains it. But a slot that was given up is still followed, until its
+    // consumer has caught up.
     const isWalLarge = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0
     if (!isWalLarge) this.#reset()
     if (this.#retention && server.state !== 'running') this.#retention = { ...this.#retention, roomBytes: null }
-    const verdict = isWalLarge && server.state === 'running' ? await this.#reclaimSpace(disk, watch) : null
-    watch.onSample({ ...disk, walBytes, reserveBytes: reserved, retention: this.#retention })
+    const verdict = isWalLarge && server.state === 'running' ? await this.#reclaimSpace(disk, host) : null
+    host.onSample({ ...disk, walBytes, reserveBytes: reserved, retention: this.#retention })
     const hasArchivedAll = this.#hasArchivedAll
     this.#hasArchivedAll = false
-    if (disk.freeBytes < disk.segmentBytes) await this.#onFullDisk(disk, verdict, watch, hasArchivedAll)
+    if (disk.freeBytes < disk.segmentBytes) await this.#onFullDisk(disk, verdict, host, hasArchivedAll)
     else if ((isWalLarge || disk.freeBytes < 2 * bytes) && server.state === 'running') this.#keepReserve(disk, reserved)
-    if (verdict?.needsCheckpoint) this.#checkpoint(disk, watch.signal)
+    if (verdict?.needsCheckpoint) this.#checkpoint(disk, host.signal)
     return disk.freeBytes
   }
 
@@ -168,26 +172,31 @@ export class WalKeeper implements GivenUpSlots {
     for (const code of ['wal_retained', 'slot_given_up'] as const) this.#parts.problems.report(code, null)
   }
 
-  async #reclaimSpace(disk: WalDisk, watch: WalKeeperHost): Promise<WalVerdict | null> {
-    const outcome = await this.#query(WAL_USERS, [], watch.signal)
+  /**
+   * Asks the server what retains WAL, and gives up the slots that the verdict names. On a primary, an expendable slot goes only after its gap is
+   * recorded in the DCS or acknowledged. Returns `null` if the server does not answer.
+   */
+  async #reclaimSpace(disk: WalDisk, host: WalKeeperHost): Promise<WalVerdict | null> {
+    const outcome = await this.#query(WAL_USERS, [], host.signal)
     // A server that does not answer is not reported here, because the HA cycle does that.
     if (outcome.kind !== 'rows' || !outcome.rows[0]) return null
     const users = readWalUsers(outcome.rows[0])
+    // These say for how long each slot has not advanced.
     const standstills = this.#slotStandstills.sample(users, this.#parts.clock.now())
     const unarchived = await firstUnarchived(this.#directory, disk)
-    const facts: WalFacts = { ...watch.cluster(), disk, users, unarchived, standstills }
+    const facts: WalFacts = { ...host.cluster(), disk, users, unarchived, standstills }
     this.#lastFacts = facts
     const verdict = judgeWalSpace(facts)
     const expendable = verdict.giveUp.filter(({ standing }) => standing === 'expendable' && !users.inRecovery)
     this.slotsToGiveUp = expendable.map(({ slot }) => slot.name)
-    this.#report(facts, verdict, watch)
+    this.#report(facts, verdict, host)
     for (const holder of verdict.giveUp) {
       const { name, position } = holder.slot
       const isGapPublished =
         entryForSlot(facts.view.status.logicalSlots, name)?.gap || isGapAcknowledged(facts.settings, name, position)
       if (isGapPublished || !expendable.includes(holder))
-        await this.#attemptRepair(`Giving up slot ${name}`, () => this.#giveUp(holder, facts, watch.signal))
-      else watch.wake()
+        await this.#attemptRepair(`Giving up slot ${name}`, () => this.#giveUp(holder, facts, host.signal))
+      else host.wake()
     }
     return verdict
   }
@@ -195,7 +204,7 @@ export class WalKeeper implements GivenUpSlots {
   #report(
     { users, view, disk }: WalFacts,
     { holder, heldBytes, roomBytes, isFilling }: WalVerdict,
-    watch: WalKeeperHost,
+    host: WalKeeperHost,
   ): void {
     const { problems, log, config } = this.#parts
     const by = holder && holderName(holder)
@@ -208,10 +217,11 @@ export class WalKeeper implements GivenUpSlots {
       if (!users.slots.some((slot) => slot.name === name && slot.position <= at)) this.#advanced.delete(name)
     // Only the leader reports slots that were given up, because it may still have the WAL that a standby has given up.
     const isLeader = lockOwner(view) === config().name
-    const missed = [...this.#advanced.keys()].filter((name) => !watch.isOfRemovedMember?.(name))
+    const missed = [...this.#advanced.keys()].filter((name) => !host.isOfRemovedMember?.(name))
     problems.report('slot_given_up', isLeader ? givenUpText(missed) : null)
   }
 
+  /** Ends the slot's consumer, and drops a logical slot or advances a physical one. Returns why that has failed, or `null`. */
   async #giveUp(holder: SlotHolder, { users, disk }: WalFacts, signal: AbortSignal): Promise<string | null> {
     const { clock, log } = this.#parts
     const { name, type, isActive } = holder.slot
@@ -233,6 +243,7 @@ export class WalKeeper implements GivenUpSlots {
     return null
   }
 
+  /** Starts a checkpoint in the background. It has helped only if the oldest segment is gone afterwards. */
   #checkpoint(before: WalDisk, signal: AbortSignal): void {
     void this.#attemptRepair('A checkpoint to make room for WAL', async () => {
       if ((await this.#parts.sql.checkpoint(signal, REPAIR_LIMIT_MS)) === 'failed') return 'it failed'
@@ -251,19 +262,22 @@ export class WalKeeper implements GivenUpSlots {
     )
   }
 
-  /** Releases the reserve if that can end the shortage of space. Otherwise clients would use the space up, and leave nothing for a crash recovery. */
+  /**
+   * Archives the WAL that waits for it, if no archiver runs. Then releases the reserve, but only if that can end the shortage of space. Otherwise
+   * clients would use the space up, and leave nothing for a crash recovery.
+   */
   async #onFullDisk(
     disk: WalDisk,
     verdict: WalVerdict | null,
-    watch: WalKeeperHost,
+    host: WalKeeperHost,
     hasArchivedAll: boolean,
   ): Promise<void> {
-    const cluster = watch.cluster()
+    const cluster = host.cluster()
     const unarchived = await firstUnarchived(this.#directory, disk)
     if (unarchived !== null && !this.#hasArchiver && !hasArchivedAll) {
-      if (cluster.settings.paused || watch.isRepairing()) return
+      if (cluster.settings.paused || host.isRepairing()) return
       // The checks go on while archive_command takes its time.
-      return void this.#attemptRepair('Archiving the WAL of the stopped primary', () => this.#archive(watch))
+      return void this.#attemptRepair('Archiving the WAL of the stopped primary', () => this.#archive(host))
     }
     const facts = this.#lastFacts && {
       ...this.#lastFacts,
@@ -294,6 +308,7 @@ export class WalKeeper implements GivenUpSlots {
     )
   }
 
+  /** Runs `archive_command` in place of the archiver. Returns why it has not archived everything, or `null`. */
   async #archive({ signal, isRepairing }: WalKeeperHost): Promise<string | null> {
     const shouldContinue = (): boolean => !this.#hasArchiver && !isRepairing()
     // The temporary directory may be on the disk that is full.

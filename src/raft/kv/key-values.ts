@@ -84,6 +84,7 @@ export class KeyValues {
 
   #execute(index: number, command: Command): Result {
     switch (command.kind) {
+      // A client opens a session, whose ID is the index of this entry.
       case 'open':
         this.#sessions.open(index)
         return { kind: 'opened', session: index }
@@ -92,7 +93,8 @@ export class KeyValues {
         return { kind: 'expired' }
       case 'transaction': {
         const { session, request, answeredBelow } = command
-        // A request that was applied before gets its earlier result again.
+        // A request that was applied before gets its earlier result again. `unknown` means that its session does not exist. The client has the
+        // answers to all requests below `answeredBelow`, so their results may be forgotten.
         const before = this.#sessions.find(session, request)
         if (before === 'unknown') return { kind: 'no-session' }
         if (before !== 'new') return before
@@ -132,6 +134,7 @@ export class KeyValues {
           lease: change.lease,
         })
         return
+      // This moves the key to another lease, and changes neither its value nor its version.
       case 'bind': {
         const present = this.#keys.get(change.key)
         if (present) this.#keys.set(change.key, { ...present, lease: change.lease })
@@ -156,6 +159,7 @@ export class KeyValues {
     for (const kv of this.#keys.values()) if (kv.lease === lease) this.#set(index, null, kv.key, null)
   }
 
+  /** Writes a key, or deletes it if `after` is `null`, and records the change for watchers. `session` is `null` if a lease has expired. */
   #set(index: number, session: number | null, key: string, after: KeyValue | null): void {
     const before = this.#keys.get(key) ?? null
     if (after) this.#keys.set(key, after)

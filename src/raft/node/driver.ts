@@ -40,7 +40,7 @@ export class Driver {
   readonly #end = new AbortController()
   #isWorking = false
   #isDiskFull = false
-  #writeTicks = 0
+  #ticksOfRunningWrite = 0
   #late = new AbortController()
   #failure: string | null = null
   #leader: NodeId | null = null
@@ -64,6 +64,7 @@ export class Driver {
           termsToSkip,
         },
         now: () => clock.now(),
+        // Reads are numbered from a random start, so that a late answer to a read from before a restart matches no new one.
         firstRead: Math.floor(random() * 2 ** 30) * 2 ** 20,
         snapshotEvery: SNAPSHOT_EVERY,
         keepEntries: KEEP_ENTRIES,
@@ -77,7 +78,10 @@ export class Driver {
     return this.#failure
   }
 
-  /** This aborts when a write to the log is late. The copy of the keys stands still until that write ends, which brings a new signal. */
+  /**
+   * This aborts when a write to the log is late, because this member's copy of the keys stands still until that write ends. After the write, a new
+   * signal takes its place.
+   */
   get late(): AbortSignal {
     return this.#late.signal
   }
@@ -95,6 +99,7 @@ export class Driver {
     await this.#deps.storage.close()
   }
 
+  /** Passes a received Raft message to the replica. It is dropped while the disk is full, and after a failure or a stop. */
   step(message: Message): void {
     if (this.#isSuspended()) return
     try {
@@ -135,20 +140,21 @@ export class Driver {
 
   /** Counts one tick of the running write, and reports the write when it becomes late, and again when it counts as hung. */
   #timeWrite(): void {
-    this.#writeTicks += 1
-    if (this.#writeTicks === LATE_TICKS) this.#late.abort()
-    if (this.#writeTicks !== HUNG_TICKS) return
+    this.#ticksOfRunningWrite += 1
+    if (this.#ticksOfRunningWrite === LATE_TICKS) this.#late.abort()
+    if (this.#ticksOfRunningWrite !== HUNG_TICKS) return
     const text = `a write has hung for more than ${HUNG_MS / 1000} s. Check the disk of raft.data_dir`
     this.#deps.log.error(`raft: ${text}`)
     this.#deps.onStorage?.(text)
   }
 
   #endWrite(): void {
-    if (this.#writeTicks >= HUNG_TICKS) this.#deps.onStorage?.(null)
+    if (this.#ticksOfRunningWrite >= HUNG_TICKS) this.#deps.onStorage?.(null)
     if (this.late.aborted) this.#late = new AbortController()
-    this.#writeTicks = 0
+    this.#ticksOfRunningWrite = 0
   }
 
+  /** Runs the replica's pending work. Each job is a write to the disk, and the replica goes on only when that is done. */
   async #work(): Promise<void> {
     const { storage } = this.#deps
     const jobs = this.replica.work(
@@ -201,6 +207,7 @@ export class Driver {
     }
   }
 
+  /** Takes this member out of the group until its next start. */
   #fail(error: unknown): void {
     this.#failure = error instanceof Error ? error.message : String(error)
     this.#deps.log.critical(`raft: ${this.#failure}. This member takes no part in the group until it is started again`)

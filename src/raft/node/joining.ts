@@ -52,8 +52,8 @@ const ROUNDS_BEFORE_ASKING = 10
  */
 export class Joining {
   readonly #deps: JoiningDeps
-  #settled = false
-  #hasJoined = false
+  #hasEverArrived = false
+  #hasAskedToJoin = false
   /** Why this member hears no leader although it had joined, as `diagnoseMissingLeader` last found; `null`: no cause is known. */
   #leaderlessCause: string | null = null
   /**
@@ -73,12 +73,12 @@ export class Joining {
 
   /** Whether this member has been a voter with a leader at any time since its start. */
   get hasEverJoined(): boolean {
-    return this.#settled
+    return this.#hasEverArrived
   }
 
   /** Whether this member has asked a group for admission since its start. It is false for a founder, and for a member that already belonged. */
   get hasJoined(): boolean {
-    return this.#hasJoined
+    return this.#hasAskedToJoin
   }
 
   /** Runs until this member is a voter and has a leader. */
@@ -88,7 +88,7 @@ export class Joining {
       const leaderChange = this.#deps.leaderChange()
       const reason = await this.#round(round, signal)
       if (reason === null) {
-        this.#settled = true
+        this.#hasEverArrived = true
         this.#arrival = { kind: 'arrived' }
         return
       }
@@ -113,10 +113,13 @@ export class Joining {
     }
     if (voters.includes(id) && raft.leader !== null) return null
     if (driver.failure !== null) return driver.failure
+    // A voter only waits for a leader, and asks the others just once in `ROUNDS_BEFORE_ASKING` rounds. In between it repeats its last reason.
     if (voters.includes(id) && round % ROUNDS_BEFORE_ASKING !== ROUNDS_BEFORE_ASKING - 1)
       return round > 0 && this.#arrival.kind === 'on the way' ? this.#arrival.reason : LEADERLESS.leader
     const { reports, foreign } = await this.#askMemberships(signal)
     const group = reports.find((report) => report.voters.length > 0 && report.leader !== null)
+    // A group with a leader is joined. If any member, including this one, has a log but no leader, this one waits; `LEADERLESS` has the texts for
+    // that.
     if (group) return this.#join(group, signal)
     if (foreign.length > 0) return otherGroupText(id, foreign)
     const withLog = reports.filter((report) => report.voters.length > 0)
@@ -165,10 +168,11 @@ export class Joining {
     return { reports: all.filter((report) => !foreign.includes(report)), foreign }
   }
 
+  /** Asks a member of the group to admit this one, unless it is a voter already. Returns what this member waits for next. */
   async #join(group: MembershipReport, signal: AbortSignal): Promise<string | null> {
     const { clock, call, id, driver } = this.#deps
     if (group.voters.includes(id)) return 'raft: waiting to hear from the leader'
-    this.#hasJoined = true
+    this.#hasAskedToJoin = true
     const time = withinMs(clock, 2 * ANSWER_MS, signal)
     const asker = membershipReport(driver.replica)
     const outcome = await call(addressOf(group.id), { do: 'join', id, asker, hops: 1 }, time.budget)
@@ -213,6 +217,7 @@ function otherGroupText(id: NodeId, foreign: readonly MembershipReport[]): strin
   return `raft: this member stays out: its log is of another group than that of ${addressesOf(foreign)}. It may hold the real data: do not empty it. If they have no data, run matriarchctl recover here. To join them, stop it, move ${folderName(addressOf(id))} out of raft.data_dir and start it. If they have data, move its data directory away too before that start, and keep it: it may have commits that they lack. See "Another group's log" in docs/raft.md`
 }
 
+/** Gives the reason if the others have a leader but no longer list this member, or belong to another group. Otherwise it returns `null`. */
 function whyNoLeaderIsHeard(id: NodeId, { reports, foreign }: Answers): string | null {
   const group = reports.find((report) => report.voters.length > 0 && report.leader !== null)
   if (!group) return foreign.length > 0 ? otherGroupText(id, foreign) : null

@@ -21,6 +21,7 @@ export interface TlsMaterial {
 export class TlsFiles {
   readonly #paths: TlsPaths
   readonly #warn: (text: string) => void
+  /** The inode, size and modification time of each file at the last read, by which a change is noticed. */
   #stamp: string
   #material: TlsMaterial
 
@@ -60,6 +61,7 @@ export class TlsFiles {
   }
 }
 
+/** Reads the three files, and checks that OpenSSL accepts them together. A string says why they cannot be used. */
 function read(paths: TlsPaths): TlsMaterial | string {
   try {
     const material = { ca: file('cacert', paths.cacert), cert: file('cert', paths.cert), key: file('key', paths.key) }

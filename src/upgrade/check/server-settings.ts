@@ -59,6 +59,7 @@ export async function missingPreloadLibraries(server: Server, target: Installati
     asObject(where(`name IN ('${SHARED_PRELOAD}', 'session_preload_libraries', 'dynamic_library_path')`)),
   )
   const { dynamic_library_path: path, ...preloaded } = lists
+  // With another `dynamic_library_path` the libraries may be anywhere, so none is reported.
   return path === '$libdir' ? missingLibraries(target, [...new Set(Object.values(preloaded).flatMap(namesIn))]) : []
 }
 
@@ -73,6 +74,8 @@ export async function forTemporaryServer(
   signal: AbortSignal,
 ): Promise<Settings> {
   const {
+    // These two parameters exist only in some versions. Where there is no limit for replication origins, `max_replication_slots` serves as that
+    // limit.
     [MAX_ORIGINS_PARAMETER]: origins = settings['max_replication_slots'],
     [PLUGINS]: plugins,
     ...others
@@ -102,6 +105,7 @@ async function querySettings(server: Server, sql: string): Promise<Settings> {
   return parseSettings((await server.rows(MAINTENANCE_DATABASE, sql))[0]?.[0] ?? '') ?? {}
 }
 
+/** Splits a list of libraries. A simple name loses its quotes and a leading `$libdir/`. */
 function namesIn(list: string): readonly string[] {
   const names = list
     .split(',')

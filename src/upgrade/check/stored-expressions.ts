@@ -5,9 +5,13 @@ import type { Server } from '../server.ts'
 // another result than the publisher. These catalog queries find the two causes for `upgrade check`: functions that depend on `search_path`, which is
 // empty in a subscription's worker, and functions whose results change between major versions. An OID from 16384 on is a user's object.
 
+/** Selects the schemas that are not system schemas. */
 const OUTSIDE_CATALOG = `(SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema')`
 
-/** Selects the words in the body of the function with the SQL alias `own`. Only the text of the body shows which objects such a function uses. */
+/**
+ * Selects the words in the body of the function with the SQL alias `own`. `prefix` is the `.`, `::`, FROM, JOIN or AS before a word, and `is_call`
+ * says that `(` follows it. Only the text of the body shows which objects such a function uses.
+ */
 const BODY_WORDS = `(SELECT coalesce(part[2], lower(part[3])) AS word, coalesce(part[1], '') AS prefix, part[4] IS NOT NULL AS is_call
   FROM regexp_matches(regexp_replace(own.prosrc, '^\\s*--.*$', '', 'gn'),
     '([.]|::|\\m(?:from|join|as)\\s)?\\s*(?:"([^"\\n'']+)"|([[:alpha:]_][[:alnum:]_$]*))(\\s*[(])?', 'gi') AS part)`
@@ -24,7 +28,8 @@ const TAKES_CALLERS_PATH = `own.oid >= 16384 AND coalesce(own.proconfig::text, '
  * or not. Each comes with the schemas that have these names. An overload of a built-in name for a user-defined type, such as `=` of citext, counts
  * only where a value of such a type can occur.
  * - `reached` has the functions that such expressions call, and `bodies` those of them that use the caller's path.
- * - `names` has the objects outside the system schemas, each with its schema in `home`.
+ * - `names` has the objects outside the system schemas, each with its schema in `home`. `is_overload` marks a function with a built-in name and an
+ *   argument of a user-defined type. `is_typed` marks a function that returns such a type, and every object that is no function.
  * - `mentions` has the words in the bodies that match such a name.
  * - `uses` has the mentions without a schema, and the operators.
  */
@@ -68,6 +73,9 @@ export async function searchPathFunctions(server: Server, database: string): Pro
 
 /** Matches functions whose results can change, because each major version has its own stemmers, stop words, unaccent rules and Unicode tables. */
 const VERSION_DEPENDENT_CALL = `'(to_tsvector|to_tsquery|ts_lexize|ts_headline|unaccent|\\mnormalize|unicode_assigned|casefold)"?\\s*[(]|IS( \\w+)* NORMALIZED'`
+/**
+ * Builds the condition that an object depends on a function whose definition has such a call. `part` is a column number, or 0 for the whole object.
+ */
 const callsVersionDependent = (
   catalog: string,
   oid: string,

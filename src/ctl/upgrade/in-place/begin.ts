@@ -22,9 +22,12 @@ import { leaderServer } from '../leader-server.ts'
 import { awaitPrimary, type InPlaceState, inPlaceText, partnerText, readInPlace, writeInPlace } from './progress.ts'
 
 export interface InPlaceOptions {
+  /** The new major version. */
   readonly to: number
   readonly binDir: string | null
+  /** The replica that is to keep the old data; `null`: the plan chooses one. */
   readonly keep: string | null
+  /** Do not ask for confirmation. */
   readonly force: boolean
 }
 
@@ -71,6 +74,7 @@ export async function upgradeInPlace(session: Session, scope: string, options: I
   )
 }
 
+/** Runs `upgrade check`, asks for confirmation, and writes the record in the phase `preparing`, on which the agents act. */
 async function begin(session: Session, scope: string, options: InPlaceOptions): Promise<void> {
   const { terminal } = session
   const group = (await readSnapshot(session, scope, null)).groups[0]
@@ -103,9 +107,11 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
   const dynamic = view.config?.document
   const earlier = inPlaceRecordOf(dynamic)
   const major = Math.floor(checked.source.version / 10_000)
+  // If an earlier upgrade has recorded a directory of programs for the running version, the new record keeps it.
   const binDir = [earlier?.old, earlier?.new].find((one) => one?.major === major)?.binDir ?? null
   const record = {
-    // The step number goes on from that of earlier upgrades, because routers remember the last one that they saw.
+    // The step number goes on from that of earlier upgrades, because routers remember the last one that they saw. `finishedAt` is the last step of a
+    // logical upgrade, and no time.
     step: Math.max(earlier?.step ?? 0, parseUpgradePointer(dynamic?.['upgrade'])?.finishedAt ?? 0) + 1,
     phase: 'preparing',
     old: { major, binDir, system: view.initialize },

@@ -31,8 +31,10 @@ export function synchronousLossText(
   const older = votersWithOldAgents(facts)
   if (older.length > 0)
     return `commits may be lost if a standby has just restarted or the primary is only paused, because Patroni or a release before 5.1 votes on ${older.join(', ')}`
-  const silent = involved.find(({ report }) => report.commitSettings === null)
-  return silent ? `whether commits are lost is unknown, because ${silent.name} does not report its settings` : NO_LOSS
+  const withoutSettings = involved.find(({ report }) => report.commitSettings === null)
+  return withoutSettings
+    ? `whether commits are lost is unknown, because ${withoutSettings.name} does not report its settings`
+    : NO_LOSS
 }
 
 /**
@@ -61,6 +63,7 @@ export function isSyncKeyInForce({ view: { sync }, settings }: Cluster, { report
   const isListed = (voter: string): boolean =>
     NAMING_VERSIONS.some((version) => listed.includes(applicationName(voter, version).toLowerCase()))
   if (listed.length !== sync.voters.length || !sync.voters.every(isListed)) return false
+  // With `ANY n (…)`, all listed standbys but n may lack a commit. That number is what the key stores as `quorum`.
   return live.kind !== 'quorum' || listed.length === 0 || live.count + sync.quorum === listed.length
 }
 
@@ -69,6 +72,7 @@ export function isSyncKeyInForce({ view: { sync }, settings }: Cluster, { report
  * position and not the end of their WAL, and afterwards they go on confirming the old primary's WAL.
  */
 function votersWithOldAgents({ view, settings }: Cluster): readonly string[] {
+  // With `quorum` 0 every voter has every acknowledged commit, so it does not matter which one wins.
   if (syncMode(settings) !== 'quorum' || view.sync.quorum === 0) return []
   const older = view.members.filter(
     ({ name, data }) => isVoter(view.sync, name) && isVersionBelow(data.agentVersion, [5, 1]),

@@ -34,7 +34,9 @@ export interface MemberReport {
   readonly inRecovery: boolean | null
   /** Whether its lease is valid by its own clock. It is `null` if the agent does not report that. */
   readonly holdsLock: boolean | null
+  /** The rest of its lease on the leader lock. */
   readonly leaseLeftMs: number | null
+  /** The time since its agent last read the DCS. */
   readonly storeHeardMsAgo: number | null
   /** The agent's probe of the DCS gets no answer. The probe runs every second while a user is watching the cluster's status. */
   readonly isStoreSilent: boolean
@@ -127,6 +129,7 @@ export interface SlotReport {
 }
 
 export interface DiskReport {
+  /** What the disk holds. */
   readonly of: string
   readonly freeBytes: number
   readonly totalBytes: number
@@ -145,6 +148,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
   if (state === null) return null
   const wal = root.in(root.has('wal') ? 'wal' : 'xlog')
   const dashboard = root.in('dashboard')
+  // Only a primary reports `location`. A standby reports its received and replayed locations, and a server that does not answer has no such section.
   const location = wal.number('location')
   const progress = parseProgress(root.json('progress'))
   const clone = root.in('clone')

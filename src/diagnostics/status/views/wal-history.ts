@@ -54,6 +54,7 @@ export class WalHistory {
   /** Merges a sample into the older, coarser samples, which keep the peak of the lag and the sum of the WAL. */
   #merge(sample: WalSample): void {
     const last = this.#merged.at(-1)
+    // A sample covers the `ms` before its time `at`. It is merged only if it begins where the last one ends, and the role is the same.
     const isContiguous =
       last?.isPrimary === sample.isPrimary && Math.abs(sample.at - sample.ms - last.at) < MIN_INTERVAL_MS
     if (isContiguous && last.ms < MERGED_MS) {
@@ -68,6 +69,7 @@ export class WalHistory {
   }
 }
 
+/** The replay lag in bytes of the members that this member can measure. `lsn` is the end of its own WAL. */
 function lagIn(seen: Observation, lsn: number, { name: own, members }: Context): readonly MemberLag[] {
   const senders = new Map(
     seen.walSenders.flatMap((one) => (one.replayLsn ? [[one.applicationName, one.replayLsn]] : [])),

@@ -17,6 +17,7 @@ import { successorCandidates } from '../facts/known-members.ts'
 import { headStart } from './head-start.ts'
 import type { RaceRule } from './race-rules.ts'
 
+/** Which of the `required` slots a member lacks or has not verified, by its member key. One that publishes no slots, as Patroni, lacks none. */
 function shortfallOf(view: ClusterView, required: readonly string[], name: string): SlotShortfall {
   return slotShortfall(required, memberNamed(view, name)?.data.logicalSlots ?? null)
 }
@@ -26,6 +27,7 @@ export const slotsGoFirst: RaceRule = {
   prevents: 'Change data capture has a gap although an equally good member had its slot.',
   judge(facts) {
     const { view, name } = facts
+    // These are the slots that the leader has recorded in the DCS, except those that it no longer had itself.
     const required = requiredSlots(view.status.logicalSlots)
     const own = shortfallOf(view, required, name)
     // An unfit rival is no better, whatever slots it has. Otherwise two members could each give the other a head start.
@@ -49,11 +51,13 @@ export function judgeSlots(facts: ClusterFacts, name: string, required: readonly
   const { view } = facts
   const candidates = successorCandidates({ ...facts, name, request: view.failover })
   const isLocal = (data: MemberData): number => Number(data.site === view.status.currentSite)
+  // `words` describes the slots that a candidate lacks or has not verified. It is `null` if the candidate is ready.
   const judged = candidates.map((member) => {
     const shortfall = shortfallOf(view, required, member.name)
     return { member, shortfall, words: slotShortfallText(shortfall) }
   })
   if (judged.every(({ words }) => words === null)) return { kind: 'ready' }
+  // Among the ready candidates, one in the current site goes first, then the highest `failover_priority`, and then the most WAL.
   const [best] = judged
     .filter(({ member, words }) => words === null && member.data.state === 'running')
     .map(({ member }) => member)

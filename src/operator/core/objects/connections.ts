@@ -28,12 +28,14 @@ export function withTlsDefaults(manifest: Manifest, settings: Settings, facts: C
   const { spec } = manifest
   const { before, pods, hadRestTls } = facts
   const newClusterDefault = settings.enable_secure_new_clusters && !needsPlainRest(manifest)
-  const isSecure = spec.pod.secureConnections ?? (before ? hasRestTls(before) : (hadRestTls ?? newClusterDefault))
+  // The manifest decides first, then the current pods, then what the cluster had earlier, and last the default for new clusters.
+  const usesRestTls = spec.pod.secureConnections ?? (before ? hasRestTls(before) : (hadRestTls ?? newClusterDefault))
   // Verification stays off for a former standby cluster, because turning it on at the promotion would replace the pods.
   const wasStandby = textAt(spiloConfigurationOf(before), 'bootstrap', 'dcs', 'standby_cluster', 'host') !== ''
-  const byDefault = isSecure && whyUnverified(spec) === null && (spec.pod.secureConnections === true || !wasStandby)
-  const verifiesServers = (spec.pod.verifiesServers ?? byDefault) && !changesCertificate(manifest, pods)
-  return { ...manifest, spec: { ...spec, pod: { ...spec.pod, secureConnections: isSecure, verifiesServers } } }
+  const verifiesByDefault =
+    usesRestTls && whyUnverified(spec) === null && (spec.pod.secureConnections === true || !wasStandby)
+  const verifiesServers = (spec.pod.verifiesServers ?? verifiesByDefault) && !changesCertificate(manifest, pods)
+  return { ...manifest, spec: { ...spec, pod: { ...spec.pod, secureConnections: usesRestTls, verifiesServers } } }
 }
 
 /** Names the field that could make certificate verification break this cluster. Only `spec.verifyServerCertificates` then turns verification on. */
@@ -54,16 +56,17 @@ const CERTIFICATE_PARAMETERS = ['ssl', 'ssl_cert_file']
  */
 function needsPlainRest({ name, spec: { pod } }: Manifest): boolean {
   const own = [authoritySecret(name), restSecret(name)]
+  // HTTPS URLs are removed first, so a remaining `:8008`, the REST port, is a call by plain HTTP.
   const callers = JSON.stringify([pod.livenessProbe, pod.sidecars]).replace(/https:\/\/[^\s"]*/g, '')
   return /[^"]:8008\b/.test(callers) || own.some((secret) => secret === pod.tls?.secret || secret === pod.tls?.caSecret)
 }
 
-/** @param pod a member pod, or its template */
+/** Whether the REST API uses the certificate that the operator provides. @param pod a member pod, or its template */
 export function hasRestTls(pod: JsonObject): boolean {
   return variableOf(pod, 'SSL_RESTAPI_CERTIFICATE_FILE') === REST_FILES.certificate
 }
 
-/** @param pod a pooler pod */
+/** Whether a pooler pod verifies the certificates of the servers. */
 export function poolerVerifies(pod: JsonObject): boolean {
   return variableOf(pod, 'POOLER_SERVER_CA_FILE') !== ''
 }
@@ -87,6 +90,7 @@ export function changesCertificate(manifest: Manifest, pods: readonly JsonObject
   })
 }
 
+/** The agent's configuration, which a pod has as JSON in the variable `SPILO_CONFIGURATION`. */
 function spiloConfigurationOf(pod: JsonObject | undefined): Json | undefined {
   return parseJson(variableOf(pod, 'SPILO_CONFIGURATION'))
 }

@@ -38,6 +38,10 @@ const FIELDS = [
 const NAME = /^[a-z0-9][-.a-z0-9]{0,199}$/
 const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d{1,6})?(Z|[+-]\d\d(:\d\d)?)$/
 
+/**
+ * Returns `null` without a `spec.clone`, or if it names no source. Mistakes are recorded as problems of the manifest. A cluster with a recovery
+ * target is restored from its backups, and one without is copied while it runs.
+ */
 export function readClone(spec: FieldReader): CloneSpec | null {
   const keys = Object.keys(spec.map('clone') ?? {})
   if (keys.length === 0) return null
@@ -79,7 +83,10 @@ function withoutEmpty(given: Readonly<Record<string, string | undefined>>): Vari
   return Object.fromEntries(Object.entries(given).flatMap(([name, value]) => (value ? [[name, value]] : [])))
 }
 
-/** Overrides the repository variables that were found with those that the manifest gives. */
+/**
+ * Overrides the repository variables that were found with those that the manifest gives. A given S3 path replaces every found variable of the
+ * repository's address.
+ */
 export function withGiven(found: Variables, given: Variables): Variables {
   return { ...('WALG_S3_PREFIX' in given ? withoutAddress(found) : found), ...given }
 }

@@ -22,11 +22,13 @@ export interface RestartVerdict {
   readonly restarts: readonly WaitingMember[]
   /** A member has just restarted, and may not have published yet whether its parameters still wait. */
   readonly isSettling: boolean
+  /** The message about the first member whose restarts were futile; `null`: there is none. */
   readonly failure: string | null
   /** The records that still matter. */
   readonly records: readonly RestartRecord[]
 }
 
+/** For this long after its restart, a member may still publish the parameters that were pending before. */
 const SETTLE_MS = 15_000
 /**
  * A replica gets two restarts, because it keeps the old value of a lowered limit, such as `max_connections`, until it has replayed the WAL of the
@@ -34,7 +36,11 @@ const SETTLE_MS = 15_000
  */
 const REPLICA_ATTEMPTS = 2
 
-/** Holds back restarts that have already failed to apply their parameters, and reports that as a failure in the status. */
+/**
+ * Holds back restarts that have already failed to apply their parameters, and reports that as a failure in the status.
+ * @param waiting the members with a pending restart
+ * @param stored `status.restarts`
+ */
 export function judgeRestarts(
   waiting: readonly WaitingMember[],
   stored: Json | undefined,
@@ -61,6 +67,7 @@ export function judgeRestarts(
   }
 }
 
+/** Returns the records with this restart added. The attempts count up as long as the member waits for the same changes. */
 export function withRestart(
   records: readonly RestartRecord[],
   member: WaitingMember,
@@ -72,6 +79,9 @@ export function withRestart(
   return [...records.filter((one) => one.member !== member.name), record]
 }
 
+/**
+ * The failure message. A standby cannot lower a limit such as `max_connections` (`isLowering`) below its source's value, so that case gets advice.
+ */
 function explanation(member: WaitingMember): string {
   const advice = member.reasons
     .filter(isLowering)

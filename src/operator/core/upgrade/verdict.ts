@@ -37,6 +37,7 @@ export interface UpgradeFacts {
   readonly hasWayBack: boolean
   /** All members stream, and no other change is under way. */
   readonly isSettled: boolean
+  /** One of `spec.maintenanceWindows` is open, or the manifest has none. */
   readonly isInWindow: boolean
   /** Why PostgreSQL's query planner has no statistics yet after the upgrade; `null`: it has them. */
   readonly statistics: string | null
@@ -71,6 +72,8 @@ export function judgeUpgrade(facts: UpgradeFacts): UpgradeVerdict {
   const { record, wanted } = facts
   if (!record || isInPlaceUpgradeOver(record)) return wanted === facts.running ? { kind: 'nothing' } : begin(facts)
   if (record.phase === 'returning') return underWay(`${record.kept} takes over with PostgreSQL ${record.old.major}`)
+  // Once the new version has been in force, the old version in the manifest asks for a rollback. Before that, any version but the new one aborts the
+  // upgrade without a loss.
   if (!canBeCalledOff(record)) return wanted === record.old.major ? goBack(facts, record) : finish(facts, record)
   if (wanted === record.new.major)
     return underWay(`${record.leader} is ${record.phase} its data for PostgreSQL ${wanted}`)
@@ -78,6 +81,7 @@ export function judgeUpgrade(facts: UpgradeFacts): UpgradeVerdict {
   return underWay('the upgrade is being aborted', nextStep(record, { phase: 'called off', reason }))
 }
 
+/** Begins the upgrade, refuses it, or waits. A risk needs the user's consent, and a consent also overrides the maintenance windows. */
 function begin(facts: UpgradeFacts): UpgradeVerdict {
   const { record, wanted, running, primary, system, obstacle } = facts
   const refused = (why: string): UpgradeVerdict => ({
@@ -113,6 +117,7 @@ function begin(facts: UpgradeFacts): UpgradeVerdict {
     kept,
     ready: [],
     reason: null,
+    // No `upgrade check` has run, so the leader makes the trial restore of the schema while it prepares.
     unchecked: true,
   })
 }
@@ -125,6 +130,7 @@ function earlierAttempt({ record, wanted, hasWalG }: UpgradeFacts): string | nul
   return `the cluster went back from that version${hasWalG ? archive : ''}`
 }
 
+/** Finishes the upgrade once the new version runs and has planner statistics. Giving up the way back, or the statistics, needs the user's consent. */
 function finish(facts: UpgradeFacts, record: InPlaceRecord): UpgradeVerdict {
   const version = `PostgreSQL ${record.new.major}`
   if (record.phase === 'starting' || facts.primary === null) return underWay(`${version} starts`)
@@ -160,6 +166,7 @@ type Decision = 'begin' | 'finish' | 'back'
 const consentValue = ({ record }: UpgradeFacts, decision: Decision): string => `${decision}-${record?.step ?? 0}`
 const hasConsent = (facts: UpgradeFacts, decision: Decision): boolean => facts.consent === consentValue(facts, decision)
 
+/** The `kubectl` command by which the user consents. */
 function command(facts: UpgradeFacts, decision: Decision): string {
   return `kubectl annotate --overwrite -n ${facts.namespace} postgresql ${facts.name} ${UPGRADE_CONSENT_ANNOTATION}=${consentValue(facts, decision)}`
 }

@@ -33,7 +33,7 @@ export class EditWatch {
   /** The edited lines that the agent's writes have removed, by path. The DBA acknowledges them by deleting the `.replaced` file. */
   readonly #dropped = new Map<string, readonly FileLine[]>()
   /** The lines that the included files had at the first check. Only other lines count as edits. */
-  #original: ReadonlySet<string> | null = null
+  #originalIncludedLines: ReadonlySet<string> | null = null
   /**
    * The identity of the postmaster under which the agent last wrote postgresql.conf. While it runs, any difference from the written text is an
    * edit.
@@ -56,7 +56,7 @@ export class EditWatch {
    * edits.
    */
   forgetFiles(): void {
-    this.#original = null
+    this.#originalIncludedLines = null
     this.#postmasterAtLastWrite = null
   }
 
@@ -65,6 +65,8 @@ export class EditWatch {
     const [main, auto] = [mainFilePath(config), autoConfPath(config)]
     const [mainBefore, autoBefore] = await Promise.all([readText(main), readText(auto)])
     const { identity } = this.#parts.server
+    // `own` is the text that the agent last wrote, if the same postmaster still runs. Without it, only those lines count as edits that break the
+    // sorted layout of a generated file (`addedSettings`), and postgresql.auto.conf is not examined.
     const own = identity !== null && identity === this.#postmasterAtLastWrite ? this.#managed.textOf(main) : null
     const text = await write()
     this.#postmasterAtLastWrite = identity
@@ -118,8 +120,10 @@ export class EditWatch {
     problems.ignoredSettings = text
   }
 
+  /** Fills `#loaded` from pg_file_settings and pg_settings. It stays as it is if the server does not answer. */
   async #readLoadedFiles(loadedAt: string, config: Config, signal: AbortSignal): Promise<void> {
     const { server, sql } = this.#parts
+    // If postgresql.conf is still as the agent wrote it, any later difference under this postmaster is an edit.
     if ((await this.#managed.stateOf(mainFilePath(config))) === 'intact') this.#postmasterAtLastWrite = server.identity
     const rows = await sql.rows(FILE_LINES, [mainFilePath(config)], signal)
     const live = rows && (await liveSettings(sql, mainFilePath(config), null, signal))
@@ -132,7 +136,7 @@ export class EditWatch {
     const isByAlterSystem = ({ file }: FileLine): boolean => file === 'postgresql.auto.conf'
     const keyOf = ({ name, value }: FileLine): string => `${name}=${value}`
     const others = lines.filter((line) => !isByAlterSystem(line))
-    const original = (this.#original ??= new Set(others.map(keyOf)))
+    const original = (this.#originalIncludedLines ??= new Set(others.map(keyOf)))
     const included = others.map((line) => ({ ...line, isNew: !original.has(keyOf(line)) }))
     this.#loaded = { loadedAt, live, altered: lines.filter(isByAlterSystem), included }
   }

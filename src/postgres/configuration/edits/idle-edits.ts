@@ -60,6 +60,7 @@ export function ineffectiveSettingsText(facts: EditFacts): string | null {
   return sentences.join('. Also, ') || null
 }
 
+/** The sentence that says where this setting belongs. */
 function remedyFor(name: string): string {
   if (isChosenByAgent(name)) return 'Only the agent sets that'
   if (derivedParameterWarning(name))
@@ -67,12 +68,16 @@ function remedyFor(name: string): string {
   return `Use ${isRecoverySetting(name) ? 'postgresql.recovery_conf' : 'matriarchctl edit-config --pg'}`
 }
 
+/** Whether two values of a parameter mean the same, such as `1GB` and `1024MB`. The unit and the type come from pg_settings. */
 function isSame({ live }: EditFacts, name: string, one: string | undefined, other: string): boolean {
   const row = live.get(name.toLowerCase())
   const meant = name === 'wal_level' ? other.replace(/^hot_standby$/i, 'replica') : other
   return one === meant || (one !== undefined && row !== undefined && runsWith({ ...row, setting: one }, meant))
 }
 
+/**
+ * Finds the lines of PostgreSQL's own files that the agent has dropped or overrides, and those of ALTER SYSTEM that conflict with the agent's value.
+ */
 function inServerFiles(facts: EditFacts): readonly Finding[] {
   const { written, live, dropped, altered, included } = facts
   // A line is compared with the agent's value or, if the agent writes none, with the last one in the included files.
@@ -110,8 +115,10 @@ function inServerFiles(facts: EditFacts): readonly Finding[] {
   ]
 }
 
+/** Finds the settings in the agent's own configuration that are in the wrong place, or were changed after the bootstrap that used them. */
 function inConfiguration(facts: EditFacts): readonly Finding[] {
   const { config, firstBootstrap, recoveryConf, written } = facts
+  // Whether a key of the local file only repeats the value in force: the written parameter, or else the dynamic configuration or its default.
   const isInForce = (path: readonly string[], value: Json | undefined): boolean =>
     path[1] === 'parameters' && path[2]
       ? value === null || isSame(facts, path[2], valueOf(written, path[2]), textForm(value))
@@ -124,11 +131,13 @@ function inConfiguration(facts: EditFacts): readonly Finding[] {
     key.startsWith('parameters_') && isObject(section) ? [...parametersFrom(section).keys()].filter(isEnforced) : [],
   )
   const bootstrap = valueAt(config.local, ['bootstrap', 'dcs'])
+  // These keys of `bootstrap.dcs` differ both from their values at the agent's start and from the dynamic configuration.
   const changedAfterBootstrap = leavesOf(bootstrap).filter((path) =>
     [firstBootstrap, config.dynamic].every(
       (other) => !isDeepStrictEqual(valueAt(bootstrap, path), valueAt(other, path)),
     ),
   )
+  // The agent chooses these recovery settings itself. An empty value or `latest` is not reported.
   const setByAgent = [...recoveryConf].filter(
     ([name, { value }]) => isChosenByAgent(name) && !/^(latest)?$/.test(value),
   )
@@ -167,6 +176,7 @@ export function valueAt(document: Json | undefined, path: readonly string[]): Js
   return path.reduce((value, key) => (isObject(value) ? value[key] : undefined), document)
 }
 
+/** The paths of all values in a document that are no mappings. */
 function leavesOf(value: Json | undefined, path: readonly string[] = []): readonly (readonly string[])[] {
   if (!isObject(value)) return path.length > 0 ? [path] : []
   return Object.entries(value).flatMap(([key, one]) => leavesOf(one, [...path, key]))

@@ -65,6 +65,7 @@ export class AlterSystemOverrides {
     if (!altered) return
     this.#lastCheckKey = this.#checkKey(loadedAt)
     const isOverridden = this.#recordSyncOverride(altered)
+    // `writeScopeFor` says which files the agent may write for a repair. In a pause that is `nothing`.
     this.isKeptInPause = isOverridden && (await files.writeScopeFor('repair')) === 'nothing'
     if (isOverridden && !this.isKeptInPause) {
       await this.#removeSyncNames(signal)
@@ -108,6 +109,7 @@ export class AlterSystemOverrides {
     return value !== null
   }
 
+  /** Writes the server's configuration, which removes `synchronous_standby_names` from postgresql.auto.conf, and waits for the reload. */
   async #removeSyncNames(signal: AbortSignal): Promise<void> {
     const { clock, files, log, server, sql } = this.#parts
     try {
@@ -123,7 +125,8 @@ export class AlterSystemOverrides {
     const { files, log, problems, settings } = this.#parts
     const { parameters } = files.inForce
     const isLocalCommit = ['off', 'local'].includes(altered.get('synchronous_commit') ?? '')
-    // These overrides are reported as a problem, because they defeat synchronous mode or the configured access rules.
+    // These overrides are reported as a problem, because they defeat synchronous mode or the configured access rules. `managedLines` returns the
+    // rules that the agent writes to an access file, if it manages that file.
     const unsafe = [
       ...(this.#conflictingSyncNames(altered) === null ? [] : [`${SYNC_NAMES} (synchronous mode is not in force)`]),
       ...(isLocalCommit && syncMode(settings()) !== 'off' ? ['synchronous_commit (commits wait for no standby)'] : []),
