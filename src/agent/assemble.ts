@@ -51,6 +51,7 @@ export async function assemble(
   minimumTiming: Timing,
 ): Promise<Assembled> {
   const random = systemRandom
+  // The log begins with default settings, and takes the configured ones in the next step.
   const log = createLogging(EARLY_LOG, {
     wallMs: () => systemClock.wallMs(),
     pid: process.pid,
@@ -58,6 +59,7 @@ export async function assemble(
   })
   const logging = await log.reconfigure(config.log)
   if (logging.kind === 'broken') return { kind: 'problems', problems: [problem('log', logging.reason)] }
+  // This clock also measures for how long the host has not let the agent run.
   const clock = withStarvation(systemClock, log.log('agent'))
   const problems = new MemberProblems()
   const settings = new SettingsSource(config, local, origin, minimumTiming, { log: log.log('config'), problems })
@@ -80,6 +82,7 @@ export async function assemble(
     },
   )
   if (selected.kind === 'problems') return selected
+  // Opens a further DCS client, which is no member. `place` selects this cluster's keys, or those of another Citus group.
   const openClient = (place: Pick<StoreIdentity, 'group' | 'prefix'>, clientLog: Log): Store => {
     const other = selectStore(
       config.store,
@@ -94,12 +97,15 @@ export async function assemble(
   }
   const pgpassProblem = await passwordFileProblem(config.postgresql.pgpass)
   if (pgpassProblem !== null) return { kind: 'problems', problems: [problem('postgresql.pgpass', pgpassProblem)] }
-  // The agent locks its code into memory, so that it need not wait for a busy disk to read it again. The result is the reason if that fails.
+  // The agent locks its code into memory, so that it need not wait for a busy disk to read it again; `lockRefusal` says why that has failed. The log
+  // notes such a failure, and also if the agent has no higher CPU priority than PostgreSQL (`outranksChildren`).
   const lockRefusal = await lockCode()
   for (const { text, todo } of missingProtections({ outranksServer: outranksChildren(), lockRefusal }))
     log.log('agent').info(`Note: ${text}. ${todo}`)
   const peers = new MemberPeers(config, { clock, log: log.log('ha') })
+  // `service` sends the agent's notifications to systemd.
   const service = serviceState(process.env, clock, log.log('agent'))
+  // The server and the lease guard are built before the agent, and call back into it through this variable.
   let agent: Agent | null = null
   const server = createPostgres({
     config: () => settings.config,
@@ -159,11 +165,13 @@ export async function assemble(
   return { kind: 'agent', agent, log }
 }
 
+/** Returns a log that writes every message at level DEBUG. */
 function debugOnly(log: Log): Log {
   const debug = (text: string): void => log.debug(text)
   return { debug, info: debug, warning: debug, error: debug, critical: debug }
 }
 
+/** The journal is always kept in memory. Unless `journal.size` is 0, it is also written to files, and begins with the records in them. */
 async function openJournal(config: Config, clock: Clock, log: Logging): Promise<AgentParts['journal']> {
   const files = config.journal.size > 0 ? new JournalFiles(config.journal, log.log('journal')) : null
   const cycles = new CycleJournal({

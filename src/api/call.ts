@@ -12,11 +12,13 @@ import type { ApiResponse } from './response.ts'
 
 /** The context of one REST request: all that its handler can reach. */
 export interface Call<Control extends ReadingControl = AgentControl> {
+  /** The agent's operations. A `ReadingControl` has only those that change nothing. */
   readonly control: Control
   readonly clock: Clock
   readonly log: Log
   /** Runs the status query on PostgreSQL, which concurrent requests share. */
   readonly observer: Observer
+  /** Caches the serialized status document between two changes of this member. */
   readonly statusText: StatusText
   readonly dashboard: DashboardQueries
   /** The member's status when the request came in. */
@@ -35,6 +37,7 @@ export interface Call<Control extends ReadingControl = AgentControl> {
 interface DashboardQueries {
   /** Detects commits that are stuck. */
   readonly commits: CommitWatch
+  /** Answers a request for the dashboard's stream of updates. */
   readonly viewers: { answer(call: ReadingCall): ApiResponse }
   /** The cluster's state for the page, or `null` before the first read of the DCS. */
   document(call: ReadingCall): Promise<string | null>

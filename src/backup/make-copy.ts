@@ -19,8 +19,10 @@ import type { BackupTool, RecoveryEnd, RestoreRequest } from './tools/port.ts'
 export interface CopyRequest {
   readonly tool: BackupTool
   readonly backup: Backup
+  /** Where the recovery stops. */
   readonly until: RecoveryEnd
   readonly timeline: RestoreRequest['timeline']
+  /** The directories, programs and address of the copy's server. */
   readonly place: CopyServer
   readonly onProgress: ReportProgress
   /** It is called after the files are restored and before a server has run on them. */
@@ -71,6 +73,7 @@ function isFreePort(host: string, port: number): Promise<boolean> {
   })
 }
 
+/** The directory beside the copy's data directory into which its tablespaces are restored. */
 export function tablespacesOf(dataDir: string): string {
   return `${dataDir}.tablespaces`
 }
@@ -101,6 +104,7 @@ async function recover(
   const restored = await restoreWithProgress(tool, { into: place.dataDir, backup, until, timeline }, watched)
   if (restored.kind !== 'done') return restored.reason
   await beforeStart?.()
+  // The copy is not started if replaying a CREATE TABLESPACE could write into a tablespace of the member on this host.
   return (await tablespaceObstacle(place.dataDir, member?.dataDir ?? null)) ?? recoverWithProgress(place, watched)
 }
 
@@ -116,6 +120,7 @@ export function followedTimeline({ timeline, backup }: Pick<CopyRequest, 'timeli
   return timeline === 'current' ? backup.timeline : (timeline ?? null)
 }
 
+/** Rewords PostgreSQL's error that the recovery ended before its target. Other failures keep their text. */
 function explainFailure(failure: string, request: CopyRequest, signal: AbortSignal): string {
   if (signal.aborted) return 'cancelled'
   const followed = followedTimeline(request)

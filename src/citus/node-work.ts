@@ -9,17 +9,20 @@ export interface WorkParts {
   readonly clock: Clock
   readonly log: Log
   readonly table: NodeTable
+  /** Sets the member's problem about `pg_dist_node`; `null` clears it. */
   readonly report: (trouble: string | null) => void
 }
 
 /**
  * Keeps Citus's node list, `pg_dist_node`, up to date, one task after the other, for as long as this member leads the coordinator. While a worker
  * group changes its primary, the transaction that updates its row stays open. Its lock makes the queries to that group wait instead of fail, until
- * the new primary takes writes.
+ * the new primary takes writes. A task of the type `before_demote` or `before_promote` opens that transaction, and one of the type `after_promote`
+ * commits it. The transaction is rolled back if no new primary comes in time.
  */
 export class NodeWork {
   readonly #parts: WorkParts
   readonly #end = new AbortController()
+  /** Maps each task of `runTask` to the function that releases its caller. */
   readonly #waiting = new Map<Task, () => void>()
   /** Maps each group to the reason why its last task failed. */
   readonly #failures = new Map<number, string>()
@@ -40,7 +43,7 @@ export class NodeWork {
     return this.#end.signal
   }
 
-  /** Closing the connection rolls back an open transaction. */
+  /** Ends all work and releases the callers. Closing the connection rolls back an open transaction. */
   end(): void {
     this.#end.abort()
     this.#queue = []
@@ -66,7 +69,9 @@ export class NodeWork {
     if (isNeeded || this.#failures.has(task.group)) this.#add(task)
   }
 
-  /** @param groups the groups that have a leader */
+  /**
+   * Notes which groups have a leader. The failures of other groups are no longer reported, and an open transaction learns whether its group has one.
+   */
   setGroupsWithLeader(groups: readonly number[]): void {
     for (const group of this.#failures.keys()) if (!groups.includes(group)) this.#reportOutcome(group, null)
     if (!this.#openTransaction) return
@@ -95,6 +100,7 @@ export class NodeWork {
     if (!this.#isRunning) void this.#run()
   }
 
+  /** Works through the queue. It returns when nothing is left to wait for, and `#wake` starts it again. */
   async #run(): Promise<void> {
     const { clock, log } = this.#parts
     this.#isRunning = true
@@ -119,7 +125,7 @@ export class NodeWork {
     }
   }
 
-  /** @returns what went wrong */
+  /** Runs the SQL of one task, and records whether it has left a transaction open. Returns what went wrong, or `null`. */
   async #apply(task: Task): Promise<string | null> {
     const { clock, log, table } = this.#parts
     const rows = this.#rows ?? (await table.read(this.signal))
@@ -131,6 +137,7 @@ export class NodeWork {
       return failure
     }
     // The cached rows can be updated after a move of a node. After any other change they are read again.
+    // A step that is a string only begins or ends the transaction.
     const areRowsPredictable = steps.every((step) => typeof step === 'string' || step.kind === 'move')
     this.#rows = areRowsPredictable ? rowsAfterMoves(rows, steps) : null
     if (task.type === 'after_promote') this.#openTransaction = null

@@ -17,6 +17,7 @@ export interface CompletedCommand {
   readonly takes: { readonly cluster: boolean; readonly members: boolean }
 }
 
+/** The options that come before the command. */
 const GLOBAL = [
   '-c',
   '--config-file',
@@ -53,7 +54,11 @@ export function completionScript(
   }
 }
 
-/** The line is split here rather than by the shell, for bash would split addresses at their colons. */
+/**
+ * The script splits the command line itself, because bash would split addresses at their colons. While it reads the words, `pending` says that the
+ * next one is the value of a `global` option or of a command's `option`. `valued` lists the command's options that take a value, `count` counts its
+ * operands, and `words` is what will be offered.
+ */
 function bashScript(program: string, commands: readonly CompletedCommand[]): string {
   const name = `_${program}`
   const cases = commands.map(({ name: command, options, words, takes }) => {
@@ -193,12 +198,16 @@ function optionsWithValue(options: readonly CompletedOption[]): readonly string[
   return options.flatMap(({ names, metavar }) => (metavar === null ? [] : names))
 }
 
-/** Returns what fish offers for the value of an option, or `null` for a flag. */
+/**
+ * Returns what fish offers for the value of an option: the command in `members` that lists the members, the fixed choices, or an empty text if any
+ * value will do. The result is `null` for a flag.
+ */
 function valueOf({ names, metavar }: CompletedOption, members: string): string | null {
   if (metavar === null) return null
   return names.some((name) => MEMBER_OPTIONS.includes(name)) ? members : choicesOf(metavar).join(' ')
 }
 
+/** Returns the words of a placeholder such as `[a|b]`, and none for any other. */
 function choicesOf(metavar: string | null): readonly string[] {
   return metavar !== null && /^\[.*\|.*\]$/.test(metavar) ? metavar.slice(1, -1).split('|') : []
 }

@@ -71,20 +71,23 @@ export async function runProgram(world: CtlEnvironment, argv: readonly string[])
     }
     const args = readArguments(command.arguments, given.operands)
     const cluster = typeof args['cluster'] === 'string' ? args['cluster'] : null
-    const used = entry.takesRouterFile ? await withRouterFile(config, { ...options, ...world }, cluster) : config
-    errorContext = { ...errorContext, foundFile: used.foundFile }
-    let failed = false
+    // Some commands also work on an application's host. If the configuration names no cluster, they use the file of `matriarch router` instead.
+    const effectiveConfig = entry.takesRouterFile
+      ? await withRouterFile(config, { ...options, ...world }, cluster)
+      : config
+    errorContext = { ...errorContext, foundFile: effectiveConfig.foundFile }
+    let hasRefusal = false
     let exitCode = 0
-    const session = openSession(world, used, options.insecure, {
+    const session = openSession(world, effectiveConfig, options.insecure, {
       recordFailure: () => {
-        failed = true
+        hasRefusal = true
       },
       exitWith: (code) => {
         exitCode = code
       },
     })
     await command.runWith(session, args, given.options)
-    return failed && options.strict ? REFUSED : exitCode
+    return hasRefusal && options.strict ? REFUSED : exitCode
   } catch (error) {
     return reportError(world, errorContext, error)
   }
@@ -110,6 +113,7 @@ function withEnvironment(given: Readonly<Record<string, unknown>>, env: CtlEnvir
   }
 }
 
+/** Builds the `Session`, which holds all that a command may use. Through `outcome` the command reports a refusal or sets the exit code. */
 function openSession(
   world: CtlEnvironment,
   config: CtlConfiguration,
@@ -143,6 +147,7 @@ function openSession(
     // The clients are opened on first use, because `version` runs without any DCS.
     get stores() {
       const { router, scope, agentUrls } = config
+      // The router's file gives no access to the DCS, so the keys are then read through the members' REST APIs.
       if (router && scope !== null) stores ??= relayedStores(this, { scope, agentUrls })
       if (!stores) log.debug(`The DCS is ${config.store.kind ?? 'not configured'}, named by ${config.storeOrigin}`)
       stores ??= world.stores(config, log)
@@ -167,6 +172,7 @@ interface ErrorContext {
   readonly foundFile: string | null
 }
 
+/** Prints the error, and returns the exit code: 2 for a wrong command line, and 1 for anything else. */
 function reportError(world: CtlEnvironment, errorContext: ErrorContext, error: unknown): number {
   const { terminal } = world
   if (error instanceof UsageError) {

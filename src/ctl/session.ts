@@ -19,6 +19,7 @@ export interface Session {
   readonly version: string
   readonly config: CtlSettings
   readonly terminal: Terminal
+  /** Files and programs on the user's machine. */
   readonly tools: Tools
   readonly clock: Clock
   readonly random: Random
@@ -155,6 +156,7 @@ export interface RaftStatus {
   readonly role: string
   readonly leader: string | null
   readonly term: number
+  /** The last committed and the last applied index of the Raft log. */
   readonly committed: number
   readonly applied: number
   readonly logLength: number

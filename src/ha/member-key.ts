@@ -56,7 +56,10 @@ export function effectiveTags(ha: TagScope): Tags {
   return isStandbyBeingStopped(ha) ? withoutSync : tags
 }
 
-/** A diverged member cannot take over, and its logical slots point into WAL that the cluster has left. */
+/**
+ * The states of this member's logical slots as the member key shows them. It shows none while its data have diverged: such a member cannot take over,
+ * and its logical slots point into WAL that the cluster has left.
+ */
 export function usableSlots({ memory, slots }: Pick<Ha, 'memory' | 'slots'>): SlotStates | null {
   const { states } = slots
   return states && (isUnrepaired(memory.divergence) ? {} : states)
@@ -88,11 +91,14 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   const restart = scheduledRestartData(ha)
   if (restart) data['scheduled_restart'] = restart
   if (memory.settings.paused) data['pause'] = true
+  // This field allows the standbys to be rewound although the cluster is paused.
   if (memory.promotion.isOfThisPause) data['promoted_in_pause'] = true
+  // The number of this primary's last DCS outage that has ended. Members that gave failsafe consent for that outage are released by it.
   if (memory.failsafe.endedOutage !== null) data['ended_outage'] = memory.failsafe.endedOutage
   // This field shows that the agent supports the swap, a planned exchange of roles with the standby cluster. An agent that does not would stop its
   // primary and never publish the shutdown checkpoint.
   if (memory.settings.clusterSwap) data['cluster_swap'] = memory.settings.clusterSwap.id
+  // pg_rewind needs a source that has run a checkpoint since its promotion. Other members wait with a rewind while this field is false.
   if (isLeader(ha) && memory.checkpoint?.state !== 'announced') data['checkpoint_after_promote'] = false
   // Standbys that need a new copy of the data take turns, and this claim announces that it is this member's turn.
   if (memory.rebuild.claim !== null) data[CLAIM_KEY] = memory.rebuild.claim
@@ -104,8 +110,10 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   if (routers.length > 0) data['routers'] = [...routers].sort()
   const states = usableSlots(ha)
   if (states) data['logical_slots'] = states
+  // These failover slots were created while this member was the primary, and the DCS has no record of them.
   const { unrecorded = {} } = ha.slots
   if (Object.keys(unrecorded).length > 0) data['unrecorded_slots'] = unrecorded
+  // The server is queried for its WAL position only if no long action other than a promotion is working on it.
   const idle = actions.running === null || actions.running.kind === 'promote'
   if (
     idle &&
@@ -115,6 +123,7 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
     const outcome = await sql.observe(signal)
     if (outcome.kind === 'observed') Object.assign(data, await walPositionFields(ha, outcome.observation, signal))
   }
+  // These update two problems: this standby has diverged, or a foreign replication client confirms commits under a member's name.
   reportDeadTimeline(ha)
   reportForeignSenders(ha)
   journalProblemChanges(ha)
@@ -161,6 +170,7 @@ async function walPositionFields(
   updateReport(ha.memory, { archive: reportArchiving(ha, observation) })
   if (ha.problems.report('checksum_failures', observation.checksumFailures ? DAMAGED_PAGES : null))
     ha.log.error(DAMAGED_PAGES)
+  // The timeline that the agent remembers for this server may be outdated after a promotion.
   correctTimeline(ha.memory, observation)
   if (!observation.inRecovery) {
     updateReport(ha.memory, { isLeftBehind: false })

@@ -1,7 +1,10 @@
 /**
  * A read of the DCS can fail, follow a long gap, or show keys that were wiped or restored. One view does not reveal that, but a comparison with the
- * earlier ones can. So the cycle and the long actions load their view here, which updates what the agent remembers: the last leader, its trust in
- * the keys, its own lease and the settings.
+ * earlier ones can. So the cycle and the long actions load their view here, which updates the agent's lease, its settings and `memory.store`:
+ * - `view` is the last read, and `owner` the member that had the lock in it.
+ * - `lockedView` is the last view that had a leader, or the first view until there is one.
+ * - `trust` says whether the keys can be taken as current, or may have been restored from a snapshot.
+ * - `doubt` holds back the dropping of replication slots after the DCS has lost keys.
  */
 import { type ClusterView, isLocked, leaderMember, lockOwner, memberNamed } from '../cluster/keys/view.ts'
 import { memberAddress } from '../cluster/reports/member-rows.ts'
@@ -62,7 +65,7 @@ export function recordMemberTimelines(memory: Known & Pick<Memory, 'settings'>, 
   if (!memory.settings.standbyCluster) change(memory, { trust: trustAfterAnswers(memory.store.trust, answers) })
 }
 
-/** @returns whether this is the first cycle after a pause */
+/** Returns whether a pause has ended since the last call. */
 export function consumeResumeFlag(memory: Known): boolean {
   const { isResumed } = memory.store
   if (isResumed) change(memory, { isResumed: false })
@@ -84,6 +87,7 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
   const read = outcome.value
   const before = memory.store
   if (before.lockedView && hasLostKeys(read, before.lockedView, name)) recordLostKeys(ha)
+  // This member's failsafe consent ends if the primary has published that its DCS outage is over.
   endNeedlessPromise(ha, read)
   // A member that has given failsafe consent treats that primary as the leader, even if its key has expired.
   const view = hasGivenFailsafeConsent(ha) ? withFailsafeLeader(memory, read) : read
@@ -95,6 +99,8 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
     owner,
     trust: trustAfterRead(before.trust, read, clock.now(), memory.settings.ttlMs, name),
   })
+  // After `ttl` without a read, another member may have won and lost the lock unseen, so the waits of an election begin anew. The time says when this
+  // member returned to the DCS; the agent's very first read does not count as a return.
   if (mayHaveMissedLeader(before.trust, clock.now(), memory.settings.ttlMs))
     restartRaceWaits(memory, before.lockedView ? clock.now() : LONG_AGO)
   if (owner !== name) forgetLease(memory)
@@ -132,7 +138,10 @@ function withLeaderAddress(read: ClusterView, before: ClusterView | null): Clust
   return { ...read, members: read.members.map((member) => (member === leader ? known : member)) }
 }
 
-/** The last valid document stays in force when the key is missing or malformed: the store may have been wiped. */
+/**
+ * Applies a changed dynamic configuration to the agent's settings and to the timing of the DCS client. The last valid document stays in force when
+ * the key is missing or malformed, because the DCS may have been wiped.
+ */
 function learnSettings(c: Pick<Ha, 'memory' | 'minimumTiming' | 'dcs'>, { config }: ClusterView): void {
   const { memory, minimumTiming, dcs } = c
   const before = memory.store
@@ -151,7 +160,7 @@ function learnSettings(c: Pick<Ha, 'memory' | 'minimumTiming' | 'dcs'>, { config
   change(memory, { dynamicConfig: config.document, timing, isResumed })
 }
 
-/** Reads the view again in the middle of a cycle. If the DCS does not answer, the old view stays. */
+/** Reads the view again in the middle of a cycle. If the DCS does not answer, the old view stays and the result is `false`. */
 export async function reloadView(c: StoreReader & Pick<Cycle, 'view' | 'signal'>): Promise<boolean> {
   const view = await loadView(c, c.signal)
   if (!view) return false

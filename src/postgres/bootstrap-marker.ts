@@ -18,6 +18,7 @@ import type { CopyWork } from './unfinished-work.ts'
 /** The marker of the database that this agent's own bootstrap has made. */
 export class BootstrapMarker {
   readonly #context: Pick<Context, 'config' | 'note' | 'log'>
+  /** The database that this agent has made. `work` is the content of its marker, in which `control` identifies its control file. */
   #ownDatabase: { readonly work: CopyWork; readonly isByInitdb: boolean } | null = null
   #isSettingUp = false
 
@@ -29,7 +30,10 @@ export class BootstrapMarker {
     return this.#isSettingUp
   }
 
-  /** Call this once the data are complete and synced. @throws if the marker cannot be written */
+  /**
+   * Writes the marker that says that the database awaits its setup. Call this once the data are complete and synced.
+   * @throws if the marker cannot be written
+   */
   async beginSetup(isByInitdb: boolean): Promise<void> {
     const { config, note } = this.#context
     const control = await controlIdentity(config().postgresql.dataDir)
@@ -52,7 +56,10 @@ export class BootstrapMarker {
     }
   }
 
-  /** Handles the data of a failed bootstrap that could not be moved aside. */
+  /**
+   * Handles the data of a failed bootstrap that could not be moved aside. They are deleted only if this agent's initdb has made them, they have not
+   * been replaced since, and no server runs on them. Otherwise they stay, with the marker that keeps them from being started.
+   */
   async abandon(isRunning: boolean): Promise<void> {
     const { config, log, note } = this.#context
     const { dataDir } = config().postgresql
@@ -78,6 +85,7 @@ export class BootstrapMarker {
     // The other directories were empty before initdb, but the directory of a tablespace may also hold files that the bootstrap did not make.
     if (places.some(({ link }) => link.startsWith(join(dataDir, 'pg_tblspc')))) return false
     this.#context.log.info(`Deleting what initdb has made in ${dataDir}, so that the next attempt can begin`)
+    // The control file goes first, so that no server can start on half-deleted data.
     await removeSynced(join(dataDir, 'global', 'pg_control'))
     for (const directory of [...places.map(({ target }) => target), dataDir])
       for (const name of await entriesOf(directory)) await removeSynced(join(directory, name))

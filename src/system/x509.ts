@@ -51,8 +51,9 @@ const TAG = {
   extensions: 0xa3,
 } as const
 
+/** The DER value TRUE. As the last argument of `extension`, it marks that extension as critical. */
 const TRUE = der('boolean', Buffer.of(0xff))
-/** In a DER bit string, the first byte counts the unused bits. */
+/** The key usages `keyCertSign` and `digitalSignature`. In a DER bit string, the first byte counts the unused bits. */
 const USAGE = { signsCertificates: Buffer.of(2, 0x04), signsData: Buffer.of(7, 0x80) }
 
 /** Creates a self-signed CA. */
@@ -125,6 +126,10 @@ function childrenOf(element: Buffer | undefined): readonly Buffer[] {
   return parts
 }
 
+/**
+ * Returns the content of the first DER element, and the offset at which that element ends. The byte after the tag is the length if it is below 0x80.
+ * Otherwise its low bits say how many of the following bytes hold the length.
+ */
 function readElement(bytes: Buffer): { readonly value: Buffer; readonly end: number } {
   const first = bytes.readUInt8(1)
   const count = first < 0x80 ? 0 : first - 0x80
@@ -138,6 +143,7 @@ function alternativeNames(host: string): readonly Buffer[] {
   return isIP(host) === 0 ? [name] : [name, der('ipAddress', addressBytes(host))]
 }
 
+/** Returns the 4 or 16 bytes of an IP address. In IPv6, `::` stands for as many zeros as are missing. */
 function addressBytes(address: string): Buffer {
   if (isIP(address) === 4) return Buffer.from(address.split('.').map(Number))
   const hex = (groups: string): string => groups.replace(/([^:]+):?/g, (_, group: string) => group.padStart(4, '0'))
@@ -160,6 +166,7 @@ interface Issuer {
   readonly key: string
 }
 
+/** Builds a version 3 certificate for this name and key, signs it with the issuer's key, and returns it as PEM. */
 function issue({ name, key }: Party, issuer: Issuer, validity: Validity, extensions: readonly Buffer[]): string {
   const isRsa = createPublicKey(issuer.key).asymmetricKeyType === 'rsa'
   const algorithm = der('sequence', ...(isRsa ? [oid('rsaWithSha256'), der('null')] : [oid('ecdsaWithSha256')]))

@@ -42,7 +42,9 @@ export interface InitOptions {
   readonly dataDir: string | null
 }
 
+/** The files that `init` writes for the hosts around the cluster. */
 export const CLIENT_FILES = { router: 'router.yml', prometheus: 'prometheus.yml' } as const
+/** These files lie beside the hosts' directories in the output, so no host may have one of their names. */
 const OWN_FILES: readonly string[] = [TLS_FILES.ca, TLS_FILES.caKey, ...Object.values(CLIENT_FILES)]
 
 export const INIT_USAGE = `usage: matriarch init --cluster NAME --replication MODE [options] NAME=ADDRESS...
@@ -121,6 +123,7 @@ function parse(argv: readonly string[]): InitOptions | null {
   const { cluster, replication, 'standby-of': standbyOf = null } = values
   if (cluster === undefined || !NAME.test(cluster)) refuse('--cluster', cluster, NAME_FORM)
   if (standbyOf === '') refuse('--standby-of', standbyOf, 'a directory')
+  // Only a standby cluster may leave `--replication` out.
   if (!isMode(replication) && (replication !== undefined || standbyOf === null))
     refuse('--replication', replication, Object.keys(REPLICATION_MODES).join(' or '))
   const directory = (option: 'config-dir' | 'bin-dir' | 'data-dir'): string | null => {

@@ -24,6 +24,7 @@ const RECHECK_AFTER_MS = 600
  */
 export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   const { observer, clock, control, dashboard, status } = call
+  // `insight` has the agent's own facts. These three lookups are started now and awaited below, so that they overlap the query.
   const ports = control.insight.unreachedPorts?.()
   const log = control.insight.serverLog?.()
   const size = status.holdsLock && status.state === 'running' ? control.insight.dataSize?.() : null
@@ -31,12 +32,13 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   let stuck = checkForStuckCommits(call, query)
   // A commit is waiting, and only a second query can tell whether it is stuck.
   if (dashboard.commits.isUnsure) {
-    // Later requests can share this answer, so the pause goes on when this client has gone.
+    // Later requests can share this answer, so the pause goes on when this client has gone. `withDistance` adds the round trips to distant members.
     await clock.sleep(withDistance(RECHECK_AFTER_MS, 'message', control.insight), new AbortController().signal)
     query = await observer.fresh(control.status())
     stuck = checkForStuckCommits(call, query)
   }
   const observation = query.kind === 'observed' ? query.observation : null
+  // `status` is from the arrival of the request, and `latest` from after the queries.
   const latest = withoutEndedWait(control.status(), observation)
   const wallMs = clock.wallMs()
   const { insight } = control
@@ -47,6 +49,7 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   const serverLog = await log
   const sizeBytes = await size
   const archive = observation?.archiver?.isOn === false ? 'off' : observation && latest.archiving?.state
+  // A standby whose WAL receiver has not heard from a sender reports why its streaming fails.
   const lacksStream = observation?.inRecovery && !observation.walReceiver?.latestEndLsn
   const streamError = lacksStream ? await insight.streamError?.() : null
   const otherSite = insight.otherSite?.()
@@ -101,7 +104,9 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   }
 }
 
-/** The HA cycle notices only in its next run that commits go on again, so the newer observation overrules it. */
+/**
+ * Removes the stall `commits_wait` from the status if the observation shows no waiting commit. The HA cycle would notice that only in its next run.
+ */
 function withoutEndedWait(status: ReadingCall['status'], seen: Observation | null): ReadingCall['status'] {
   const { progress } = status
   if (!progress || !seen || seen.commitsWaitFor) return status

@@ -25,7 +25,10 @@ export function healthCode(target: Target, picture: MemberSnapshot): 200 | 503 {
   return isHealthy(target, picture) ? 200 : 503
 }
 
-/** Tells whether the leader lock alone decides a check. Such a check is answered at once, even if PostgreSQL hangs. */
+/**
+ * Tells whether the leader lock alone decides a check. Such a check is answered at once, even if PostgreSQL hangs. The server's answer is needed with
+ * `?writable`, in a standby cluster, and in a pause without a view of the DCS.
+ */
 export function isDecidedByLock({ path, query }: Target, { view, settings }: MemberStatus): boolean {
   const asksForLeader = path === '/' || /leader|master|primary|read-write/.test(path)
   return (
@@ -39,6 +42,7 @@ function isHealthy({ path: asked, query }: Target, picture: MemberSnapshot): boo
   const ok = conditions(picture, query)
   const withTags = (condition: boolean): boolean => condition && tagsMatch(picture.status.configuredTags, query)
   const leads = ok.primary || ok.standbyLeader
+  // `standby` is the role that the `sync` key gives this standby, or `null` for an asynchronous one.
   const { standby } = picture
 
   if (has('standby_leader', 'standby-leader')) return ok.standbyLeader
@@ -81,7 +85,8 @@ function conditions(picture: MemberSnapshot, query: Target['query']): Conditions
     // A new leader holds the lock for some time before its server takes writes.
     const leader = !query.has('writable') || isWritable(picture)
     return {
-      // In an upgrade with a second cluster, only the active one passes `/primary`, so a load balancer follows the cutover.
+      // In an upgrade with a second cluster, only the active one passes `/primary`, so a load balancer follows the cutover. A new leader also fails
+      // the check while its promotion waits for the synchronous standbys (`awaitsStandbys`).
       primary: leader && status.isClosed !== true && status.awaitsStandbys !== true,
       standbyLeader: false,
       leader,
@@ -107,6 +112,7 @@ function isWritable({ observation, status }: MemberSnapshot): boolean {
   // Of the limits on writes, only the stop before transaction ID wraparound fails the check. `default_transaction_read_only` is the DBA's choice,
   // and sessions can override it.
   if (observation.writeLimit === 'wraparound') return false
+  // A stall in which the server cannot be reached or logged in to fails the check at once. Any other stall of writes is tolerated for a while.
   const stall = writeStall(status.progress ?? PROGRESSING)
   if (stall === null) return true
   return (
@@ -114,6 +120,7 @@ function isWritable({ observation, status }: MemberSnapshot): boolean {
   )
 }
 
+/** Whether this is a running replica that may serve reads. One whose data are not in the leader's history (`onDeadTimeline`) may not. */
 function isReplicaOk(picture: MemberSnapshot, query: Target['query']): boolean {
   const wanted = query.get('replication_state')
   return (
@@ -128,6 +135,10 @@ function isReplicaOk(picture: MemberSnapshot, query: Target['query']): boolean {
   )
 }
 
+/**
+ * Whether replay is more than `?lag=` behind the primary. The primary's position is the later of the one in the DCS and the last one that the WAL
+ * sender has reported. A missing or invalid limit is ignored.
+ */
 function isLagging({ status, observation }: MemberSnapshot, lag: string | undefined): boolean {
   const limit = lag === undefined ? undefined : parseSizeCached(lag)
   if (limit === undefined) return false

@@ -13,6 +13,7 @@ const QUERY_LIMIT_MS = 2_500
 const WAIT_AFTER_FAILURE_MS = 250
 /** The timeout of `fresh`. It is below the 2 s that other members wait for this member's status in an election, to leave time for the network. */
 const FRESH_LIMIT_MS = 1_800
+/** `fresh` accepts an observation that the agent has made at most this long ago. */
 const FRESH_MAX_AGE_MS = 10
 /** The first query after a start needs a new session and finds cold caches, so every caller waits at least this long for it. */
 const FIRST_ANSWER_MS = 2_000
@@ -44,7 +45,8 @@ export class Observer {
   }
 
   /**
-   * Returns an observation that is at most a second old. A cached one is returned without a promise, so the hot path stays synchronous.
+   * Returns an observation that is at most a second old. A cached one is returned without a promise, so the hot path stays synchronous. A server is
+   * asked only if its state is `running`, `starting` or `restarting` (`isWorthAsking`).
    * @param patienceMs how long to wait for the server before reporting that it does not answer
    */
   recent(status: MemberStatus, patienceMs: number): ServerQueryResult | Promise<ServerQueryResult> {
@@ -82,6 +84,10 @@ export class Observer {
     this.#last = isRefusal && state !== 'running' ? null : { outcome, at, role, state }
   }
 
+  /**
+   * Waits for the shared query, and returns `FAILED` if it takes longer than `patienceMs`. If the last query has failed too, callers wait only until
+   * the present one is `WAIT_AFTER_FAILURE_MS` old.
+   */
   async #wait(status: MemberStatus, patienceMs: number): Promise<ServerQueryResult> {
     const hasFailed = this.#last?.outcome.kind === 'unreachable' && this.#last.state === status.state
     const sharesEarlierQuery = this.#pendingQuery !== null
@@ -114,7 +120,10 @@ export class Observer {
     return this.#pendingQuery
   }
 
-  /** This returns in time even if the agent's own query does not. */
+  /**
+   * Gets an observation from the agent, which may reuse one of its own that is at most `maxAgeMs` old. It returns within `limitMs` even if the
+   * agent's query does not.
+   */
   async #ask(maxAgeMs: number, limitMs: number): Promise<ObservationOutcome> {
     const limit = this.#clock.deadline(later(this.#clock.now(), limitMs))
     const late = new Promise<ObservationOutcome>((resolve) => {

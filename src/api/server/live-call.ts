@@ -20,14 +20,14 @@ export interface ClientConnection {
 export class LiveCall<Control extends ReadingControl> implements Call<Control> {
   #status: MemberStatus | null
   readonly #service: Service<Control>
-  readonly #wire: ClientConnection
+  readonly #connection: ClientConnection
   #abort: AbortController | null = null
 
-  /** @param status `null`: it is taken when it is first read */
-  constructor(service: Service<Control>, status: MemberStatus | null, wire: ClientConnection) {
+  /** @param status the member's status; with `null`, the agent is asked for it when a handler first reads it */
+  constructor(service: Service<Control>, status: MemberStatus | null, connection: ClientConnection) {
     this.#status = status
     this.#service = service
-    this.#wire = wire
+    this.#connection = connection
   }
 
   get status(): MemberStatus {
@@ -73,6 +73,7 @@ export class LiveCall<Control extends ReadingControl> implements Call<Control> {
     return this.#service.openApi
   }
 
+  /** Aborts when the client disconnects, or when the REST server stops and aborts every controller in its set `waiting`. */
   get signal(): AbortSignal {
     if (!this.#abort) {
       const abort = new AbortController()
@@ -82,8 +83,8 @@ export class LiveCall<Control extends ReadingControl> implements Call<Control> {
         abort.abort(new Error('the client is gone'))
       }
       waiting.add(abort)
-      if (this.#wire.destroyed) end()
-      else this.#wire.once('close', end)
+      if (this.#connection.destroyed) end()
+      else this.#connection.once('close', end)
       this.#abort = abort
     }
     return this.#abort.signal

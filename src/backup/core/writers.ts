@@ -81,6 +81,7 @@ export function judgeRepositoryClaim(facts: ClaimFacts): WriterVerdict {
   if (hasOwner || !isOnlyOwnWal) return judgeTakeOver(facts)
   // After a major upgrade WAL-G's prefix is new and empty. If this cluster was refused before the upgrade, that prefix is the one which its source
   // will use after its own upgrade.
+  // `upgradedRefusedMs` is the time of such an upgrade, and only a later `backup.take_over` lifts this refusal.
   const isSourcesFuturePrefix = facts.isPathPerVersion && (mark.upgradedRefusedMs ?? 0) > (facts.takeOverMs ?? 0)
   return isSourcesFuturePrefix
     ? refused(
@@ -111,6 +112,8 @@ function judgeTakeOver(facts: ClaimFacts): WriterVerdict {
   if (lastWriteMs > takeOverMs)
     return refused(`${lastWrite}, after ${declared}, and may still run. If so, ${USE_OWN_REPOSITORY}`)
   if (use === undefined) return { kind: 'needs listing' }
+  // The first timeline that this cluster archives: for a promoted standby cluster its present one, and for a clone the first after its fork. The
+  // archive must have only lower ones.
   const firstOwnTimeline = (mark.isStandby ? timelines.at(-1) : timelines.find((one) => one > mark.forkedAbove)) ?? 0
   if (use && use.highestTimeline >= firstOwnTimeline)
     return refused(
@@ -142,7 +145,10 @@ function refused(detail: string, untilMs?: number): WriterVerdict {
   return { kind: 'refused', reason, ...(untilMs === undefined ? {} : { untilMs }) }
 }
 
-/** Marks the backups that the repository's former writer has made. They can be restored, but do not protect the cluster that took it over. */
+/**
+ * Marks the backups that the repository's former writer has made, which are those on timelines up to `forkedAbove`. They can be restored, but do not
+ * protect the cluster that took it over.
+ */
 export function withInherited(repository: Repository, { forkedAbove }: CopyMark): Repository {
   const marked = (one: Backup): Backup =>
     one.timeline !== null && one.timeline <= forkedAbove ? { ...one, isInherited: true } : one

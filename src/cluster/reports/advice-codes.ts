@@ -55,6 +55,7 @@ export const STATUS_REASONS = {
 } as const
 export type StatusReason = keyof typeof STATUS_REASONS
 
+/** The values of `action` in the remedies that `status` proposes. */
 export const ACTIONS = {
   start_host: 'Start the host and its agent, or repair the network to it. For a witness, `member` is its Raft address.',
   start_postgres: 'Start PostgreSQL on a member whose agent runs.',

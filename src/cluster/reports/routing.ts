@@ -26,12 +26,15 @@ export interface Handover {
 
 /** The answer of `GET /routing`, from which routers learn where to send clients. */
 export interface RoutingState {
-  /** This changes whenever any other field changes, and when the agent restarts. */
+  /** This changes whenever any other field changes, apart from the handover's `ageMs`, and when the agent restarts. */
   readonly seq: string
   readonly scope: string
   readonly member: string
   readonly systemIdentifier: string | null
-  /** A counter that grows whenever clients move between the clusters of an upgrade, and is 0 before the first move. Routers go by the highest. */
+  /**
+   * A counter that grows whenever clients move between the clusters of an upgrade, and is 0 before the first move. Routers go by the highest. It is
+   * unrelated to the epochs of fast failover.
+   */
   readonly epoch: number
   /** `recovered_at` of the member's configuration. A member with a lower value was left out of a `matriarchctl recover`. Absent before 5.1. */
   readonly recoveredAt?: number
@@ -81,6 +84,7 @@ export function isRouterName(name: string): boolean {
   return /^[\w.:-]{1,64}$/.test(name)
 }
 
+/** Builds the JSON body of `GET /routing`. */
 export function printRoutingPicture(picture: RoutingState): JsonObject {
   const { handover } = picture
   return {
@@ -106,7 +110,7 @@ export function printRoutingPicture(picture: RoutingState): JsonObject {
   }
 }
 
-/** More members than any cluster has. */
+/** At most this many member addresses are read from an answer, which is more than any cluster has. */
 const MEMBERS_MAX = 200
 
 /** @returns `null` if the value is not the answer of a Matriarch member, in which case none of it is used */
@@ -160,6 +164,7 @@ export function parseHoldAnswer(value: JsonObject): HoldAnswer | string {
   return { router, handover, outcome: outcome as HoldOutcome, open }
 }
 
+/** Whether the value is an integer above 0. */
 const isCount = (value: Json | undefined): value is number => Number.isInteger(value) && (value as number) > 0
 
 /** The host is written into a pooler's configuration, so it must not contain a character with a special meaning there. */

@@ -8,6 +8,7 @@ import type { ClusterSettings } from '../settings/settings.ts'
 import type { JsonObject } from '../text/json.ts'
 import { elapsedMs, type Instant, later } from '../time.ts'
 
+/** Maps each setting that a limit may name to its field in `ClusterSettings`. */
 const SETTINGS = {
   ttl: 'ttlMs',
   loop_wait: 'loopWaitMs',
@@ -250,7 +251,7 @@ export interface WaitClock {
   readonly now: Instant
 }
 
-/** @returns `null`: the wait is over */
+/** Returns the wait that began at `since`, with its deadline from the table, or `null` if that deadline has passed. */
 export function boundedWait(
   name: BoundedWait,
   since: Instant,

@@ -1,3 +1,7 @@
+/*
+ * The recovery window is the set of moments to which the backups and the WAL archive can restore the cluster. This file has its types, its JSON form
+ * and its text.
+ */
 import { isObject, type Json, type JsonObject } from '../text/json.ts'
 import { epochMs, parseTimestamp, printTimestamp, printUtcSeconds, utcTimestamp } from '../text/timestamp.ts'
 import { inOneLine, textForm } from '../text/values.ts'
@@ -13,11 +17,11 @@ export interface WindowInterval {
 
 /** WAL that the repository lacks or cannot deliver. */
 export interface WindowGap {
-  /** `null`: not known. */
+  /** The last moment that can be restored before the gap; `null`: not known. */
   readonly fromMs: number | null
-  /** `null`: no backup has been taken since. */
+  /** The first moment that can be restored after the gap; `null`: no backup has been taken since. */
   readonly untilMs: number | null
-  /** A file, or the first and the last of a range. */
+  /** The name of the missing WAL file, or the first and the last name of a range. */
   readonly missing: string
 }
 

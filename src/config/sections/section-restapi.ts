@@ -47,6 +47,7 @@ function credentials(section: Section): Credentials | null {
   return username !== '' && rest.length > 0 ? { username, password: rest.join(':') } : null
 }
 
+/** Reads `username` and `password` of a section. The result is `null` without both, and it is a fatal problem to give only one. */
 function user(section: Section): Credentials | null {
   const username = section.text('username')
   const password = section.text('password')
@@ -56,6 +57,7 @@ function user(section: Section): Credentials | null {
   return null
 }
 
+/** Any spelling of false, such as `off`, means `none`. */
 function verifyClient(restapi: Section): RestapiConfig['verifyClient'] {
   const value = restapi.textOrDefault('verify_client').toLowerCase()
   if (value === 'none' || value === 'optional' || value === 'required') return value

@@ -99,10 +99,12 @@ function postgresql(document: JsonObject): Finding[] {
   const section = document['postgresql']
   if (!isObject(section)) return []
   const parameters = section['parameters']
+  // Enforced parameters are those that the local file cannot set: they come from the dynamic configuration, or the agent derives them.
   const enforced = isObject(parameters) ? Object.keys(parameters).filter(isEnforced) : []
-  const strange = Object.entries(section).filter(([key, value]) => !POSTGRESQL.has(key) && !isObject(value))
+  // An unknown key whose value is a mapping may be a replica method, so it is not reported.
+  const unknownEntries = Object.entries(section).filter(([key, value]) => !POSTGRESQL.has(key) && !isObject(value))
   return [
-    ...strange.map(([key]) => finding(['postgresql', key], unknownKey(key, POSTGRESQL))),
+    ...unknownEntries.map(([key]) => finding(['postgresql', key], unknownKey(key, POSTGRESQL))),
     ...('use_slots' in section ? [finding(['postgresql', 'use_slots'], ONLY_DYNAMIC)] : []),
     ...enforced.map((name) =>
       finding(['postgresql', 'parameters', name], derivedParameterWarning(name) ?? ONLY_DYNAMIC),

@@ -61,16 +61,20 @@ export async function runValidation(request: ValidationRequest, means: Validatio
     (await means.files.kind(configPath)) === 'missing'
   )
     return failed(minimalProblems(local.document, configPath).map(printProblem))
+  // `issues` are the violations of the settings table, and each makes the configuration invalid. A port that this member itself uses (`ownPorts`)
+  // does not count as taken.
   const issues = await configurationIssues(local.document, {
     world: means.world,
     ignoreListenPort,
     ownPorts: ignoreListenPort ? new Set() : await ownPorts(local.document, means.world),
     document: local.document,
   })
+  // A witness runs no PostgreSQL, so of the further checks only those of its certificates apply.
   const found = [
     ...(isWitness(local.document) ? [] : [...agentProblems(local), ...(await machineWarnings(local, means.world))]),
     ...(await certificateProblems(local, means.world)),
   ]
+  // A key that has an issue already is not reported a second time.
   const others = found.filter(({ key }) => !issues.some(({ path }) => concernSameKey(path.join('.'), key)))
   const lines = [
     ...issues.map((one) => printIssue(one, local)),
@@ -109,6 +113,7 @@ async function certificateProblems(
   }))
 }
 
+/** Whether two dotted keys are the same, or one lies below the other. */
 function concernSameKey(one: string, other: string): boolean {
   return one === other || one.startsWith(`${other}.`) || other.startsWith(`${one}.`)
 }
@@ -127,6 +132,7 @@ function printIssue({ path, shown, message }: Issue, local: LocalConfiguration):
   return `${path.join('.')} ${secret ? '***' : shown} ${message}${place}`
 }
 
+/** The printed configuration always shows `postgresql.bin_dir`, which is empty by default. */
 function withBinDir(document: JsonObject): JsonObject {
   const postgresql = document['postgresql']
   return isObject(postgresql) ? { ...document, postgresql: { bin_dir: '', ...postgresql } } : document

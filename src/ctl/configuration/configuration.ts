@@ -68,17 +68,18 @@ export interface ConfigurationRequest {
 export async function loadConfiguration(request: ConfigurationRequest): Promise<CtlConfiguration> {
   const { configFile, dcsUrl, env, files = realFiles } = request
   const environment = readEnvironment(env)
-  const own = defaultConfigFile(request)
+  const toolFile = defaultConfigFile(request)
   // If the user has named a file or a DCS in any way, the agent's file on this machine is not consulted.
   const isSourceGiven =
     configFile !== null ||
     dcsUrl !== null ||
     environment.configuration !== null ||
     storeConfig(environment.document).kind !== null ||
-    (await files.kind(own).catch(() => 'other')) !== 'missing'
+    (await files.kind(toolFile).catch(() => 'other')) !== 'missing'
   const foundFile = isSourceGiven ? null : await findAgentFile(files, request.program)
-  const path = configFile ?? foundFile ?? own
-  if (path !== own && !(await isReadable(path, files))) throw notReadable(path)
+  const path = configFile ?? foundFile ?? toolFile
+  if (path !== toolFile && !(await isReadable(path, files))) throw notReadable(path)
+  // `needsSecret` is false, so that an unreadable password file does not fail the loading.
   const loaded = await loadLocal({ path, environment, files, needsSecret: () => false })
   if (loaded.kind === 'broken') {
     const [problem] = loaded.problems
@@ -97,6 +98,7 @@ export async function loadConfiguration(request: ConfigurationRequest): Promise<
   }
 }
 
+/** Lists the secrets whose files could not be read. Each has the path of the secret itself, such as `password` for `password_file`. */
 function unreadSecretsOf(local: LocalConfiguration): readonly UnreadSecret[] {
   return (local.secrets?.findings ?? [])
     .filter(({ severity }) => severity === 'fatal')
@@ -115,6 +117,7 @@ function observerOf({ observer = null }: ConfigurationRequest): Pick<CtlSettings
   throw new UsageError('--observer needs a URL, such as http://db1:9008')
 }
 
+/** Names the file and line of the DCS section. */
 function originOf(local: LocalConfiguration, { kind }: StoreConfig): string {
   if (kind === null) return 'no source'
   const { file, line } = locate(local, [kind])
@@ -190,6 +193,7 @@ function agentUrls(document: JsonObject): readonly string[] {
   return [...new Set(urls)].filter((url) => URL.canParse(url))
 }
 
+/** Describes the local member if this is an agent's file, which has a `name` and a data directory. Otherwise it returns `null`. */
 function memberOf(document: JsonObject): LocalMember | null {
   const postgresql = sectionOf(document, 'postgresql')
   const [name, dataDir] = [textOf(document['name']), textOf(postgresql['data_dir'])]
@@ -205,6 +209,7 @@ function memberOf(document: JsonObject): LocalMember | null {
 
 /** Adds a role's password, and its keywords for TLS and authentication if it has any. */
 function withLogin<T extends object>(fields: T, user: JsonObject): T & Pick<LocalMember, 'password' | 'security'> {
+  // `sslpassword` is a secret, and reading it may throw, so only its presence is tested here.
   const keys = USER_KEYS.filter(
     (key) =>
       key !== 'username' && key !== 'password' && (key === 'sslpassword' ? key in user : textOf(user[key]) !== null),

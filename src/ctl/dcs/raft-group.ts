@@ -22,9 +22,10 @@ export function openRaftGroup(
     const { selfAddress, partners, password, tls } = parsed.options
     const addresses = [...(selfAddress === null ? [] : [selfAddress]), ...partners]
     if (addresses.length === 0) throw new SetupError('raft.partner_addrs names no member to ask')
-    const files = openTls(tls, { ...deps, log })
-    if (typeof files === 'string') throw new SetupError(files)
-    client ??= RaftClient.create({ addresses, password, tls: files }, { ...deps, log: withQuietRetries(log) })
+    // `openTls` returns a string if the certificate files cannot be used.
+    const tlsFiles = openTls(tls, { ...deps, log })
+    if (typeof tlsFiles === 'string') throw new SetupError(tlsFiles)
+    client ??= RaftClient.create({ addresses, password, tls: tlsFiles }, { ...deps, log: withQuietRetries(log) })
     return client
   }
   return {
@@ -76,6 +77,10 @@ function statusOf(body: JsonObject): RaftStatus {
   }
 }
 
+/**
+ * Reads one member of a status answer. `active` says that the Raft leader has heard from it recently. Where that is missing, an open connection
+ * counts as contact (`isThere`). `match` is the last log index that the member is known to have.
+ */
 function memberOf({ address, voter, leader, connected, match, active }: JsonObject): RaftMember {
   return {
     address: typeof address === 'string' ? address : '',

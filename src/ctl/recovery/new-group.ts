@@ -15,8 +15,9 @@ import { settingsOf } from '../dcs/snapshot.ts'
 import { isStrict, peersJoiningNewGroup, type RecoveryFacts } from './verdict.ts'
 
 /**
- * Returns the dynamic configuration after `matriarchctl recover`. The pause is ended, because a paused agent would not start PostgreSQL. Strict
- * mode is suspended, because a single host would take no writes in it.
+ * Returns the dynamic configuration after `matriarchctl recover`. The pause is ended, because a paused agent would not start PostgreSQL. Strict mode
+ * is suspended, because a single host would take no writes in it. `recovered_at` marks this recovery, so that members which it has left out can be
+ * told by their lower value.
  */
 export function recoveredConfig(document: JsonObject, wallMs: number, timeline: number | null = null): JsonObject {
   const settings = settingsOf(document)
@@ -58,11 +59,13 @@ export function newGroup(
   const surveys = [own, ...peers].map(({ survey }) => survey)
   // The keys `sync` and `failsafe` are dropped, because they name lost hosts as synchronous standbys, or as members whose consent is needed.
   const outdated = [KEYS.sync, KEYS.failsafe, KEYS.legacyOptime].map((key) => prefix + key)
+  // Leased keys, which are the leader key and the member keys, are dropped too.
   const kept = own.survey.keys.filter(({ key, isLeased }) => !isLeased && !outdated.includes(key))
   // The `status` key keeps its reserved timeline and its slots. Its WAL position is lowered to this member's, or the difference would count as lag.
   const { leader: _leader, shutdownLsn: _shutdownLsn, ...status } = view.status
   const lastLsn = Math.min(status.lastLsn, walEnd?.lsn ?? ZERO_LSN) as Lsn
   const config = recoveredConfig(view.config?.valid ? view.config.document : dynamic, wallMs, walEnd?.timeline)
+  // A host's `successor` is a group that an earlier `matriarchctl recover` has founded, if the host knows of one.
   const groups = surveys.flatMap(({ group: one, successor }) => [one, successor?.group, ...(successor?.replaces ?? [])])
   return {
     group,

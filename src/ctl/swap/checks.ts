@@ -19,6 +19,7 @@ import type { Server, Side } from './facts.ts'
 export function swapBlockers(source: Side, target: Side): readonly string[] {
   const { standbyCluster } = target.settings
   const { leader } = target
+  // After `demote-cluster --rejoin`, this lists the members that have set their old data aside. It is `null` for a site that has not rejoined.
   const rejoined = rejoinedMembers(target.document)
   const found: readonly (string | false)[] = [
     ...[source, target].flatMap(({ name, settings, view }) => [
@@ -105,6 +106,7 @@ function isLogical(slot: Json | undefined): boolean {
  */
 function upgradeBlocker(source: Side, target: Side): string | false {
   const record = inPlaceRecordOf(target.document)
+  // An `adopted` record in the target is a copy of the record of an upgrade in the source.
   if (!record?.adopted || isInPlaceUpgradeOver(record)) return false
   return `${source.name} has an unfinished in-place upgrade, or ${target.name} has not seen its end yet; see matriarchctl upgrade status`
 }
@@ -146,11 +148,15 @@ export function missingCheckpoint(
   { leader, name }: Side,
   { lsn, timeline }: NonNullable<ClusterSwap['shutdown']>,
 ): string | null {
+  // `lsn` is where the checkpoint record begins, so the leader has that record only if its WAL ends later.
   if (leader.kind === 'standby' && leader.lsn > lsn && leader.timeline === timeline) return null
   return `${name} lacks the shutdown checkpoint at ${printLsn(lsn)} on timeline ${timeline}: ${describeSwapServer(leader)}`
 }
 
-/** Returns `null` if the member that a rollback would promote has all WAL of the demoted source's last primary. */
+/**
+ * Returns `null` if the member that a rollback would promote has all WAL of the demoted source's last primary (`swap.leader`). That is so if it is
+ * that primary itself, has received its shutdown checkpoint, or is at least as far as that server now is. Otherwise it returns the warning.
+ */
 export function rollbackLoss({ name, view, leader, formerLeader }: Side, swap: ClusterSwap): string | null {
   if (swap.leader !== null && lockOwner(view) === swap.leader) return null
   if (leader.kind === 'standby') {

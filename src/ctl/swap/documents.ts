@@ -23,6 +23,7 @@ export interface Address {
 export function preparedTarget(target: Side, source: Side, id: string): JsonObject {
   const { document, settings } = target
   const name = settings.standbyCluster?.primarySlotName ?? null
+  // The record names the slot only if the swap adds it, so that a rollback removes no slot of the user's.
   const slot = name !== null && !Object.hasOwn(settings.permanentSlots, name) ? name : null
   const slots =
     slot === null ? {} : { [permanentSlotsKey(document)]: { ...settings.permanentSlots, [slot]: { type: 'physical' } } }
@@ -32,6 +33,7 @@ export function preparedTarget(target: Side, source: Side, id: string): JsonObje
   )
 }
 
+/** Marks the source as prepared, and records the slot from which the target streams now, so that `finishedSource` can remove it. */
 export function preparedSource(source: Side, target: Side, id: string): JsonObject {
   const slot = target.settings.standbyCluster?.primarySlotName ?? null
   return withClusterSwap(source.document, {
@@ -81,7 +83,7 @@ export function addressOfMembers({ view }: Side): Address | null {
 
 /**
  * Makes the target a primary cluster. The part of `standby_cluster` that does not depend on the upstream is saved as `former_standby_cluster`, for a
- * swap back.
+ * swap back. `promotionMark` makes `status` expect backups of this site from now on. `shutdown` is the source's shutdown checkpoint.
  */
 export function promotedTarget({ document }: Side, swap: ClusterSwap, shutdown: ClusterSwap['shutdown']): JsonObject {
   const section = document['standby_cluster']
@@ -110,6 +112,7 @@ export function restoredTarget(target: Side, swap: ClusterSwap): JsonObject {
   return without(withoutSlot(target, swap.slot), 'cluster_swap')
 }
 
+/** Removes only the record of the swap. */
 export function withoutSwap({ document }: Side): JsonObject {
   return without(document, 'cluster_swap')
 }

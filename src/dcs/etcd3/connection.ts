@@ -68,6 +68,7 @@ export class Connection {
     if (!answer || response.status >= 300) {
       return { kind: 'lost', reason: 'the answer is not what etcd answers', sent: true, stale: false }
     }
+    // A streaming call, such as a keep-alive, wraps its answer in `result`.
     const header = readHeader(answer['result'] ? (answer['result'] as JsonObject) : answer)
     if (!this.accept(header)) {
       return { kind: 'lost', reason: 'the server lags behind', sent: true, stale: false, behind: true }
@@ -80,6 +81,7 @@ export class Connection {
     const request = this.#post(endpoint, '/watch', body)
     // Without this header, a watch on a server that has lost its quorum stays open and silent.
     const headers = { ...request.headers, 'grpc-metadata-hasleader': 'true' }
+    // The request is repeated only if it went out on a kept-alive connection that the server had already closed.
     for (;;) {
       const stream = await this.#http.stream({ ...request, headers }, limits)
       if (stream.kind === 'stream' || !stream.stale) return stream
@@ -97,6 +99,7 @@ export class Connection {
   accept(header: Header): boolean {
     const known = this.#lastAccepted
     const clusterId = header.clusterId ?? known.clusterId
+    // The etcd cluster was replaced if both cluster IDs are known and differ. The terms of the old one then no longer count.
     const isReplaced = clusterId !== (known.clusterId ?? clusterId)
     const minimumTerm = (isReplaced ? null : known.raftTerm) ?? 0n
     const raftTerm = header.raftTerm ?? minimumTerm

@@ -15,7 +15,7 @@ export interface HeldLease extends Lease {
 }
 
 export type LeaseOutcome =
-  /** `present` is the key as a linearizable read has shown it. Only `refreshWithMajority` sets it. */
+  /** `present` is the requested key as a linearizable read has shown it, or `null` if it does not exist. Only `refreshWithMajority` sets it. */
   | ({ readonly kind: 'held'; readonly present?: KeyValue | null } & HeldLease)
   | { readonly kind: 'error'; readonly error: ServerError }
   | { readonly kind: 'unreachable'; readonly reason: string }
@@ -76,6 +76,7 @@ export class OwnLease {
   async refresh(budget: Budget): Promise<LeaseOutcome> {
     const held = this.#held
     if (!held) return this.#grantOnce(budget)
+    // With `persist`, the gateway tries the etcd servers in turn until the budget is spent.
     const outcome = await this.#gateway.call('/lease/keepalive', { ID: held.id }, budget, 'persist')
     switch (outcome.kind) {
       case 'unreachable':
@@ -85,6 +86,7 @@ export class OwnLease {
         break
       case 'answer':
         {
+          // etcd answers with the TTL in seconds, which is 0 for a lease that has expired.
           const lastsMs = readKeepAlive(outcome.answer) * 1000
           if (lastsMs > 0)
             return this.#confirmed({ id: held.id, sentAt: outcome.sentAt, lastsMs, raftTerm: outcome.header.raftTerm })
@@ -109,7 +111,7 @@ export class OwnLease {
     }
   }
 
-  /** Two callers at once must not end up with two leases. */
+  /** Asks etcd for a new lease. Concurrent callers share one request, so that they do not end up with two leases. */
   #grantOnce(budget: Budget): Promise<LeaseOutcome> {
     if (this.#held) return Promise.resolve({ kind: 'held', ...this.#held })
     this.#granting ??= this.#grant(budget).finally(() => {
@@ -133,6 +135,7 @@ export class OwnLease {
     return { kind: 'held', ...held }
   }
 
+  /** Records a successful keep-alive, unless the lease was replaced meanwhile. */
   #confirmed(held: HeldLease): LeaseOutcome {
     // Of two refreshes under way at the same time the later one counts.
     if (this.#held?.id === held.id && this.#held.sentAt < held.sentAt) this.#held = held

@@ -28,7 +28,10 @@ export function decode(value: Json | undefined): string {
   return typeof value === 'string' ? Buffer.from(value, 'base64').toString('utf8') : ''
 }
 
-/** The end of the range of all keys that begin with `prefix`: its last byte below 0xff, plus one. */
+/**
+ * Returns, in base64, the exclusive end of the range of all keys that begin with `prefix`. That is the prefix up to its last byte below 0xff, with
+ * that byte increased by one.
+ */
 export function prefixEnd(prefix: string): string {
   const bytes = Buffer.from(prefix, 'utf8')
   for (let i = bytes.length - 1; i >= 0; i -= 1) {
@@ -89,6 +92,7 @@ export function firstDocument(body: string): JsonObject | undefined {
 /** Cuts a stream of JSON objects, separated by white space or nothing, out of chunks that end anywhere. */
 export class JsonDocuments {
   #text = ''
+  /** How much of `#text` has been examined, so that each character is looked at only once. */
   #scanned = 0
   #depth = 0
   #inString = false
@@ -114,6 +118,7 @@ export class JsonDocuments {
     return documents
   }
 
+  /** Takes the next character, and returns whether it closes the outermost object or array. */
   #endsDocument(char: string): boolean {
     if (this.#inString) {
       if (this.#escaped) this.#escaped = false

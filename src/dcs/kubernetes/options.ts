@@ -24,13 +24,16 @@ export interface KubernetesOptions {
   /** `null`: the pod's own address is used. */
   readonly podIp: string | null
   readonly ports: readonly EndpointPort[]
+  /** Connect to the API servers directly, and not through the Service `kubernetes`. */
   readonly bypassService: boolean
   readonly cacert: string | null
+  /** The context of the kubeconfig file, for use outside a pod. */
   readonly context: string | null
   /** The HTTP status codes after which a request is retried, besides 500, 503 and 504. */
   readonly retriable: readonly number[]
 }
 
+/** The label that shows a member's role on its pod (`label`), and its value for each role. */
 export interface RoleLabels {
   readonly label: string
   readonly leader: string

@@ -24,7 +24,9 @@ import { podChange } from './source.ts'
  * an agent it has its pod, and the `mirror`, a cache of the keys that a watch keeps current.
  */
 export class KubernetesTree implements Tree {
+  /** The groups of keys that one write can check atomically. */
   readonly atomic = ATOMIC_KEY_GROUPS
+  /** This adapter can itself tell two agents with the same member name apart. */
   readonly separatesNamesakes = true
   readonly #parts: Parts
   readonly #writer: ObjectWriter
@@ -38,6 +40,7 @@ export class KubernetesTree implements Tree {
     this.#writer = new ObjectWriter(parts)
   }
 
+  /** The cached keys, without a lock that has expired. It is `null` for a client, and while the mirror is not ready. */
   get copy(): Keys | null {
     const { member, known } = this.#parts
     if (!member?.mirror.ready) return null
@@ -59,6 +62,10 @@ export class KubernetesTree implements Tree {
     return waitForStore('kubernetes', { clock, log, timing: timing.now }, signal, (budget) => this.#connect(budget))
   }
 
+  /**
+   * A client only tests that it can read. An agent finds its pod, removes the `initialize` key of a bootstrap that it left unfinished, and starts the
+   * watch.
+   */
   async #connect(budget: Budget): Promise<StartOutcome> {
     const { member } = this.#parts
     if (!member) {
@@ -102,6 +109,7 @@ export class KubernetesTree implements Tree {
     const listing = await source.list(budget)
     if (typeof listing === 'string') return { kind: 'unknown', reason: listing }
     const own = this.#parts.known.visible(asKeys(listing))
+    // A listing of a whole Citus formation shows its groups. The keys of each group are added under its number.
     if (source.groups.size === 0) return { kind: 'done', value: own }
     const all = new Map(own)
     for (const number of source.groups) {
@@ -165,6 +173,7 @@ export class KubernetesTree implements Tree {
     const read = await this.readAll(budget)
     if (read.kind !== 'done') return { kind: 'unknown', reason: read.reason }
     const mirror = member?.mirror
+    // The mirror is told to expect these deletions as this agent's own. Each function in `ends` ends one such expectation.
     const ends = [...read.value.keys()].map((key) => mirror?.ownWrites.begin(key, null))
     try {
       const pods = [...read.value.keys()].filter((key) => key.startsWith(KEYS.members))
@@ -192,6 +201,7 @@ export class KubernetesTree implements Tree {
     }
   }
 
+  /** Tells the mirror that the API server has shown its keys to be outdated, so that the next `read` does not use them. */
   contradict(why: string): void {
     this.#parts.member?.mirror.contradict(why)
   }
@@ -236,6 +246,7 @@ export class KubernetesTree implements Tree {
     const pod = answer.status === 200 ? readObject(answer.document) : null
     if (!pod) {
       const reason = `the pod cannot be written: ${answer.status} ${messageOf(answer.document)}`
+      // The pod may have been written if the answer is an unreadable success, or if an earlier attempt got no answer (`doubtful`).
       return { kind: answer.status === 200 || answer.doubtful ? 'unknown' : 'forbidden', reason }
     }
     known.recordPod(pod)

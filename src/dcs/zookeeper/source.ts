@@ -77,6 +77,7 @@ export class NodeSource implements Source {
     return withBudget(this.#deps.clock, this.#deps.timing().retryTimeoutMs, signal, work)
   }
 
+  /** Returns `true`, or the reason why the server has not set the watch. */
   async #addPersistentWatch(connection: Connection, signal: AbortSignal): Promise<boolean | string> {
     const { session, base } = this.#deps
     const body = recursiveWatch(base)
@@ -89,6 +90,7 @@ export class NodeSource implements Source {
     return `ZooKeeper answered ${zkErrorText(asked.code)} to a watch`
   }
 
+  /** Reads all of the cluster's znodes. With `watch`, each read also sets a one-time watch. */
   #list(connection: Connection, budget: Budget, watch: boolean): Promise<Listing | string> {
     const reader = new NodeReader(this.#deps.session, connection, this.#deps.base, budget)
     // The server first catches up with ZooKeeper's leader, so that the listing is not stale.
@@ -118,6 +120,7 @@ export class NodeSource implements Source {
         if (pending.isThere) continue
         const changes = known.map((key): Change & { readonly at: bigint } => {
           const node = found.get(key)
+          // The revision is the ZooKeeper transaction ID (zxid) of the znode's last write. A deleted znode gets the zxid of this read.
           const at = node?.stat.writtenBy ?? zxid
           return { key, revision: String(at), to: node ? storedValue(key, node) : null, at }
         })
@@ -143,6 +146,7 @@ class PendingPaths {
     for (const end of this.#ended) end.addEventListener('abort', () => this.#wake(), { once: true })
   }
 
+  /** Whether any reported path has not been read yet. */
   get isThere(): boolean {
     return this.#paths.size > 0
   }

@@ -38,7 +38,8 @@ export function laneOf({ member, records }: MemberJournal, events: readonly Jour
       // This block fills the time between the previous record and this one.
       const start = record.entries.find(({ what }) => what === 'start agent')
       const wasDown = from - last.until > GAP_MS || start !== undefined
-      // A crash erases the last cycles of an idle replica from its journal. Its state in that time is unknown, so no role is given for that time.
+      // A record of repeated cycles is saved only every `REWRITE_MS`, so a crash erases up to that much of an idle replica's journal. Its state in
+      // that time is unknown, so the lane has no role for it.
       const lostMs = start && last.part === 'follows' ? Math.min(REWRITE_MS, Math.min(start.at, from) - last.until) : 0
       // A frozen leader learns of its successor late. If it were drawn as the leader until then, the chart would seem to show split-brain.
       const takeover = last.part === 'leads' ? takeovers.find(({ at }) => at > last.until && at < from) : undefined
@@ -53,6 +54,7 @@ export function laneOf({ member, records }: MemberJournal, events: readonly Jour
   return lane
 }
 
+/** Adds a period to the lane, or extends the last one if it has the same role and touches the new one. */
 function append(lane: RolePeriod[], next: RolePeriod): void {
   const last = lane.at(-1)
   if (last?.part === next.part && next.from <= last.until) lane[lane.length - 1] = { ...last, until: next.until }
@@ -63,7 +65,7 @@ function append(lane: RolePeriod[], next: RolePeriod): void {
 export interface IndirectEvidence {
   readonly events: readonly JournalEvent[]
   readonly lockOwner: string | null
-  /** The period that their journals cover. */
+  /** The period that the other members' journals cover. */
   readonly known: Span
   /** The periods in which the member's upstream measured its lag. */
   readonly replicated: readonly Span[]
@@ -80,6 +82,8 @@ export function inferredLane(
     return [{ at: event.at, from: textOf(event.detail.from), to: textOf(event.detail.to) }]
   })
   const led: RolePeriod[] = []
+  // `since` is when this member began to lead, or `null` while it does not. It led from the beginning if the first change of leader was away from it,
+  // or if there was no change and it holds the lock now.
   let since = (changes[0] ? changes[0].from : lockOwner) === member ? known.from : null
   for (const { at, to } of changes) {
     if (to !== member && since !== null) led.push({ from: since, until: at, part: 'leads' })

@@ -14,15 +14,16 @@ import type { Incident, Outage } from './story.ts'
 
 /**
  * Writes the line "Why" of an incident (`Incident`) for `matriarchctl why`, and works out how long its phases took. Both come from the members'
- * journals.
- * The incident's `subject` is the member that it concerns, and its `anchor` is the event that gives it its kind, such as the acquisition of the lock.
- * `from` is the time of its first sign. `leaders` names the leader before and after, if the lock was taken. `isFormerSilent` means that the former
- * leader's journal cannot be read.
+ * journals. The incident's `subject` is the member that it concerns, and its `anchor` is the event that gives it its kind, such as the acquisition of
+ * the lock. `from` is the time of its first sign. `leaders` names the leader before and after, if the lock was taken. `isFormerSilent` means that the
+ * former leader's journal cannot be read. `request` is the switchover or failover that was asked for, and `outage` is set if all members were down.
+ * `causesOf` gives the events that can have caused the incident, which are mainly those up to its anchor.
  */
 
 /** Explains why the incident happened, and what delayed it. */
 export function reasonWords(story: Incident): string {
   const stall = stallReason(story)
+  // A stall is the whole cause, unless an operator asked for the change. It then follows the request as a second sentence.
   const cause = stall !== null && !story.request ? [stall] : [firstCause(story), ...(stall === null ? [] : [stall])]
   return [...new Set([...cause, ...problemWords(story), ...delaySentences(story)])].join(' ')
 }
@@ -45,6 +46,7 @@ function delaySentences({ events, subject }: Incident): readonly string[] {
 /** Names the first cause of an incident. The text says "may" if the journal that would prove it cannot be read. */
 function firstCause(story: Incident): string {
   const { leaders, subject, request, anchor } = story
+  // A step of an upgrade or of a restore brings its own explanation.
   const plan = plannedWorkOf(anchor)
   if (plan) return plan.reason
   if (story.kind === 'promotion')
@@ -72,6 +74,7 @@ function firstCause(story: Incident): string {
   )
 }
 
+/** The last resort for a cause: the log line of the deciding cycle. */
 function ruleWords(story: Incident): string {
   const rule = decidingRule(story)
   return rule?.text ? `${rule.member} logged: ${rule.text}.` : 'The journal does not say.'
@@ -126,7 +129,9 @@ export function isLockRegainedUnexplained({ kind, leaders, outage, request, isFo
   return kind === 'failover' && !outage && !request && isFormerSilent && leaders?.before === leaders?.after
 }
 
-/** Returns the cause that the journal of the incident's own member shows. */
+/**
+ * Returns the cause that the journal of `member` shows, or `null` if it shows none. That member is the former leader, or else the incident's subject.
+ */
 function causeInOwnJournal(member: string | null, events: readonly JournalEvent[], story: Incident): string | null {
   const { kind } = story
   const own = events.filter((event) => event.member === member)
@@ -161,6 +166,7 @@ function causeInOwnJournal(member: string | null, events: readonly JournalEvent[
   return kind === 'start' ? `The agent of ${member} was started.` : releaseWords(own, story)
 }
 
+/** Whether a member that was a healthy replica in the cycle before had to demote a primary, which the agent therefore has not promoted. */
 function isUnaskedPromotion(event: JournalEvent): boolean {
   return event.kind === 'result' && event.what === 'demote-no-lock' && wasFollowing(event)
 }
@@ -212,6 +218,8 @@ export function decidingRule({ anchor, events, leaders }: Incident): {
   readonly rule: string
   readonly text: string
 } | null {
+  // The candidates are the result of the anchor's own cycle and, for a change of leader, the later results of that member. Routine results are not
+  // notable.
   const results = events.filter(
     (event) =>
       event.kind === 'result' &&
@@ -257,6 +265,7 @@ export function takeoverPhases(story: Incident): readonly StoryTime[] {
   if (!isLockTaking(anchor) || outage) return []
   const revoked = causesOf(story).find((event) => isStep(event, 'did', 'revoke leader key'))
   const silentMs = numberOf(revoked?.detail.silentMs)
+  // Outside an outage, the only upper bound among the times is the wait for the lease.
   const leaseMs = storyTimes(story).find(({ isLimit }) => isLimit)?.ms
   const start = revoked ? 'then' : request ? 'the request' : 'the first sign'
   const promoted = endOfPromotion(events)
@@ -282,7 +291,8 @@ export function storyTimes(story: Incident): readonly StoryTime[] {
   const wasReleased = causesOf(story).some((event) => isRelease(event) || isLossAfterShutdown(event))
   const lockLoss = events.find(isLockLoss)
   const ttlMs = lockLoss && isStep(lockLoss, 'saw', 'leader') ? numberOf(lockLoss.detail.ttlMs) : null
-  // The members waited for the lease to end only if the key was neither released nor revoked.
+  // The members waited for the lease to end only if the key was neither released nor revoked. That wait is listed if the loss of the key was the
+  // first sign, and was not noticed late by a member that had been without the DCS.
   if (
     leaders &&
     !request &&

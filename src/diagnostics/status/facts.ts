@@ -91,7 +91,7 @@ export function leaderOf(facts: ClusterFacts): AnsweringMember | null {
   return answeringMembers(facts).find((member) => leads(facts, member)) ?? null
 }
 
-/** Its server runs and is no standby. */
+/** Whether the member's server runs and is no standby. */
 export function isPrimary({ report }: AnsweringMember): boolean {
   return report.state === 'running' && report.inRecovery === false
 }
@@ -104,7 +104,7 @@ export function isMisaddressed({ view }: ClusterFacts, { name, wrongAddress }: S
   return wrongAddress === true && memberNamed(view, name) !== null
 }
 
-/** Its agent has found no data, and is not fetching any. */
+/** Whether the member's agent has found no data, and is not fetching any. */
 export function hasNoData({ report }: Pick<SeenMember, 'report'>): boolean {
   return report?.role === 'uninitialized' && report.state === 'stopped' && report.action === null
 }
@@ -112,7 +112,9 @@ export function hasNoData({ report }: Pick<SeenMember, 'report'>): boolean {
 /** Whether the member has WAL that is not in the leader's history. A streaming standby never counts, even if it still reports an old timeline. */
 export function hasDiverged({ view }: ClusterFacts, report: MemberReport): boolean {
   if (report.isStreaming || report.inRecovery === null) return false
+  // The member is on a timeline that the cluster's history does not contain.
   if (isSkippedTimeline(view.history, report.timeline)) return true
+  // `sharedEnd` is below the member's position if its WAL goes on past the point where the cluster left its timeline.
   return report.problems.some(({ code }) => code === 'cannot_rewind') || sharedEnd(view, report) !== report.lsn
 }
 
@@ -120,6 +122,7 @@ export function hasDiverged({ view }: ClusterFacts, report: MemberReport): boole
 export function followsHistory(facts: ClusterFacts, report: MemberReport, leader: MemberReport): boolean {
   if (report.isStreaming) return true
   if (hasDiverged(facts, report) || report.inRecovery !== true || report.timeline === null) return false
+  // A standby on another timeline counts only if the `history` key is up to date, because `hasDiverged` has judged by that key.
   return report.timeline === leader.timeline || clusterTimeline(facts.view.history) === leader.timeline
 }
 

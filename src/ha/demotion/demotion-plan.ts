@@ -28,12 +28,16 @@ export type DemotionFacts =
 
 export interface DemotionPlan {
   readonly mode: DemotionFacts['mode']
+  /** `checkpoint`: run CHECKPOINT before the stop. `limitMs` limits the whole stop, and `stallLimitMs` the time without progress. */
   readonly stop: Pick<StopRequest, 'mode' | 'checkpoint' | 'limitMs' | 'stallLimitMs'>
   /**
    * Whether routers hold their clients during the stop, as in a switchover or a swap. Other demotions are urgent, or leave no primary to wait for.
    */
   readonly holdsClients: boolean
-  /** What happens once the shutdown checkpoint is written, while the postmaster may still be archiving. */
+  /**
+   * What happens once the shutdown checkpoint is written, while the postmaster may still be archiving. `publish for swap`: the checkpoint's position
+   * is written to the DCS, so that the other cluster is promoted only once it has all WAL.
+   */
   readonly atCheckpoint: 'release lock' | 'publish for swap' | 'nothing'
   /**
    * Which WAL position is written to the DCS as the leader's last one. `checkpoint`: the shutdown checkpoint. `previous`: the WAL switch record just
@@ -45,8 +49,9 @@ export interface DemotionPlan {
   /** The demotion runs beside the loop, and takes the cycle's mutex before it touches the leader key. */
   readonly isLongAction: boolean
   /**
-   * How the server starts again. `unless past the fork`: at once, unless its WAL goes on after the end of its timeline in the `history` key.
-   * `without upstream`: it follows no server, and the DCS is not read to find one.
+   * How the server starts again. `after divergence check`: only after its WAL was compared with the new leader's. `unless past the fork`: at once,
+   * unless its WAL goes on after the end of its timeline in the `history` key. `without upstream`: it follows no server, and the DCS is not read to
+   * find one.
    */
   readonly restart: 'after divergence check' | 'unless past the fork' | 'without upstream'
 }
@@ -80,8 +85,10 @@ export function demotionPlan(facts: DemotionFacts): DemotionPlan {
   }
 }
 
+/** The plan for the primary of a cluster that becomes a standby cluster, with or without a swap. */
 function clusterPlan(isArchiving: boolean, isSwap: boolean, stallLimitMs: number | null): DemotionPlan {
-  // A standby cluster needs a leader too, and any member with all WAL may take the lock while this server restarts.
+  // A standby cluster needs a leader too, and any member with all WAL may take the lock while this server restarts. A server that archives does not
+  // release the lock at the checkpoint.
   const withoutSwap = isArchiving ? 'nothing' : 'release lock'
   return {
     mode: 'demote-cluster',

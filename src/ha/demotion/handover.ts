@@ -12,6 +12,7 @@ import type { Considered } from '../leadership/rules/rule.ts'
 import { hasWinner, type SuccessorSearch, successionAt } from '../leadership/succession/successors.ts'
 import type { Cycle } from '../world.ts'
 
+/** The pause between two polls of the candidates doubles from this value up to `LONGEST_PAUSE_MS`. */
 const FIRST_PAUSE_MS = 15
 const LONGEST_PAUSE_MS = 500
 /**
@@ -26,7 +27,7 @@ export function stopStallLimitMs({ primaryStallTimeoutMs }: ClusterSettings): nu
 }
 
 /**
- * Waits, while clients can still write, until a successor has caught up to `flushed`.
+ * Waits, while clients can still write, until a successor has caught up to `flushed`, the primary's WAL position when the check began.
  * @returns why the primary must not be stopped for the switchover; `null`: a successor has caught up
  */
 export async function objectionBeforeStop(c: SuccessorSearch, flushed: Lsn): Promise<string | null> {
@@ -51,7 +52,7 @@ export async function objectionAfterStop(c: SuccessorSearch, end: ShutdownPositi
   )
 }
 
-/** Only another member whose server runs can become the successor. */
+/** Whether another member's server runs. Only such a member can become the successor. */
 export function isAnotherServerRunning({ members }: Cycle['view'], self: string): boolean {
   return members.some(({ name, data }) => name !== self && data.state === 'running')
 }
@@ -76,7 +77,11 @@ export async function endOfShutdown(
   return checkpoint === null ? null : { checkpoint, previous: checkpoint }
 }
 
-/** @returns what the candidates lack when the time is over; `null`: one of them has `required` */
+/**
+ * Polls the candidates until one that would win the election has received `required`. This member counts as a `standby` in that election, and so can
+ * vote.
+ * @returns what the candidates lack when the time is over; `null`: one of them has `required`
+ */
 async function awaitSuccessor(c: SuccessorSearch, required: Lsn, limitMs: number): Promise<string | null> {
   const { clock, signal } = c
   const deadline = later(clock.now(), limitMs)

@@ -17,6 +17,7 @@ import type { StoreReader } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { endStalledPrimary } from './stalled-primary.ts'
 
+/** The parts of a cycle that a member needs while it waits for the DCS. */
 type Waiter = ServerScope & Pick<Cycle, 'settings' | 'clock' | 'actions' | 'slots'>
 
 /** Reports that the DCS does not answer. The rest of this cycle asks nothing more of the DCS. */
@@ -30,14 +31,16 @@ export function reportOutage(
     // The problems are normally journaled with the member key, which is not written now. One of them may be the cause, such as a full
     // disk under the Raft log.
     journalProblemChanges(c)
+    // A hung disk under the Raft log looks like a lost DCS, so a test write runs beside the cycle.
     void testDiskDuringOutage(c)
   }
   return result('store-inaccessible')
 }
 
 /**
- * The cycle of a member that only waits for the DCS. A standby keeps its timeline up to date, because members that still reach the DCS may hold
- * an election, in which its vote counts only with its timeline.
+ * The cycle of a member that only waits for the DCS. A standby keeps its timeline up to date, because members that still reach the DCS may hold an
+ * election, in which its vote counts only with its timeline. In failsafe mode the replication slots are advanced too, so that no WAL piles up behind
+ * them.
  */
 export async function awaitDcs(c: Waiter): Promise<CycleResult> {
   if (!c.settings.paused && !c.signal.aborted) {
@@ -49,8 +52,9 @@ export async function awaitDcs(c: Waiter): Promise<CycleResult> {
 }
 
 /**
- * In failsafe mode a primary can lead without the DCS for ever, even if it has stalled. So it checks for a stall here too, with the last view that it
- * has read. It cannot release the lock: the others elect a leader when their promises have expired.
+ * In failsafe mode a primary can lead without the DCS for ever, even if it has stalled. So it checks for a stall here too, with the last view that
+ * had a leader (`lockedView`). The result is `null` if the primary goes on. It cannot release the lock: the others elect a leader when their promises
+ * have expired.
  */
 export async function endStallWithoutDcs(c: Cycle): Promise<CycleResult | null> {
   const { store, progress, position } = c.memory
@@ -63,6 +67,7 @@ export async function endStallWithoutDcs(c: Cycle): Promise<CycleResult | null> 
   return ended
 }
 
+/** In failsafe mode, asks all other members for their consent. The result is `null` unless this primary has it and may go on. */
 export async function leadByConsent(
   c: Waiter & Pick<Cycle, 'name' | 'identity' | 'peers' | 'fence' | 'journal'>,
 ): Promise<CycleResult | null> {
@@ -72,8 +77,8 @@ export async function leadByConsent(
 }
 
 /**
- * Keeps retrying the DCS while the lease runs, instead of demoting at once. This is only for a primary that serves clients, and not for a
- * lease that rests on failsafe consent, which ends with that consent.
+ * Keeps retrying the DCS while the lease runs, instead of demoting at once. This is only for a primary that serves clients, and not for a lease that
+ * rests on failsafe consent, which ends with that consent. The result is `null` if the lock was not renewed.
  */
 export async function leadWithinLease(
   c: Waiter & StoreReader & Pick<Cycle, 'fence' | 'log'>,
@@ -86,6 +91,7 @@ export async function leadWithinLease(
   return result('leader-with-lock', c.name)
 }
 
+/** Demotes a primary that could neither renew its lease nor get failsafe consent. */
 export async function endWritesWithoutDcs(c: Cycle): Promise<CycleResult> {
   forgetFailsafe(c)
   await stepDown(c, 'DCS unreachable')

@@ -34,6 +34,7 @@ export type EpochEnd = 'disarmed' | 'lost'
  */
 export class Epoch {
   readonly voters: readonly Voter[]
+  /** The timeout with which the voters enrolled. A heartbeat may name a shorter one, but no longer one. */
   readonly enrolledMs: number
   /** An earlier agent began this epoch, so it can only be disarmed. */
   readonly isInherited: boolean
@@ -49,10 +50,13 @@ export class Epoch {
   readonly #echoes: readonly VoterEcho[]
   /** The tickets of the voters that have released the primary. */
   readonly #releases = new Set<string>()
+  /** The other members that are no voters. The guard saves them with the voters and the timeout, as the `terms` of the lease. */
   #nonVoters: readonly NonVoter[]
+  /** The last argument of `updateMembers`, so that an unchanged list costs no work. */
   #others: readonly Member[] | null = null
   /** The version of the leader key that the heartbeats name. */
   #lockVersion: Version | null
+  /** The number of heartbeats sent so far. */
   #sequence = 0
   #announcedMs: number
   #end: EpochEnd | null = null
@@ -97,8 +101,8 @@ export class Epoch {
   }
 
   /**
-   * Updates the list of members. Call this only while the lease holds: afterwards the DCS may have been restored from a snapshot, and may not
-   * list this primary's successor.
+   * Updates the list of members that are no voters. Call this only while the lease holds: afterwards the DCS may have been restored from a snapshot,
+   * and may not list this primary's successor.
    */
   updateMembers(others: readonly Member[]): void {
     if (others === this.#others) return
@@ -175,13 +179,17 @@ export class Epoch {
     return null
   }
 
-  /** The first heartbeat arms the epoch, so the guard must be bound by then. No heartbeat is sent once `disarm` was called. */
+  /**
+   * Sends one heartbeat to every voter, and extends the guard's lease once enough of them have acknowledged it. `wantedMs` is the timeout to
+   * announce. The first heartbeat arms the epoch, so the guard must be bound by then. No heartbeat is sent once `disarm` was called.
+   */
   sendHeartbeat(wantedMs: number): void {
     // Some DCSs change the version of the leader key with every renewal.
     const lock = this.#c.lock.ownLockVersion() ?? this.#lockVersion
     if (lock === null) return
     this.#lockVersion = lock
     const { voters } = this
+    // `consents` is how many voters must agree to revoke the leader key.
     const { consents } = leaseQuorums(voters.length)
     const sequence = ++this.#sequence
     const { clock, signal, send, guard } = this.#c
@@ -219,6 +227,7 @@ export class Epoch {
     for (let round = 0; this.#end === null && !signal.aborted; round++) {
       // A new agent does not know what became of the leader key while it was down, so it has to hear that from the DCS.
       if (!this.isInherited) for (const voter of this.voters) void this.#askForRelease(voter)
+      // The key is rewritten only if the releases have not ended the epoch in the first round, or cannot be expected to.
       if (round > 0 || this.isUnheard || this.isInherited) void this.#rewriteLock()
       const pauseMs = guard.hasExpired() ? DCS_REPEAT_MS * Math.min(round + 1, 2) : this.timing.intervalMs
       await this.#ended.sleep(pauseMs)
@@ -232,6 +241,7 @@ export class Epoch {
     return this.disarm()
   }
 
+  /** Whether so many voters have released the primary that the others are too few to revoke the leader key. */
   get #isReleased(): boolean {
     return this.#releases.size >= this.#heard.needed
   }
@@ -251,6 +261,7 @@ export class Epoch {
     if (this.#isReleased) this.#finish('disarmed')
   }
 
+  /** Gives the leader key a new version, so that a revocation fails. `isDcsRestorable` is true for every DCS but the built-in Raft. */
   async #rewriteLock(): Promise<void> {
     const { lock, guard, log, isDcsRestorable } = this.#c
     // If the DCS rewrites the leader key but its answer is lost, the voters cannot revoke the key, and this server stays suspended. That is likely

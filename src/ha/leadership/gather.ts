@@ -33,7 +33,10 @@ export type ElectionSources = SuccessorSearch &
   ServerScope &
   Pick<Cycle, 'identity' | 'fence' | 'dataDirectory' | 'recovery' | 'probes' | 'fastFailover'>
 
-/** What this member knows without asking the others. */
+/**
+ * What this member knows without asking the others. `lockedView` is the last view that had a leader, corrected by the record of the last leader in
+ * the `status` key. If this agent has never seen a leader, all members may have been down (`mayFollowFullOutage`).
+ */
 export async function gatherOwnFacts(c: ElectionSources): Promise<OwnFacts> {
   const { view, settings, memory, name, identity, clock, fence } = c
   return {
@@ -55,6 +58,7 @@ export async function gatherOwnFacts(c: ElectionSources): Promise<OwnFacts> {
   }
 }
 
+/** The role of the local server. A primary's system identifier is read only in a pause. */
 async function ownServer(c: ServerScope & Pick<Cycle, 'settings' | 'dataDirectory' | 'log'>): Promise<OwnServer> {
   const { postgres, dataDirectory } = c
   if (isStarting(postgres.state)) return { kind: 'starting' }
@@ -67,7 +71,8 @@ async function ownServer(c: ServerScope & Pick<Cycle, 'settings' | 'dataDirector
 /**
  * Gathers the facts for the race, the election for the free lock. The other members are asked in parallel and only once, so that all rules see the
  * same answers. They are asked again only if an old primary that was still running has ended meanwhile, because until then they may have received and
- * confirmed more WAL than they reported.
+ * confirmed more WAL than they reported. `livingPrimary` is the server that may still take writes without the lock, and its `isPrimary` says that it
+ * was really seen doing so.
  */
 export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const wasPrimaryRunning = livingPrimary(c)?.isPrimary
@@ -77,6 +82,10 @@ export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promis
   return askAll(c, own)
 }
 
+/**
+ * Asks the other members, and meanwhile probes the old primary's server directly, in case it runs on without its agent (`unattended`). The times from
+ * `memory.freeLock` are the starts of the election's waits, which `recordElectionWaits` then updates from the answers.
+ */
 async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const position = await ownPosition(c)
   const { primarySeen, startSeenAt, gaveWayAt, returnedAt } = c.memory.freeLock
@@ -122,7 +131,10 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   }
 }
 
-/** If the candidate of a switchover fails, its old leader needs to know whether any other member can take the lock. */
+/**
+ * If the candidate of a switchover fails, its old leader needs to know whether any other member can take the lock. So the request is judged without
+ * its candidate, and as if this server stayed stopped. For any other member the result is empty.
+ */
 export function successionAfterSwitchover(facts: RaceFacts): Pick<RaceFacts, 'succession'> {
   const { view, settings, name, answers } = facts
   if (facts.request?.leader !== name) return {}
@@ -133,7 +145,11 @@ export function successionAfterSwitchover(facts: RaceFacts): Pick<RaceFacts, 'su
 /** After a fast failover has revoked the leader key, a silent voter holds up the race for this long, if the other voters are a quorum. */
 const AFTER_REVOCATION_MS = 300
 
-/** @param own the facts of the race, still without answers */
+/**
+ * Collects the other members' answers. A leader whose key fast failover has revoked is not asked, and is listed as stopped. For a switchover or a
+ * manual failover (`request`), the wait ends as soon as the answers decide.
+ * @param own the facts of the race, still without answers
+ */
 async function askOthers(c: Asker, own: RaceFacts): Promise<readonly PeerStatus[]> {
   const all = membersToAsk(own)
   const members = all.filter(({ name }) => name !== own.revokedLeader)
@@ -160,6 +176,10 @@ async function askOthers(c: Asker, own: RaceFacts): Promise<readonly PeerStatus[
   return [...revoked, ...(await askMembersUntil(c, members, isEnough))]
 }
 
+/**
+ * The members to ask, with their addresses. In failsafe mode, a member that the `failsafe` key leaves out, or whose agent has just started, must also
+ * ask all members in that key (`mustAskFailsafeMembers`).
+ */
 function membersToAsk(own: RaceFacts): readonly PeerAddress[] {
   const others = otherAddresses(own)
   if (own.request || !mustAskFailsafeMembers(own)) return others
@@ -174,7 +194,11 @@ function membersToAsk(own: RaceFacts): readonly PeerAddress[] {
   return [...recorded, ...others.filter(({ name }) => !known.has(name))]
 }
 
-/** The members whose answers can decide the race. The others are asked only for WAL to catch up with. */
+/**
+ * The members whose answers can decide the race. The others are asked only for WAL to catch up with. In a synchronous mode, only members in the
+ * `sync` key decide. One with `nofailover` decides only as a voter in quorum mode. The former leader is left out, unless failsafe mode makes every
+ * answer necessary.
+ */
 function awaitedMembers(own: RaceFacts): readonly string[] {
   const others = otherMembers(own)
   if (mustAskFailsafeMembers(own)) return others.map(({ name }) => name)

@@ -26,6 +26,7 @@ export function withFailsafeLeader(memory: FailsafeMemory, view: ClusterView): C
   const others = view.members.filter(({ name }) => name !== sender.name)
   const members = primary ? [...others, primary].sort((a, b) => (a.name < b.name ? -1 : 1)) : others
   if (isLocked(view)) return { ...view, members }
+  // The lock is free, so the sender is shown as its holder. The slot positions from its request replace those in the DCS, which it cannot update.
   const leader = { name: sender.name, version: null, session: null }
   return { ...view, members, leader, status: { ...view.status, slots: slots ?? view.status.slots } }
 }
@@ -41,17 +42,21 @@ function entryToFollow(
   view: ClusterView,
 ): Member | null {
   const { name, apiUrl } = sender
+  // The newest view that has a leader: the present one, or else the last one that this agent has seen, corrected by the `status` key.
   const lastLedView = isLocked(view) ? view : (withLastLeader(store.lockedView, view) ?? view)
+  // The DCS names a later leader if that view or the `sync` key has another leader than the sender.
   const hasSuccessor =
     (lockOwner(lastLedView) ?? name) !== name || (view.sync.leader !== null && !isSyncLeader(view.sync, name))
   const isInFailsafeKey = (failsafeMembers(view) ?? failsafeMembers(lastLedView))?.[name] === apiUrl
+  // `listed` is the member key under the sender's name. It is not current if it has another REST address than the failsafe record confirms, or an
+  // older timeline than the cluster.
   const listed = memberNamed(view, name)
   const isKeyOfAnotherHost = isInFailsafeKey && listed?.data.apiUrl !== apiUrl
   const isOutdated = (listed?.data.timeline ?? Number.POSITIVE_INFINITY) < clusterTimeline(view.history)
   if (listed?.data.connUrl && !hasSuccessor && !isKeyOfAnotherHost && !isOutdated) return listed
 
   // A primary stops when its lease ends unless all members consent, and a successor would refuse to consent. So a sender that has been asking for
-  // consent for a whole `ttl` has no successor.
+  // consent for a whole `ttl` has no successor. `sender.since` is its first request, and `failsafe.at` the last.
   const leadsByConsent = elapsedMs(sender.since, failsafe.at) >= settings.ttlMs
   if (!isInFailsafeKey || (hasSuccessor && !leadsByConsent))
     return listed && { ...listed, data: { ...listed.data, connUrl: null } }

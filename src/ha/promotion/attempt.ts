@@ -1,6 +1,10 @@
 /**
  * A promotion can take several cycles: for the `pre_promote` script, the reservation of a timeline ID, and WAL replay. This file records how far it
- * has come, so that a later cycle goes on from there. state/promotion.ts describes the fields.
+ * has come, so that a later cycle goes on from there. The fields are:
+ * - `prePromote`: the result of the script since this member won the lock.
+ * - `reserved`: the timeline ID for the promotion. `begun` says that PostgreSQL was asked to promote onto it, so a further attempt needs another.
+ * - `replay`: how far WAL replay has come, if the promotion takes longer than the agent has waited for it.
+ * - `failed`, `obstructedAt`, `handedOverAt`: the last attempt has failed; when an obstacle first postponed it; when a stuck one was given up.
  */
 import type { Instant } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
@@ -26,8 +30,8 @@ function change(memory: PromotionMemory, changes: Partial<Promotion>): void {
 }
 
 /**
- * Forgets the result of `pre_promote` and any failed promotion, which count only as long as this member keeps the lock. A script that still
- * runs has to be cancelled first.
+ * Forgets the result of `pre_promote` and any failed promotion, which count only as long as this member keeps the lock. Nothing is forgotten while
+ * the script still runs, so the caller has to cancel it first.
  */
 export function endPromotionAttempt({ memory }: { readonly memory: PromotionMemory }): void {
   if (memory.promotion.prePromote !== 'running')

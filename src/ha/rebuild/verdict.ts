@@ -12,6 +12,7 @@ import type { Backoff, ReplacementProof } from '../state/rebuild.ts'
 
 /** A standby whose next WAL segment its sources have removed. */
 export interface RebuildFacts {
+  /** The result of the search for the missing segment. `said` is the error text of the server that was asked for it. */
   readonly wal: RemovedWal
   /** The standby was already stuck at this position while its source still had the WAL, so the real cause may be a diverged history. */
   readonly hadOtherCause: boolean
@@ -31,7 +32,10 @@ export interface RebuildFacts {
 
 const REASON_MAX = 100
 
-/** The data that a rebuild may replace, with what `status` says if `rebuild_replicas` is on, and if it is off. */
+/**
+ * The data that a rebuild may replace, with what `status` says if `rebuild_replicas` is on, and if it is off. Only `replaceable` data are proven to
+ * hold nothing that the leader lacks, so in the other two cases the old data are kept.
+ */
 const REBUILDABLE = {
   replaceable: {
     on: 'The leader has all its commits, and it is being rebuilt',
@@ -51,6 +55,7 @@ function isRebuildable(data: ReplacementProof): data is keyof typeof REBUILDABLE
   return data in REBUILDABLE
 }
 
+/** For data that no rebuild may replace, `adviceOn` warns that they may be the real data, and says to copy them first. */
 function rebuildAdvice(data: ReplacementProof, setting: 'on' | 'off'): string {
   return isRebuildable(data) ? REBUILDABLE[data][setting] : adviceOn(data, '')
 }
@@ -107,8 +112,8 @@ const FIRST_PAUSE_MS = 600_000
 const PAUSE_MAX_MS = 86_400_000
 
 /**
- * Each rebuild reads the whole source. Until the replica streams, each one doubles the pause before the next.
- * After a rebuild that kept the old data, no second one of that kind follows until it streams, because kept data would fill the disk.
+ * Returns the backoff after one more rebuild. Each rebuild reads all data of its source. Until the replica streams, each one doubles the pause before
+ * the next. After a rebuild that kept the old data, no second one of that kind follows until it streams, because kept data would fill the disk.
  */
 export function backoffAfterRebuild(before: Backoff | null, reason: string, keptData: boolean, now: Instant): Backoff {
   const pauseMs = before ? Math.min(2 * before.pauseMs, PAUSE_MAX_MS) : FIRST_PAUSE_MS

@@ -20,7 +20,10 @@ export interface Partner {
   /** Until this time the member reports the problem `partner_in_doubt`: its site has begun to take writes although the partner may be a primary. */
   readonly doubtUntil: Instant
   readonly inquiry: Inquiry
-  /** What the site's last primary knew of the partner before an outage of the DCS, as its agent said when it was last asked. */
+  /**
+   * What the site's last primary knew of the partner before an outage of the DCS, as its agent said when it was last asked. It is `damaged` if that
+   * answer could not be read.
+   */
   readonly record: PartnerRecord | 'damaged' | null
   readonly watch: PartnerWatch | null
 }
@@ -65,6 +68,8 @@ export interface Inquiry {
  * - `any role`: it does not tell its role, but its history shows no takeover.
  * - `failing`: it answers with an error, such as "too many clients", and tells neither its role nor its history.
  * - `slow`: it accepts TCP connections, but has not answered.
+ * - `standby`: it is in recovery.
+ * - `absent`: it cannot be reached.
  */
 export interface Finding {
   /** `HOST:PORT` */
@@ -74,7 +79,7 @@ export interface Finding {
   readonly text: string
   /** The server has told its timeline history, which shows no takeover. */
   readonly isHarmless?: boolean
-  /** The server has told a history that shows a takeover, or may. `marks` identifies each of its timeline switches, the oldest first. */
+  /** Set if the server's timeline history shows a takeover, or might show one. `marks` identifies each of its timeline switches, the oldest first. */
   readonly lineage?: { readonly marks: readonly string[]; readonly isPrimary: boolean }
 }
 

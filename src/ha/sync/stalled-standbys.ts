@@ -36,15 +36,15 @@ export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm' | 'fastFa
   })
   updateSyncMemory(memory, { progress })
   reportChanges(c, before, progress)
-  // A standby is suspect if `synchronous_standby_names` lists it, and it has confirmed nothing for more than one
-  // sample.
+  // A standby is suspect if `synchronous_standby_names` lists it, and it has been behind the primary without moving (`waiting`) for more than one
+  // sample. One that has been removed for its stall is no longer a suspect.
   const stalledForMs = standbys.flatMap(({ name, isListed }) => {
     const { waiting, condition } = progress.standbys.get(name) ?? {}
     const isSuspect = isListed && waiting && waiting.samples > 1 && condition?.kind !== 'removed'
     return isSuspect ? [elapsedMs(waiting.since, clock.now())] : []
   })
-  // `lostVoters` have stopped answering the heartbeats of fast failover, so they need not be awaited for
-  // `retry_timeout`.
+  // `lostVoters` have stopped answering the heartbeats of fast failover, so they need not be awaited for `retry_timeout`. `isStalled` means that the
+  // verdict is already to replace or remove the standby.
   const mayBeLost = standbys.some(
     ({ name, isListed }) => isListed && lostVoters.includes(name) && !isStalled(conditionOf(progress, name)),
   )
@@ -56,6 +56,10 @@ export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm' | 'fastFa
   if (leftMs > -2 * settings.loopWaitMs) c.alarm.set(later(clock.now(), Math.max(leftMs, RESAMPLE_MS)))
 }
 
+/**
+ * Logs each standby that has become stalled, or has recovered, since the last sample. A stall after at most one sample can only come from missed
+ * heartbeats.
+ */
 function reportChanges(
   c: Pick<Cycle, 'clock' | 'journal' | 'log'>,
   before: ReplicationProgress | null,

@@ -10,6 +10,7 @@ import type { Member, Pod } from './steps/rollout.ts'
 
 const TYPE = 'FailoverReady'
 const MESSAGE_MAX = 1000
+/** An unsettled condition is checked again at this interval, until `RECHECK_FOR_MS` after the last change of any condition. */
 const RECHECK_MS = 10_000
 const RECHECK_FOR_MS = 120_000
 const STANDBY_ELSEWHERE =
@@ -31,6 +32,8 @@ export function failoverCondition(state: Json, pods: readonly Pick<Pod, 'name' |
     reason,
     message: message.slice(0, MESSAGE_MAX),
   })
+  // Each forecast says whether `writes` would `stop` or `continue` without one host. This gives the reason of the first matching forecast, and names
+  // all hosts that share that reason. The text is empty if none matches.
   const hostsWithReason = (writes: (value: string) => boolean): string => {
     const found = forecasts.filter((one) => writes(textAt(one, 'writes')))
     const because = textAt(found[0], 'because')
@@ -85,7 +88,10 @@ function survives(state: Json, lost: readonly string[]): boolean {
   return (!isSynchronous(state) || hasVotes) && rest.some((one) => valueAt(one, 'takeover', 'can') === true)
 }
 
-/** Reads from an answer to `GET /dashboard/state` whether a member could take over. Patroni and the first release do not report that. */
+/**
+ * Reads from an answer to `GET /dashboard/state` whether a member could take over, in a failover or at least by a switchover. Patroni and the first
+ * release do not report that.
+ */
 export function fitnessOf(state: Json, name: string): NonNullable<Member['fitness']> {
   const member = listAt(state, 'members').find((one) => textAt(one, 'name') === name)
   const takeoverField = (field: string): Json | undefined => valueAt(member, 'takeover', field)
@@ -101,6 +107,8 @@ export function fitnessOf(state: Json, name: string): NonNullable<Member['fitnes
 export function failoverRecheckMs(status: JsonObject, nowMs: number): number | null {
   const conditions = listAt(status, 'conditions')
   const own = conditions.find((one) => textAt(one, 'type') === TYPE)
+  // `FailoverReady` has settled if it is true, absent or not reported. The reason `SharedZone`, which the condition about the nodes gives, is polled
+  // too.
   const isSettled = !own || textAt(own, 'status') === 'True' || textAt(own, 'reason') === 'NotReported'
   if (isSettled && !conditions.some((one) => textAt(one, 'reason') === 'SharedZone')) return null
   const changedAt = Math.max(...conditions.map((one) => Date.parse(textAt(one, 'lastTransitionTime')) || 0))

@@ -35,6 +35,7 @@ function labelsFor({ manifest }: Scope, { name }: DatabaseRequest): Readonly<Rec
   return { ...databaseSecretLabels(manifest), [DATABASE_LABEL]: name }
 }
 
+/** Throws unless the Secret has all labels of this Database. */
 function checkOwn(scope: Scope, request: DatabaseRequest, secret: JsonObject): void {
   const labels = Object.entries(labelsFor(scope, request))
   if (labels.every(([key, value]) => textAt(secret, 'metadata', 'labels', key) === value)) return
@@ -48,7 +49,10 @@ function errorOf(reference: Reference, outcome: Exclude<ApiOutcome, { kind: 'don
   return new (isLasting ? Error : TemporaryError)(apiFailureText(reference, outcome))
 }
 
-/** @throws if one of them belongs to something else, or cannot be read */
+/**
+ * Reads the Secret of each of the Database's roles that can log in.
+ * @throws if one of the Secrets belongs to something else, or cannot be read
+ */
 export async function readSecrets(scope: Scope, request: DatabaseRequest): Promise<readonly UserSecret[]> {
   const secrets: UserSecret[] = []
   for (const { name: user } of preparedRoles(request.database).filter(({ isUser }) => isUser)) {
@@ -81,6 +85,7 @@ export async function reconcileDatabaseSecret(
     spec: { ...manifest.spec, userSecrets: new Map(), databases: new Map(), prepared: [] },
   }
   const data = { ...(found && secretData(found)), ...login }
+  // The connection entries are the Secret's keys that tell an application how to connect. There is no `change` if they are up to date.
   const change = connectionEntriesPatch(cluster, user, data, found ?? {}, request.database.name)
   if (found && !change) return password
   const { apiVersion, kind, namespace, name } = reference

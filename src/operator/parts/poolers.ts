@@ -17,7 +17,10 @@ export interface KeptPoolers {
   readonly failures: readonly string[]
 }
 
-/** Creates or updates the connection poolers (PgBouncer Deployments) that the manifest wants, and removes the others. */
+/**
+ * Creates or updates the connection poolers (PgBouncer Deployments) that the manifest wants, and removes the others. `applied` records the changes of
+ * the system passwords, after which the poolers' pods are replaced.
+ */
 export async function keepPoolers(
   scope: Omit<ReconcileScope, 'clock' | 'log'>,
   applied: AppliedPasswords | null,
@@ -36,6 +39,7 @@ export async function keepPoolers(
     const found = await api.get(references.deployment, budget)
     const before = found.kind === 'done' ? found.object : undefined
     const objects = poolerObjects(manifest, settings, role, before, applied)
+    // The first of `objects` is the Deployment. `takeOver` does nothing unless another operator has made the existing one.
     const trouble = before && objects[0] ? await takeOver(scope, before, objects[0]) : null
     failures.push(...(trouble === null ? await applyObjects(scope, objects) : [trouble]))
     const ready = valueAt(before, 'status', 'readyReplicas')
@@ -45,7 +49,10 @@ export async function keepPoolers(
   return { poolers, rollout, failures }
 }
 
-/** Reads the Deployment again: this reconcile may have changed its template. */
+/**
+ * Returns what a rolling update of the pooler waits for, or `null` if none is under way. The Deployment is read again, because this reconcile may
+ * have changed its template.
+ */
 async function rolloutOf(scope: ScopeByName, role: Role): Promise<Wait | null> {
   const reference = poolerReferences(scope.manifest, role).deployment
   const found = await scope.api.get(reference, scope.budget)

@@ -20,7 +20,7 @@ const TEXT_MAX = 500
 /**
  * `kubectl matriarch promote` requests a switchover by an annotation of the `postgresql` object. This hands the request to the agents, which judge
  * it, and replaces the annotation by their answer.
- * @returns whether there was a request, in which case `seen` is stale
+ * @returns whether there was a request, in which case `seen`, the operator's observation of the pods and members, is stale
  */
 export async function answerSwitchover(
   api: KubernetesApi,
@@ -40,9 +40,9 @@ export async function answerSwitchover(
 
 /**
  * Tells whether a cluster that was `Running` is in a switchover that a user has asked for, with the plugin or with `matriarchctl`. Until the new
- * leader has the lock, the request in the `failover` key shows that. Afterwards the sign is that the former leader still answers, which it would
- * not do after a failover from a lost leader.
- * @param store the object with the dynamic configuration
+ * leader has the lock, the request in the `failover` key shows that. Afterwards the sign is that the former leader still answers, which it would not
+ * do after a failover from a lost leader.
+ * @param store the object with the dynamic configuration; the `failover` key is in the annotations of another object of its kind
  */
 export async function isUserSwitchoverUnderWay(
   { api, manifest, budget }: ScopeByName,
@@ -61,6 +61,7 @@ export async function isUserSwitchoverUnderWay(
   return key('leader') === former.name && key('scheduled_at') === ''
 }
 
+/** Parses the annotation's text and asks an agent for the switchover. `isUnknown` in the answer means that it may have happened all the same. */
 async function switchOver(
   asked: string,
   { agent, members }: Observation,

@@ -68,6 +68,7 @@ export async function checkAdmission(
 ): Promise<PodCheckResult> {
   const template = mapAt(set, 'spec', 'template')
   const claimed = listAt(set, 'spec', 'volumeClaimTemplates').map((one) => textAt(one, 'metadata', 'name'))
+  // The StatefulSet would add a volume for each claim template. Empty directories stand in for them, so that the mounts are valid.
   const volumes = [...listAt(template, 'spec', 'volumes'), ...claimed.map((name) => ({ name, emptyDir: {} }))]
   const metadata = { ...mapAt(template, 'metadata'), namespace: scope.manifest.namespace }
   const pod = { ...POD, metadata, spec: { ...mapAt(template, 'spec'), volumes } }
@@ -75,6 +76,7 @@ export async function checkAdmission(
   if (!('reason' in outcome)) return NOTHING_FOUND
   const { reason } = outcome
   if (lacksPermission(outcome)) return unchecked(`admission and quotas: ${reason}`)
+  // The dry run counts the new pod beside the old ones. So a refusal by a quota stands only if the quota is still exceeded once they have gone.
   const fits = isAboutQuota(reason) && !(exchange && exceedsQuota(reason, exchange.successors, exchange.old))
   return fits ? NOTHING_FOUND : blockedBy(`${NOT_CREATED}: ${reason}`)
 }
@@ -88,6 +90,7 @@ export async function checkClaim({ api, manifest, budget }: Scope, template: Jso
     : blockedBy(`${NOT_CREATED}: ${outcome.reason}`)
 }
 
+/** Checks that the Secrets, ConfigMaps and claims which the template needs exist. An object that the operator may not read counts as unchecked. */
 export async function checkReferences({ api, manifest, budget }: Scope, set: JsonObject): Promise<PodCheckResult> {
   const template = mapAt(set, 'spec', 'template')
   const findings = requiredObjectsOf(template).map(async (need): Promise<PodCheckResult> => {
@@ -118,6 +121,7 @@ export async function withReplacementCheck(
   { wanted: set, replicas }: { readonly wanted?: JsonObject; readonly replicas: number },
   pods: readonly JsonObject[],
 ): Promise<RolloutStep> {
+  // A pod works if it is ready, or if only a sidecar keeps it from being ready. `patienceMs` is the time after which a wait counts as overdue.
   if (set && step.kind === 'replace' && (step.pod.isReady || step.pod.isServerReady)) {
     const old = pods.filter((pod) => textAt(pod, 'metadata', 'name') === step.pod.name)
     const checks = [checkAdmission(scope, set, { old, successors: 1 }), checkReferences(scope, set)]
@@ -125,6 +129,7 @@ export async function withReplacementCheck(
     if (typeof obstacle !== 'string') return step
     return { kind: 'wait', reason: `pod ${step.pod.name} stays. ${obstacle}`, patienceMs: QUOTA_LAG_MS }
   }
+  // What follows is only for a rollout that waits because a pod is missing.
   if (!set || step.kind !== 'wait' || !step.isForPods || pods.length >= replicas) return step
   const { obstacle } = await checkAdmission(scope, set, { old: [], successors: 1 })
   return typeof obstacle === 'string'
@@ -160,7 +165,10 @@ export async function pruneTrialPods(scope: Scope, template: JsonObject | null):
 /** `here` goes to a member's node, `anywhere` tries only the images, and `elsewhere` has the full size and may go to any node. */
 const PLACES = ['here', 'anywhere', 'elsewhere'] as const
 
-/** Deletes the trial pods of a change that has been applied or reverted. A failure is tried again by the next reconcile. */
+/**
+ * Deletes the trial pods of a change that has been applied or reverted. After a success this is skipped for a minute (`unlessDone`), and a failure is
+ * tried again by the next reconcile.
+ */
 export async function deleteTrialPods(scope: Scope): Promise<void> {
   await scope.recent.unlessDone(`${scope.manifest.uid} trial pods`, null, async () => {
     const left = await pruneTrialPods(scope, null)
@@ -172,6 +180,7 @@ export async function deleteTrialPods(scope: Scope): Promise<void> {
  * Tries new images, requests and placement with trial pods, as `trial-pods.ts` explains.
  * @param members all pods of the cluster, or an empty list if any of them does not run. The pod that does not run then gets the new template first,
  * so no trial pod is needed.
+ * @param begun the trial pods that exist already for this template
  */
 export async function checkOnNodes(
   scope: Scope,
@@ -179,6 +188,7 @@ export async function checkOnNodes(
   members: readonly JsonObject[],
   begun: Trials,
 ): Promise<PodCheckResult> {
+  // Trial pods may be started now, so the next `deleteTrialPods` must not be skipped.
   scope.recent.forget(`${scope.manifest.uid} trial pods`)
   const isUseful = members.length > 0 && !isDeepStrictEqual(trialSubject(template), trialSubject(before))
   if (!isUseful && Object.keys(begun).length === 0) return NOTHING_FOUND

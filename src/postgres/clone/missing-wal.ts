@@ -65,6 +65,8 @@ async function search(
   const delay = await configuredValue('recovery_min_apply_delay', config(), commands, signal)
   if (!wal || !control?.redoLsn || restoreCommand === null || delay === null)
     return { kind: 'unknown', reason: 'its control file or its configuration cannot be read' }
+  // A running standby needs the WAL from `end`, where its own ends. For a starting one `end` is `null`, and it needs the first segment that pg_wal
+  // lacks after the start of its recovery.
   const from = end ?? firstAbsent(wal, ancestry, (await backupStart(dataDirectory.path)) ?? control.redoLsn)
   // The record that replay waits for may begin in one segment and end in the next, so both are searched for. The result
   // is `offered` if a server streams the WAL, `archived` if the standby can get it as a file, and `removed` if the
@@ -73,9 +75,12 @@ async function search(
     const segment = segmentAt(at, ancestry, wal.segmentBytes)
     const askForSegment = (one: Segment) => askSources(parts, upstream ? [upstream, leader] : [leader], one, signal)
     const sourceAnswer = await askForSegment(segment)
+    // A string means that all sources have removed the segment. Otherwise a source offers it, or the outcome is unknown.
     if (typeof sourceAnswer !== 'string') {
+      // The second segment is reached only if the archive has delivered the first.
       if (at !== from) return { kind: 'archived' }
       // The WAL receiver asks for the timeline that replay is on, which may end within the segment.
+      // `timeline` is the one at `from`, and `fork` is the position at which the segment's newer timeline begins.
       const spans = spansFrom(ancestry, from)
       const timeline = spans[0]?.timeline ?? segment.timeline
       const fork = spans.find((span) => span.timeline === segment.timeline)?.from
@@ -84,6 +89,7 @@ async function search(
       const own = await askForSegment({ ...segment, timeline })
       if (typeof own !== 'string') return own
       const bytes = wal.segmentBytes
+      // `name` is the standby's own file in which its WAL ends.
       const last = spansFrom(ancestry, lsn(end - 1))[0]?.timeline ?? timeline
       const name = segmentName(timelineHex(last), Math.floor((end - 1) / bytes), bytes)
       const failure = await fetchForkSegment(parts, leader, { ...segment, fork, bytes, own: { name, end } }, signal)
@@ -173,6 +179,7 @@ async function askArchive(
   const archivedFile = row && nullableText(row, 'name')
   if (!archivedFile || !/^[0-9A-F]{8}[0-9A-Za-z.]*$/.test(archivedFile))
     return `${upstreamName(leader)} names no file that it has archived`
+  // As a control, restore_command is run for a file that the leader is known to have archived.
   const control = await tryRestore(parts, command, archivedFile, signal)
   if (control !== true)
     return control || `restore_command also fails for ${archivedFile}, which ${upstreamName(leader)} has archived`

@@ -65,6 +65,7 @@ export async function whyOldDataCannotStay(
     const { dev } = await stat(place)
     disks.set(dev, { place, bytes: (disks.get(dev)?.bytes ?? 0) + (await directorySize([place], signal)) })
   }
+  // The copy is assumed to spread over the disks as the old data do, and to be no smaller. The sum starts at 1 to avoid a division by zero.
   const oldBytes = [...disks.values()].reduce((sum, { bytes }) => sum + bytes, 1)
   for (const { place, bytes } of disks.values()) {
     const { bavail, bsize } = await statfs(place)
@@ -84,7 +85,10 @@ export async function isDiskFull(dataDir: string): Promise<boolean> {
   return spaces.some((space) => space !== null && space.freeBytes < FULL_BELOW_BYTES)
 }
 
-/** The server must not run. @returns where the data are now */
+/**
+ * Renames the data directory, and the WAL and tablespace directories that it links to. The server must not run.
+ * @returns the new path of the data directory
+ */
 export async function setDataAside(
   dataDir: string,
   kind: 'replaced' | 'kept',
@@ -109,7 +113,9 @@ export async function finishSettingAside(dataDir: string): Promise<void> {
 
 /** Limits which old data directories `deleteReplacedData` may delete. */
 export interface Deletion {
-  /** The source's system identifier, while there is no copy yet. */
+  /**
+   * The system identifier whose old data may be deleted. It defaults to that of the data directory, and is the source's while there is no copy yet.
+   */
   readonly system?: string
   /** The system identifier that the same database had before an upgrade or a rollback. */
   readonly former?: string | undefined
@@ -128,6 +134,7 @@ export async function deleteReplacedData(
   { system, former, only }: Deletion = {},
 ): Promise<void> {
   const wanted = system ?? (await peekSystemIdentifier(dataDir))
+  // The WAL and tablespace directories of the present data are never deleted, even if the old data link to them too.
   const inService = await Promise.all((await linkedDirectories(dataDir)).map(({ target }) => resolved(target)))
   for (const { path, suffix } of await oldDirectories(dataDir)) {
     if (!suffix.startsWith('.replaced') || only?.includes(path) === false || (await isCwdOfAnyProcess(path))) continue
@@ -140,6 +147,7 @@ export async function deleteReplacedData(
       continue
     }
     log.info(`${because}: removing the old data in ${path}`)
+    // The control file goes first, so that no server can start on half-deleted data.
     await removeSynced(join(path, 'global', 'pg_control'))
     for (const { target } of await linkedDirectories(path))
       if (target.endsWith(suffix) && !inService.includes(target)) await removeSynced(target)

@@ -91,6 +91,7 @@ export function settingsToTry(wanted: readonly Setting[], version: number): read
   })
 }
 
+/** Whether the name is an include directive of postgresql.conf, and so no parameter. */
 const isDirective = (name: string): boolean => /^include(_dir|_if_exists)?$/i.test(name)
 
 const COMPLAINTS: Readonly<Record<Exclude<LeftOut, 'invalid value'>, string>> = {
@@ -100,6 +101,10 @@ const COMPLAINTS: Readonly<Record<Exclude<LeftOut, 'invalid value'>, string>> = 
   'refused value': 'PostgreSQL refuses this value',
 }
 
+/**
+ * Decides which value is written for one wanted setting. The built-in parameter table is asked first: it may reject a value, or replace a number out
+ * of range by the nearest allowed one. It gives `null` for a name that it lacks.
+ */
 function chooseValue({ name, value }: Setting, facts: SettingsFacts): Choice {
   const byTable = checkByTable(name, value, facts.version)
   const warningOf = (complaint: string | null): string | null => complaint && `${name} = '${value}' ${complaint}`
@@ -114,7 +119,11 @@ function chooseValue({ name, value }: Setting, facts: SettingsFacts): Choice {
   return { name, value: kept, leftOut: { reason, value }, warning: warningOf(`is left out: ${COMPLAINTS[reason]}`) }
 }
 
-/** @param isListed the built-in parameter table has this name for this version */
+/**
+ * Returns why the setting must not be written, or `null` if it may be. The first source that knows decides: a failed trial with the `postgres`
+ * program, the running server, the built-in table, and last a successful trial.
+ * @param isListed the built-in parameter table has this name for this version
+ */
 function whyLeftOut(key: string, isListed: boolean, { trials, written, live }: SettingsFacts) {
   const trial = trials.get(key)
   if (trial !== undefined && trial !== 'accepted') return trial
@@ -129,6 +138,10 @@ function whyLeftOut(key: string, isListed: boolean, { trials, written, live }: S
   return trial === undefined ? 'unconfirmed name' : null
 }
 
+/**
+ * Says what the server needs so that it has `value`; `null` means that the agent is to set none. `written` is the value in the agent's file, and
+ * `live` the server's row of pg_settings. If only the file is wrong, the action is a reload.
+ */
 function neededAction(
   value: string | null,
   written: string | null,
@@ -137,7 +150,8 @@ function neededAction(
   const actionForFileOnly = (isSettled: boolean) =>
     ({ action: isSettled ? 'nothing' : 'reload', replaces: null }) as const
   if (!live) return actionForFileOnly(value === written)
-  // If a change is taken back before its restart, the server has the wanted value, but the file must still be corrected.
+  // The server already runs as wanted: with the value, or without one from the agent. The file may still need correcting, as when a change is taken
+  // back before its restart.
   if (value === null ? live.source !== 'agent' : runsWith(live, value))
     return actionForFileOnly(value === null ? written === null : written !== null && runsWith(live, written))
   const needsRestart = live.changedBy === 'restart' || live.source === 'command line'

@@ -35,6 +35,7 @@ const SIGNAL_ARRIVED_MS = 100
  */
 const MIN_PROOF_MS = 10
 
+/** The evidence with which a checkpointer begins when the agent sees it for the first time. */
 const UNWATCHED_CHECKPOINTER = { since: LONG_AGO, doubt: 'unproven' } as const
 
 /** The state is `S` for a sleeping process. A process that is stopped or waits for a CPU has another state, but keeps its last wait event. */
@@ -79,6 +80,7 @@ export class SyncEnforcement {
     const receivers = found.walSenders.filter(({ applicationName }) => applicationName === STRICT_PLACEHOLDER)
     const seen = { ...found, walSenders: found.walSenders.filter((one) => !receivers.includes(one)) }
     const evidence = this.#evidenceFor(seen, now)
+    // A commit that waits although the names are empty shows that the flag is still set.
     if (!evidence.hasNames && seen.commitsWaitFor === 'standby') evidence.doubt = 'reload pending'
     if (evidence.doubt && this.#isProven(evidence, seen, now)) evidence.doubt = undefined
     const { checkpointer, hasNames, doubt } = evidence
@@ -89,13 +91,14 @@ export class SyncEnforcement {
     return doubt ? { ...seen, syncDoubt: doubt } : seen
   }
 
+  /** Returns the evidence so far. It begins anew for another checkpointer, and when the names have changed between empty and not empty. */
   #evidenceFor(seen: Observation, now: Instant): Evidence {
     const [checkpointer, hasNames] = [seen.activity?.checkpointerPid ?? null, seen.synchronousStandbyNames !== '']
     const known = this.#evidence
     if (known?.checkpointer === checkpointer && known.hasNames === hasNames && !this.#wereEmptied) return known
     this.#wereEmptied = false
-    const hasChanged = known?.checkpointer === checkpointer
-    const start = hasChanged ? ({ since: now, doubt: 'reload pending' } as const) : UNWATCHED_CHECKPOINTER
+    const isSameCheckpointer = known?.checkpointer === checkpointer
+    const start = isSameCheckpointer ? ({ since: now, doubt: 'reload pending' } as const) : UNWATCHED_CHECKPOINTER
     this.#evidence = { checkpointer, hasNames, signalledAt: null, outsideReloadAt: null, ...start }
     return this.#evidence
   }
@@ -109,10 +112,12 @@ export class SyncEnforcement {
     if (isIdle && elapsedMs(evidence.since, seen.at) >= (isSignalled ? MIN_PROOF_MS : SIGNAL_ARRIVED_MS)) return true
     if (checkpointer && this.#process(checkpointer.parent)?.state === 'S') evidence.signalledAt ??= now
     if (!evidence.hasNames) return false
+    // If the checkpointer cannot be seen, any waiting commit has to do as proof.
     if (evidence.checkpointer === null) return seen.commitsWaitFor === 'standby'
     // An observation over another connection may have begun before the standby names were set, and then does not count.
     if (!IN_RELOAD.includes(checkpointerWait ?? '') && seen.at >= evidence.since)
       evidence.outsideReloadAt ??= serverTime
+    // `newestWaitingCommit` is when the newest statement began whose commit waits. Without either time, nothing is proven.
     return (newestWaitingCommit ?? 0) > (evidence.outsideReloadAt ?? Number.POSITIVE_INFINITY)
   }
 }

@@ -38,7 +38,7 @@ export interface StandbyCrashLoop {
 }
 
 export class Launch {
-  /** The caller's time limit counts from here. */
+  /** The time limit of the start counts from here. start.ts moves this forward when that limit begins anew. */
   since: Instant
   cancelled = false
   /** The server goes on starting, and the caller waits no longer. */
@@ -90,7 +90,10 @@ export class Launch {
     if (callback) this.#parts.callbacks.fire(callback, this.#parts.server.role)
   }
 
-  /** @param fatal PostgreSQL's reason for a failure */
+  /**
+   * Ends this start, and reports or clears the problem `cannot_start`. After a success it also fires the callback.
+   * @param fatal PostgreSQL's reason for a failure
+   */
   end(state: 'running' | 'start failed', fatal: string | null = null): void {
     const { server, problems, files, sql, log, clock } = this.#parts
     this.#isOver = true
@@ -109,6 +112,7 @@ export class Launch {
     } else problems.report('cannot_start', failureText(fatal))
   }
 
+  /** Clears the suspicion of a crash loop, and `cannot_start`, if the same postmaster still runs after `STANDBY_STABLE_MS`. */
   async #clearFailureWhenStable(): Promise<void> {
     const { server, clock } = this.#parts
     await clock.sleep(STANDBY_STABLE_MS, server.watchSignal)
@@ -120,7 +124,10 @@ export class Launch {
     this.#parts.problems.report('cannot_start', null)
   }
 
-  /** Called when the postmaster has exited with an error, which it does neither after a stop nor after a kill. */
+  /**
+   * Reports a failed start if a standby has exited within `STANDBY_STABLE_MS` after it opened. Call this when the postmaster has exited with an
+   * error, which it does neither after a stop nor after a kill.
+   */
   async reportEarlyExit(): Promise<void> {
     const { server, problems, clock } = this.#parts
     if (elapsedMs(this.#standbyOpenedAt, clock.now()) > STANDBY_STABLE_MS || server.state !== 'running') return

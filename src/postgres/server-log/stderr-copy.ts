@@ -15,9 +15,10 @@ import { privateFilePath } from '../../files/own-place.ts'
 import { lowerChild } from '../../system/priority.ts'
 
 /**
- * `dd` fills a file with 1024 reads of at most 1 kB, and that file then replaces the older one. So the copy takes at most 2 MB, whatever the server
- * logs. A `tee` that fails, as on a full non-blocking pipe, is started again, and `cat` takes over from one that keeps failing. No step
- * pauses, because the server would wait meanwhile: what cannot be written is dropped. The status 127 means that there is no `cat`.
+ * In the script, `$1` and `$2` are the newer and the older file of the copy. `tee` passes the log on to descriptor 4, the agent's stderr, and also
+ * feeds `dd`. `dd` fills the newer file with 1024 reads of at most 1 kB, and that file then replaces the older one. So the copy takes at most 2 MB,
+ * whatever the server logs. A `tee` that fails, as on a full non-blocking pipe, is started again, and `cat` takes over from one that keeps failing.
+ * No step pauses, because the server would wait meanwhile: what cannot be written is dropped. The status 127 means that there is no `cat`.
  */
 export const RELAY = `trap '' PIPE TERM INT HUP
 umask 077
@@ -61,8 +62,8 @@ export async function prepareRelay(files: CopyFiles): Promise<void> {
 }
 
 /**
- * Without a relay the server starts all the same.
- * @param launch spawns the server at once, with that stderr
+ * Starts the relay, and calls `launch` with the pipe to it. If the relay cannot start, the server gets the agent's own stderr (`inherit`).
+ * @param launch has to spawn the server before it returns, because the descriptor is closed then
  */
 export function withRelay<T>(files: CopyFiles, launch: (stderr: number | 'inherit') => T): T {
   const opened: number[] = []
@@ -81,7 +82,7 @@ export function withRelay<T>(files: CopyFiles, launch: (stderr: number | 'inheri
 /** @returns the end of the pipe that the server writes to */
 function startRelay(files: CopyFiles, open: (flags: number) => number): number | 'inherit' {
   try {
-    // To open one end of a pipe waits for the other end, unless the pipe is open for both.
+    // Opening one end of a named pipe blocks until the other end is open. So the pipe is first opened for both reading and writing.
     open(constants.O_RDWR)
     const [input, output] = [open(constants.O_RDONLY), open(constants.O_WRONLY)]
     rmSync(pipeOf(files))
@@ -94,6 +95,7 @@ function startRelay(files: CopyFiles, open: (flags: number) => number): number |
     relay.on('error', () => {})
     if (relay.pid === undefined) return 'inherit'
     relay.unref()
+    // The relay must not keep the agent's raised CPU priority.
     lowerChild(relay.pid)
     return output
   } catch {

@@ -37,10 +37,14 @@ export function isOwnFailoverSlot({ type, failover, synced }: SlotFact): boolean
 /** The leader's member key, or `null` unless that key shows a server that has finished its promotion to primary. */
 function primaryOf(view: ClusterView) {
   const data = leaderMember(view)?.data
+  // Only a server in recovery publishes a replay position.
   return data?.role === 'primary' && data.replayLsn === null ? data : null
 }
 
-/** The record of a slot, provided that the present primary has that slot in a usable state. */
+/**
+ * The record of a slot, provided that the present primary has that slot in a usable state. That is so if the record is from that primary's timeline,
+ * and does not say that the slot is missing or lost (`hasSlotGap`).
+ */
 export function usableOnPrimary(view: ClusterView, name: string): SlotRecord | null {
   const record = entryForSlot(view.status.logicalSlots, name)
   return record && !hasSlotGap(record) && record.timeline === primaryOf(view)?.timeline ? record : null
@@ -55,13 +59,15 @@ export function ownSlotFate(slot: SlotFact, facts: FailoverSlotFacts): OwnSlotFa
   if (!entryForSlot(view.status.logicalSlots, slot.name)) {
     // A Patroni leader publishes no slot records, only slot positions. A position shows that it has the slot.
     if (entryForSlot(view.status.slots, slot.name) !== undefined) return 'drop'
+    // The slot was given up if its record has been removed, or if the DBA has listed it in `acknowledged_slot_gaps`. That counts only under a leader
+    // that publishes its slot states (`logicalSlots`).
     const wasGivenUp = facts.recorded?.has(slot.name) || isGapAcknowledged(settings, slot.name, null)
     return wasGivenUp && primary.logicalSlots !== null ? 'drop' : 'only-copy'
   }
   const record = usableOnPrimary(view, slot.name)
   if (!record) return 'keep'
-  const isAnother = record.database !== slot.database || record.plugin !== slot.plugin
-  return isAnother || blocksOtherSlotSync(facts) ? 'drop' : 'keep'
+  const isDifferentSlot = record.database !== slot.database || record.plugin !== slot.plugin
+  return isDifferentSlot || blocksOtherSlotSync(facts) ? 'drop' : 'keep'
 }
 
 /**
@@ -81,8 +87,10 @@ function blocksOtherSlotSync({ situation: { view }, observation }: FailoverSlotF
  * demotion.
  */
 export function mustDisableSlotSync({ situation: { view }, observation }: FailoverSlotFacts): boolean {
+  // A slot is unconfirmed if the DCS has a record of it, but nothing shows yet that the present primary has it.
   const isUnconfirmed = (name: string): boolean =>
     entryForSlot(view.status.logicalSlots, name) !== undefined && usableOnPrimary(view, name) === null
+  // On a standby, synchronization is off while it has an original failover slot (not `synced`), or a copy of an unconfirmed one.
   return observation.slots.some(
     (slot) => slot.failover && (!observation.inRecovery || !slot.synced || isUnconfirmed(slot.name)),
   )

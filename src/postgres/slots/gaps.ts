@@ -47,12 +47,15 @@ export function slotRecords(facts: GapFacts): SlotRecords {
     names.flatMap((name) => {
       const slot = logical.get(name)
       const before = entryForSlot(known, name)
+      // A recorded failover slot keeps its record if the slot is gone or has a gap. So does a slot that the agent has dropped as `unmanaged`, until
+      // the DBA accepts that gap. The slots of a logical upgrade get no record.
       const wasFailover = before?.failover === true && (!slot || before.gap !== undefined)
       const needsRecord =
         slot?.failover || wasFailover || isConfiguredSlot(settings, name) || before?.gap?.cause === 'unmanaged'
       if (!needsRecord || isUpgradeSlot(name)) return []
       const isGapAccepted = before?.gap !== undefined && isGapAcknowledged(settings, name, before.lsn)
       if (isGapAccepted && before.gap?.cause === 'unmanaged' && !isConfiguredSlot(settings, name)) return []
+      // An accepted gap is forgotten with its record, and the slot is then recorded like a new one.
       const record = nextRecord(name, isGapAccepted ? undefined : before, slot, facts)
       return record && !(record.gap && isGapAcknowledged(settings, name, record.lsn)) ? [[name, record] as const] : []
     }),
@@ -67,6 +70,7 @@ function afterDemotion({ known, seen, settings }: GapFacts): SlotRecords {
   const gap = { cause: 'demoted', at: seen.inRecovery ? seen.replayedLsn : seen.primaryLsn } as const
   return Object.fromEntries(
     Object.entries(known).flatMap(([name, before]) => {
+      // The gap opens only once this server's own slot has been dropped.
       const stillExists = seen.slots.some((slot) => slot.name === name && slot.type === 'logical' && !slot.synced)
       const record = stillExists || hasSlotGap(before) ? before : { ...before, gap }
       return record.gap && isGapAcknowledged(settings, name, record.lsn) ? [] : [[name, record] as const]
@@ -74,10 +78,12 @@ function afterDemotion({ known, seen, settings }: GapFacts): SlotRecords {
   )
 }
 
+/** Whether `slots` in the configuration names this slot. If that section is malformed, every slot counts as named. */
 export function isConfiguredSlot(settings: GapFacts['settings'], name: string): boolean {
   return settings.hasUnreadableSlots || entryForSlot(settings.permanentSlots, name) !== undefined
 }
 
+/** Whether `acknowledged_slot_gaps` has this slot with an LSN at or after `position`. With `null`, any entry for the slot counts. */
 export function isGapAcknowledged(
   { acknowledgedSlotGaps }: Pick<ClusterSettings, 'acknowledgedSlotGaps'>,
   name: string,
@@ -108,12 +114,14 @@ function nextRecord(
   const wasPromotedSince = before !== undefined && before.timeline !== timeline
   // A promoted server still reports where its replay ended: that is where its timeline began.
   const fork = wasPromotedSince && replayedLsn > 0 ? replayedLsn : primaryLsn
+  // A record that already says that its slot is missing or lost keeps that first gap.
   const withGap = (record: SlotRecord, cause: GapCause): SlotRecord =>
     hasSlotGap(record) ? { ...record, timeline } : { ...record, timeline, gap: { cause, at: fork } }
   const hasVanished = before !== undefined && !wasPromotedSince && (!slot || facts.recreated?.includes(name) === true)
   if (hasVanished && isStillWanted(name, before, facts.settings)) return withGap(before, 'dropped')
   // A failover slot that disappears without a promotion opens no gap, because it belongs to its consumer, which may drop it.
   if (!slot) return before && (wasPromotedSince || before.gap) ? withGap(before, 'missing') : null
+  // `origin` is the member on which a failover slot was created. A copy (`synced`) keeps the recorded origin.
   const origin = slot.failover && !slot.synced ? facts.name : before?.origin
   const current: SlotRecord = {
     lsn: slot.confirmedFlushLsn ?? before?.lsn ?? ZERO_LSN,
@@ -135,7 +143,9 @@ function nextRecord(
 
 /**
  * Whether a slot on a promoted server continues the recorded stream of changes. It does not if a consumer has recreated a missing slot, because the
- * new slot begins after the gap.
+ * new slot begins after the gap. The slot continues the stream if the server already had it as a standby, or if its position is not past a known gap.
+ * Without such a gap, it counts as recreated only if the standby is known to have lacked it, it is no synchronized copy, and its position is past the
+ * fork.
  */
 function continuesStream(slot: SlotFact, before: SlotRecord, fork: Lsn, slotsAsStandby: SlotStates | null): boolean {
   if (slotsAsStandby !== null && entryForSlot(slotsAsStandby, slot.name) !== undefined) return true

@@ -15,7 +15,7 @@ import { isUnrecorded } from './unrecorded.ts'
  */
 const RECORDED_MARK = 'matriarch.recorded'
 
-/** Where `ReplicationSlotOnDisk` has its fields, in the format that PostgreSQL 17 introduced. */
+/** The byte offsets of the fields in a slot's `state` file (`ReplicationSlotOnDisk`). `format` is the file version that PostgreSQL 17 introduced. */
 const STATE_FILE = {
   format: 5,
   formatAt: 8,
@@ -62,7 +62,10 @@ export class UnrecordedSlotTracker {
     return Object.fromEntries(this.#unrecorded)
   }
 
-  /** Reads the slots from their files and not by SQL, because a diverged server is rewound without being started. */
+  /**
+   * Finds this server's own failover slots that lack `RECORDED_MARK`, and adds them to the unrecorded ones. It reads their files and uses no SQL,
+   * because a diverged server is rewound without being started.
+   */
   async readDisk(): Promise<void> {
     this.#marked.clear()
     this.#permanent.clear()
@@ -84,7 +87,8 @@ export class UnrecordedSlotTracker {
 
   /** Marks the slots that the DCS has recorded by now, and takes them off the list of unrecorded ones. */
   async markRecordedSlots(situation: SlotSituation, { slots, inRecovery }: Observation): Promise<void> {
-    // On a primary no slot stays on the list, because a primary records its own slots in the DCS.
+    // A slot leaves the list once the DCS has heard of it. A primary lists none, because it records its own slots in the DCS, and a member of a
+    // standby cluster lists none either.
     for (const [name, position] of this.#unrecorded)
       if (!inRecovery || situation.settings.standbyCluster || !isUnrecorded(situation, name, position))
         this.#unrecorded.delete(name)

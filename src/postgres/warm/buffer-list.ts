@@ -6,6 +6,7 @@ import type { SqlSessions } from '../connection/sql-sessions.ts'
 import { LIST_HOT_BLOCKS } from './hot-blocks.ts'
 
 const SCAN_LIMIT_MS = 60_000
+/** The settings of the session that scans shared_buffers. It creates functions for that, in a transaction that is rolled back. */
 const OPTIONS = [
   `statement_timeout=${SCAN_LIMIT_MS}`,
   'lock_timeout=1000',
@@ -19,11 +20,13 @@ const OPTIONS = [
 const COST_FACTOR = 100
 /** Standbys that ask at about the same time share a list. */
 const SHARED_MS = 30_000
+/** Before a switchover, a list is reused only for this long. */
 const URGENT_SHARED_MS = 1_000
 /** A failed scan, as without the library of pg_buffercache, is not repeated for this long. */
 const RETRY_MS = 300_000
 /** With fewer new buffers than this, the last list is reused. A scan writes some WAL, which an idle cluster should not do. */
 const FEW_BUFFERS = 256
+/** The SQLSTATE of a missing library. */
 const UNDEFINED_FILE = '58P01'
 
 const BUFFER_ALLOCATIONS = `SELECT pg_catalog.pg_stat_get_buf_alloc() AS buffers, pg_catalog.pg_postmaster_start_time()::text AS started`
@@ -32,6 +35,7 @@ interface Scan {
   readonly list: HotList
   readonly at: Instant
   readonly tookMs: number
+  /** How many buffers the server had allocated before the scan. The counter can be compared only under the same postmaster start time (`started`). */
   readonly buffers: number
   readonly started: string
 }
@@ -66,6 +70,7 @@ export class BufferList {
     this.#last = null
   }
 
+  /** Scans shared_buffers, unless the server has loaded hardly any blocks since the last scan. */
   async #renew(signal: AbortSignal): Promise<HotList> {
     const counted = await this.#sql.query(BUFFER_ALLOCATIONS, [], signal)
     if (counted.kind !== 'rows') return { kind: 'failed', reason: failureText(counted) }
@@ -90,7 +95,7 @@ export class BufferList {
 
 function cacheLifetimeMs({ list, tookMs }: Scan, isUrgent: boolean): number {
   if (list.kind === 'failed') return Math.max(RETRY_MS, COST_FACTOR * tookMs)
-  // Before a switchover the list is renewed sooner, unless the scan is so slow that it would use up the time that the candidate has for reading
-  // the blocks.
+  // Before a switchover the list is renewed sooner, unless the scan is so slow that it would use up the time that the candidate has for reading the
+  // blocks (`TOP_UP_MS`).
   return isUrgent && tookMs < TOP_UP_MS / 2 ? URGENT_SHARED_MS : Math.max(SHARED_MS, COST_FACTOR * tookMs)
 }

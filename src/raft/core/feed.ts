@@ -23,6 +23,7 @@ export class FollowerFeed {
   readonly #options: RaftOptions
   /** The window begins after this index, up to which the two logs are assumed to agree. */
   #start: number
+  /** The index of the last entry that was sent. */
   #sent: number
   /** One lost append makes the follower reject all later ones. So the leader resends only once, until the window moves or a tick passes. */
   #hasGoneBack = false
@@ -68,6 +69,7 @@ export class FollowerFeed {
     const log = this.#log
     const prevIndex = this.#sent
     const prevTerm = log.term(prevIndex)
+    // The entries that the follower needs next have been compacted, so only the snapshot can bring it up to date.
     if (prevTerm === undefined) return this.#takeSnapshot()
     const entries = this.#hasRoom() ? log.slice(prevIndex + 1, this.#options.appendBytesMax) : []
     this.#sent += entries.length
@@ -76,6 +78,7 @@ export class FollowerFeed {
       : null
   }
 
+  /** Whether the entries that were sent and not acknowledged still leave room in the window. */
   #hasRoom(): boolean {
     // If unacknowledged entries have been compacted, their size is unknown, so the window counts as full.
     if (this.#start + 1 < this.#log.firstIndex) return false
@@ -91,6 +94,7 @@ export class FollowerFeed {
     return { kind: 'snapshot', snapshot }
   }
 
+  /** Records that the follower has the log up to `index`, and moves the window forward. That may also confirm a snapshot. */
   acknowledge(index: number): void {
     if (index <= this.match) return
     this.match = index
@@ -107,6 +111,7 @@ export class FollowerFeed {
    * @returns whether the window has moved, so that the follower needs another message
    */
   goBack({ index, hint, hintTerm }: Body & { kind: 'append-rejected' }): boolean {
+    // A rejection is ignored while a snapshot is on its way, if it is about an index before the window, or if the leader has just gone back.
     if (this.#snapshotTicksLeft > 0 || index < this.#start) return false
     if (index > this.#start && this.#hasGoneBack) return false
     // The follower denies an entry that it has acknowledged, so its disk may have been reverted.

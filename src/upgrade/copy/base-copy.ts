@@ -33,6 +33,7 @@ export async function takeBaseCopy(
 ): Promise<string | null> {
   const address = ['-h', from.host, '-p', from.port, '-U', from.user, '-w']
   const argv = [join(binDir, 'pg_basebackup'), ...address, '-D', dataDir, '-X', 'stream', '-c', 'fast', '--progress']
+  // pg_basebackup prints its progress to stderr. The result says whether this line was such a report.
   const onErrorLine = (line: string): boolean => {
     const amount = parseBaseBackupLine(line)
     if (amount) onAmount?.(amount)
@@ -97,6 +98,7 @@ export async function recoverTo(
 
 /** @returns whether the directory is empty or missing, so that using it destroys no data */
 export async function isEmptyOrMissing(path: string): Promise<boolean> {
+  // A directory that cannot be read counts as not empty.
   const names = await readdir(path).catch((error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? [] : ['?']))
   return names.length === 0
 }

@@ -26,13 +26,17 @@ const UNDONE_NOTE_MS = 3_600_000
 
 const REPEAT = 'Check whether the application has to repeat these writes (docs/diverged-wal.md).'
 
+/** The note for diverged commits that no client saw acknowledged. */
 function unacknowledgedNote(wal: DivergedWal): FoundProblem {
   const clear = wal.saved_bytes > 0 ? ' Move or delete the directory to clear this message.' : ''
   const ways = [proposeRemedy('wait', `${UNACKNOWLEDGED} ${savedWalText(wal)}${clear}`)]
   return { reason: 'diverged_commits', severity: 'note', text: divergedCommitsText(wal), ways }
 }
 
-/** The note names the directory in which the member saved the undone WAL before its rewind. */
+/**
+ * The note for commits that a PITR has undone, or none once it has expired. It names the directory in which the member saved that WAL before its
+ * rewind.
+ */
 function undoneNotes(wal: DivergedWal, now: number): readonly FoundProblem[] {
   if (now - wal.found_at >= UNDONE_NOTE_MS) return []
   const count = `${wal.read_error === null ? '' : 'at least '}${wal.commits} ${wal.commits === 1 ? 'commit' : 'commits'}`
@@ -48,6 +52,7 @@ const DRILL_TABLE = new RegExp(`\\.${DRILL_TABLE_PREFIX}[a-z\\d]+$`)
  */
 function isOfDrill({ tables, commits, prepared, more_tables: more, read_error: error }: DivergedWal): boolean {
   const [table, other] = tables
+  // The list of tables is complete if all WAL was read, no table was left off the list, and there was no prepared transaction.
   const isComplete = error === null && more === 0 && prepared === 0
   return isComplete && !other && table?.commits === commits && DRILL_TABLE.test(table.name)
 }
@@ -98,5 +103,6 @@ export function withHarmlessLossesAsNotes(
     const known = harmless.find(({ wal }) => wal.member === one.member && divergedCommitsText(wal) === one.text)
     return known ? known.notes.map((note) => problemOf(one.member, note)) : [one]
   })
+  // Notes go last, and the other problems keep their order.
   return reworded.toSorted((a, b) => Number(a.severity === 'note') - Number(b.severity === 'note'))
 }

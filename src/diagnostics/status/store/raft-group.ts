@@ -17,9 +17,9 @@ import {
 import { foreignDataText } from '../problems/outsiders.ts'
 
 /**
- * What `status` says about the built-in Raft: a lost majority, absent voters and witnesses (voters without PostgreSQL),
- * and how to recover or to replace a host. A `proposeRemedy` is a remedy that `status` proposes, and `facts.teller` is the member
- * that has compiled the report. A member is silent if its agent does not answer (`report === null`).
+ * What `status` says about the built-in Raft: a lost majority, absent voters and witnesses (voters without PostgreSQL), and how to recover or to
+ * replace a host. `ways` are the remedies that `status` proposes, and `facts.teller` is the member that has compiled the report. A member is silent
+ * if its agent does not answer (`report === null`).
  */
 
 interface Votes {
@@ -66,6 +66,7 @@ export function hostAt({ members }: ClusterFacts, address: string): string {
   return members.find(({ raftAddress }) => raftAddress === address)?.name ?? address
 }
 
+/** Proposes `matriarchctl recover` on the answering member with the most WAL. WAL that has diverged from the cluster's history does not count. */
 function recoverOnBestSurvivor(facts: ClusterFacts): FoundWay {
   const endOf = ({ report }: SeenMember): number => (report && sharedEnd(facts.view, report)) ?? 0
   const [best] = answeringMembers(facts)
@@ -115,6 +116,7 @@ export function removalWays(facts: ClusterFacts, { name, raftAddress }: SeenMemb
   return removalRemedies(facts, name, raftAddress)
 }
 
+/** Proposes `member replace` and `member remove` where they work, and otherwise `raft remove`. */
 function removalRemedies(facts: ClusterFacts, member: string, address: string): readonly FoundWay[] {
   // Until a member leads and is promoted, an absent host may have the only copy of the newest commits.
   const leader = leaderOf(facts)
@@ -144,6 +146,7 @@ export interface Witness {
   readonly isConnected: boolean
 }
 
+/** Lists the Raft voters that are not known to run PostgreSQL: no member has their address, and `pg_hba` does not list their host for replication. */
 export function witnessesOf(facts: ClusterFacts): readonly Witness[] {
   const servers = pgHbaListsHosts(facts) ? hostsIn(rulesIn(facts.view.config?.document ?? {})) : []
   // A member of an older release does not publish its Raft address, but it is on the host of its REST address.
@@ -158,6 +161,7 @@ export function witnessesOf(facts: ClusterFacts): readonly Witness[] {
 
 /** Reports the hosts for which `member add` has changed the configuration, and whose agents have not joined. */
 export function unjoinedHosts({ raftGroup, settings }: ClusterFacts): readonly FoundProblem[] {
+  // If the Raft group is unknown, all hosts count as joined, so that nothing is reported.
   const joined = raftGroup?.members.map(({ address }) => splitHostPort(address, null).host) ?? settings.joiningHosts
   return settings.joiningHosts
     .filter((host) => !joined.includes(host))
@@ -174,7 +178,10 @@ export function unjoinedHosts({ raftGroup, settings }: ClusterFacts): readonly F
     }))
 }
 
-/** Leaves out members that were removed from the Raft group. Their keys last for up to `ttl`, and their silence is no fault. */
+/**
+ * Leaves out members that were removed from the Raft group. Their keys last for up to `ttl`, and their silence is no fault. A member whose agent has
+ * exited because it has another cluster's data (`foreignDataText`) stays listed.
+ */
 export function withoutRemoved(facts: ClusterFacts): ClusterFacts {
   const { raftGroup, view } = facts
   const isRemoved = (member: SeenMember): boolean =>

@@ -57,12 +57,12 @@ export async function askMembersUntil(
     const end = (): void => cancellation.abort(signal.reason)
     signal.addEventListener('abort', end, { once: true })
     let isDecided = false
-    const ask = async (member: PeerAddress, decide: () => void): Promise<void> => {
+    const ask = async (member: PeerAddress, stopWaiting: () => void): Promise<void> => {
       const statuses = await c.peers.statuses([member], { deadline, signal: cancellation.signal })
       if (isDecided) return
       answers.push(...statuses)
       isDecided = isEnough(answers)
-      if (isDecided) decide()
+      if (isDecided) stopWaiting()
     }
     await new Promise<void>((resolve) => {
       void Promise.all(members.map((member) => ask(member, resolve))).then(() => resolve())
@@ -79,6 +79,7 @@ export async function askMembersUntil(
  * round trips, and the question only one. Nothing waits for these answers, and no decision uses them.
  */
 export function connectForElection(c: Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'signal' | 'peers'>): void {
+  // A request that is scheduled for later is not in force yet.
   if (!requestInForce(c) || leaderMember(c.view)?.data.state !== 'running') return
   const others = addressesOf(c.view.members.filter(({ name }) => name !== c.name))
   void withBudget(c.clock, ANSWER_MS, c.signal, (budget) => c.peers.statuses(others, budget))

@@ -33,9 +33,10 @@ export type PromiseVerdict =
   | { readonly kind: 'wait' | 'give up'; readonly because: string }
 
 /**
- * Whether the agent of the last primary says that its server is no primary. That server cannot become one without the lock. An election
- * winner names itself in the `sync` key before its promotion, while it still confirms the WAL of the real old primary. So the leader of that
- * key counts as the last primary only if the timeline that was last reserved has begun.
+ * Whether the agent of the last primary says that its server is no primary, so that `mayBeFailsafePrimary` is false. That server cannot become one
+ * without the lock. The last primary is normally the leader in the `sync` key. But an election winner names itself there before its promotion, while
+ * it still confirms the WAL of the real old primary. So that leader counts only if the timeline that was last reserved has begun
+ * (`wasWinnerPromoted`).
  */
 export function hasOldPrimaryEnded(
   view: Pick<ClusterView, 'sync' | 'status' | 'history'>,
@@ -49,6 +50,7 @@ export function hasOldPrimaryEnded(
 /** Decides whether the winner of the lock has enough promises to promote. If the old primary is known to have stopped, every vote counts as one. */
 export function judgePromises({ name, sync, position, reserved, answers, hasEnded }: PromiseFacts): PromiseVerdict {
   const voters = answers.filter((peer) => peer.kind === 'reachable').filter((peer) => isSyncMember(sync, peer.name))
+  // These voters are standbys whose positions prove that the winner has every commit that they have confirmed (`isConfirming`).
   const notAhead = voters.filter(
     (peer) => peer.inRecovery && !isAhead(peer, position) && isConfirming(peer, { ...position, reserved }),
   )

@@ -22,7 +22,7 @@ import { consideredAs, INABILITY_WORDS, isUnproven, tooFarBehind, whyCannotTakeO
 import { awaitFailsafeConsentEnd, type RaceRule } from './race-rules.ts'
 import { info, type LogLine, type Ruling, standBack, waitAtMost, waitWithoutEnd, warning, withPolling } from './rule.ts'
 
-/** The poll is quick, because the cluster has no primary meanwhile. */
+/** How often a candidate asks again for the old leader's vote. The poll is quick, because the cluster has no primary meanwhile. */
 const VOTE_POLL_MS = 200
 
 /** A candidate that stands back withdraws the request. Otherwise the others would go on leaving the lock to it, and no member would lead. */
@@ -45,7 +45,8 @@ export function orWithdrawsRequest(rule: RaceRule): RaceRule {
 /**
  * A restarted agent may have forgotten that it promised a primary in failsafe mode not to lead, so even a manual failover waits for that promise to
  * end. But if this agent has since seen a member hold the lock, and that member says that it is no primary any more, no promise is left to keep. An
- * operator who stops a running leader must not wait then.
+ * operator who stops a running leader must not wait then. `mayFollowFullOutage` is true if this agent has seen no leader, or may have missed one. A
+ * leader whose key fast failover has revoked was not asked, so its entry in `answers` proves nothing.
  */
 export const awaitConsentEndOnFailover: RaceRule = {
   ...awaitFailsafeConsentEnd,
@@ -78,12 +79,16 @@ export const candidateHasVotes: RaceRule = {
     if (!isQuorumActive(facts)) return null
     const ruling = compareWithRivals(facts, facts.view.members.map(knownMember), facts.request?.leader ?? null)
     if (ruling.verdict !== 'stand-back') return ruling
+    // The wait `acknowledged commits` includes the case that the candidate has too few votes.
     const waiting = ruling.wait?.name === 'acknowledged commits' ? awaitOldLeadersVote(facts) : null
     return waiting ?? withdrawing(ruling, `I do not take over, because ${ruling.because}; any other member may`)
   },
 }
 
-/** The old leader of a switchover is a standby again within seconds. Its vote stands in for that of a voter whose agent is away. */
+/**
+ * The old leader of a switchover is a standby again within seconds. Its vote stands in for that of a voter whose agent is away. This returns the wait
+ * for that vote, or `null` if the old leader is not about to return, or if the candidate first has to fetch WAL from a standby that is ahead.
+ */
 function awaitOldLeadersVote(facts: RaceFacts): Ruling | null {
   const { request, view, answers, revokedLeader, freeSince, now } = facts
   const leader = answers.find(({ name }) => name === request?.leader)
@@ -116,6 +121,7 @@ export const leaveToCandidate: RaceRule = {
     const { candidate } = request
     if (candidate === null) return null
     const because = `it leaves the lock to ${candidate}`
+    // In synchronous mode without a quorum, a member outside the `sync` key may not lead anyway, whatever becomes of the candidate.
     if (syncMode(settings) !== 'off' && !isQuorumMode(facts) && !isSyncMember(view.sync, name))
       return standBack(because)
     const member = memberNamed(view, candidate)
@@ -137,6 +143,7 @@ export const oldLeaderComesLast: RaceRule = {
   name: 'the old leader takes the lock back only where no other member can take it',
   prevents: 'A switchover ends where it began, because the old leader was the first to ask for the lock.',
   judge(facts) {
+    // Only the old leader of a switchover has `succession`. Its `winners` are the other members that could win the election.
     if (!facts.succession) return null
     const { winners, notes, considered } = facts.succession
     if (winners.length === 0) return { verdict: 'undecided', notes, considered }
@@ -177,6 +184,7 @@ export const noSecondPrimary: RaceRule = {
       const text = `${consenting.name} has consented that a primary goes on without the DCS`
       return waitWithoutEnd('failsafe primary', `${text}; that ends within ttl`, warning(text))
     }
+    // `primarySeen` is the member that last answered as a primary while the lock was free. Unless it now says that it is none, its lease is awaited.
     const answer = answers.find(({ name }) => name === primarySeen?.name)
     const primaryHasStopped = answer !== undefined && !mayBeFailsafePrimary(answer)
     if (!primarySeen || primaryHasStopped) return warnOfSilentPrimaries(facts)

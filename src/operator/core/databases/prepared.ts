@@ -12,6 +12,7 @@ export interface PreparedDatabase {
   readonly extensions: Readonly<Record<string, string>>
 }
 
+/** A role of a prepared database. With `isUser` it can log in; otherwise it only holds privileges. */
 export interface PreparedRole {
   readonly name: string
   readonly isUser: boolean
@@ -57,6 +58,7 @@ export function readPreparedDatabase(name: string, fields: FieldReader): Prepare
   return database
 }
 
+/** Returns the name and a reader for each entry of the mapping under `key`. An empty or missing mapping has one entry, `defaultName`. */
 function entries(reader: FieldReader, key: string, defaultName: string): readonly (readonly [string, FieldReader])[] {
   const names = Object.keys(reader.map(key) ?? {})
   const section = reader.part(key)
@@ -80,6 +82,10 @@ export function preparedRoles({ name, hasUsers, schemas }: PreparedDatabase): re
   ]
 }
 
+/**
+ * Builds the reader, writer and owner roles of one database or schema, each a member of the one before. The owner is also a member of the roles in
+ * `owned`, which for a database are the owners of its schemas.
+ */
 function roleSet(
   prefix: string,
   hasUsers: boolean,

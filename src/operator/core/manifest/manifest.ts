@@ -57,6 +57,7 @@ export interface SecretKey {
 /** A pod cannot start without these objects of `spec.backup`. The rest of that section goes into `pod` and `patroni`. */
 export interface BackupNeeds {
   readonly secrets: readonly SecretKey[]
+  /** The PersistentVolumeClaim that holds the backups, or `null` if they are in an object storage. */
   readonly claim: string | null
 }
 
@@ -76,6 +77,7 @@ export interface ClusterSpec {
   readonly users: ReadonlyMap<string, readonly RoleFlag[]>
   /** The key is the user's name. */
   readonly userSecrets: ReadonlyMap<string, UserSecret>
+  /** The SQL scripts of `spec.bootstrapSQL`, each a key of a ConfigMap or a Secret. */
   readonly bootstrapSql: readonly BootstrapScript[]
   /** Maps each database to its owner. */
   readonly databases: ReadonlyMap<string, string>
@@ -183,6 +185,7 @@ export interface PodSpec {
    */
   readonly platformAssignsUser: boolean | null
   readonly livenessProbe: Json | null
+  /** `spec.enableShmVolume`: the pods get a volume in memory at `/dev/shm`. */
   readonly sharedMemory: boolean
   readonly tls: TlsSpec | null
   /** Replicas and poolers verify the server's certificate. With `null`, `withTlsDefaults` decides. */

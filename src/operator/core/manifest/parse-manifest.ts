@@ -88,6 +88,7 @@ function readSpec(spec: FieldReader, name: string, settings: Settings): ClusterS
   const users = spec.map('users') ?? {}
   const prepared = readPreparedDatabases(spec, name)
   const monitoring = spec.part('monitoring')
+  // These are the roles that may own a database of `spec.databases`.
   const owners = [
     settings.super_username,
     ...Object.keys(users),
@@ -135,6 +136,8 @@ function readSpec(spec: FieldReader, name: string, settings: Settings): ClusterS
     monitoring: readMonitoring(monitoring, settings),
     grants: new Map(),
   }
+  // The spec is `null` without a valid number of instances, version or volume size. `backup` is still `null` here: `withBackupSection` fills it in,
+  // and adds what the backups need to the other fields.
   return instances === undefined || version === undefined || claim.size === '' ? null : withBackupSection(spec, read)
 }
 
@@ -149,6 +152,7 @@ function readMonitoring(monitoring: FieldReader, settings: Settings): Monitoring
   return { exporter: hasExporter ? image : null, podMonitor: monitoring.flag('podMonitor') ? labels : null }
 }
 
+/** Passes `value` through, and adds a problem if the key is missing. */
 function required<T>(reader: FieldReader, key: string, value: T | undefined): T | undefined {
   if (!reader.has(key)) reader.addProblem(key, 'is missing')
   return value
@@ -177,6 +181,7 @@ const SET_BY_FIELD = new Map([
   ['upgrade_in_place', 'spec.postgresql.version'],
 ])
 
+/** Reads `spec.patroni`. Its named fields and the free-form `dynamicConfig` together become the dynamic configuration, and must not overlap. */
 function readHa(patroni: FieldReader): HaSpec {
   const dynamic: Record<string, Json | undefined> = {
     ttl: patroni.number('ttl'),
@@ -262,6 +267,10 @@ function readDatabases(spec: FieldReader, isRole: (name: string) => boolean): Cl
   return databases
 }
 
+/**
+ * Reads one Service from fields such as `enableMasterLoadBalancer` or `replicaPoolerNodePort`. A node port wins over a load balancer. If the manifest
+ * asks for no node port and does not mention a load balancer, the type is `null` and the operator's settings decide.
+ */
 function readService(spec: FieldReader, role: 'master' | 'replica', suffix: '' | 'Pooler' = ''): ServiceSpec {
   const capital = `${role === 'master' ? 'Master' : 'Replica'}${suffix}`
   const isNodePort = spec.flag(`enable${capital}NodePort`) === true

@@ -33,16 +33,19 @@ export type TrialVerdict =
 const REFUSED_AFTER_MS = 45_000
 /** A trial pod that neither starts nor fails holds a change back for at most this long. */
 const UNKNOWN_AFTER_MS = 300_000
+/** The field of a node affinity that holds its mandatory terms. */
 const REQUIRED = 'requiredDuringSchedulingIgnoredDuringExecution'
 /** These limits let `true` start. They take no room on a node, because the requests are given explicitly and so do not default to the limits. */
 const LEAST_LIMITS: Readonly<Record<string, number>> = { cpu: 0.1, memory: 64 * 2 ** 20 }
 /** The kubelet gives one of these reasons for a container only after it has pulled the image. */
 const PULLED = /^(CreateContainerError|RunContainerError|CrashLoopBackOff)$/
+/** With one of these reasons the kubelet cannot pull a container's image, or cannot build its configuration. */
 const NOT_STARTABLE = /Image|Registry|Signature|CreateContainerConfigError/
 
 const pick = (object: JsonObject, keys: readonly string[]): JsonObject =>
   Object.fromEntries(keys.flatMap((key) => (object[key] === undefined ? [] : [[key, object[key]]])))
 
+/** Returns what a whole pod of this template requests of each resource, in cores or bytes. */
 function requestsOf(template: Json | undefined): Readonly<Record<string, number>> {
   const names = containersOf(template).flatMap((one) =>
     ['requests', 'limits'].flatMap((key) => Object.keys(mapAt(one, 'resources', key))),
@@ -82,19 +85,20 @@ export interface TrialPlan {
 export function trialSpecs(place: TrialPodKind, plan: TrialPlan): readonly JsonObject[] {
   const { template, before, node, claims } = plan
   const fullRequests = requestsOf(template)
-  const own = mapAt(template, 'spec', 'affinity', 'nodeAffinity')
-  if (place === 'anywhere') return [{ ...specOf(plan, {}), affinity: { nodeAffinity: own } }]
+  const affinityOfTemplate = mapAt(template, 'spec', 'affinity', 'nodeAffinity')
+  if (place === 'anywhere') return [{ ...specOf(plan, {}), affinity: { nodeAffinity: affinityOfTemplate } }]
   if (place === 'elsewhere') {
     // No container mounts these volumes, so they only guide the scheduler.
     const volumes = claims.map((claimName, i) => ({ name: `claim-${i}`, persistentVolumeClaim: { claimName } }))
     return [fullRequests, {}].map((requests) => ({
       ...specOf(plan, requests),
-      affinity: { nodeAffinity: own },
+      affinity: { nodeAffinity: affinityOfTemplate },
       volumes,
     }))
   }
+  // The trial pod `here` requests only the growth, and is pinned to the node by adding that node's name to every term of the affinity.
   const growth = Object.entries(fullRequests).map(([name, amount]) => [name, amount - shareOf(before, name)] as const)
-  const terms = listAt(own, REQUIRED, 'nodeSelectorTerms')
+  const terms = listAt(affinityOfTemplate, REQUIRED, 'nodeSelectorTerms')
   const onNode = { key: 'metadata.name', operator: 'In', values: [node] }
   const nodeSelectorTerms = (terms.length > 0 ? terms : [{}]).map((term) => ({
     ...mapAt(term),
@@ -104,6 +108,7 @@ export function trialSpecs(place: TrialPodKind, plan: TrialPlan): readonly JsonO
   return [{ ...spec, affinity: { nodeAffinity: { [REQUIRED]: { nodeSelectorTerms } } } }]
 }
 
+/** Builds the spec of a trial pod, apart from its affinity and volumes. The first container carries all of `requests`. */
 function specOf({ template, before }: TrialPlan, requests: Readonly<Record<string, number>>): JsonObject {
   const spec = mapAt(template, 'spec')
   const ofPod = ['nodeSelector', 'tolerations', 'imagePullSecrets', 'schedulerName', 'securityContext']
@@ -144,6 +149,7 @@ export function judgeTrials(
   if (here === undefined && elsewhere === undefined) return { kind: 'start', place: 'here' }
   const herePod = typeof here === 'object' ? here : null
   if (herePod && !isUnschedulable(herePod)) return judgeStart(herePod, nowMs)
+  // The member's node has not taken the trial pod. For a single member (only then are there `claims`), new images are tried next.
   if (claims.length > 0 && imagesOf(template).join() !== imagesOf(before).join()) {
     if (anywhere === undefined) return { kind: 'start', place: 'anywhere' }
     const imageVerdict = typeof anywhere === 'string' || isUnschedulable(anywhere) ? null : judgeStart(anywhere, nowMs)
@@ -156,7 +162,8 @@ export function judgeTrials(
   if (hasClaims && textAt(elsewhere, 'spec', 'nodeName') !== '') return { kind: 'passed' }
   if (!isUnschedulable(elsewhere)) return judgeStart(elsewhere, nowMs)
   const reason = podTrouble(elsewhere) ?? ''
-  // The member's new pod may still fit: into the place of its old pod, or by preempting other pods.
+  // The member's new pod may still fit: into the place of its old pod, or by preempting other pods. That is assumed if the member's node has refused
+  // the pod `here` for its number of pods. Without a pod `here`, it is assumed if `elsewhere` was refused for that or for a lack of resources.
   const mayFit = herePod ? /Too many pods/.test(podTrouble(herePod) ?? '') : /Insufficient|Too many pods/.test(reason)
   const [next, present] = [template, before].map((one) => textAt(one, 'spec', 'priorityClassName'))
   // The trial pod has the old priority class, so its refusal proves nothing for a successor with another one.
@@ -172,6 +179,7 @@ function isUnschedulable(pod: JsonObject): boolean {
 const ageMs = (pod: JsonObject, nowMs: number): number =>
   nowMs - Date.parse(textAt(pod, 'metadata', 'creationTimestamp'))
 
+/** Holds the change back: as `pending` while the trial pod is young, and then as `refused`. */
 function refusal(pod: JsonObject, reason: string, nowMs: number): TrialVerdict {
   return { kind: ageMs(pod, nowMs) >= REFUSED_AFTER_MS ? 'refused' : 'pending', reason }
 }

@@ -56,7 +56,7 @@ export interface InPlaceRecord {
   readonly unchecked?: true
   /** `demote-cluster --rejoin` has copied this record from the partner site. Such a record only selects the binaries, and gives no member a duty. */
   readonly adopted?: true
-  /** The `checkpointMark` of the old primary's shutdown checkpoint, with which the old version's WAL ends. Matriarch before 5.4 did not write it. */
+  /** Identifies the old primary's shutdown checkpoint, with which the old version's WAL ends. Matriarch before 5.4 did not write it. */
   readonly lastCheckpoint?: string
 }
 
@@ -71,6 +71,7 @@ export function inPlaceRecordOf(dynamic: JsonObject | undefined): InPlaceRecord 
   const phase = PHASES.find((one) => one === section['phase'])
   const [old, next] = [parseGeneration(section['old']), parseGeneration(section['new'])]
   if (!phase || !old || !next || !isCount(step) || typeof leader !== 'string') return null
+  // The new cluster gets its system identifier during `preparing`. So only that phase, and an upgrade that was called off, may lack it.
   const needsBoth = phase !== 'preparing' && phase !== 'called off'
   if (old.system === null || old.system === next.system || (needsBoth && next.system === null)) return null
   const names = Array.isArray(ready) ? (ready as readonly Json[]).filter((name) => typeof name === 'string') : []
@@ -134,7 +135,10 @@ export function canBeCalledOff({ phase }: InPlaceRecord): boolean {
   return phase === 'preparing' || phase === 'converting'
 }
 
-/** Returns the system identifier that the cluster had under the other version, or `null` if the record is not about this data. */
+/**
+ * Returns the system identifier that the cluster had under the other version, or `null` if `own`, the identifier of the local data, is not that of
+ * the version in force.
+ */
 export function otherVersionSystemId(record: InPlaceRecord | null, own: string | null): string | null {
   if (!record || own === null || own !== generationInForce(record).system) return null
   return own === record.new.system ? record.old.system : record.new.system
