@@ -31,6 +31,7 @@ export class BackendMeter {
     this.#read = read
   }
 
+  /** Reads the counters of these processes. Rates are measured since the previous call, and are unknown if there was no recent one. */
   sample(pids: readonly number[], now: Instant): BackendSample {
     const failures = FILES.map((): string[] => [])
     const texts = (pid: number): readonly string[] =>
@@ -45,7 +46,8 @@ export class BackendMeter {
     const counters = new Map(pids.map((pid) => [pid, countersOf(texts(pid))]))
     const last = this.#last && elapsedMs(this.#last.at, now) <= MAX_SAMPLE_AGE_MS ? this.#last : null
     this.#last = { at: now, counters }
-    // A missing file is normal for a backend that has ended since it was listed. It is an error only if it is missing for all backends.
+    // A missing file is normal for a backend that has ended since it was listed. It counts as an error only if that kind of file could be read for no
+    // backend.
     const reasons = failures.flatMap((all) =>
       (all.length === pids.length ? all : all.filter((text) => !/ENOENT|ESRCH/.test(text))).slice(0, 1),
     )
@@ -67,6 +69,7 @@ function countersOf([stat = '', status = '', io = '']: readonly string[]): Count
   }
 }
 
+/** One backend's use between two samples. `cpu` is a share of one core. */
 function useOf(before: Counters | undefined, after: Counters | undefined, passedMs: number): BackendUse {
   if (!after) return UNMEASURED
   const known = (value: number): number | null => (Number.isFinite(value) ? value : null)

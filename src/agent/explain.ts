@@ -23,10 +23,12 @@ export async function explain(path: string | null): Promise<number> {
   const loaded = await loadConfiguration({ path, env: readEnvironment(process.env) })
   if (loaded.kind === 'broken') return printErrors(loaded.problems)
   const { local } = loaded
+  // The local configuration is built first, because it says where the DCS is, and whether a lease guard allows shorter timings.
   const localOnly = effectiveConfig({ local, dynamic: {}, previous: null, place: hostFacts() })
   if (localOnly.kind === 'broken') return printErrors(localOnly.problems)
   const minimumTiming = hasGuard(localOnly.config) ? MINIMUM_GUARDED_TIMING : MINIMUM_TIMING
   const found = await dynamicDocument(localOnly.config)
+  // The agent's cached copy of the dynamic configuration supplies the last good value of a setting that is invalid in the DCS.
   const cached = await loadCache(localOnly.config.postgresql.dataDir)
   const effective = effectiveConfig({
     local,
@@ -54,6 +56,7 @@ function printSetting({ key, value, origin, restart }: ExplainedSetting): string
 interface FoundDynamic {
   readonly document: JsonObject
   readonly origin: string
+  /** The document comes from the DCS itself. */
   readonly isStored: boolean
   readonly warnings: readonly string[]
 }
@@ -69,6 +72,7 @@ async function dynamicDocument(config: Config): Promise<FoundDynamic> {
   return { document: config.bootstrap?.dcs ?? {}, origin: 'bootstrap.dcs', isStored: false, warnings }
 }
 
+/** Reads the `config` key from the DCS. Returns a text with the reason if that fails. */
 async function storedDynamic(config: Config): Promise<JsonObject | string> {
   const { ttl, loopWait, retryTimeout } = config.timing
   const timing = { ttlMs: ttl * 1000, loopWaitMs: loopWait * 1000, retryTimeoutMs: retryTimeout * 1000 }

@@ -29,12 +29,13 @@ export class SettingsSource {
   config: Config
   /** `postgresql.bin_dir` as the user wrote it. */
   configuredBinDir: string
-  #binDir: string | null = null
+  #binDirOverride: string | null = null
   #local: LocalConfiguration
   #dynamic: JsonObject
   readonly #origin: ConfigOrigin
   readonly #log: Log
   readonly #problems: MemberProblems
+  /** The lowest `ttl`, `loop_wait` and `retry_timeout` that this agent accepts. */
   readonly minimumTiming: Timing
 
   constructor(
@@ -63,12 +64,13 @@ export class SettingsSource {
 
   /** Overrides `bin_dir`, because after an in-place upgrade the data need other binaries than the configured ones. `null` ends the override. */
   overrideBinDir(binDir: string | null): void {
-    this.#binDir = binDir
+    this.#binDirOverride = binDir
     this.config = { ...this.config, postgresql: { ...this.config.postgresql, binDir: binDir ?? this.configuredBinDir } }
   }
 
   /** Reads the local configuration again, as on SIGHUP. Returns whether it is usable and has changed. */
   async reloadLocal(): Promise<boolean> {
+    // A configuration from environment variables alone cannot change, unless it names files with secrets.
     if (this.#origin.path === null && !this.#local.secrets?.files.size) return false
     const loaded = await loadConfiguration({ path: this.#origin.path, env: this.#origin.environment })
     if (loaded.kind === 'broken') {
@@ -79,7 +81,7 @@ export class SettingsSource {
       return false
     }
     if (sameDocument(loaded.local.document, this.#local.document)) {
-      // A user who has added a file beside a password expects a change.
+      // The warnings about secrets are repeated, because a user who has added a password file beside a password expects a change.
       for (const { path, message } of loaded.local.secrets?.findings ?? [])
         this.#log.warning(`${path.join('.')}: ${message}`)
       this.#log.info('The configuration file was read again, and has no changes.')
@@ -92,6 +94,7 @@ export class SettingsSource {
     return this.#rebuild(loaded.local)
   }
 
+  /** Merges `local` with the last dynamic configuration, and puts the result in force. Returns false if it cannot be used. */
   #rebuild(local: LocalConfiguration): boolean {
     const outcome = effectiveConfig({
       local,
@@ -108,7 +111,7 @@ export class SettingsSource {
     this.#local = local
     this.config = outcome.config
     this.configuredBinDir = outcome.config.postgresql.binDir
-    this.overrideBinDir(this.#binDir)
+    this.overrideBinDir(this.#binDirOverride)
     this.#reportIgnoredValues()
     return true
   }

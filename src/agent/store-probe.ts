@@ -65,7 +65,8 @@ export class StoreProbe {
   /** Reads the DCS for one request. It does not wait for the connection to close, because the answer has a deadline. */
   async readOnce({ signal }: Budget): Promise<ClusterView | null> {
     const { open, log, clock } = this.#parts
-    // Most adapters send nothing with less than a second left, and the caller waits for less than that. So only its signal ends the read.
+    // Most adapters send no request if less than a second is left, and the caller's deadline is nearer than that. So the read gets a longer deadline,
+    // and the caller's signal ends it.
     const budget = budgetOf(clock, READ_LIMIT_MS, signal)
     const store = open()
     try {
@@ -79,10 +80,12 @@ export class StoreProbe {
     }
   }
 
+  /** Whether at least `times` requests have come within `WATCHED_MS`. */
   #hasRecentRequests(times: number): boolean {
     return elapsedMs(this.#askedAt.at(-times) ?? LONG_AGO, this.#parts.clock.now()) < WATCHED_MS
   }
 
+  /** Reads the DCS once a second, until the requests stop or the connection has been silent for `GIVE_UP_MS`. */
   async #watch(): Promise<void> {
     const { clock, open, signal } = this.#parts
     const store = open()

@@ -16,7 +16,8 @@ export class ServiceState {
   readonly #starting = new AbortController()
   /** Messages are chained, because their order matters. */
   #last: Promise<void> = Promise.resolve()
-  #isWaiting = false
+  /** READY was reported after the grace time, and the agent is still starting. */
+  #isReadyReportedEarly = false
 
   /** `send` is `null` if systemd has not set NOTIFY_SOCKET. */
   constructor(send: Promise<SendNotification> | null, clock: Clock, log: Log) {
@@ -31,7 +32,7 @@ export class ServiceState {
     const { signal } = this.#starting
     await this.#clock.sleep(START_GRACE_MS, signal)
     if (signal.aborted) return
-    this.#isWaiting = true
+    this.#isReadyReportedEarly = true
     this.#notify('READY=1', 'STATUS=Still starting, usually waiting for the DCS: see the log')
   }
 
@@ -42,7 +43,7 @@ export class ServiceState {
 
   /** Confirms a reload at once while the agent is still starting, because `systemctl reload` would wait. The first cycle performs the reload. */
   reloadAsked(): void {
-    if (!this.#isWaiting) return
+    if (!this.#isReadyReportedEarly) return
     this.reportReloading()
     this.reportReloaded()
   }
@@ -63,7 +64,7 @@ export class ServiceState {
 
   #endStart(): void {
     this.#starting.abort()
-    this.#isWaiting = false
+    this.#isReadyReportedEarly = false
   }
 
   #notify(...assignments: readonly string[]): void {

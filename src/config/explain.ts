@@ -65,9 +65,9 @@ export function bootstrapDifferences(local: JsonObject, stored: JsonObject): str
   const bootstrap = isObject(local['bootstrap']) ? local['bootstrap']['dcs'] : undefined
   if (!isObject(bootstrap)) return []
   return leaves(bootstrap, []).flatMap(({ path, value }) => {
-    const there = at(stored, path)
-    if (there !== undefined && printJson(there) === printJson(value)) return []
-    const shown = there === undefined ? 'nothing' : printJson(there)
+    const storedValue = at(stored, path)
+    if (storedValue !== undefined && printJson(storedValue) === printJson(value)) return []
+    const shown = storedValue === undefined ? 'nothing' : printJson(storedValue)
     return [
       `bootstrap.dcs.${path.join('.')} is ${printJson(value)}, the DCS has ${shown}: only the DCS counts (edit-config)`,
     ]
@@ -91,6 +91,7 @@ function originOf(
 ): string {
   const isLocal =
     at(local.document, path) !== undefined && printJson(at(local.document, path) ?? null) === printJson(value)
+  // A parameter that must be the same on all members, such as `max_connections`, is ignored in a member's file.
   const onlyDynamic = path[0] === 'postgresql' && path[1] === 'parameters' && isEnforced(path[2] ?? '')
   if (isLocal && !onlyDynamic) {
     const { file, line } = locate(local, path)
@@ -99,7 +100,7 @@ function originOf(
   return at(dynamic, path) === undefined ? 'default' : dynamicOrigin
 }
 
-/** Sections that are in force whether they are written or not. */
+/** Sections that are in force whether they are written or not. `defaultsOf` makes an exception of `bootstrap`. */
 const ALWAYS = [
   'log',
   'restapi',
@@ -116,13 +117,16 @@ const ALWAYS = [
 /** Returns the defaults from the settings table (`KEYS`) that apply to this document. The agent has already merged its other defaults into it. */
 function defaultsOf(document: JsonObject): JsonObject {
   return KEYS.reduce<JsonObject>((known, { path, default: value }) => {
+    // The table has the dynamic settings under the prefix `DYNAMIC`, `bootstrap.dcs`, which is removed here.
     const [first = '', ...names] = path.replace(`${DYNAMIC}.`, '').split('.')
     const isDynamic = path.startsWith(`${DYNAMIC}.`)
-    const counts = names.length === 0 || first in document || (ALWAYS.includes(first) && first !== 'bootstrap')
-    // The defaults of cluster-wide server parameters depend on the server's version, and are already in the document.
+    const isSectionInForce =
+      names.length === 0 || first in document || (ALWAYS.includes(first) && first !== 'bootstrap')
+    // A path with `<name>` is only a pattern. The defaults of cluster-wide server parameters depend on the server's version, and are already in the
+    // document. Those of `standby_cluster` are not shown.
     const isWithoutEffect =
       path.includes('<') || names[0] === 'parameters' || (isDynamic && first === 'standby_cluster')
-    if (value === undefined || isWithoutEffect || !counts) return known
+    if (value === undefined || isWithoutEffect || !isSectionInForce) return known
     return mergePatch(known, nested([first, ...names], value))
   }, {})
 }
@@ -134,6 +138,7 @@ function nested(path: readonly string[], value: Json): JsonObject {
 
 const CHANGES: ReadonlyMap<string, Change> = new Map(KEYS.map(({ path, change }) => [path, change]))
 
+/** What a change of this key has to restart. The table's row for the key or its nearest section decides, a dynamic row before a local one. */
 function restartFor(path: readonly string[]): ExplainedSetting['restart'] {
   if (path[0] === 'postgresql' && path[1] === 'parameters' && NEEDS_SERVER_RESTART.has(path[2] ?? ''))
     return 'PostgreSQL'

@@ -57,14 +57,16 @@ export function baseConfiguration(host: Host, environment: JsonObject): JsonObje
     retry_timeout: 10,
     postgresql: { use_slots: true, parameters: DEFAULT_PARAMETERS },
   }
+  // The defaults replace any `bootstrap.dcs` that the environment has.
   return mergePatch({ ...merged, bootstrap: { ...objectAt(merged, 'bootstrap'), dcs: null } }, { bootstrap: { dcs } })
 }
 
 const PASSWORD_METHOD = 'scram-sha-256'
 
-/** `serverVersion` is a `server_version_num`, such as 150018. */
+/** Returns the sample for a new cluster: `base` with rewind and pg_hba rules. `serverVersion` is a `server_version_num`, such as 150018. */
 export function sampleConfiguration(base: JsonObject, serverVersion: number): JsonObject {
   const kept = serverVersion < 130000 ? { wal_keep_segments: 8 } : { wal_keep_size: '128MB' }
+  // PostgreSQL 19 and later need twice the `max_locks_per_transaction` for the same number of locks.
   const locks = needsMoreLocks(null, Math.floor(serverVersion / 10_000)) ? { [MAX_LOCKS]: 2 * DEFAULT_LOCKS } : {}
   const authentication = {
     rewind: { username: 'rewind_user', password: FIXME },
@@ -108,9 +110,13 @@ const STAYS_LOCAL = new Set(
   ).split(' '),
 )
 
-/** @param environment the document of `PATRONI_*` variables */
+/**
+ * Returns `base` with the settings of a running server.
+ * @param environment the document of `PATRONI_*` variables
+ */
 export function runningConfiguration(base: JsonObject, server: RunningServer, environment: JsonObject): JsonObject {
   const valueOf = (name: string): string => server.settings.find((one) => one.name === name)?.value ?? ''
+  // These parameters become keys of their own below, such as `data_dir` and `listen`.
   const hasOwnKey = ({ name }: ServerSetting): boolean =>
     ['data_directory', 'cluster_name', 'listen_addresses', 'port'].includes(name)
   const rest = server.settings.filter((one) => !hasOwnKey(one))

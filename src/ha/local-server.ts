@@ -60,8 +60,8 @@ export async function isPrimary(c: ServerScope & Pick<Cycle, 'log'>): Promise<bo
 }
 
 /**
- * A requested promotion cannot be taken back, however long it takes. So a member that must no longer become a primary has to stop this
- * server as if it were one already.
+ * Whether the server is a primary, or has been told to promote (the role `promoted`). A requested promotion cannot be taken back, however long it
+ * takes. So a member that must no longer become a primary has to stop this server as if it were one already.
  */
 export async function isPrimaryOrPromoting(c: ServerScope & Pick<Cycle, 'log'>): Promise<boolean> {
   return (c.postgres.isAlive() && c.postgres.role === 'promoted') || isPrimary(c)
@@ -99,6 +99,7 @@ export function forgetTimeline(memory: PositionMemory): void {
  */
 export function correctTimeline(memory: PositionMemory, seen: Observation): void {
   change(memory, { timeline: seen.inRecovery ? (streamedTimeline(seen) ?? memory.position.timeline) : null })
+  // A standby that streams has replayed all of its `pg_wal`, so its reported position is the end of its WAL.
   if (streamedTimeline(seen) !== null) recordProvenWalEnd(memory, seen, observedWalEnd(seen))
 }
 
@@ -137,13 +138,14 @@ export async function learnTimeline(
   const isPromoting = c.postgres.role === 'promoted'
   if (isPromoting) forgetTimeline(c.memory)
   const streamed = streamedTimeline(seen)
-  const asked = streamed === null ? await c.sql.identifyTimeline(signal) : null
-  const timeline = streamed ?? asked ?? c.memory.position.timeline
+  const queriedTimeline = streamed === null ? await c.sql.identifyTimeline(signal) : null
+  const timeline = streamed ?? queriedTimeline ?? c.memory.position.timeline
   change(c.memory, { timeline: isPromoting ? null : timeline })
   recordProvenWalEnd(c.memory, seen, observedWalEnd(seen))
   const { proof } = c.memory.position
-  if (asked !== null && proof?.run === runOf(seen))
-    change(c.memory, { proof: { ...proof, replayed: { lsn: seen.replayedLsn, timeline: asked } } })
+  // The queried timeline is that of the replay. It is kept with the replayed position, and this member's vote reports the two together.
+  if (queriedTimeline !== null && proof?.run === runOf(seen))
+    change(c.memory, { proof: { ...proof, replayed: { lsn: seen.replayedLsn, timeline: queriedTimeline } } })
   return timeline
 }
 

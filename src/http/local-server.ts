@@ -40,8 +40,8 @@ const HEADERS = {
 }
 
 /**
- * Serves a web page and its requests to browsers on this machine. Other users of the machine can reach the port too, and the requests are
- * carried out with the password of the user who started the server. So the URL has a secret part, and a request without it gets nothing.
+ * Serves a web page and its requests to browsers on this machine, until `signal` aborts. Other users of the machine can reach the port too, and the
+ * requests are carried out with the password of the user who started the server. So the URL has a secret part, and a request without it gets nothing.
  * @throws {Error} when the port cannot be used
  */
 export async function serveLocally(service: LocalService, signal: AbortSignal): Promise<void> {

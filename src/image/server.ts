@@ -19,9 +19,13 @@ const PRELOADED = ['pg_stat_statements', 'pg_cron', 'pg_stat_kcache', 'pgextwlis
  * parameter does not list.
  */
 const OWN_PLUGINS = ['pgoutput', 'test_decoding']
+/** These plugins are allowed too, if the image has them. */
 const ADDED_PLUGINS = ['wal2json', 'pglogical', 'pglogical_output', 'decoderbufs']
 
-/** @returns the major version to run; that of existing data always wins, because no other can open them */
+/**
+ * Returns the major version to run. That of existing data always wins, because no other can open them. Otherwise the user's `bin_dir` decides, then
+ * `PGVERSION`, and by default the image's newest version.
+ */
 export function chosenMajor(variables: Variables, facts: ImageFacts, userConfig: JsonObject): string {
   const [newest = ''] = facts.majors
   const asked = variables.text('PGVERSION')
@@ -33,10 +37,11 @@ export function chosenMajor(variables: Variables, facts: ImageFacts, userConfig:
     return facts.dataMajor
   }
   const postgresql = userConfig['postgresql']
-  const named = isObject(postgresql) && /^\/usr\/lib\/postgresql\/(\d+)\/bin\/?$/.exec(textForm(postgresql['bin_dir']))
-  const major = named ? (named[1] ?? newest) : (asked ?? newest)
+  const binDirMatch =
+    isObject(postgresql) && /^\/usr\/lib\/postgresql\/(\d+)\/bin\/?$/.exec(textForm(postgresql['bin_dir']))
+  const major = binDirMatch ? (binDirMatch[1] ?? newest) : (asked ?? newest)
   if (facts.majors.includes(major)) return major
-  if (named)
+  if (binDirMatch)
     variables.problems.push(`SPILO_CONFIGURATION: postgresql.bin_dir: this image has ${facts.majors.join(', ')}`)
   else variables.reportInvalid('PGVERSION', `one of the versions in this image (${facts.majors.join(', ')})`)
   return newest
@@ -45,6 +50,7 @@ export function chosenMajor(variables: Variables, facts: ImageFacts, userConfig:
 export interface Certificates {
   readonly certificate: string
   readonly key: string
+  /** The CA file. `revoked` is the certificate revocation list. */
   readonly authority: string | null
   readonly revoked: string | null
 }
@@ -53,6 +59,7 @@ export interface ServerRequest {
   readonly major: string
   readonly users: Users
   readonly certificates: Certificates
+  /** The parameters and pg_hba rules that let people log in with a token. */
   readonly login: HumanLogin
   readonly archiveCommand: string | null
 }
@@ -68,8 +75,9 @@ export function serverSection(
   const address = facts.address.includes(':') ? `[${facts.address}]` : facts.address
   const isInKubernetes = variables.text('KUBERNETES_SERVICE_HOST') !== null
   const libraries = PRELOADED.filter((name) => facts.libraries[major]?.includes(name))
-  const isRestricted = facts.restrictingPlugins?.includes(major) ?? false
-  const plugins = ADDED_PLUGINS.filter((name) => isRestricted && facts.libraries[major]?.includes(name))
+  // `restrictingPlugins` lists the major versions whose installed minor release has `output_plugin_libraries`.
+  const restrictsPlugins = facts.restrictingPlugins?.includes(major) ?? false
+  const plugins = ADDED_PLUGINS.filter((name) => restrictsPlugins && facts.libraries[major]?.includes(name))
   const { authority, revoked } = certificates
   const walDir = variables.matching('PGWAL', /^\/[\w./@+-]+$/, 'a path that begins with /, without blanks or quotes')
   return {

@@ -28,6 +28,7 @@ interface Listed {
   readonly revision: string
 }
 
+/** The resource names of kinds. Any other kind gets an `s`. */
 const PLURALS: Readonly<Record<string, string>> = {
   postgresql: 'postgresqls',
   OperatorConfiguration: 'operatorconfigurations',
@@ -48,7 +49,10 @@ const metadataOnly = (as: string): Pick<Request, 'headers'> => ({
   headers: { accept: `application/json;as=${as};g=meta.k8s.io;v=v1,application/json` },
 })
 
-/** The API server answers with status 500 for an unknown field and for a failing webhook. An immediate retry would fix neither, so none is made. */
+/**
+ * The API server answers with status 500 for an unknown field and for a failing webhook. An immediate retry would fix neither, so such an answer is
+ * `settled`: the gateway passes it on and does not retry.
+ */
 export function classifyApiAnswer(
   answer: Parameters<typeof classifyKubernetesAnswer>[0] & { readonly body: string },
 ): Meaning {
@@ -108,7 +112,7 @@ export class KubernetesApi {
     return this.#call({ ...patch(pathOf(reference), 'merge-patch+json', changes), query: { dryRun: 'All' } }, budget)
   }
 
-  /** @param options `uid` makes the deletion fail if another object has taken the name */
+  /** @param options `uid` makes the deletion fail if another object has taken the name, and `orphan` keeps the objects that this one owns */
   delete(reference: Reference, budget: Budget, options: { uid?: string; orphan?: boolean } = {}): Promise<ApiOutcome> {
     const body = {
       kind: 'DeleteOptions',
@@ -133,6 +137,7 @@ export class KubernetesApi {
     return 'items' in listed ? listed : listed.reason
   }
 
+  /** Like `list`, but a failure keeps its kind and HTTP status. `revision` is the resource version from which a watch can go on. */
   async listOrFailure(
     kind: WatchedKind,
     namespace: string,

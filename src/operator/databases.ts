@@ -29,6 +29,7 @@ interface Role extends Readonly<Record<string, unknown>> {
   readonly comment: string | null
 }
 
+/** Pairs each column of `pg_authid` with the manifest's flag for it. */
 const RIGHTS: readonly (readonly [string, RoleFlag])[] = [
   ['rolsuper', 'superuser'],
   ['rolinherit', 'inherit'],
@@ -48,6 +49,7 @@ export async function ensureUsersAndDatabases(
   const { manifest, settings, log, recent } = scope
   const isReady = members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true
   if (!isReady || !leader || manifest.spec.standby || !settings.enable_database_access) return null
+  // The work is skipped if it has succeeded with the same input within the last minute.
   const input = [manifest.generation, leader.ip, ...passwords, ...manifest.spec.grants]
   return recent.unlessDone(`${manifest.uid} databases`, input, async () => {
     const work = new Provisioning()
@@ -97,6 +99,7 @@ async function syncDatabases(
   await inDatabase(access, 'postgres', async (client) => {
     const rows = await readRoles(client)
     const facts = await serverFacts(client, rows)
+    // Users and databases that belong to a `Database` object are taken out of the manifest, and reported as conflicts.
     const { spec, conflicts } = withoutDatabaseOwnedEntries(manifestSpec, facts)
     work.failures.push(...conflicts)
     for (const step of roleSteps({ spec }, facts)) {
@@ -111,6 +114,7 @@ async function syncDatabases(
         return made + (await setPassword(client, login, passwords.get(login) ?? '', stored))
       })
     }
+    // A clone has inherited the pooler user of its source, whose password must stop working here.
     for (const provision of [...lockOutInheritedPooler(spec), ...membershipProvisions(spec, settings)])
       await work.attempt(provision.make, () => applyProvisions(client, [provision]))
     await provisionEachDatabase(spec, access, client, work)
@@ -126,6 +130,7 @@ async function syncDatabases(
 }
 
 /**
+ * Sets a role's password, unless `password` is empty or the role has it already.
  * @param stored the verifier in `pg_authid`
  * @returns 1 if the password has changed, and otherwise 0
  */
@@ -149,8 +154,8 @@ async function provisionEachDatabase(
   const { rows } = await client.query<{ datname: string }>(
     'SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2',
   )
-  // The team of a Database can make sessions in it fail, which must not fail the cluster. `admitPooler` serves those databases.
-  // The facts are read after the list, so that they include a Database which has just been created.
+  // The databases of `Database` objects are left to `admitPooler`: their teams can make sessions in them fail, which must not fail the cluster. The
+  // facts are read after the list, so that they include a `Database` which has just been created.
   const facts = await serverFacts(client, await readRoles(client))
   const others = rows.filter(({ datname }) => !holderOfDatabase(facts, datname))
   const wanted = [

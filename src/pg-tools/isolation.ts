@@ -33,6 +33,7 @@ export async function tablespaceObstacle(restoredDir: string, liveDir: string | 
   if (liveDir === null) return null
   const links = (dataDir: string): Promise<readonly string[]> => readdir(join(dataDir, 'pg_tblspc')).catch(() => [])
   const restored = await links(restoredDir)
+  // A tablespace that the live server has and the backup lacks was created later, so the copy would replay its creation.
   const newer = (await links(liveDir)).find((oid) => !restored.includes(oid))
   if (newer === undefined) return null
   const link = join(liveDir, 'pg_tblspc', newer)
@@ -41,8 +42,8 @@ export async function tablespaceObstacle(restoredDir: string, liveDir: string | 
 }
 
 /**
- * Starts restored data as `startCopy` does, whatever settings came with the backup. If this program exits during the recovery, the server is
- * stopped too.
+ * Starts a temporary server on restored data (`startCopy`), with the overrides of this file, whatever settings came with the backup. If this program
+ * exits during the recovery, the server is stopped too.
  * @returns the reason why the server did not start, or `null` once it accepts connections
  */
 export async function startIsolated(place: CopyServer, clock: Clock, signal: AbortSignal): Promise<string | null> {
@@ -95,5 +96,6 @@ async function installedLibraries(
   const answer = await runTool(argv, { limitMs: READ_SETTING_LIMIT_MS, signal })
   if (answer.kind === 'failed') return {}
   const names = answer.output.split(',').map((name) => name.trim())
+  // A name with a path or quotes cannot be checked, and stays.
   return { shared_preload_libraries: names.filter((name) => !/^\w+$/.test(name) || isInstalled(name)).join() }
 }

@@ -52,6 +52,7 @@ export function expectedKeyVersions(basis: ElectionBasis): readonly (readonly [k
   })
 }
 
+/** The content of the `sync` key: the primary, its synchronous standbys, and how many of those may lack an acknowledged commit (`quorum`). */
 export interface SyncWrite {
   readonly leader: string
   readonly voters: readonly string[]

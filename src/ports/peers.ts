@@ -44,6 +44,7 @@ type ServerStatus =
       readonly lsn: WalEnd
       /** The leader that this standby follows. Patroni and older releases leave this out, and their `lsn` may be that of an unfinished replay. */
       readonly follows?: string | null
+      /** How far the standby has replayed, with the timeline of that position. */
       readonly replayed?: ReplayPoint
       /** Its replay is delayed or paused, and until that ends it connects to no new leader. */
       readonly replayWaits?: true
@@ -54,6 +55,7 @@ type ServerStatus =
       readonly role: Role | null
       readonly timeline: Timeline | null
       readonly tags: Tags
+      /** The member's watchdog or lease guard does not work, so it must not become the primary. */
       readonly watchdogFailed: boolean
       /** In failsafe mode, the member itself runs without the DCS, or less than one `ttl` ago it let the primary run without the DCS. */
       readonly failsafeActive?: true
@@ -100,6 +102,7 @@ export interface Peers extends Distance {
   isAlive(apiUrl: string, budget: Budget): Promise<boolean>
 }
 
+/** The body of POST /failsafe: the primary's name, its addresses, and the positions of its replication slots. */
 export interface FailsafeBody {
   readonly name: string
   readonly conn_url: string
@@ -115,6 +118,7 @@ export interface FailsafeRelease {
   readonly outage: number
 }
 
+/** Whether the member consents, and its WAL position if it reports one. */
 export interface FailsafeAnswer {
   readonly name: string
   readonly accepted: boolean

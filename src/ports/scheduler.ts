@@ -78,6 +78,7 @@ export class Scheduler {
     }
   }
 
+  /** Starts the tasks that are due, in the order of `TASKS`. */
   async afterCycle(): Promise<void> {
     for (const task of this.#tasks.values()) {
       if (this.#isDue(task)) this.#start(task)
@@ -91,6 +92,7 @@ export class Scheduler {
     await task?.running
   }
 
+  /** Whether the task has to start now. It also takes note of the job's current key. */
   #isDue(task: Task): boolean {
     const now = this.#parts.clock.now()
     try {
@@ -126,6 +128,7 @@ export class Scheduler {
     }
   }
 
+  /** Calls the job. At the task's deadline its signal aborts, but the run lasts until the job returns. */
   #call({ name, job, schedule: { deadlineMs } }: Task): ReturnType<Job['run']> {
     const { clock, log, signal } = this.#parts
     if (deadlineMs === undefined) return job.run(signal)
@@ -146,10 +149,12 @@ export class Scheduler {
     // If the task's key changed during the run, `dueAt` is already set and must stay.
     if (repeatMs === undefined) task.dueAt ??= later(clock.now(), pauseMs)
     else void clock.sleep(repeatMs, signal).then(() => signal.aborted || this.#start(task))
+    // `report` returns true only for a problem that is news, so the same problem is not logged after every run.
     if (code && problem !== undefined && problems.report(code, problem) && logsProblem)
       log.error(typeof problem === 'string' ? problem : String(problem?.text))
   }
 
+  /** Logs an exception unless it repeats the task's last one. */
   #logException(task: Task, error: unknown): void {
     if (errorText(error) !== task.lastException)
       this.#parts.log.error(`Unexpected exception in the background task ${task.name}`, error)

@@ -42,7 +42,10 @@ export class UpgradeFolder {
     return join(this.path, 'made-by-matriarch')
   }
 
-  /** @throws {Error} where the data directory cannot be exchanged */
+  /**
+   * Creates the folder with its marker.
+   * @throws {Error} if the data directory is a mount point or has an unsuitable path, or the folder is not empty
+   */
   async make(): Promise<void> {
     if (/["$`\\\n]/.test(this.path)) throw new Error(`pg_upgrade cannot pass the path ${this.path} to its servers`)
     const [own, above] = await Promise.all([stat(this.#dataDir), stat(dirname(this.#dataDir))])
@@ -76,6 +79,7 @@ export class UpgradeFolder {
       await (isNewAccepted ? this.#useNew() : this.#useOld())
       await this.#sync()
     }
+    // The folder is deleted below. That must not happen while it has the old data and no cluster is in the data directory.
     if ((await exists(this.oldData)) && (await peekSystemIdentifier(this.#dataDir)) === null)
       throw new Error(`${this.oldData} may have the only data: move it to ${this.#dataDir}, or delete it`)
     const names = (await readdir(this.path)).filter((name) => name !== basename(this.#markerPath))
@@ -104,11 +108,15 @@ export class UpgradeFolder {
     await rename(this.newData, this.#dataDir)
   }
 
-  /** WAL that was on a separate disk stays on that disk. */
+  /**
+   * If the old `pg_wal` is a symbolic link to a separate disk, the new cluster's WAL replaces the old WAL on that disk. The new `pg_wal` is moved
+   * aside, copied to the disk, and replaced by a link.
+   */
   async #moveWal(): Promise<void> {
     const [old, next, aside] = [join(this.oldData, 'pg_wal'), join(this.newData, 'pg_wal'), join(this.path, 'wal')]
     if (!(await lstat(old)).isSymbolicLink()) return
     if (!(await exists(aside))) await rename(next, aside)
+    // The link is made last, so its presence shows that an earlier attempt has finished.
     if (await exists(next)) return
     const disk = await realpath(old)
     for (const name of await readdir(disk))

@@ -7,6 +7,7 @@ interface ForecastSettings {
   readonly everyMs: number
   /** Samples over a shorter time give no forecast. */
   readonly leastMs: number
+  /** Each span of recent samples gives one forecast, and the earliest forecast counts. */
   readonly spansMs: readonly number[]
   /** A forecast reaches at most this many times as far ahead as the samples reach back. */
   readonly ahead: number
@@ -49,8 +50,8 @@ export class DiskTrend {
   readonly #samples: Sample[] = []
   readonly #settings: ForecastSettings
 
-  constructor(horizon = STEADY_GROWTH) {
-    this.#settings = horizon
+  constructor(settings = STEADY_GROWTH) {
+    this.#settings = settings
   }
 
   addSample(at: Instant, freeBytes: number, boundedBytes = 0): void {
@@ -73,7 +74,7 @@ export class DiskTrend {
   }
 }
 
-/** Extrapolates the least-squares line through the samples. */
+/** Extrapolates the least-squares line through the samples. Returns the time until the disk is full, or `null` if there is no credible trend. */
 function forecast(
   samples: readonly Sample[],
   last: Sample,
@@ -84,10 +85,12 @@ function forecast(
   if (!first || sampledMs < leastMs) return null
   const mean = (value: (sample: Sample) => number): number =>
     samples.reduce((sum, sample) => sum + value(sample), 0) / samples.length
+  // A level is the free space as if the bounded files had not grown.
   const level = ({ freeBytes, boundedBytes }: Sample): number => freeBytes + boundedBytes
-  const [at, free] = [mean((sample) => elapsedMs(first.at, sample.at)), mean(level)]
+  const [at, meanLevel] = [mean((sample) => elapsedMs(first.at, sample.at)), mean(level)]
   const offset = (sample: Sample): number => elapsedMs(first.at, sample.at) - at
-  const bytesPerMs = mean((sample) => offset(sample) * (level(sample) - free)) / mean((sample) => offset(sample) ** 2)
+  const bytesPerMs =
+    mean((sample) => offset(sample) * (level(sample) - meanLevel)) / mean((sample) => offset(sample) ** 2)
   const fullInMs = last.freeBytes / -bytesPerMs
   // If a disk was full for a while and has its space back, the fitted line may still fall. So the free space must really have fallen, from the first
   // sample to the last, by at least half of what the line says.
@@ -110,10 +113,10 @@ function haveBurstsEnded(levels: readonly number[], leastSamples: number): boole
   return levels.length - 1 - last > Math.max(leastSamples, 2 * longestPause)
 }
 
-/** Whether nine tenths of the lost space went in one burst, as in an upgrade, and almost none in the last two samples. */
-function isPastBurst(levels: readonly number[], length: number): boolean {
+/** Whether nine tenths of the lost space went within `burstSamples` samples, as in an upgrade, and almost none in the last two samples. */
+function isPastBurst(levels: readonly number[], burstSamples: number): boolean {
   const lost = (levels[0] ?? 0) - (levels.at(-1) ?? 0)
   const hasStopped = (levels.at(-3) ?? 0) - (levels.at(-1) ?? 0) < lost / 100
-  const burst = levels.slice(length).some((level, i) => (levels[i] ?? level) - level >= 0.9 * lost)
+  const burst = levels.slice(burstSamples).some((level, i) => (levels[i] ?? level) - level >= 0.9 * lost)
   return hasStopped && burst
 }

@@ -24,6 +24,7 @@ export interface MetricsContext {
   readonly disks: readonly DiskSpace[]
   /** When each file's certificate expires, in milliseconds since 1970. */
   readonly certificates?: ReadonlyMap<string, number> | undefined
+  /** The results of this member's trial replication logins to each possible leader. */
   readonly logins?: readonly RehearsedLogin[] | undefined
   /** How many members could take over from this one now. It is `null` if this member does not lead, is alone, or has not asked them yet. */
   readonly successors: number | null
@@ -33,6 +34,7 @@ export interface MetricsContext {
   /** The time until the leader's lease ends, or `null` if this member does not lead. */
   readonly leaseLeftMs: number | null
   readonly warmRatio?: number | null | undefined
+  /** What the leader has learnt of `partner_site`. A `lag` is exact only if its `bound` is `null`; otherwise it is a lower or upper bound. */
   readonly otherSite?: OtherSiteReport | null | undefined
 }
 
@@ -51,6 +53,7 @@ interface Metric {
   readonly value: (facts: Facts) => Value | null | readonly Sample[]
 }
 
+/** The legend that is printed after the help of `patroni_postgres_state`. */
 export const STATE_VALUES =
   '# Values: 0=initdb, 1=initdb_failed, 2=custom_bootstrap, 3=custom_bootstrap_failed, 4=creating_replica, 5=running, 6=starting, 7=bootstrap_starting, 8=start_failed, 9=restarting, 10=restart_failed, 11=stopping, 12=stopped, 13=stop_failed, 14=crashed'
 
@@ -65,6 +68,7 @@ function divergedGauge(name: string, help: string, value: (report: DivergedWal) 
   )
 }
 
+/** The gauge has one sample for each interval of the recovery window, the newest first. `ms` picks the interval's start or end. */
 function windowGauge(name: string, help: string, ms: (interval: WindowInterval) => number | null): Metric {
   return gauge(name, help, ({ status }) =>
     (status.backups?.window?.intervals ?? []).toReversed().flatMap((interval, i): Sample[] => {
@@ -91,32 +95,36 @@ export const METRICS: readonly Metric[] = [
   gauge(
     'patroni_postgres_running',
     '1 while the state of PostgreSQL on this member is running.',
-    (p) => p.state === 'running',
+    (facts) => facts.state === 'running',
   ),
   gauge(
     'patroni_postmaster_start_time',
     'When the postmaster started, in Unix time; 0 if PostgreSQL does not answer.',
-    (p) => epochSeconds(p.observation?.postmasterStartTime),
+    (facts) => epochSeconds(facts.observation?.postmasterStartTime),
   ),
   gauge(
     'patroni_primary',
     '1 while PostgreSQL on this member is a primary. It does not tell who holds the leader lock.',
-    (p) => p.role === 'primary',
+    (facts) => facts.role === 'primary',
   ),
   counter('patroni_xlog_location', 'The WAL position of a primary, in bytes; 0 on a standby.', ({ observation }) =>
     observation && !observation.inRecovery ? observation.primaryLsn : 0,
   ),
-  gauge('patroni_standby_leader', '1 while this member leads a standby cluster.', (p) => p.role === 'standby_leader'),
-  gauge('patroni_replica', '1 while the role of this member is replica.', (p) => p.role === 'replica'),
+  gauge(
+    'patroni_standby_leader',
+    '1 while this member leads a standby cluster.',
+    (facts) => facts.role === 'standby_leader',
+  ),
+  gauge('patroni_replica', '1 while the role of this member is replica.', (facts) => facts.role === 'replica'),
   gauge(
     'patroni_sync_standby',
     '1 while the sync key names this replica as a synchronous standby.',
-    (p) => p.standby === 'sync_standby',
+    (facts) => facts.standby === 'sync_standby',
   ),
   gauge(
     'patroni_quorum_standby',
     '1 while the sync key names this replica as a standby in quorum mode.',
-    (p) => p.standby === 'quorum_standby',
+    (facts) => facts.standby === 'quorum_standby',
   ),
   counter(
     'patroni_xlog_received_location',
@@ -138,13 +146,13 @@ export const METRICS: readonly Metric[] = [
     '1 while WAL replay is paused on this standby.',
     ({ observation }) => observation?.inRecovery === true && observation.replayPaused,
   ),
-  gauge('patroni_postgres_streaming', '1 while the WAL receiver of this standby streams.', (p) =>
-    p.observation ? p.replicationState === 'streaming' : null,
+  gauge('patroni_postgres_streaming', '1 while the WAL receiver of this standby streams.', (facts) =>
+    facts.observation ? facts.replicationState === 'streaming' : null,
   ),
   gauge(
     'patroni_postgres_in_archive_recovery',
     '1 while this standby does not stream and has a restore_command.',
-    (p) => (p.observation ? p.replicationState === 'in archive recovery' : null),
+    (facts) => (facts.observation ? facts.replicationState === 'in archive recovery' : null),
   ),
   gauge(
     'patroni_postgres_server_version',
@@ -169,8 +177,12 @@ export const METRICS: readonly Metric[] = [
   gauge('patroni_failsafe_member', '1 while the failsafe key names this member.', ({ status }) =>
     isFailsafeMember(status),
   ),
-  gauge('patroni_postgres_timeline', 'The timeline that PostgreSQL is on; 0 if that is unknown.', (p) =>
-    p.observation ? (p.observation.inRecovery ? (p.status.localTimeline ?? 0) : p.observation.timeline) : 0,
+  gauge('patroni_postgres_timeline', 'The timeline that PostgreSQL is on; 0 if that is unknown.', (facts) =>
+    facts.observation
+      ? facts.observation.inRecovery
+        ? (facts.status.localTimeline ?? 0)
+        : facts.observation.timeline
+      : 0,
   ),
   gauge(
     'patroni_dcs_last_seen',
@@ -232,6 +244,7 @@ export const METRICS: readonly Metric[] = [
     ({ status }) => (status.backups?.window ? status.backups.window.intervals.at(-1)?.isOpen === true : null),
   ),
   gauge('matriarch_recovery_window_gaps', 'Gaps in the WAL archive since the oldest backup.', ({ status }) =>
+    // `unknown` is the reason why the window could not be determined.
     status.backups?.window?.unknown === null ? status.backups.window.gaps.length : null,
   ),
   counter(
@@ -391,14 +404,14 @@ export function waitingMetrics({ scope, name }: Pick<MemberStatus, 'scope' | 'na
 
 /** The body of `GET /metrics`, in the text format of Prometheus. */
 export function metricsText(
-  picture: MemberSnapshot,
-  outlook: MetricsContext,
+  snapshot: MemberSnapshot,
+  context: MetricsContext,
   metrics: readonly Metric[] = METRICS,
 ): string {
-  const member = `scope="${escapeLabel(picture.status.scope)}",name="${escapeLabel(picture.status.name)}"`
+  const member = `scope="${escapeLabel(snapshot.status.scope)}",name="${escapeLabel(snapshot.status.name)}"`
   return metrics
     .map(({ name, type, help, value }) => {
-      const found = value({ ...picture, ...outlook })
+      const found = value({ ...snapshot, ...context })
       if (found === null) return ''
       const lines =
         typeof found === 'object'
@@ -417,6 +430,7 @@ function sampleValue(value: Value): number | string {
   return typeof value === 'boolean' ? Number(value) : value
 }
 
+/** The number of standbys in the `sync` key, or `null` unless this member leads in a synchronous mode. */
 function synchronousStandbys({ name, holdsLock, settings, view }: MemberStatus): number | null {
   if (!holdsLock || !view || syncMode(settings) === 'off') return null
   return view.sync.leader === null ? 0 : view.sync.voters.filter((voter) => voter !== name).length
@@ -438,6 +452,7 @@ function epochSeconds(text: string | null | undefined): number {
   return ((at && epochMs(at)) ?? 0) / 1000
 }
 
+/** The value of the `failsafe` key, which maps members to their REST URLs. The value last read is preferred, because it outlasts a DCS outage. */
 export function failsafeTopology(status: MemberStatus): MemberStatus['failsafeTopology'] {
   return status.failsafeTopology === undefined ? (status.view?.failsafe?.document ?? null) : status.failsafeTopology
 }

@@ -40,6 +40,7 @@ const HEADER =
 const LINE_BYTES_MAX = 65_500
 const CONTINUATION = '\n#+ '
 
+/** Whether the path is absolute, needs no quotes, and has no `//`, no `.` or `..` part and no trailing slash. */
 export function isPlainPath(path: string): boolean {
   return PLAIN_PATH.test(path) && !/\/\/|\/\.\.?(?:\/|$)|.\/$/.test(path)
 }
@@ -98,6 +99,7 @@ export function commandWith(configFile: string): readonly string[] {
 /** @returns the configuration file that the agents maintain, or `null` if the tool is configured by hand */
 export function managedFile(plan: BackupPlan | null): string | null {
   const file = plan?.command.find((word) => word.startsWith('--config='))?.slice('--config='.length)
+  // Only `backups --setup` puts a `storageId`, the hash of the settings, into the dynamic configuration.
   return plan?.storageId !== undefined && file !== undefined && isPlainPath(file) ? file : null
 }
 
@@ -130,6 +132,7 @@ export function configText(storage: Storage, host: HostSettings): string {
   return `${HEADER}${wrapped(JSON.stringify(storage))}\n[global]\n${lines.join('')}\n[${host.stanza}]\npg1-path=${host.dataDir}\n`
 }
 
+/** Splits the JSON over several comment lines if it is too long for one. */
 function wrapped(line: string): string {
   if (new TextEncoder().encode(line).length <= LINE_BYTES_MAX) return line
   // 16,000 characters fit into one line, because a character takes at most four bytes.
@@ -154,7 +157,7 @@ function s3Options({ bucket, region, endpoint, authorities, key, secret }: S3Acc
 
 /**
  * pgBackRest's retention counts either backups or days. If the user has set both, no option is written, because either one could delete what the
- * other was to keep.
+ * other was to keep. `days` 0 and `fullBackups` 1 are the values that add nothing to the other limit.
  */
 function retentionOptions(retention: Retention | null): JsonObject {
   if (retention?.days === 0) return { 'repo1-retention-full': retention.fullBackups }

@@ -420,7 +420,7 @@ export class MemberProblems {
 
   /**
    * @param problem a plain text has no reasons, and `null` clears the problem
-   * @returns whether the problem is new, or has another text now
+   * @returns whether the problem is new, or has another text or other reasons now; a cleared problem gives false
    */
   report(code: ProblemCode, problem: ProblemWithReasons | string | null): boolean {
     const { text, reasons } = typeof problem === 'string' || problem === null ? { text: problem, reasons: [] } : problem

@@ -14,7 +14,11 @@ import { CROSS_SITE_MODES, type CrossSiteMode, parseCrossSiteMode } from './site
  * - `isOurs`: Patroni lacks the setting, so the REST API may refuse an invalid value.
  * - `instead`: what applies in place of an invalid value, if not the default.
  * - `inFile`: the check of `--validate-config` under `bootstrap.dcs`.
- * - `validates`: an `empty` value such as 0 or '', or even `null`, is checked too and does not count as unset.
+ * - `validates`: normally an empty value (0, false, '') or `null` counts as unset. With `'empty'` the former is checked too, and with `'null'` both
+ *   are.
+ *
+ * A `Kind` may have `fits`, which validation uses instead of `parse`. `optional` makes a row without a default. `pureTable` lets the bundler drop a
+ * table that a program does not read.
  */
 
 type SyncMode = 'off' | 'on' | 'quorum'
@@ -46,6 +50,7 @@ const TIMING: Kind<number> = {
   },
 }
 
+/** A `Kind` for a time in seconds that `accepts` allows. `expected` is the text for an error, and `type` the JSON Schema type. */
 const seconds = (expected: string, type: string, accepts: (given: number) => boolean): Kind<number> => ({
   parse: (value) => {
     const given = parseReal(value, 's')
@@ -67,7 +72,10 @@ const RAFT_STALL_TIMEOUT = seconds(
   (given) => Number.isInteger(given) && (given === 0 || (given >= MINIMUM_STALL_TIMEOUT && given <= SECONDS_MAX)),
 )
 
-/** @returns `primary_stall_timeout`, or `undefined` if it is unset, invalid, or shorter than the other settings allow */
+/**
+ * @returns `primary_stall_timeout`, or `undefined` if it is unset, invalid, or shorter than the other settings allow; 0 means that stalls are only
+ * reported
+ */
 export function stallTimeout(document: JsonObject): number | undefined {
   const given = STALL_TIMEOUT.parse(document['primary_stall_timeout'])
   if (!given || given >= MINIMUM_STALL_TIMEOUT) return given
@@ -159,6 +167,7 @@ const ROUTERS: Kind<readonly string[]> = {
   schema: { type: 'array', items: { type: 'string' } },
 }
 
+/** An `instead` text, for a setting whose invalid value does not bring back the default. */
 export const LAST_GOOD = 'the last good value stays in force'
 const KEEPS_LAST_GOOD = { instead: LAST_GOOD, validates: 'null' } as const
 const NO_SLOTS = 'there are none'
@@ -404,7 +413,10 @@ export interface InvalidSetting {
   readonly rule: SettingRule
 }
 
-/** @param more rules for keys that this module cannot parse */
+/**
+ * Lists the values of a dynamic configuration that are set and invalid.
+ * @param more rules for keys that this module cannot parse
+ */
 export function invalidSettings(document: JsonObject, more: Rules = []): readonly InvalidSetting[] {
   return [...RULES, ...more].flatMap(([dotted, rule]) => {
     const path = dotted.split('.')

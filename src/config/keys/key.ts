@@ -76,10 +76,11 @@ export function sectionWithVariables(path: string, change: Change, keys: Rows): 
   return section(path, change, keys, true)
 }
 
-/** Builds the keys below `path`, which is empty for the top level of the file. */
+/** Builds the keys below `path`, which is empty for the top level of the file. `change` applies to each key that does not name its own. */
 export function section(path: string, change: Change, keys: Rows, hasVariables = false): readonly Key[] {
   return Object.entries(keys).map(([name, entry]) => {
     const [meaning, options] = typeof entry === 'string' ? [entry, {}] : entry
+    // With `always`, the check runs even if the key is missing.
     const { mandatory = false, always = false } = options
     const schema = options.schema ?? (options.type ? TYPES[options.type] : null)
     const check = options.check ?? (schema ? null : checkOfType(options.default))
@@ -111,6 +112,7 @@ const VARIABLE_TYPES: Readonly<Record<string, VariableType>> = {
   object: 'dictionary',
 }
 
+/** How a variable is parsed follows from the first JSON Schema type of the key's check, and is `text` by default. */
 function variableType(check: Check | null): VariableType {
   const [type] = [check && schemaOf(check)['type']].flat()
   return (typeof type === 'string' ? VARIABLE_TYPES[type] : undefined) ?? 'text'

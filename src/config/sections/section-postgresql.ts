@@ -35,7 +35,7 @@ export function postgresqlConfig(postgresql: Section, place: Place): PostgresqlC
   const replication = userConfig(authentication.section('replication'))
   if (replication.username === null) authentication.section('replication').fatal('username', 'is not defined.')
   const methods = postgresql.list('create_replica_methods') ?? []
-  const older = postgresql.list('create_replica_method') ?? []
+  const olderSpelling = postgresql.list('create_replica_method') ?? []
   for (const role of ['primary', 'replica', 'standby_leader'])
     checkedParameterNames(postgresql.section(`parameters_${role}`))
   return {
@@ -63,7 +63,7 @@ export function postgresqlConfig(postgresql: Section, place: Place): PostgresqlC
     rewind: authentication.get('rewind') === undefined ? null : userConfig(authentication.section('rewind')),
     krbsrvname: postgresql.text('krbsrvname'),
     callbacks: postgresql.textMap('callbacks'),
-    createReplicaMethods: [methods, older, ['basebackup']].find((list) => list.length > 0) ?? [],
+    createReplicaMethods: [methods, olderSpelling, ['basebackup']].find((list) => list.length > 0) ?? [],
     methodSections: methodSections(postgresql.document),
     basebackup: postgresql.get('basebackup') ?? null,
     rewindOptions: postgresql.get('rewind') ?? null,
@@ -79,6 +79,7 @@ export function postgresqlConfig(postgresql: Section, place: Place): PostgresqlC
   }
 }
 
+/** One user of `postgresql.authentication`. Its other keys, such as `sslmode`, become connection options. */
 function userConfig(user: Section): PgUser {
   const options = Object.keys(user.document).filter((key) => key !== 'username' && key !== 'password')
   return {
@@ -93,6 +94,7 @@ function userConfig(user: Section): PgUser {
   }
 }
 
+/** Every other mapping in the section is taken for the settings of a replica method of that name, such as `pgbackrest`. */
 function methodSections(section: JsonObject): Readonly<Record<string, JsonObject>> {
   const mappings = Object.entries(section).filter((entry): entry is [string, JsonObject] => isObject(entry[1]))
   return Object.fromEntries(mappings.filter(([name]) => !OWN_MAPPINGS.has(name)))

@@ -16,7 +16,7 @@ import { WATCH_OPTIONS, watched } from '../term/watch.ts'
 
 const FILE = text('--file, -f', 'Read the SQL from this file; - reads standard input', 'FILENAME')
 
-/** Spec ctl.md 8.4. */
+/** `matriarchctl query` runs SQL on one member, by default the leader, and prints the rows (spec ctl.md 8.4). */
 export default defineCommand({
   description: 'Run SQL on a member of the cluster.',
   arguments: { cluster: optional('CLUSTER_NAME') },
@@ -49,6 +49,7 @@ export default defineCommand({
     const render = async (): Promise<string> => {
       const snapshot = await readSnapshot(session, cluster, options.group)
       const answer = await ask(session, candidatesOf(snapshot, role, member), { role, member, sql, login })
+      // The kind `row` is a failure (see `Answer`). It is printed like a result, but the command counts as failed.
       if (answer.kind === 'row') session.recordFailure()
       // The JSON and YAML output has no place for the error message, so the message is logged.
       if (answer.kind === 'row' && !['tsv', 'pretty'].includes(options.format))

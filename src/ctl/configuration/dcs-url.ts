@@ -53,6 +53,7 @@ function sectionOf(scheme: Scheme, host: string, port: number): Record<string, J
 }
 
 function parseDcsUrl(given: string): { scheme: Scheme; host: string; port: number; namespace: string | null } {
+  // The groups are the scheme, the host, the port and the path. A user and password before `@` are ignored.
   const parts = /^(?:([A-Za-z][\w+.-]*):)?\/\/(?:[^@/?#]*@)?(\[[^\]]*\]|[^:/?#]*)(?::([^/?#]*))?(\/[^?#]*)?/.exec(
     given.includes('//') ? given : `//${given}`,
   )

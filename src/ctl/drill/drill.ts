@@ -40,7 +40,9 @@ const GRACE_MS = 5000
 const REPAIR_MS = 300_000
 
 export interface DrillPlan {
+  /** The cluster, with its Citus group if it has one. */
   readonly place: KeyTreeId
+  /** The cluster's DCS keys (`view`) and dynamic settings as they were before the drill. */
   readonly group: Group
   readonly primary: string
   /**
@@ -50,6 +52,7 @@ export interface DrillPlan {
   readonly fault: Circumstances['fault']
   /** The candidate of a switchover, or `null` if the cluster chooses. */
   readonly candidate: string | null
+  /** `member` is the login at each member's own address. `application` is the one through `--via`, if that is given. */
   readonly logins: Logins
   readonly table: DrillTable
   readonly options: DrillOptions
@@ -106,6 +109,7 @@ export class Drill {
       logins.application?.role ?? null,
     )
     const refusal = 'kind' in created && new CtlError(`The table cannot be created on ${primary}: ${created.message}`)
+    // With an SQLSTATE the server has refused the table. Without one the table may exist, so the error is thrown where `finally` drops it.
     if (refusal && created.sqlState !== null) throw refusal
     try {
       if (refusal) throw refusal
@@ -120,6 +124,10 @@ export class Drill {
     }
   }
 
+  /**
+   * Runs the clients from before the fault until the drill ends, and returns what they recorded. A client's target is the name of a member, or `null`
+   * for the application's address.
+   */
   async #measure(): Promise<Omit<DrillResult, 'recording'> & { readonly recording: Omit<Recording, 'final'> }> {
     const { clock, config } = this.#session
     const { logins, group, options } = this.#plan
@@ -141,6 +149,7 @@ export class Drill {
         { healed: 'The drill ends.', interrupted: 'The drill was interrupted.', timeout: 'The time is over.' }[ending],
       )
       const endedAt = await this.#writers.stop()
+      // The member on the host where the drill runs, if there is one.
       const local = config.scope === this.#plan.place.cluster ? (config.member?.name ?? null) : null
       const { attempts } = this.#writers
       const recording = { attempts, readyAt, causedAt: this.#faultAt, endedAt, expected: this.#expected, local }
@@ -182,6 +191,7 @@ export class Drill {
       return [`${target ?? '--via'}: ${last && 'error' in last ? last.error : problem}.`]
     })
     if (reasons.length === 0 || options.allowUnhealthy) return reasons
+    // If only the application's address fails, the cluster itself is healthy, and the error says so.
     if (reasons.length > 1 || !failing.includes(null)) throw unhealthyClusterError(reasons)
     throw new CtlError(
       `The members work, but not ${reasons.join(' ')} If only the application's host can use that address, run the drill there, with the router's file`,
@@ -193,6 +203,7 @@ export class Drill {
     const { switchover, fault } = this.#plan.options
     const isDisturbed = this.#faultDetector()
     if (this.#plan.fault === 'switchover') await this.#switchOver(signal)
+    // `--switchover` was given, but the drill has no right to request one, so the user has to.
     else if (switchover) await this.#awaitSwitchover(signal)
     else if (fault !== null) await this.#faultAndRepair(fault, isDisturbed, signal)
     else {
@@ -203,17 +214,20 @@ export class Drill {
     return this.#waitUntil('Waiting for the cluster to heal', signal, () => this.#isHealthy(), STEADY_MS)
   }
 
-  /** Returns a function that says whether a client has noticed a fault since this call. */
+  /**
+   * Returns a function that says whether a client has noticed a fault since this call: it saw no recent commit (`isFaultEvidence`), or another server
+   * than the original primary acknowledged its commit.
+   */
   #faultDetector(): () => boolean {
     const { attempts } = this.#writers
     const source = this.#primarySeenBy(this.#plan.primary)
-    let read = attempts.length
+    let checkedCount = attempts.length
     let isSeen = false
     return () => {
       const showsFault = (one: Attempt): boolean =>
         isFaultEvidence(one, this.#expected) || (one.kind === 'acknowledged' && one.server !== source)
-      isSeen ||= attempts.slice(read).some(showsFault)
-      read = attempts.length
+      isSeen ||= attempts.slice(checkedCount).some(showsFault)
+      checkedCount = attempts.length
       return isSeen
     }
   }
@@ -253,6 +267,7 @@ export class Drill {
     else this.#reportFailedStep(`The switchover was not confirmed: ${words}`)
   }
 
+  /** Waits until another member has the lock (true), or the old primary has it and the request is gone from the DCS (false). */
   async #seesSwitchover(signal: AbortSignal): Promise<boolean> {
     const { primary } = this.#plan
     const hasMoved = (): boolean => (lockOwner(this.#watch.view) ?? primary) !== primary
@@ -275,12 +290,15 @@ export class Drill {
       succeeded = result
       faultSince = this.#now()
     })
+    // The fault counts from the end of its command, or from the first disturbance while that command runs. The wait for the failover ends at once if
+    // the command has failed, or if the clients are disturbed and there is no repair command.
     const isRepairDue = (): boolean => {
       if (isDisturbed()) faultSince ??= this.#now()
       if (succeeded === false || (options.repair === null && isDisturbed())) return true
       const lastsMs = options.repairAfterMs ?? group.settings.ttlMs + BEYOND_TTL_MS
       return faultSince !== null && this.#now() >= faultSince + lastsMs
     }
+    // With `--repair-after`, a failover does not bring the repair forward.
     const hasFailedOver = (): boolean => {
       const leader = lockOwner(this.#watch.view)
       return options.repairAfterMs === null && leader !== null && leader !== primary && this.#takesCommits(leader)
@@ -319,6 +337,7 @@ export class Drill {
       : code === 0
         ? 'has ended'
         : `failed with exit code ${code}`
+    // A fault command that hangs is no failure (see `GRACE_MS`), but a repair command that hangs is.
     const hasFailed = code !== 0 && !(isStopped && what === 'fault')
     if (hasFailed) this.#reportFailedStep(`The ${what} command ${words}.`)
     else this.#recordEvent(`The ${what} command ${words}.`)

@@ -30,6 +30,7 @@ const UNREACHABLE = /ECONNREFUSED|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|ENOTFOUND|E
 
 export type OwnRaftOptions = RaftOptions & { readonly selfAddress: string }
 
+/** The `raft` section of this host's configuration. `partners` are its `partner_addrs`. */
 export function ownRaftOptions({ config }: Pick<Session, 'config'>): OwnRaftOptions {
   const parsed = parseRaftOptions(storeConfig(config.document).section)
   if (parsed.kind === 'problems') throw new CtlError(parsed.problems[0]?.message ?? 'raft')
@@ -42,7 +43,10 @@ export function clusterPrefix({ config }: Session, cluster: string): string {
   return storePrefix(textAt(config.document, ['namespace']) || 'service', cluster, null)
 }
 
-/** Asks every host that this one has heard of, at its Raft port and at its PostgreSQL. Changes nothing. */
+/**
+ * Asks every host that this one has heard of, at its Raft port and at its PostgreSQL. Changes nothing. Of the other agents, `peers` have answered and
+ * `silent` are the addresses that have not.
+ */
 export async function surveyHosts(
   session: Session,
   cluster: string,
@@ -75,19 +79,21 @@ export async function surveyHosts(
     own: { survey, host },
     tookMs: elapsedMs(askedAt, session.clock.now()),
     peers,
-    // `raft.partner_addrs` may name hosts that were removed long ago.
+    // Only the silence of a Raft member counts, because `raft.partner_addrs` may name hosts that were removed long ago. If this host knows of no Raft
+    // member, every silent address counts.
     silent: silent.filter((address) => members.length === 0 || members.includes(address)),
     // A stray is a PostgreSQL server that answers although its agent does not.
     strays: servers.flatMap((one) =>
       one.role && !hasAnsweringAgent(one) ? [{ address: one.address, role: one.role }] : [],
     ),
     view,
+    // Without a valid `config` key, the dynamic configuration in this host's own report counts.
     settings: settingsOf(view.config?.valid ? view.config.document : host.dynamic),
   }
 }
 
 /**
- * Asks another host for its report.
+ * Asks the agent at a Raft address for its survey. In the result, `host` is the report on its data, or `null` for a witness.
  * @returns the report, or the reason why the host cannot be reached
  * @throws {CtlError} if the host answers, but its answer is of no use
  */
@@ -104,6 +110,7 @@ export async function askPeer({ raft, clock, signal }: Session, address: string)
     }
     const survey = parseSurvey(answer)
     if (!survey) throw refuse('it runs a release before 5.1')
+    // The agent is still looking for the end of its WAL.
     if (survey.host === MEASURING) continue
     const host = parseHostReport(survey.host)
     if (survey.host === null || host) return { survey, host }
@@ -112,6 +119,7 @@ export async function askPeer({ raft, clock, signal }: Session, address: string)
   throw refuse('it is connected, but has not told where its WAL ends')
 }
 
+/** Builds the cluster's view from one host's copy of the DCS keys. A survey has no versions, so every key gets the same dummy version. */
 function viewOf({ keys }: Survey, prefix: string): ClusterView {
   const own = keys.filter(({ key }) => key.startsWith(prefix))
   return viewFromKeys(
@@ -152,7 +160,10 @@ function postgresEndpoints(
   ]
 }
 
-/** @returns `null`: no server answers there */
+/**
+ * Asks the PostgreSQL server at `address` whether it is a primary or a standby.
+ * @returns `null` if no server answers there; `unknown`, with the error, if the login or the query fails in another way
+ */
 async function serverRoleAt(
   { sql, config: { member }, clock, signal }: Session,
   address: string,

@@ -66,6 +66,7 @@ export async function rejoinSite(session: Session, request: RejoinRequest): Prom
   await awaitRejoin(session, cluster)
 }
 
+/** The functions named `...Blockers` return the reasons against a rejoin. This ends the command if there is any. */
 function refuseIfAny(cluster: string, reasons: readonly string[]): void {
   if (reasons.length > 0)
     throw new CtlError(
@@ -92,6 +93,7 @@ async function beginInLostSite(session: Session, group: Group, request: RejoinRe
 async function beginInStandby(session: Session, group: Group, request: RejoinRequest): Promise<void> {
   const { cluster, given } = request
   const document = group.view.config?.document ?? {}
+  // An earlier `--rejoin` has already written the configuration, so this run may only have to wait for it.
   const isRepeated = rejoinedMembers(document) !== null
   if (group.settings.paused) throw new CtlError(`Cluster ${cluster} is paused; resume it`)
   const changed = changedSourceBlockers(document, given)
@@ -101,6 +103,7 @@ async function beginInStandby(session: Session, group: Group, request: RejoinReq
   )
   const partner = parsePartnerSite(document['standby_cluster'])
   const sites = partner && (await askSites(session, group, partner))
+  // The partner has another system identifier, so it may have been upgraded or rolled back.
   if (sites?.other) {
     refuseIfAny(cluster, ownBlockers(group, session.config.document))
     await checkAndStore(session, group, request, sites)
@@ -136,7 +139,8 @@ async function checkAndStore(session: Session, group: Group, request: RejoinRequ
   const { view, settings } = group
   const { cluster, given, force } = request
   const { partner, leader, answers, other } = sites
-  // A partner with another system identifier is accepted only if its upgrade record shows that it descends from this cluster.
+  // A partner with another system identifier is accepted only if its upgrade record shows that it descends from this cluster. `proof` is that record,
+  // or a text that says why there is none.
   const proof = other ? await proveUpgrade(session, group, other) : null
   refuseIfAny(cluster, partnerBlockers(view, partner, answers, leader, proof))
   const record = typeof proof === 'string' ? null : proof
@@ -153,8 +157,9 @@ async function checkAndStore(session: Session, group: Group, request: RejoinRequ
   const aim = settings.standbyCluster ? `copy ${partner.host} anew` : `make ${cluster} a standby cluster`
   if (!force && !(await confirm(session.terminal, `Are you sure you want to ${aim}?`)))
     throw new CtlError('Aborted cluster demotion')
-  const guarded = settings.standbyCluster ? document : withGuardedSite(document, partner)
-  await storeConfig(session, { cluster, group: null }, guarded, view.config?.version ?? null)
+  // A lost site also gets `partner_site` without `keep_open`, so that it closes again if its partner is promoted later.
+  const documentToStore = settings.standbyCluster ? document : withGuardedSite(document, partner)
+  await storeConfig(session, { cluster, group: null }, documentToStore, view.config?.version ?? null)
 }
 
 function upgradeAnnouncement(
@@ -167,11 +172,11 @@ function upgradeAnnouncement(
   const head = `The partner at ${host} was ${change} to PostgreSQL ${generationInForce(record).major}.\n`
   if (!settings.standbyCluster) return head
   const final = isInPlaceUpgradeOver(record) ? '' : ', and the partner has run upgrade finish'
-  const others = view.members.map(({ name }) => name).filter((name) => !replaceable.includes(name))
+  const keepingMembers = view.members.map(({ name }) => name).filter((name) => !replaceable.includes(name))
   const replaced = `Each of these keeps its old data in DATA_DIR.replaced-TIME, and deletes them once its copy streams${final}: ${replaceable.join(', ')}.\n`
-  const kept = `Each of these keeps its old data in DATA_DIR.kept-TIME until you delete them, because nothing shows that the partner has all their commits: ${others.join(', ')}.\n`
+  const kept = `Each of these keeps its old data in DATA_DIR.kept-TIME until you delete them, because nothing shows that the partner has all their commits: ${keepingMembers.join(', ')}.\n`
   return `${head}Each member stops, and makes a new copy. Until the first is ready, this site cannot be promoted.
-${replaceable.length > 0 ? replaced : ''}${others.length > 0 ? kept : ''}`
+${replaceable.length > 0 ? replaced : ''}${keepingMembers.length > 0 ? kept : ''}`
 }
 
 function lostSiteAnnouncement({ view }: Group, cluster: string, { host }: PartnerSite): string {
@@ -211,6 +216,7 @@ export async function askPartnerServer(session: Session, server: ServerAddress):
   }
 }
 
+/** Prints the steps that are still pending until all members follow the partner, and then the table of members. */
 async function awaitRejoin(session: Session, cluster: string): Promise<void> {
   const { terminal, clock } = session
   let shown: readonly string[] = []

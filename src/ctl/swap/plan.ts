@@ -64,12 +64,13 @@ export function newRun(newId: string, address: Address | null): Run {
 export function runAfterRead(run: Run, { wanted, other }: Sides): Run {
   const versions = `${wanted.view.config?.version} ${other.view.config?.version}`
   const [position = null] = [wanted, other].flatMap(({ leader }) => (leader.kind === 'primary' ? [leader.lsn] : []))
-  const forward = wanted.settings.clusterSwap
-  const opposite = other.settings.clusterSwap
+  const wantedRecord = wanted.settings.clusterSwap
+  const otherRecord = other.settings.clusterSwap
   return {
     ...run,
-    mayBegin: run.mayBegin && !(forward?.role === 'target' && forward.phase !== 'aborted'),
-    abortsId: run.versions === null && opposite?.role === 'target' ? opposite.id : run.abortsId,
+    mayBegin: run.mayBegin && !(wantedRecord?.role === 'target' && wantedRecord.phase !== 'aborted'),
+    // A swap in the opposite direction is rolled back only if it was there at the first read. A later one belongs to another run.
+    abortsId: run.versions === null && otherRecord?.role === 'target' ? otherRecord.id : run.abortsId,
     versions,
     mark: (versions === run.versions ? run.mark : null) ?? position,
   }
@@ -118,6 +119,7 @@ export function nextStep(sides: Sides, run: Run): Step {
     swap,
     own: counterpart?.role === 'source' && counterpart.id === swap.id ? counterpart : null,
   }
+  // The target has been promoted, so only the cleanup is left.
   if (!isStandby(target)) return finish(pair, run)
   if (swap.phase === 'aborted') return rollBack(pair)
   if (swap.phase !== 'prepared')
@@ -159,6 +161,7 @@ function beginOrEnd({ wanted, other }: Sides, run: Run): Step {
       `Remove what an earlier swap left in ${withStaleRecord.name}`,
     )
   if (!isStandby(wanted))
+    // The wanted cluster is the primary already. `initialize` holds the system identifier, which a standby cluster shares with its primary.
     return wanted.view.initialize === other.view.initialize
       ? (awaitPrimary(wanted) ?? { kind: 'done' })
       : refuse(`${other.name} is no copy of ${wanted.name}`)
@@ -204,6 +207,7 @@ function finish({ source, target, swap, own }: Pair, { mark }: Run): Step {
   if (promoting) return promoting
   if (!own) return write(target, withoutSwap(target), `Finish in ${target.name}`)
   const { leader } = source
+  // The source's record stays until its leader streams from the target and has reached the mark.
   if (leader.kind !== 'standby' || !leader.isStreaming || leader.lsn < (mark ?? swap.shutdown?.lsn ?? 0))
     return wait(
       `${target.name} takes writes, but ${source.name} does not stream from it yet: ${describeSwapServer(leader)}`,
@@ -212,8 +216,10 @@ function finish({ source, target, swap, own }: Pair, { mark }: Run): Step {
   return write(source, finishedSource(source, own), `Finish in ${source.name}, which streams from ${target.name}`)
 }
 
+/** The steps after the target has recorded `aborted`: promote a demoted source again, and then remove both records, the source's first. */
 function rollBack({ source, target, swap, own }: Pair): Step {
   if (own?.phase === 'demoted' && isStandby(source)) {
+    // The rollback waits while the member that it would promote lacks WAL of the source's last primary.
     const loss = rollbackLoss(source, own)
     return loss ? wait(loss, 'step') : write(source, restoredSource(source), `Roll back: promote ${source.name} again`)
   }

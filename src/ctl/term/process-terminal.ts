@@ -106,7 +106,10 @@ function controllingTerminal(): ReadStream | null {
   }
 }
 
-/** Raw mode turns off the echo. It also turns off line editing and Ctrl-C, so this function handles those keys. */
+/**
+ * Reads a password. Raw mode turns off the echo. It also turns off line editing and Ctrl-C, so this function handles Ctrl-C (U+0003), Ctrl-D (U+0004)
+ * and Backspace itself.
+ */
 async function askHidden(
   terminal: ReadStream,
   output: NodeJS.WriteStream,

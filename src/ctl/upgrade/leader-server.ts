@@ -36,6 +36,7 @@ export class LeaderServer implements Server {
     const connection = this.#connections.get(database) ?? (await this.#connect(database))
     const answer = await connection.run(sql)
     if (answer.kind === 'failed') {
+      // Without an SQLSTATE the connection itself has failed, so the next statement opens a new one.
       if (answer.sqlState === null) this.#disconnect(database)
       throw new ServerRefused(answer.message, answer.sqlState)
     }
@@ -61,6 +62,7 @@ export class LeaderServer implements Server {
     if (connected.kind === 'failed')
       throw new ServerRefused(`${host}:${port}, database ${database}: ${connected.message}`, connected.sqlState)
     this.#connections.set(database, connected.session)
+    // Turns off `transaction_timeout` and `idle_session_timeout` where the server has them.
     await this.#run(database, LIFT_TIMEOUTS)
     return connected.session
   }
@@ -72,7 +74,8 @@ export class LeaderServer implements Server {
 }
 
 /**
- * Logs in as the superuser of the configuration file, or as the variables and files of libpq say.
+ * Returns the server of the cluster's current leader. The login is that of the superuser in the configuration file, or else comes from libpq's
+ * variables and files.
  * @throws {CtlError} when the cluster has no leader
  */
 export function leaderServer(session: Session, cluster: string, { view }: Group): LeaderServer {

@@ -44,6 +44,7 @@ type Sides = readonly [ClusterSide, ClusterSide]
 /** What there is to check in one database. */
 interface DatabaseChecks {
   readonly database: string
+  /** The logical slot that replicates the database, or `null` for a template database, which has none. */
   readonly slot: string | null
   readonly tables: readonly Table[]
   readonly indexes: readonly (readonly [ClusterSide, readonly Index[]])[]
@@ -62,6 +63,7 @@ export async function verify(session: Session, scope: string, limitMs: number): 
   return withSides(session, scope, record, async (both) => {
     if ((await databasesWithoutSubscription(both.new.server, record.slots)).length > 0)
       throw new CtlError(`${record.peer} does not follow yet: run upgrade prepare again`)
+    // `record.clients` names the side, old or new, that has the clients now.
     const sides: Sides = [both[record.clients], both[otherSide(record.clients)]]
     const areAlike = await verifyDefinitions(session, record, sides)
     const result = await verifyData(session, record, sides, limitMs)
@@ -73,13 +75,16 @@ export async function verify(session: Session, scope: string, limitMs: number): 
   })
 }
 
-/** The result is not saved, because each cutover compares the definitions again. */
+/**
+ * Prints the differences between both schemas, and returns whether there is nothing to report. The result is not saved, because each cutover compares
+ * the definitions again.
+ */
 async function verifyDefinitions(session: Session, record: UpgradeRecord, [source, follower]: Sides): Promise<boolean> {
   session.terminal.write(`Comparing ${follower.scope} with ${source.scope}, which has the clients\n`)
   const databases = Object.keys(record.slots)
   const differences = await compareSides(source.server, follower.server, { databases, agents: agentRoles(session) })
   const lines = [...differenceLines(differences, source.scope, follower.scope)]
-  // These functions depend on `search_path`, which the apply worker of logical replication does not have.
+  // A function that depends on `search_path` is reported too, because the apply worker of logical replication runs with an empty one.
   for (const database of databases)
     for (const one of await searchPathFunctions(source.server, database))
       lines.push(`  ${pathFunctionText(database, one)}`)
@@ -87,6 +92,7 @@ async function verifyDefinitions(session: Session, record: UpgradeRecord, [sourc
   return lines.length === 0
 }
 
+/** Compares the rows of each table, checks the indexes of both clusters, and saves the result. */
 async function verifyData(
   session: Session,
   record: UpgradeRecord,
@@ -98,19 +104,19 @@ async function verifyData(
   const servers = [source.server, follower.server]
   // Each primary's WAL position and timeline before the comparison. Equal rows prove nothing about later writes or
   // failovers.
-  const starts = await Promise.all(servers.map(positionBeforeVerify))
+  const startPositions = await Promise.all(servers.map(positionBeforeVerify))
   if (await isFollowerAhead(source.server, follower.server))
     throw new CtlError(
       `${follower.scope} has received WAL that ${source.scope} lost in a failover, and skips new commits. End the upgrade where the clients are`,
     )
-  const plan = await listChecks(record, sides)
-  const items = plan.flatMap(({ tables, indexes }) => [...tables, ...indexes.flatMap(([, list]) => list)])
+  const checks = await listChecks(record, sides)
+  const items = checks.flatMap(({ tables, indexes }) => [...tables, ...indexes.flatMap(([, list]) => list)])
   const bar = new ProgressBar(
     session,
     items.reduce((sum, { bytes }) => sum + bytes, 0),
   )
   let result = newVerification(clock.wallMs())
-  for (const work of plan) {
+  for (const work of checks) {
     // A session in a template database would keep CREATE DATABASE from using it, so all sessions are closed.
     for (const server of servers) server.close()
     for await (const [name, verdict] of checkDatabase(session, sides, work, { limitMs, bar })) {
@@ -126,28 +132,31 @@ async function verifyData(
   }
   // A run that could not check everything does not replace a saved result that has a difference.
   if (supersedesVerification(result, await lastVerification(servers))) await saveVerification(servers, result)
-  // All tables are equal, so earlier failovers and writes to the subscriber have done no harm, and no longer block a cutover.
-  if (result.tables === plan.flatMap(({ tables }) => tables).length) await Promise.all(starts.map(markVerifiedUpTo))
+  // `result.tables` counts the equal tables. If all are equal, earlier failovers and writes to the subscriber have done no harm, and no longer block
+  // a cutover.
+  if (result.tables === checks.flatMap(({ tables }) => tables).length)
+    await Promise.all(startPositions.map(markVerifiedUpTo))
   return result
 }
 
 async function listChecks({ slots }: UpgradeRecord, sides: Sides): Promise<readonly DatabaseChecks[]> {
   const [source, follower] = sides
   const slotByDatabase = new Map(Object.entries(slots))
-  const plan: DatabaseChecks[] = []
+  const checks: DatabaseChecks[] = []
   for (const database of new Set([
     ...slotByDatabase.keys(),
     ...(await sharedTemplates(source.server, follower.server)),
   ]))
-    plan.push({
+    checks.push({
       database,
       slot: slotByDatabase.get(database) ?? null,
       tables: await tablesOf(source.server, database),
       indexes: await Promise.all(sides.map(async (side) => [side, await indexesOf(side.server, database)] as const)),
     })
-  return plan
+  return checks
 }
 
+/** Yields the name and the verdict of each table and index of one database. */
 async function* checkDatabase(
   session: Session,
   [source, follower]: Sides,

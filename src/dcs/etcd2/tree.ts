@@ -33,6 +33,7 @@ type Attempt =
  */
 export class Etcd2Tree implements Tree {
   readonly losesSessions = true
+  /** No keys can be changed together in one transaction. */
   readonly atomic = []
   readonly session = null
   readonly #parts: Parts
@@ -85,6 +86,7 @@ export class Etcd2Tree implements Tree {
   async read(budget: Budget): Promise<StoreOutcome<Keys>> {
     const { mirror, timing, servers } = this.#parts
     if (mirror) {
+      // Searches for etcd's servers again, if the last search is old.
       servers.refresh(false)
       const isCurrent = await mirror.whenCurrent(budget, timing.now.ttlMs)
       return isCurrent ? { kind: 'done', value: mirror.cache.keys } : { kind: 'unknown', reason: mirror.trouble }
@@ -106,6 +108,7 @@ export class Etcd2Tree implements Tree {
     // `lives`: the key gets a TTL, and so exists only while this agent prolongs it.
     const lives = to?.onSession === true && this.#parts.mirror !== null
     const lifetime = lives ? this.#lifetime(false) : null
+    // The mirror is told of the write until its answer has arrived, so that it recognizes the change as this agent's own.
     const done = this.#parts.mirror?.ownWrites.begin(key, to?.text ?? null)
     try {
       let doubtful = false
@@ -119,8 +122,8 @@ export class Etcd2Tree implements Tree {
         else if (key.startsWith(KEYS.members)) await this.#prolongInitializeKey(budget)
         return attempt
       }
-      // Any member that bootstraps writes the same empty `initialize`. So a key with that value may be another member's, and must not be
-      // prolonged.
+      // No set of conditions held. Any member that bootstraps writes the same empty `initialize`, so a key with that value may be another member's,
+      // and must not be prolonged.
       return await this.#resolveFailedWrite(write, { lives: lives && key !== KEYS.initialize, doubtful }, budget)
     } finally {
       done?.()
@@ -162,7 +165,7 @@ export class Etcd2Tree implements Tree {
 
   async deleteAll(budget: Budget): Promise<WriteOutcome> {
     const { gateway, prefix, mirror } = this.#parts
-    const ends = [...(mirror?.cache.keys.keys() ?? [])].map((key) => mirror?.ownWrites.begin(key, null))
+    const endOwnWrites = [...(mirror?.cache.keys.keys() ?? [])].map((key) => mirror?.ownWrites.begin(key, null))
     try {
       const request = { method: 'DELETE', path: pathOf(prefix), query: { recursive: 'true' } } as const
       const answer = await gateway.call(request, budget, 'persist')
@@ -174,7 +177,7 @@ export class Etcd2Tree implements Tree {
       await mirror?.refresh(budget)
       return { kind: 'applied', version: null, lease: null }
     } finally {
-      for (const end of ends) end?.()
+      for (const end of endOwnWrites) end?.()
     }
   }
 
@@ -204,6 +207,7 @@ export class Etcd2Tree implements Tree {
     gateway.access.http.close()
   }
 
+  /** The TTL of a write. With `refresh`, etcd only restarts the TTL and notifies no watcher. */
   #lifetime(refresh: boolean): Lifetime {
     return { seconds: Math.ceil(this.#parts.timing.now.ttlMs / 1000) + CLOCKS_DIFFER_BY_S, refresh }
   }
@@ -217,6 +221,8 @@ export class Etcd2Tree implements Tree {
   ): Promise<Attempt> {
     if (write.key !== KEYS.leader) return this.#send(write, conditions, lifetime, budget)
     if (write.to === null) {
+      // Fast failover (`strictVersion`) deletes the key by a version that it has seen. If the leader has only renewed the key since, the condition is
+      // moved to the version after those renewals.
       const skipRenewals = async (one: Condition): Promise<Condition> =>
         write.strictVersion && one.kind === 'version'
           ? { ...one, version: await this.#rewrites.afterRenewals(one.version, budget) }
@@ -246,6 +252,7 @@ export class Etcd2Tree implements Tree {
     const { doubtful, sentAt } = answer
     const verdict = readVerdict(answer)
     switch (verdict.kind) {
+      // etcd has made the change, and answers with the key's new state.
       case 'node': {
         const change = readNode(prefix, verdict.node)
         if (!change) return { kind: 'unknown', reason: 'etcd answered with another key than it was asked for' }

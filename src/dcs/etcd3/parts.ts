@@ -21,7 +21,9 @@ export interface Parts {
   readonly prefix: string
   readonly clock: Clock
   readonly log: Log
+  /** The configured endpoints are proxies, so etcd's own list of servers is not used. */
   readonly useProxies: boolean
+  /** Holds the current timing, which a change of the dynamic configuration replaces. */
   readonly timing: { now: DcsTiming }
   readonly http: HttpClient
   readonly topology: Topology
@@ -47,23 +49,24 @@ export function assemble(
   const { clock, log, random } = deps
   const timing = { now: identity.timing }
   const closing = new AbortController()
-  const bootstrap = nameServices(deps, services)
+  const nameLookup = nameServices(deps, services)
   const http = createHttpClient(
     {
       tls: () => loadTls(options.tls, 'full'),
       userAgent: deps.userAgent,
-      lookup: bootstrap.names.lookup,
+      lookup: nameLookup.names.lookup,
       // A watch has no read timeout, so TCP keep-alive has to notice a peer that is gone.
       probeAfterMs: identity.timing.loopWaitMs + identity.timing.retryTimeoutMs,
     },
     clock,
   )
+  // `heard` is called for each good answer, and `replaced` when etcd turns out to be another cluster or to have been restored.
   const connection = new Connection(http, clock, log, {
     heard: (header) => mirror?.recordDcsRevision(header.revision),
     replaced: () => mirror?.forgetRevisions(),
   })
   const topology = new Topology(options, connection, {
-    ...bootstrap,
+    ...nameLookup,
     clock,
     random,
     changed: () => mirror?.drop('another server is in use'),

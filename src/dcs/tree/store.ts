@@ -1,3 +1,6 @@
+/*
+ * The interface that every DCS adapter implements, and what an adapter needs to be created. "Store" is the code's other word for the DCS.
+ */
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import type { MemberProblems } from '../../cluster/reports/member-problem.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -78,6 +81,7 @@ export interface StoreDeps {
   readonly userAgent: string
   /** The member's problems. A client has none. */
   readonly problems?: Pick<MemberProblems, 'report'>
+  /** Lets the built-in Raft ask the agent for a report on its data, and stop PostgreSQL if the Raft group was replaced. */
   readonly host?: RaftHost
 }
 

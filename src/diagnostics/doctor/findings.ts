@@ -19,7 +19,7 @@ export type Finding = Omit<
   Problem<string, (typeof SEVERITIES)[number]>,
   'reason' | 'command' | 'ways' | 'consequences' | 'causedBy'
 > & {
-  /** The code that a release has given to this finding. `--ignore` accepts it too. */
+  /** The code that this finding had in an earlier release. `--ignore` accepts it too. */
   readonly formerCode?: string
 }
 
@@ -111,6 +111,7 @@ function latentFindings(members: readonly ExaminedMember[]): readonly Finding[] 
   })
 }
 
+/** Reports each member that `--members` or a retained slot names, and that has no key in the DCS. */
 function absentMembers({ state, expected, memberSlots }: DoctorFacts): Finding[] {
   const present = state.members.map(({ name }) => name)
   const named = [...present, ...expected].map(slotName)
@@ -184,9 +185,11 @@ function emptyRepository(members: readonly ExaminedMember[]): FindingWithoutMemb
       }
 }
 
+/** The checks of the whole cluster. Each returns a finding, or `false` if all is well. `model` is normally the leader. */
 const CLUSTER_CHECKS: readonly ((cluster: Cluster) => FindingWithoutMember | false)[] = [
   ({ members, model }) =>
     !model.is_standby_cluster &&
+    // A repository with a `problem` is reported for its member, by the last of `MEMBER_CHECKS`.
     !members.some(({ repository }) => repository && (repository.backups > 0 || repository.problem !== null)) &&
     (model.repository
       ? emptyRepository(members)
@@ -250,6 +253,7 @@ const CLUSTER_CHECKS: readonly ((cluster: Cluster) => FindingWithoutMember | fal
 
 const DURABILITY = ['fsync', 'full_page_writes']
 
+/** The checks that run for each member. Several compare it with `model`, which is normally the leader. */
 const MEMBER_CHECKS: readonly ((
   member: ExaminedMember,
   cluster: Cluster,
@@ -266,6 +270,7 @@ const MEMBER_CHECKS: readonly ((
   (member, { model }) =>
     (['memory', 'data', 'wal'] as const).flatMap((what): readonly FindingWithoutMember[] => {
       const [own, wanted] = [sizeOf(member, what), sizeOf(model, what)]
+      // WAL space is compared only if one of the two has a separate WAL disk. Otherwise the finding would repeat that of the data disk.
       const isOwnDisk = what !== 'wal' || [member, model].some(({ disks }) => disks.some(({ of }) => of === 'wal'))
       if (own === null || wanted === null || own >= wanted * MIN_SIZE_SHARE || !isOwnDisk) return []
       const words = { memory: 'memory', data: 'disk for its data', wal: 'disk for its WAL' }[what]
@@ -343,6 +348,7 @@ const MEMBER_CHECKS: readonly ((
   },
 ]
 
+/** The size of a member's memory or disk. Without a separate WAL disk, the WAL has the size of the data disk. */
 function sizeOf({ memory_bytes, disks }: ExaminedMember, what: 'memory' | 'data' | 'wal'): number | null {
   if (what === 'memory') return memory_bytes
   return (disks.find(({ of }) => of === what) ?? disks.find(({ of }) => of === 'data'))?.totalBytes ?? null

@@ -76,6 +76,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   ),
   leaderRule('the leader makes no progress', ({ name, report: { progress } }, facts) => {
     const stall = writeStall(progress)
+    // Commits that wait for a standby have a verdict of their own, further down.
     if (!stall || stall.cause === 'commits_wait') return null
     // If the leader does not reach the DCS, the end of its lease decides the failover, not the stall timeout.
     const next = hasRecentDcsContact(facts, name) ? failoverWords(progress.failover) : ''
@@ -174,6 +175,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   leaderRule('strict synchronous mode has no standby', ({ name, report }, { settings }) => {
     if (syncMode(settings) === 'off' || !settings.synchronousModeStrict || settings.paused || report.hasSyncStandby)
       return null
+    // The server's `synchronous_standby_names`, or `undefined` if the agent does not report it.
     const names = report.commitSettings?.standbyNames
     if (names === '')
       return say(
@@ -187,6 +189,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   }),
   leaderRule('the leader hears neither the store nor another member', ({ name, report }, facts) => {
     const isAlone = facts.members.length > 1 && answeringMembers(facts).length === 1
+    // The time since the DCS last answered the leader. Up to `loop_wait` is normal, and one second is allowed on top.
     const heard = report.storeHeardMsAgo ?? 0
     if (!isAlone || (!report.isStoreSilent && heard <= facts.settings.loopWaitMs + 1_000)) return null
     return say(
@@ -259,8 +262,11 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       if (waitingMember && waitingMember.report.wait)
         return say('not-known', `No member has the lock. ${waitWords(waitingMember.name, waitingMember.report.wait)}`)
+      // It is certain that no primary exists if all members have answered, or if the lock is surely free and no standby receives WAL. An unheard lock
+      // holder is left to the next rules.
       const isSure = heard.length === facts.members.length || (isLockSurelyFree(facts) && !receivesWal(facts))
       if (!isSure || (owner !== null && !heard.some(({ name }) => name === owner))) return null
+      // The key `initialize` is missing before a bootstrap, and empty during one.
       if (facts.view.initialize === null && sharedProblem(facts, 'bootstrap_waits'))
         return say('no-primary', 'The DCS has no cluster, and none is created while a member may have data: see below.')
       if (facts.view.initialize === null || facts.view.initialize === '')
@@ -274,8 +280,10 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       if (!heard.some(({ name }) => hasRecentDcsContact(facts, name)))
         return say('no-primary', 'No member can take or renew the lock until the DCS answers again.')
       const last = lastLeaderOf(facts.view)
-      const isLastEmpty = heard.some((one) => one.name === last && hasNoData(one)) || facts.members.every(hasNoData)
-      if (next.length === 0 && facts.view.status.shutdownLsn !== undefined && !isLastEmpty)
+      // `shutdownLsn` shows a clean shutdown. That is mentioned only if the last leader may still have the WAL that the others lack.
+      const hasLastLeaderNoData =
+        heard.some((one) => one.name === last && hasNoData(one)) || facts.members.every(hasNoData)
+      if (next.length === 0 && facts.view.status.shutdownLsn !== undefined && !hasLastLeaderNoData)
         return say(
           'no-primary',
           `${last ?? 'The last primary'} was shut down cleanly, and no eligible replica has all of its WAL.`,
@@ -294,13 +302,13 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   {
     name: 'the last leader has stepped down without the store',
     judge(facts) {
-      const former = answeringMembers(facts).find(({ name }) => name === lockOwner(facts.view))
-      if (!former || hasRecentDcsContact(facts, former.name)) return null
+      const formerLeader = answeringMembers(facts).find(({ name }) => name === lockOwner(facts.view))
+      if (!formerLeader || hasRecentDcsContact(facts, formerLeader.name)) return null
       const silent = facts.members.filter(({ report }) => report === null).map(({ name }) => name)
       const failsafe = facts.settings.failsafeMode ? ', and failsafe_mode needs an answer from every member' : ''
       return say(
         'not-known',
-        `${former.name} is no longer primary: the DCS does not answer it${failsafe}. There is no primary, unless ${namesText(silent, 'or')} (no answer) has taken over.`,
+        `${formerLeader.name} is no longer primary: the DCS does not answer it${failsafe}. There is no primary, unless ${namesText(silent, 'or')} (no answer) has taken over.`,
       )
     },
   },
@@ -394,13 +402,14 @@ function receivesWal(facts: ClusterFacts): boolean {
   return answeringMembers(facts).some(({ report }) => report.inRecovery === true && report.isStreaming)
 }
 
+/** Says what happens when the lock of a silent leader expires. `successors` are the members that could then take over. */
 function afterLockExpiryText(facts: ClusterFacts, silentForMs: number | null): string {
   const { settings } = facts
   if (settings.paused) return ''
   const next = successors(facts)
   if (next.length === 0) return 'No other member could take over: see why below.'
-  const most = Math.max(0, settings.ttlMs - (silentForMs ?? 0))
-  const when = most === 0 ? 'at any moment' : `within ${spanText(most)}`
+  const maxWaitMs = Math.max(0, settings.ttlMs - (silentForMs ?? 0))
+  const when = maxWaitMs === 0 ? 'at any moment' : `within ${spanText(maxWaitMs)}`
   return `Its lock ends ${when} unless it comes back. Then ${namesText(next, 'or')} takes over by itself.`
 }
 

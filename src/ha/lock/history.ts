@@ -26,20 +26,23 @@ export async function maintainHistory(
 ): Promise<'retry' | 'settled'> {
   const seen = await observeServer(c)
   if (!seen || seen.timeline === 0) return 'settled'
-  const known = c.view.history
-  const stored = known?.records ?? []
-  const damaged = known !== null && !known.whole
+  const historyKey = c.view.history
+  const stored = historyKey?.records ?? []
+  // A key is not `whole` if one of its records could not be parsed.
+  const damaged = historyKey !== null && !historyKey.whole
   if (seen.timeline === 1) {
     if (stored.length > 0 || damaged) await withDcsBudget(c, (budget) => c.dcs.writeHistory([], budget))
     return 'settled'
   }
   const last = stored.at(-1)
+  // The key is up to date if it ends with a complete record of the switch to this timeline.
   if (!damaged && last && last.timeline === seen.timeline - 1 && last.at !== null && last.leader !== null)
     return 'settled'
   const local = await c.dataDirectory.timelineHistory(seen.timeline)
   if (!local || local.switches.length === 0) return 'settled'
   const byTimeline = new Map(stored.map((record) => [record.timeline, record]))
-  // The history file knows neither the time of earlier promotions nor the promoted members, so those are kept from the stored records.
+  // A timeline number that a promotion has skipped gets a record too. The history file knows neither the time of earlier promotions nor the promoted
+  // members, so those are kept from the stored records. The file's modification time is the time of this member's own promotion.
   const records = withSkippedTimelines(local.switches, seen.timeline).map((line): HistoryRecord => {
     const found = byTimeline.get(line.timeline)
     const sameSwitch = found?.lsn === line.switchpoint ? found : undefined

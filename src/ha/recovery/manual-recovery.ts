@@ -12,12 +12,13 @@ import type { StoreReader } from '../view-loading.ts'
 import { awaitInDcs, cappedCycleWaitMs } from '../waiting.ts'
 import { type Cycle, holdsLock, withDcsBudget } from '../world.ts'
 
-/** Whether the agent leaves a restore by hand alone. */
+/** Whether the local server runs in a recovery that a DBA started by hand, and the agent has to leave it alone in this cycle. */
 export async function leavesManualRecoveryAlone(
   c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'configuration' | 'postgres'>,
 ): Promise<boolean> {
   const { view, settings, postgres } = c
   if (!(await c.configuration.isInManualRecovery?.()) || !postgres.isAlive()) return false
+  // The role `promoted` means that the agent has already begun to promote this server.
   if (pendingRequest(view.failover)?.candidate === c.name || postgres.role === 'promoted') return false
   // This member's own lock overrules the restore only if it was won for the restored server. Outside a pause, that is a lock that this agent
   // took itself. In a pause the lock must come from a failover request, because any other lock dates from before the DBA exchanged the server.
@@ -39,10 +40,10 @@ export async function releaseLockForManualRecovery(
 }
 
 /**
- * A recovery by hand on another member opens for writes when it ends, whichever member has the lock. That member's agent prevents this as
- * soon as it sees the new leader, and then withdraws its problem `manual_recovery`. The wait for that is short, because the agent may be
- * dead, and then nothing would end the wait.
- * If that agent is dead or hangs, the restored server can open beside the new leader, unless the election has waited for it. It does not wait if:
+ * Makes a new leader wait before its promotion while another member reports a recovery by hand. Such a server opens for writes when its recovery
+ * ends, whichever member has the lock. That member's agent prevents this as soon as it sees the new leader, and then withdraws its problem
+ * `manual_recovery`. The wait for that is short, because the agent may be dead, and then nothing would end the wait. If that agent is dead or hangs,
+ * the restored server can open beside the new leader, unless the election has waited for it. The election does not wait if:
  * - the restore is not on the last leader, and so cannot be told from a scratch copy;
  * - the server has answered no query for `ttl`, as before it is consistent, without hot standby or with an old password;
  * - the rewind user may not execute pg_stat_file, or that agent still answered during the election;

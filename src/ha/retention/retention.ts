@@ -11,7 +11,7 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Cycle } from '../world.ts'
 import { retainedBeforeStaleRead } from './doubtful-read.ts'
 
-/** The slots for `status.retain_slots`. The call also updates when each was last seen. */
+/** The slots for `status.retain_slots`. The call also updates when each was last seen. `existing` names the slots that the server has. */
 export function retainedSlots(
   c: Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'identity' | 'log'>,
   existing: readonly string[],
@@ -48,6 +48,7 @@ function removedSlots({ settings }: Pick<Cycle, 'settings'>): readonly string[] 
   return settings.rebuildsReplicas ? settings.removedMembers.map((name) => slotName(name)) : []
 }
 
+/** Whether the setting `slots` has a physical slot of this name. Such a slot stays anyway, and needs no retention. */
 function isPermanentPhysical(c: Pick<Cycle, 'settings'>, name: string): boolean {
   const slot = c.settings.permanentSlots[name]
   if (slot === undefined) return false

@@ -33,14 +33,15 @@ import {
  */
 export async function excludeForeignSenders(c: SyncScope & Pick<Cycle, 'problems'>): Promise<boolean> {
   const seen = await observeServer(c)
+  // A leader that is still in recovery is being promoted. For `ttl` after that, `judgeNames` treats it as a new primary.
   if (seen?.inRecovery) recordPromotionTime(c.memory, c.clock.now())
   if (!seen || seen.inRecovery) return true
-  const live = parseStandbyNames(seen.synchronousStandbyNames)
-  const listed = new NameSet(live?.members.map(memberNames(c)))
+  const liveSetting = parseStandbyNames(seen.synchronousStandbyNames)
+  const listed = new NameSet(liveSetting?.members.map(memberNames(c)))
   // The names under which a sender's confirmation counts: those in `synchronous_standby_names`, and the standbys in the `sync` key.
   const syncNames = listed.with(c.view.sync.voters)
-  const others = c.view.members.map(({ name }) => name).filter((name) => name !== c.name)
-  const uses = judgeNames(c, seen, syncNames.with(others))
+  const otherMembers = c.view.members.map(({ name }) => name).filter((name) => name !== c.name)
+  const uses = judgeNames(c, seen, syncNames.with(otherMembers))
   updateSyncMemory(c.memory, { nameUses: uses })
   // A client that sees the `sync` key change may ask the REST API why, so the problem is reported now and not at the end of the cycle.
   reportForeignSenders(c)
@@ -68,6 +69,7 @@ function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMa
     const use = judgeSenderIdentity(memory.sync.nameUses.get(key), {
       name,
       member,
+      // The member should stream from another running standby, and so should have no WAL sender here.
       cascades: upstream !== null && upstream !== c.name && memberNamed(view, upstream)?.data.state === 'running',
       senders: senders.filter(({ applicationName }) => nameOf(applicationName).toLowerCase() === key),
       usesSlots: settings.useSlots,
@@ -93,6 +95,7 @@ export function senderCountsAsMember(
 ): boolean {
   const use = memory.sync.nameUses.get(name.toLowerCase())
   const judged = use?.senders.find(({ pid }) => pid === sender.pid)
+  // A stale sender is a leftover of an earlier connection. `use.proof` is the last sender that was proven to be the member.
   if (mayHaveForeignSender(use) || judged?.isStale) return false
   if (judged && use?.verdict === 'proven') return true
   const isVoter = new NameSet(view.sync.voters).has(name)
@@ -100,6 +103,7 @@ export function senderCountsAsMember(
   return holdsSlotOf(name, sender) && (isVoter || !use?.proof || use.proof.address === sender.clientAddr)
 }
 
+/** Publishes the first misused name as the problem `foreign_sender`, or clears that problem. */
 export function reportForeignSenders({
   memory,
   postgres,

@@ -37,6 +37,8 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
   // is no member. If that write fails, the next cycle tries again.
   if (!(await revokeAfterOverride(c)) || !(await excludeForeignSenders(c))) return
   await watchStandbys(c)
+  // `seen.text` is the server's `synchronous_standby_names`. `seen.goal` has the standbys that should be synchronous, and the `count` of them that a
+  // commit should wait for.
   const seen = await observeSync(c)
   if (!seen) return
   // The placeholder is a name that no standby has, so that every commit waits.
@@ -52,6 +54,7 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
   const policy = policyOf(c)
   const hasReloadTimedOut = c.clock.now() >= (reloadDeadline(c, seen.text) ?? Number.POSITIVE_INFINITY)
   const isCatchingUp = await reconcile(c, policy, hasReloadTimedOut ? NO_STANDBYS : seen.goal)
+  // If the server still has the placeholder after this cycle's writes, the loop wakes when the time for the reload is over.
   const after = hasPlaceholder && !hasReloadTimedOut ? await observeServer(c) : null
   const givesUpAt = after && reloadDeadline(c, after.synchronousStandbyNames)
   if (givesUpAt !== null) c.alarm.set(givesUpAt)
@@ -70,6 +73,7 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
  * @returns when this primary gives up its standbys; `null`: no reload is outstanding, or strict mode forbids that
  */
 function reloadDeadline({ memory, settings, clock, view }: SyncScope, liveNames: string): Instant | null {
+  // A reload counts as ignored while the server has only the placeholder, although this agent has requested another value.
   const isIgnored = liveNames === STRICT_PLACEHOLDER && (memory.sync.requested ?? liveNames) !== liveNames
   const ignoredSince = isIgnored ? (memory.sync.ignoredSince ?? clock.now()) : null
   updateSyncMemory(memory, { ignoredSince })
@@ -78,8 +82,9 @@ function reloadDeadline({ memory, settings, clock, view }: SyncScope, liveNames:
 }
 
 /**
- * Builds the planner's policy. A new primary stops waiting for standbys if no member is left that could be one, or if its wait has timed out.
- * Without strict mode the previous synchronous standbys get `retry_timeout` to reconnect, and commits wait for them meanwhile.
+ * Builds the planner's policy. A new primary stops waiting for standbys when its wait has ended (`awaitedSince` is `null`) or, without strict mode,
+ * if no member is left that could be one. A former leader that has crashed does not count as such a member. Without strict mode the previous
+ * synchronous standbys get `retry_timeout` to reconnect, and commits wait for them meanwhile.
  */
 function policyOf(c: SyncScope): Policy {
   const { awaitedSince, crashedLeader } = c.memory.sync
@@ -128,14 +133,18 @@ export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation
   const { isQuorum, isStrict } = policy
   const { sync } = c.view
   const trusted = trustedKey(c)
+  // If the key already names this member as leader, the key that the agent remembers counts, because the DCS may show an older one.
   const before = isSyncLeader(sync, c.name) ? { ...sync, voters: trusted.voters.names(), quorum: trusted.quorum } : sync
+  // `key` is the new `sync` key, and `setting` the new `synchronous_standby_names`.
   const { key, setting } = planPromotion(policy, before, c.name)
-  // This is the leader's wait for its standbys (admission/catch-up.ts). The wait for the checkpointer below counts from its start.
+  // `wait` is the leader's wait for its standbys (admission/catch-up.ts). The time limit below counts from its start. A new
+  // `synchronous_standby_names` makes commits wait only once the checkpointer has read it.
   const wait = catchUpWaitOf(c)
   // Without strict mode a promotion waits at most `primary_start_timeout` for the checkpointer. Its commits then have one copy until the checkpointer
   // has read `synchronous_standby_names`.
   const isPatient = isStrict || elapsedMs(wait.since, c.clock.now()) < c.settings.primaryStartTimeoutMs
   const isProofRequired = isPatient && needsProofToPromote(c, await observeServer(c))
+  // In quorum mode the write is skipped if the stored, the remembered and the planned key are the same.
   const isWritten = isQuorum && isSyncKeyStored(c, trusted) && isSyncKeyStored(c, key)
   if (!isWritten && (await writeSync(c, c.name, key.voters, key.quorum)) !== 'done') return 'refused'
   const isTorn = setting.count > 0 && (await mayEndInTornRecord(c))
@@ -163,6 +172,7 @@ export async function deleteStandbySyncKey(c: KeyWriter & Pick<Cycle, 'log'>): P
   c.log.info('Deleted the sync key of the time before this was a standby cluster')
 }
 
+/** Deletes the `sync` key before it clears `synchronous_standby_names`, so that the key never names a standby that commits do not wait for. */
 async function disableSyncMode(c: KeyWriter & Pick<Cycle, 'configuration' | 'log'>): Promise<void> {
   if (c.view.sync.leader === null) return resetNames(c, 'release commits')
   if ((await deleteSync(c)) !== 'done') return

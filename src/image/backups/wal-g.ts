@@ -67,6 +67,7 @@ interface Repository {
   /** The name of the WAL-G setting whose value is `url`. */
   readonly name: string
   readonly url: string
+  /** Settings that the user's own variables override. */
   readonly defaults: Settings
 }
 
@@ -79,12 +80,13 @@ function readRepository(variables: Variables, request: ArchiveRequest): Reposito
     const url = `${kind}://${name}${path}${isDerived ? `/wal/${MAJOR}` : ''}`
     return { name: PREFIXES[kind], url, defaults: kind === 's3' ? s3Defaults(variables, prefix, name) : {} }
   }
-  const host = variables.matching(`${prefix}WALG_SSH_PREFIX`, /^ssh:\/\/.+$/, 'ssh://HOST/PATH')
-  if (host !== null) return { name: 'WALG_SSH_PREFIX', url: host, defaults: {} }
+  const sshUrl = variables.matching(`${prefix}WALG_SSH_PREFIX`, /^ssh:\/\/.+$/, 'ssh://HOST/PATH')
+  if (sshUrl !== null) return { name: 'WALG_SSH_PREFIX', url: sshUrl, defaults: {} }
   const folder = readFolder(variables, request)
   return folder === null ? null : { name: 'WALG_FILE_PREFIX', url: folder, defaults: {} }
 }
 
+/** The endpoint of another S3 provider, or else Amazon's region and its server-side encryption, unless that is turned off. */
 function s3Defaults(variables: Variables, prefix: string, bucket: string): Settings {
   const walEEndpoint = variables.matching(
     `${prefix}WALE_S3_ENDPOINT`,

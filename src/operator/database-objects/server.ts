@@ -23,7 +23,9 @@ import { TemporaryError } from './not-yet.ts'
 const LOCK_TIMEOUT = "SET lock_timeout = '3s'"
 
 export interface DatabaseOrder {
+  /** What the Kubernetes object of the kind `Database` asks for. */
   readonly request: DatabaseRequest
+  /** The spec of the cluster that hosts the database. */
   readonly spec: ClusterSpec
   /** Creates the Secrets, and returns each user's password. It is called only once the roles are known to be this Database's. */
   readonly keepSecrets: () => Promise<ReadonlyMap<string, string>>
@@ -34,6 +36,7 @@ export interface DatabaseOrder {
 }
 
 /**
+ * Creates what is missing, sets the passwords, and then tries each user's login.
  * @returns the number of changes, and the failures of single steps
  * @throws if nothing more can be done, such as after a collision
  */
@@ -71,6 +74,7 @@ async function onPrimary<T>(access: LeaderLogin, work: (client: Client) => Promi
     if ((await client.query('SELECT WHERE pg_is_in_recovery()')).rows.length > 0) throw new Error('it is in recovery')
     await client.query(LOCK_TIMEOUT)
     const [settled] = await Promise.allSettled([work(client)])
+    // This empty query shows whether the primary is still there.
     await client.query('SELECT')
     return settled
   }).catch((error: unknown) => {
@@ -106,6 +110,10 @@ async function createRolesAndDatabase(
   return poolerUser
 }
 
+/**
+ * Creates the pooler's password lookup, the schemas and the extensions. An extension is refused if its script, which runs as the superuser, could
+ * pick up an object that the team has made. Returns the number of changes, apart from the extensions, which `work` counts.
+ */
 async function createContents(
   client: Client,
   { database }: DatabaseRequest,

@@ -35,6 +35,7 @@ export async function reconcileConnections(
   facts: {
     readonly before: JsonObject | undefined
     readonly pods: readonly JsonObject[]
+    /** The cluster has data already, and so is not new. */
     readonly hasData: boolean
     /** The system passwords that the members have now. `nextRouters` lists the router passwords that a rotation is about to introduce. */
     readonly applied: AppliedPasswords | null
@@ -51,6 +52,7 @@ export async function reconcileConnections(
   const certificateError = usesRestTls ? await ensureRestCertificate(scope) : null
   const isRotating = applied !== null && applied.nextRouters.length > 0
   let hold: Wait | null = null
+  // The members are about to get another certificate, so they wait for any pooler that still verifies the old one.
   if (changesCertificate(manifest, pods))
     hold = await waitForUnfitPooler(scope, poolerVerifies, 'would refuse the new certificate')
   if (isRotating)

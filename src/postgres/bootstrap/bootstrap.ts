@@ -26,6 +26,7 @@ import { knownSecret, scramSecret } from './scram.ts'
 
 interface BootstrapParts extends Context {
   readonly server: WatchedServer
+  /** Keeps the marker that says that the new database still lacks its roles. */
   readonly guard: Pick<StartGuard, 'bootstrap'>
   readonly sql: SqlSessions
   readonly lifecycle: Lifecycle
@@ -55,6 +56,7 @@ export class ClusterBootstrap implements Bootstrap {
     return this.#parts.config().bootstrap !== null
   }
 
+  /** The names in `bootstrap.members`. */
   listedMembers(): readonly string[] {
     return this.#parts.config().bootstrap?.members ?? []
   }
@@ -70,6 +72,7 @@ export class ClusterBootstrap implements Bootstrap {
     await files.appendBootstrapHba(config.bootstrap?.pgHba ?? [])
     await files.backupConfiguration()
     if (method) files.beginCustomBootstrap(customBootstrapOf(method))
+    // initdb's parameters become the last good ones, so that the first start has something to fall back to.
     else await files.lastGood.recordInitdb(signal)
     const start = { timeoutMs: null, callback: false, customBootstrap: this.#isCustom }
     return (await lifecycle.start(start, signal)) !== 'failed'
@@ -124,6 +127,7 @@ export class ClusterBootstrap implements Bootstrap {
     }
     if (!this.#isCustom) return setUpCitus(this.#parts, signal)
     this.#isCustom = false
+    // After a custom bootstrap the cluster's own configuration is applied by a reload, or else by a restart.
     if (await configuration.applyAfterBootstrap(signal)) return true
     return (await lifecycle.restart({ timeoutMs: null, callback: false }, signal)) !== 'failed'
   }
@@ -147,6 +151,7 @@ export class ClusterBootstrap implements Bootstrap {
     server.setState('initializing new cluster')
     const failure = await runInitdb(config, commands, log, signal)
     if (failure === null) {
+      // With WAL-G, the mark keeps the new cluster from archiving until its repository lists it as a writer.
       await markNewCluster(config.postgresql.dataDir, 'initdb', config.postgresql.parameters)
       return true
     }
@@ -193,7 +198,10 @@ export class ClusterBootstrap implements Bootstrap {
     return null
   }
 
-  /** If the server uses SCRAM, the agent hashes the passwords itself, so that no statement contains them in clear. */
+  /**
+   * If the server uses SCRAM, the agent hashes the passwords itself, so that no statement contains them in clear. A stored verifier that matches the
+   * password is reused, because a PgBouncer may know only that verifier.
+   */
   async #passwordEncoder(sql: SqlConnection, signal: AbortSignal): Promise<PasswordEncoder> {
     const question = `SELECT pg_catalog.current_setting('password_encryption') AS encryption`
     const outcome = await this.#run(sql, question, signal)
@@ -220,6 +228,7 @@ export class ClusterBootstrap implements Bootstrap {
     const script = passwordFile.withTemporaryFile(withHost, (env) =>
       commands.run(argv, { env: { PGOPTIONS: SCRIPT_OPTIONS, ...env }, inheritOutput: true, signal }),
     )
+    // Commits in a new cluster wait until it has the leader lock. If a commit of the script waits in spite of PGOPTIONS, the agent releases it.
     const { code, failure, stderr } = await releasingLocalCommits(this.#parts, script, signal)
     if (code === null)
       log.error(

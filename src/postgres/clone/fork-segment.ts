@@ -22,7 +22,9 @@ const READ = `SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file($1::text, 
 
 export interface ForkSegment {
   readonly name: string
+  /** The position of the segment's first byte. */
   readonly begin: Lsn
+  /** The size of a WAL segment. */
   readonly bytes: number
   /** The position within this segment at which its timeline begins. */
   readonly fork: Lsn
@@ -30,7 +32,10 @@ export interface ForkSegment {
   readonly own: { readonly name: string; readonly end: Lsn }
 }
 
-/** @returns why the segment was not put into `pg_wal`; `null`: it is there now */
+/**
+ * Copies the leader's segment up to `fork`, and fills the rest with zeros.
+ * @returns why the segment was not put into `pg_wal`; `null`: it is there now
+ */
 export async function fetchForkSegment(
   context: Context,
   leader: Upstream,

@@ -30,10 +30,12 @@ const ANSWER_LIMIT_MS = 3000
 const REFUSAL_SHOWN_MS = 600_000
 const CHECKSUM_FAILURES = 'SELECT sum(checksum_failures)::text AS n FROM pg_stat_database'
 const SIZE = `SELECT sum(pg_database_size(oid))::text AS n FROM pg_database WHERE has_database_privilege(oid, 'CONNECT')`
+/** The user's pg_basebackup options that also apply to a trial backup. */
 const TRIAL_OPTION = /^--(?:checkpoint|max-rate|no-verify-checksums)\b/
 
 /** The data that a standby cluster had before its partner's major upgrade or rollback. */
 export interface FormerData {
+  /** The system identifier of those data. */
   readonly system: string
   /** The partner can still roll the upgrade back. */
   readonly isNeeded: boolean
@@ -77,16 +79,18 @@ export class OldDataKeeper {
     const { config, dataDirectory, log, note } = this.#parts
     if ((await dataDirectory.inspect()).kind !== 'present') return { kind: 'overwritten' }
     const own = await dataDirectory.systemIdentifier(signal)
-    const theirs = await this.#sourceIdentifier(request, signal)
+    const sourceSystem = await this.#sourceIdentifier(request, signal)
     const marker = await note().marker()
     const marked = marker?.work.kind === 'copy' ? await examineMarked(dataDirectory.path, marker, false) : null
     const [method = 'basebackup'] = methodNames(config(), request)
     // `worth` says what losing the old data would cost, and `obstacle` why there is no room to keep them during the copy.
     const worth = worthOf({
+      // The marker of a copy counts unless the directory has a database that may not be that copy's, such as one that a DBA put there.
       isUnfinishedCopy: marked !== null && (marked.content !== 'database' || marked.origin === 'marked'),
       own,
-      source: theirs,
+      source: sourceSystem,
       mayHoldRealData: request.mayHoldRealData,
+      // The replica method has `keep_data`, and so works on the old data in place.
       isInputOfMethod: keepsData(methodSection(config(), method)),
     })
     if (worth === 'disposable') return { kind: 'overwritten' }
@@ -127,11 +131,14 @@ export class OldDataKeeper {
     return timeline === null || lsn === null ? null : { timeline, lsn }
   }
 
-  /** Asks the present leader whether it has the WAL that the leader had when the data in `path` were set aside. */
+  /**
+   * Asks the present leader whether it has the WAL that the leader had when the data in `path` were set aside. Data without a recorded position count
+   * as `yes`. `not yet` means that the leader is still behind, or gives no usable answer.
+   */
   async #leaderHasWalOf(path: string, signal: AbortSignal): Promise<ReturnType<typeof hasWalUpTo>> {
-    const noted = await readLeaderPosition(path)
-    if (noted === null) return 'yes'
-    if (noted === 'damaged' || this.#aheadOfLeader.has(path)) return 'no'
+    const recordedPosition = await readLeaderPosition(path)
+    if (recordedPosition === null) return 'yes'
+    if (recordedPosition === 'damaged' || this.#aheadOfLeader.has(path)) return 'no'
     const view = this.#parts.agent?.()?.lastView()
     const member = view && leaderMember(view)
     if (!member) return 'not yet'
@@ -144,10 +151,13 @@ export class OldDataKeeper {
       ))
     if (!position || !ancestry || typeof ancestry === 'string' || ancestry.timeline !== position.timeline)
       return 'not yet'
-    return hasWalUpTo({ ...ancestry, ...position }, noted)
+    return hasWalUpTo({ ...ancestry, ...position }, recordedPosition)
   }
 
-  /** Makes the source read all its files and verify their checksums, without sending them. PostgreSQL 15 and later can do that. */
+  /**
+   * Makes the source read all its files and verify their checksums, without sending them. PostgreSQL 15 and later can do that.
+   * @returns why the trial has failed; `null` if it has passed or cannot be made
+   */
   async #trialBackup({ source }: CopyRequest, signal: AbortSignal): Promise<string | null> {
     const { commands, log, passwordFile } = this.#parts
     const config = this.#parts.config()
@@ -181,7 +191,10 @@ export class OldDataKeeper {
     return isDone ? null : 'nothing proves that the leader has their commits'
   }
 
-  /** @returns false: some replaced data stay, because the leader lacks their WAL or does not answer */
+  /**
+   * Deletes the `replaced` data whose WAL the leader has, and reports those that may have commits which it lacks.
+   * @returns false: some replaced data stay, because the leader lacks their WAL or does not answer
+   */
   async deleteOldData(because: string, signal: AbortSignal, deletion: Deletion = {}): Promise<boolean> {
     const { dataDirectory, log, problems } = this.#parts
     const [deletable, spared]: [string[], string[]] = [[], []]
@@ -215,6 +228,7 @@ export class OldDataKeeper {
     )
   }
 
+  /** Renames the stopped server's data directory. Data that are wanted as `replaced` are `kept` if the leader's position cannot be recorded. */
   async setAside(wanted: 'replaced' | 'kept', leader: Upstream | null, signal: AbortSignal): Promise<void> {
     const { clock, dataDirectory, log, note, problems, server } = this.#parts
     if (server.isAlive()) throw new Error('the old data cannot be set aside: PostgreSQL is still running')
@@ -247,6 +261,7 @@ export class OldDataKeeper {
     if (this.#oldDataWaitSince === null || !seen || seen.at <= this.#oldDataWaitSince) return
     if (!seen.inRecovery) return this.reportOldData()
     if (streams && (seen.walReceiver?.status !== 'streaming' || seen.walReceiver.latestEndLsn === null)) return
+    // The old data stay, and are no problem, while the partner site can still roll its upgrade back.
     if (former?.isNeeded) return void problems.report('old_data_kept', null)
     const since = this.#oldDataWaitSince
     const isDone = await this.deleteOldData('The new copy streams', new AbortController().signal, {

@@ -110,7 +110,10 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     return this.killed.anyRemain
   }
 
-  /** Checks the process now, which takes some microseconds. */
+  /**
+   * Returns the living postmaster, or `null`. It checks the process now, which takes some microseconds. While killed processes remain, no postmaster
+   * is looked for, because postmaster.pid may still name one of them.
+   */
   current(): Postmaster | null {
     const known = this.#tracked
     if (known && !hasExited(known.child) && known.watched.isAlive()) return known.postmaster
@@ -176,8 +179,9 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   }
 
   /**
-   * The environment with which `postgres` ignores the PID in `postmaster.pid`, if that exists but is not this member's living postmaster. It then
-   * belongs to a zombie, or to a process that has reused the number. PostgreSQL would take either for a running server.
+   * Returns the environment that makes `postgres` ignore the PID in `postmaster.pid`, if a process has that PID but is not this member's living
+   * postmaster. It is then a zombie, or has reused the number, and PostgreSQL would take either for a running server. (A negative PID in the file
+   * means single-user mode.)
    */
   envToIgnoreStalePid(): Readonly<Record<string, string>> {
     const file = this.#readFile()
@@ -208,6 +212,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
       log.warning(`Killing process ${pid} that the ended postmaster left behind: ${titleOf(pid)}`)
       signalProcess(pid, 'SIGKILL')
     }
+    // If processes that were killed earlier still remain, they are stuck, and another wait would be in vain.
     if (found.length > 0) await this.#awaitKilled(found, this.killed.anyRemain ? 0 : ORPHAN_LIMIT_MS)
   }
 
@@ -215,6 +220,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   async kill(postmaster: Postmaster): Promise<boolean> {
     if (!isSameProcessAlive(postmaster)) return true
     this.#context.log.warning('The agent kills all PostgreSQL processes with SIGKILL')
+    // The postmaster is stopped first, so that it forks no new child while its children are listed.
     signalProcess(postmaster.pid, 'SIGSTOP')
     const all = [postmaster, ...children(postmaster.pid)]
     killTree(postmaster)
@@ -223,7 +229,10 @@ export class WatchedServer extends ServerStatus implements LocalServer {
     return true
   }
 
-  /** @returns whether none of them can run again */
+  /**
+   * Waits up to `limitMs` for killed processes to end, and watches those that remain in the background.
+   * @returns whether none of them can run again: each is gone or has SIGKILL pending (`isFenced`)
+   */
   async #awaitKilled(processes: readonly ProcessIdentity[], limitMs: number): Promise<boolean> {
     const { clock } = this.#context
     const since = clock.now()
@@ -272,6 +281,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
   #ended(): void {
     if (this.watchSignal.aborted) return
     this.#onGone()
+    // In any other state the end of the postmaster is expected, as during a stop.
     if (this.state !== 'running' && !isStarting(this.state)) return
     // The listeners are called before the search for orphans, which is slow because it reads every process of the host.
     for (const listener of this.#endListeners) listener()
@@ -362,11 +372,11 @@ function orphans(dataDir: string, binaryName: string): readonly ProcessIdentity[
  */
 function isCopiedFile(file: PostmasterFile, dataDir: string): boolean {
   try {
-    const [used, named, own] = [`/proc/${Math.abs(file.pid)}/cwd`, file.dataDir, dataDir].map((path) => {
+    const [workingDir, named, own] = [`/proc/${Math.abs(file.pid)}/cwd`, file.dataDir, dataDir].map((path) => {
       const { dev, ino } = statSync(path, { bigint: true })
       return `${dev} ${ino}`
     })
-    return used === named && used !== own
+    return workingDir === named && workingDir !== own
   } catch {
     return false
   }

@@ -39,6 +39,7 @@ export const MEMBER_LINK = 'pgsql_tmp.member'
 const LIMIT = [
   // This shell code has few blanks, because every byte here is one less for the user's command before PostgreSQL 14.
   `;_f=%f;if [ "$${MEMBER_VARIABLE}" ]||[ ${MEMBER_LINK} -ef postmaster.pid ]`,
+  // `*y` matches a history file. `_n` is the limit, and the file matriarch.promotion exists during a promotion.
   `then case $_f in *y)read _n 2>&-<${LIMIT_FILE}&&{ [ -e pg_wal/$_f ]&&exit 1`,
   `[ $((0x\${_f%%.*})) -gt "$_n" ]&&{ [ -e matriarch.promotion ]||exit 1`,
   `trap '[ $? = 0 ]&&{ echo "${PLACEHOLDER_HISTORY.trim()}">pg_wal/$_f;exit 1;}' 0;};};esac;fi`,
@@ -55,18 +56,26 @@ const LIMIT_OF_5_2 = [
   `trap '[ $? != 0 ] || { echo "${PLACEHOLDER_HISTORY.trim()}" >pg_wal/$_f; exit 1; }' EXIT; fi; fi; esac`,
 ].join('; ')
 const SKIP_FILE_ABSENT = `[ ! -e ${SKIP_FILE}$PPID ]`
-/** The trap is needed because bash ignores the SIGQUIT of an immediate shutdown. */
+/**
+ * `HEAD` and `TAIL` enclose the user's command in the retry loop. It runs while the startup process (`$PPID`) lives and no `SKIP_FILE` exists. The
+ * trap is needed because bash ignores the SIGQUIT of an immediate shutdown.
+ */
 const HEAD = `; trap "exit 131" QUIT; while kill -0 $PPID && ${SKIP_FILE_ABSENT}; do (eval '`
 /** `exit` keeps the subshell from being replaced by the command. The subshell can then be killed even if the command hangs in the kernel. */
 const TAIL = `'; exit); set -- $?; ${SKIP_FILE_ABSENT} || break; [ $1 -gt 125 ] || exit $1; echo restore_command exited with $1 >&2; ${RETRY_PAUSE}; done; exit 1`
-/** The wrapper's possible beginnings. If the command gets too long with one, the next shorter one is used. The last is that of release 5.1. */
+/**
+ * The wrapper's possible beginnings. If the command gets too long with one, the next shorter one is used. The last is that of release 5.1. The
+ * leading `: %f` does nothing but show the file's name in the shell's command line, where `wrappedFile` reads it.
+ */
 const HEADS = [`: %f${LIMIT}${NO_SKIP_IN_PITR}${HEAD}`, `: %f${LIMIT}${HEAD}`, `: %f${HEAD}`]
 const KNOWN_HEADS = [...HEADS, `: %f${LIMIT_OF_5_2}${HEAD}`]
+/** A single quote inside a single-quoted shell string. */
 const QUOTE = `'"'"'`
 /** Versions before 14 cut a command off at 1024 bytes, with the names filled in. */
 const OLD_BYTES_MAX = 1020
 const LONGEST_NAME = '0'.repeat(24)
 
+/** Wraps the user's command. Before PostgreSQL 14, a command that is too long even for the shortest wrapper stays unwrapped. */
 export function wrapRestoreCommand(command: string, version: ServerVersion): string {
   if (command.trim() === '') return command
   const lines = HEADS.map((head) => `${head}${unwrapRestoreCommand(command).replaceAll("'", QUOTE)}${TAIL}`)

@@ -46,7 +46,10 @@ export class ArchiveBacklog {
   /** The two possible texts of `wal_not_archived`: one about segments that could not be copied, and one about the copies. */
   #unsaved: { readonly text: string } | null = null
   #copiesText: string | null = null
-  /** The segment in which this member's WAL ended at the last call of `archiveFormerPrimaryWal`. A repeated promotion at that position archives nothing again. */
+  /**
+   * The segment in which this member's WAL ended (`backlog.unfinished`) at the last call of `archiveFormerPrimaryWal`. A repeated promotion at that
+   * position archives nothing again.
+   */
   #lastInherited: string | null = null
   #copying: { readonly abort: AbortController; readonly ended: Promise<unknown> } | null = null
 
@@ -75,6 +78,7 @@ export class ArchiveBacklog {
   async beforeFollowing(signal: AbortSignal, hasUpstream = true): Promise<void> {
     const { dataDirectory, clock, server, log } = this.#parts
     const state = await peekClusterState(dataDirectory.path)
+    // A server that was last a standby has no backlog.
     if (state === null || state === 'in archive recovery' || state === 'shut down in recovery') return
     if (await dataDirectory.hasBackupLabel()) return
     const remaining = await this.#archiveWithin(BEFORE_START_MS, signal)
@@ -100,7 +104,10 @@ export class ArchiveBacklog {
     return signal.aborted ? 'the archiving of its WAL was cancelled' : this.#copy(remaining, signal)
   }
 
-  /** Never throws. @returns why some of the WAL is still only in `pg_wal` */
+  /**
+   * Copies segments out of `pg_wal`, marks each as done there, and starts archiving the copies. Never throws.
+   * @returns why some of the WAL is still only in `pg_wal`
+   */
   async #copy(names: readonly string[], signal: AbortSignal): Promise<string | null> {
     const wal = this.#wal
     try {
@@ -112,10 +119,10 @@ export class ArchiveBacklog {
       this.#clearUnsavedReport()
       return null
     } catch (error) {
-      const rest = await this.#unarchivedInWal()
-      const reason = `WAL is neither archived nor saved (${rangeText(rest)}): ${errorText(error)}`
+      const unsaved = await this.#unarchivedInWal()
+      const reason = `WAL is neither archived nor saved (${rangeText(unsaved)}): ${errorText(error)}`
       const text = `${reason}. Repair archive_command. If PostgreSQL recycles it first, the archive has a gap: take a new backup`
-      void this.#reportUnsaved(text, rest[0])
+      void this.#reportUnsaved(text, unsaved[0])
       return reason
     } finally {
       void this.copies.archive()
@@ -150,6 +157,7 @@ export class ArchiveBacklog {
     await this.copies.archive()
   }
 
+  /** Copies the segments that the last primary may not have archived and this member has, and records the others as a possible gap. */
   async #saveInherited(backlog: WalBacklog, signal: AbortSignal): Promise<void> {
     const { present, missing } = inheritedSegments(backlog, await readdir(this.#wal))
     const unsaved = new Set(present)
@@ -164,7 +172,10 @@ export class ArchiveBacklog {
     await this.copies.markMissing([...new Set([...lacking.slice(0, 1), ...lacking.slice(-1)])])
   }
 
-  /** @returns the segments that are left */
+  /**
+   * Runs `archive_command` on the backlog for at most `limitMs`.
+   * @returns the segments that are left; none if the server does not archive
+   */
   async #archiveWithin(limitMs: number, signal: AbortSignal): Promise<readonly string[]> {
     // Two tasks must not work on the same `.ready` files, and a rewind must not change a segment that is being copied.
     this.#copying?.abort.abort()
@@ -178,6 +189,7 @@ export class ArchiveBacklog {
     return remaining
   }
 
+  /** The segments that have a `.ready` mark and still exist. */
   async #unarchivedInWal(): Promise<readonly string[]> {
     const ready = await readySegments(this.#wal)
     const isThere = await Promise.all(ready.map((name) => exists(join(this.#wal, name))))
@@ -196,6 +208,7 @@ export class ArchiveBacklog {
     this.#report()
     await pollUntil(clock, { everyMs: POLL_MS, limitMs: GAP_REPORT_MS, signal: server.watchSignal }, async () => {
       if (this.#unsaved !== report) return true
+      // Without `oldest` the report is about a gap, and ends early only if the leader reports gaps instead.
       if (oldest === undefined) return !this.#reportsGaps
       const isPrimary = server.state === 'running' && server.role === 'primary'
       if (await exists(archiveStatusPath(this.#wal, oldest, 'done'))) return true

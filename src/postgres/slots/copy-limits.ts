@@ -10,6 +10,7 @@ import { SEGMENT_NAME, segmentStart } from '../../cluster/wal/wal-segment.ts'
 export interface PrimarySlotState {
   readonly restartLsn: Lsn | null
   readonly confirmedFlushLsn: Lsn | null
+  /** PostgreSQL has invalidated the slot. */
   readonly isLost: boolean
 }
 
@@ -39,9 +40,9 @@ export function walFilesIn(files: readonly string[], { from, to }: WalRange, seg
 }
 
 /**
- * Why this standby could not decode from a copy of the slot; `null`: it could. This is checked first, because making a
- * copy restarts PostgreSQL. So a standby that has dropped its copy and the WAL for it, because its disk was full, may
- * get a new copy only when the slot's consumer has caught up.
+ * Why this standby could not decode from a copy of the slot; `null`: it could. This is checked first, because making a copy restarts PostgreSQL. So a
+ * standby that has dropped its copy and the WAL for it, because its disk was full, may get a new copy only when the slot's consumer has caught up.
+ * @param original the slot on the primary, if that has it
  * @param oldest where this standby's WAL begins
  * @param fetchable how much WAL before `oldest` can still be fetched
  */

@@ -79,6 +79,7 @@ export async function moveWalToWalDir(
 async function requireWalBehindLink(dataDir: string): Promise<string> {
   const { wal } = pathsIn(dataDir)
   const names = await entriesOf(wal)
+  // A restored base backup may have no segment yet, because it fetches its WAL from the archive.
   const isRestored = names.includes(ARCHIVE_STATUS) && (await exists(join(dataDir, 'backup_label')))
   if (isRestored || names.some((name) => SEGMENT_NAME.test(name))) return realpath(wal)
   throw new Error(
@@ -128,6 +129,7 @@ async function copyToDisk(from: string, to: string, mode: number, signal: AbortS
   await chmod(to, mode)
   for (const name of await readdir(from)) {
     signal.throwIfAborted()
+    // This file only reserves space on the WAL disk.
     if (name === RESERVE_FILE) continue
     const [source, copy] = [join(from, name), join(to, name)]
     const found = await stat(source)
@@ -149,6 +151,7 @@ export async function finishOrUndoWalMove(dataDir: string): Promise<void> {
     // The rename that put the link in place may not be on disk yet.
     await syncDirectory(dataDir)
     const found = await lstat(wal).catch(() => null)
+    // The crash came between the two renames of `move`, so the original goes back.
     if (found === null) await rename(original, wal)
     else if (!found.isSymbolicLink())
       throw new Error(`both ${wal} and ${original} are directories: find out which one has the WAL`)
@@ -156,6 +159,7 @@ export async function finishOrUndoWalMove(dataDir: string): Promise<void> {
     else if (await exists(join(wal, ARCHIVE_STATUS))) await rm(original, { recursive: true })
     await syncDirectory(dataDir)
   }
+  // If pg_wal.next still exists, its copy was never put in place, and is removed.
   const copy = await readlink(link).catch(() => null)
   if (copy === null) return
   await removeSynced(copy)

@@ -26,11 +26,13 @@ interface ServiceDeps {
   readonly call: (address: string, request: Request, budget: Budget) => Promise<CallOutcome>
   readonly isConnected: (address: string) => boolean
   readonly startedAt: Instant
+  /** Keeps the list of members that were found to have another group's log. */
   readonly outsiders: Outsiders
   /** Says why this member takes no part in a group, or returns `null` if it does. */
   readonly waiting: () => string | null
 }
 
+/** A request that only the leader can carry out. `hops` is how often it may still be forwarded. */
 type LeaderRequest = Extract<Request, { readonly hops: number }>
 
 /**
@@ -105,6 +107,7 @@ export class RaftRequestHandler {
     }
   }
 
+  /** Returns the keys below `prefix`, once a leader has confirmed that this member's copy is current. */
   #read(prefix: string): Promise<JsonObject> {
     const { replica } = this.#driver
     return this.#answerInTime((done) => {
@@ -173,7 +176,8 @@ export class RaftRequestHandler {
   /** Admits a member, unless its log belongs to another group. */
   #admit(report: MembershipReport): JsonObject {
     const { replica } = this.#driver
-    // A member of a release without group IDs cannot tell that `matriarchctl recover` has replaced its group.
+    // A member of a release without group IDs cannot tell that `matriarchctl recover` has replaced its group. So a group that `recover` has founded
+    // refuses a non-member that reports voters but no group ID.
     const isLeftBehind =
       report.group === null &&
       report.voters.length > 0 &&
@@ -184,6 +188,7 @@ export class RaftRequestHandler {
     return this.#nextAdmissionStep(report.id)
   }
 
+  /** Takes one step towards membership: it removes an earlier member at the same address, or adds `id` as a learner. The caller repeats it. */
   #nextAdmissionStep(id: NodeId): JsonObject {
     const next = nextJoinStep(this.#driver.replica.raft.log.membership, id)
     if (next.kind !== 'change') return { done: next.kind }

@@ -33,6 +33,7 @@ import type { NodeDeps } from './options.ts'
 interface SuccessionDeps extends Pick<NodeDeps, 'host'> {
   readonly driver: Driver
   readonly folder: string
+  /** The addresses of `raft.partner_addrs`. */
   readonly partners: readonly string[]
   readonly clock: Clock
   readonly log: Log
@@ -50,6 +51,7 @@ const CALL_LIMIT_MS = 3000
  */
 const CATCH_UP_REPLIES: readonly MessageKind[] = ['append-accepted', 'append-rejected', 'heartbeat-answer']
 
+/** The successor that this member had heard of before its restart, or `null`. */
 export async function storedSuccessor(folder: string): Promise<Successor | null> {
   return parseSuccessor(parseJson(String(await readWhole(folder, FILE).catch(() => ''))))
 }
@@ -69,7 +71,7 @@ export class Succession {
     this.#leaderSeenAt = deps.clock.now()
   }
 
-  /** The new group that includes this member. It is set only until the snapshot of that group has arrived. */
+  /** The ID of the successor, if this member belongs to it. It is set only until the snapshot of that group has arrived. */
   get nextGroup(): string | null {
     return this.whyExcluded === null ? (this.#successorInEffect?.group ?? null) : null
   }
@@ -85,9 +87,9 @@ export class Succession {
   }
 
   /**
-   * Whether this member accepts a Raft message. In a group that `matriarchctl recover` has founded, a message without a group ID is accepted only
-   * from a member of that group. Older releases send no ID, and messages of the replaced group still reach the founder, because it has kept its node
-   * ID.
+   * Whether this member accepts a Raft message that carries the group ID `group`. Once its group is replaced, it accepts only messages of a successor
+   * that it belongs to. In a group that `matriarchctl recover` has founded, a message without a group ID is accepted only from a member of that
+   * group. Older releases send no ID, and messages of the replaced group still reach the founder, because it has kept its node ID.
    */
   mayReceive({ from }: Message, group: string | null): boolean {
     const { replica } = this.#deps.driver
@@ -160,7 +162,10 @@ export class Succession {
     return { group, replaces, members: [...voters, ...learners], lastIndex: raft.log.lastIndex }
   }
 
-  /** The addresses to ask whether this member's group was replaced. In an idle, healthy group there are none. */
+  /**
+   * The addresses to ask whether this member's group was replaced. These are all peers at the start, without a leader, or once the group is known to
+   * be replaced. Otherwise a leader asks only its silent followers, so a healthy group asks nobody. After the start, only connected peers are asked.
+   */
   #peersToAsk(isStart: boolean): readonly string[] {
     const { driver, partners, isConnected } = this.#deps
     const { id, leader, membership, followers } = driver.replica.raft.status
@@ -236,12 +241,14 @@ export class Succession {
     const { replica } = driver
     const refounding = parseRefounding(body['refounding'])
     if (!refounding) return { failed: 'the request cannot be understood' }
+    // `instead` is the ID of the group that the request wants to replace. `driver.failure` is a fault of this member's own Raft node.
     const obstacle = (): string | null => {
       if (replica.group !== body['instead'] || this.#isRefounding) return 'its Raft group has changed meanwhile'
       return (
         driver.failure ?? (replica.raft.leader !== null && !this.whyExcluded ? 'its Raft group has a leader' : null)
       )
     }
+    // The obstacles are checked again after the copy, because the group may have elected a leader meanwhile.
     const failed = obstacle() ?? (await keepCopy(folder, `before-${refounding.group}`)) ?? obstacle()
     if (failed !== null) return { failed }
     const { id, term, lastIndex } = replica.raft.status
@@ -251,6 +258,7 @@ export class Succession {
     })
     log.warning(`raft: founding group ${refounding.group} in place of ${replica.group ?? 'none'}, on request`)
     this.#isRefounding = true
+    // The member sends the new group's first snapshot to itself, which replaces its log as a leader's snapshot would.
     driver.step({ from: id, to: id, term: term + 1, body: { kind: 'snapshot', snapshot } })
     // A member whose disk is full accepts no message.
     const isTaken = replica.raft.log.lastIndex === snapshot.index

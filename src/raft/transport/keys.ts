@@ -15,7 +15,7 @@ import { promisify } from 'node:util'
 
 /** Key stretching makes it expensive to guess the password for an attacker who impersonates a member. */
 const ITERATIONS = 100_000
-const TAG = 16
+const TAG_BYTES = 16
 
 /** Derives the secret from the password. That takes about 50 ms, once at the start. */
 export async function stretchPassword(password: string): Promise<Buffer> {
@@ -69,6 +69,7 @@ export class Sealer {
   }
 }
 
+/** Decrypts the frames of the other side's `Sealer`. */
 export class Opener {
   readonly #key: Buffer
   #count = 0
@@ -79,12 +80,12 @@ export class Opener {
 
   /** @returns `null` unless the frame was sealed with this key and is the next in order */
   open(sealed: Buffer): Buffer | null {
-    if (sealed.length < TAG) return null
-    const decipher = createDecipheriv('aes-256-gcm', this.#key, counter(this.#count), { authTagLength: TAG })
+    if (sealed.length < TAG_BYTES) return null
+    const decipher = createDecipheriv('aes-256-gcm', this.#key, counter(this.#count), { authTagLength: TAG_BYTES })
     this.#count += 1
-    decipher.setAuthTag(sealed.subarray(sealed.length - TAG))
+    decipher.setAuthTag(sealed.subarray(sealed.length - TAG_BYTES))
     try {
-      return Buffer.concat([decipher.update(sealed.subarray(0, sealed.length - TAG)), decipher.final()])
+      return Buffer.concat([decipher.update(sealed.subarray(0, sealed.length - TAG_BYTES)), decipher.final()])
     } catch {
       return null
     }

@@ -15,6 +15,7 @@ import {
 interface Parts {
   readonly clock: Clock
   readonly http: HttpClient
+  /** The answers of another cluster's members are ignored. With `null`, any cluster is accepted. */
   readonly scope: string | null
   /** While clients wait, the member is polled more often. */
   readonly areClientsWaiting: () => boolean
@@ -23,8 +24,10 @@ interface Parts {
 /** A stop of the primary that its `before_stop` script has announced. */
 interface Announced {
   readonly handover: Handover
+  /** The postmaster's start time at the announcement. Another start time shows that the server has restarted since. */
   readonly startedAt: string | null
   readonly at: Instant
+  /** Resolves the call of `announce`, for which the script waits. */
   readonly answer: (answer: HoldAnswer | null) => void
 }
 
@@ -45,12 +48,12 @@ const CALLED_OFF_MS = 3000
 
 /**
  * Polls a member that runs Patroni, which knows nothing of routers, and converts its answers to the `RoutingState` that a Matriarch member would
- * send. A stop that its `before_stop` script announces is added as the picture's `handover`, which makes the router hold the clients.
+ * send. A stop that its `before_stop` script announces is added as that state's `handover`, which makes the router hold the clients.
  */
 export class PatroniMember {
   readonly #parts: Parts
   readonly #url: string
-  readonly #onPicture: (picture: RoutingState) => void
+  readonly #onRoutingState: (routingState: RoutingState) => void
   #status: PatroniStatus | null = null
   #cluster: PatroniCluster | null = null
   #clusterAt: Instant = LONG_AGO
@@ -59,10 +62,10 @@ export class PatroniMember {
   /** Lets `wake` end the pause between two polls. */
   readonly #news: Notifier
 
-  constructor(url: string, parts: Parts, onPicture: (picture: RoutingState) => void) {
+  constructor(url: string, parts: Parts, onRoutingState: (routingState: RoutingState) => void) {
     this.#url = url
     this.#parts = parts
-    this.#onPicture = onPicture
+    this.#onRoutingState = onRoutingState
     this.#news = new Notifier(parts.clock)
   }
 
@@ -87,8 +90,8 @@ export class PatroniMember {
       )
         await this.#readCluster(signal)
       this.#endAnnouncement(status)
-      const picture = this.#cluster && routingDocumentOf(status, this.#cluster, this.#announced?.handover ?? null)
-      if (picture) this.#onPicture(picture)
+      const routingState = this.#cluster && routingDocumentOf(status, this.#cluster, this.#announced?.handover ?? null)
+      if (routingState) this.#onRoutingState(routingState)
       const isQuick = this.#announced !== null || this.#parts.areClientsWaiting()
       await this.#news.next(isQuick ? QUICK_POLL_MS : POLL_MS, signal)
     }

@@ -29,6 +29,7 @@ export const ICU_VERSION = `SELECT max(pg_catalog.pg_collation_actual_version(oi
 const CORE_BACKEND_TYPES =
   '^(client backend|autovacuum|logical replication|parallel|background writer|checkpointer|archiver|startup|wal ?(s|w|r)|io worker|slotsync)'
 
+/** The limits on slots, WAL senders, workers and replication origins, and how much of them is in use. */
 const CAPACITY_SQL = `SELECT json_build_object(
   'max_slots', current_setting('max_replication_slots')::int,
   'used_slots', (SELECT count(*) FROM pg_catalog.pg_replication_slots WHERE slot_name NOT LIKE '${OWN_PREFIX}%'),
@@ -39,6 +40,10 @@ const CAPACITY_SQL = `SELECT json_build_object(
   'used_processes', (SELECT count(*) FROM pg_catalog.pg_stat_activity WHERE backend_type !~ '${CORE_BACKEND_TYPES}'),
   'origins', current_setting('${MAX_ORIGINS_PARAMETER}', true)::int)`
 
+/**
+ * The facts of the whole cluster. `consumers` are the user's logical slots, `oldest` is the age of the oldest transaction in seconds, and
+ * `superusers` are those with a TCP session that does not come from an agent or one of PostgreSQL's tools.
+ */
 const CLUSTER_SQL = `SELECT json_build_object(
   'version', current_setting('server_version_num')::int,
   'wal_level', current_setting('wal_level'),
@@ -86,6 +91,9 @@ const WITH_GENERATED = `SELECT DISTINCT ${FULL_NAME} AS name FROM pg_catalog.pg_
 /**
  * The facts of one database. `without_key` lists the tables that lack a usable replica identity, so that their updates and deletes cannot be
  * replicated. `triggers` lists those that also fire on a subscriber, and `referred` the tables to which a partitioned table has a foreign key.
+ * `forced_policies` are the tables whose row-level security binds their owner too. `generated_keys` have a generated column in their replica
+ * identity, and `generated_in_full` have one under REPLICA IDENTITY FULL. `icu_indexes` and `sorted_indexes` depend on a collation of ICU or on
+ * another one that may change. OIDs from 16384 on are the user's.
  */
 const DATABASE_SQL = `SELECT json_build_object(
   'without_key', (SELECT coalesce(json_agg(tables), '[]') FROM (
@@ -138,11 +146,11 @@ export async function inspectSource(server: Server): Promise<SourceFacts> {
     ...(await capacityOf(server)),
     version: number(cluster['version']),
     walLevel: text(cluster['wal_level']),
-    tablespaces: namedOf(cluster['tablespaces']),
-    consumers: namedOf(cluster['consumers']),
-    preparedTransactions: namedOf(cluster['prepared']),
+    tablespaces: countedNamesOf(cluster['tablespaces']),
+    consumers: countedNamesOf(cluster['consumers']),
+    preparedTransactions: countedNamesOf(cluster['prepared']),
     oldestTransactionSeconds: number(cluster['oldest']),
-    superusers: namedOf(cluster['superusers']),
+    superusers: countedNamesOf(cluster['superusers']),
     collationVersion: typeof cluster['collation_version'] === 'string' ? cluster['collation_version'] : null,
     icuVersion: typeof cluster['icu_version'] === 'string' ? cluster['icu_version'] : null,
     databases,
@@ -175,21 +183,21 @@ function databaseFacts(name: string, bytes: number, facts: JsonObject): Database
       incomparableColumn: typeof table['incomparable'] === 'string' ? table['incomparable'] : null,
     })),
     largeObjects: number(facts['large_objects']),
-    unloggedTables: namedOf(facts['unlogged']),
-    materializedViews: namedOf(facts['materialized']),
-    eagerTriggers: namedOf(facts['triggers']),
-    forcedPolicies: namedOf(facts['forced_policies']),
-    generatedKeys: namedOf(facts['generated_keys']),
-    generatedInFull: namedOf(facts['generated_in_full']),
+    unloggedTables: countedNamesOf(facts['unlogged']),
+    materializedViews: countedNamesOf(facts['materialized']),
+    eagerTriggers: countedNamesOf(facts['triggers']),
+    forcedPolicies: countedNamesOf(facts['forced_policies']),
+    generatedKeys: countedNamesOf(facts['generated_keys']),
+    generatedInFull: countedNamesOf(facts['generated_in_full']),
     pathFunctions: objects(facts['path_functions']).map((one) => ({
       name: text(one['name']),
       schemas: text(one['schemas']),
     })),
-    versionDependent: namedOf(facts['version_dependent']),
-    referredByPartitioned: namedOf(facts['referred']),
+    versionDependent: countedNamesOf(facts['version_dependent']),
+    referredByPartitioned: countedNamesOf(facts['referred']),
     extensions: texts(facts['extensions']),
-    subscriptions: namedOf(facts['subscriptions']),
-    icuIndexes: namedOf(facts['icu_indexes']),
+    subscriptions: countedNamesOf(facts['subscriptions']),
+    icuIndexes: countedNamesOf(facts['icu_indexes']),
     sortedIndexes: number(facts['sorted_indexes']),
   }
 }
@@ -204,7 +212,7 @@ async function queryJson(server: Server, database: string, sql: string): Promise
   return answer
 }
 
-function namedOf(value: Json | undefined): CountedNames {
+function countedNamesOf(value: Json | undefined): CountedNames {
   const { count, names } = isObject(value) ? value : {}
   return { count: number(count), names: texts(names).slice(0, NAMES_MAX) }
 }

@@ -63,6 +63,7 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
   const hashing = member.hashesByMd5 ? { password_encryption: 'md5' } : {}
   const parameters = { ...hashing, ...withoutArchive(sectionOf(postgresql, 'parameters')) }
   const dataDir = member.dataDir ?? newDataDir(textForm(postgresql['data_dir'] ?? ''), from, to)
+  // The virtual IP and the watchdog device stay with the old member on this host.
   const { virtual_ip: _address, watchdog: _watchdog, bootstrap: _bootstrap, ...others } = document
   const kept = withoutOldClusterKeys(postgresql)
   const pgpass = postgresql['pgpass']
@@ -90,6 +91,7 @@ export function newMemberDocument(document: JsonObject, member: NewMember): Json
  */
 function newDynamicConfig({ dynamic: before, old, slots, parameters, from, to }: NewMember): JsonObject {
   const dynamic = needsMoreLocks(from, to) ? withDoubledLocks(before, 'any value') : before
+  // The old cluster's backups, pause, permanent slots and in-place upgrade do not carry over. The only slots are those of the upgrade.
   const { backup: _backup, pause: _pause, slots: _slots, upgrade_in_place: _inPlace, ...others } = dynamic
   const postgresql = withoutOldClusterKeys(sectionOf(dynamic, 'postgresql'))
   const origins = to < ORIGINS_FIRST_MAJOR ? {} : { [MAX_ORIGINS_PARAMETER]: originsFor(Object.keys(slots).length) }
@@ -124,6 +126,7 @@ function addresses(section: JsonObject, port: number | null, defaultPort: number
   return Object.fromEntries(found.map(([key, value]) => [key, withPort(value, port, defaultPort)]))
 }
 
+/** Gives an address the new port, or else its old port plus one. */
 function withPort(value: Json, port: number | null, defaultPort: number): Json {
   const [, host = '', known] = /^(.*?)(?::(\d+))?$/.exec(textForm(value)) ?? []
   return `${host}:${port ?? (known === undefined ? defaultPort : Number(known)) + 1}`

@@ -81,6 +81,7 @@ export interface AclEntry {
 /** This version matches any. */
 export const ANY_VERSION = -1
 
+/** One operation of a transaction. Each kind but `create` fails unless the znode has `version`. */
 export type Step =
   | {
       readonly kind: 'create'
@@ -104,6 +105,7 @@ const STEP_TYPES = {
 export function multi(steps: readonly Step[]): Buffer {
   const writer = new JuteWriter()
   for (const step of steps) {
+    // Each step has a header: its type, whether it ends the list, and an unused error code. A header of type -1 ends the list.
     writer.int(STEP_TYPES[step.kind]).bool(false).int(-1).text(step.path)
     if (step.kind === 'create' || step.kind === 'set') writer.text(step.text)
     if (step.kind === 'create') writeRights(writer, step.acl).int(step.ephemeral ? 1 : 0)
@@ -133,6 +135,7 @@ export function readMulti(reader: JuteReader): MultiOutcome {
     const isEnd = reader.bool()
     reader.int()
     if (isEnd) break
+    // The type -1 marks an error result.
     if (type === -1) faults.push(reader.int())
     else if (type === REQUEST.create) reader.text()
     else if (type === REQUEST.setData) written.push(readStat(reader))
@@ -157,6 +160,7 @@ export interface Hello {
 export const NO_PASSWORD = Buffer.alloc(16)
 
 export function hello({ sessionId, password, timeoutMs, lastSeen }: Hello): Buffer {
+  // The leading 0 is the protocol version, and the trailing `false` refuses a read-only server.
   const writer = new JuteWriter().int(0).long(lastSeen).int(timeoutMs).long(sessionId).buffer(password)
   return writer.bool(false).frame()
 }
@@ -180,7 +184,7 @@ export function pathAndWatch(path: string, watch: boolean): Buffer {
   return new JuteWriter().text(path).bool(watch).bytes()
 }
 
-/** Requests a persistent watch on a znode and all below it, which servers have from 3.6 on. */
+/** Requests a persistent watch on a znode and all below it (mode 1), which servers have from 3.6 on. */
 export function recursiveWatch(path: string): Buffer {
   return new JuteWriter().text(path).int(1).bytes()
 }

@@ -68,6 +68,7 @@ function withoutRepetitions(cause: Problem): Problem {
     )
   const consequences = cause.consequences.filter(addsSomething).map((one) => {
     const ways = one.ways.filter(({ action }) => action !== 'repair_standby' || cause.ways.length === 0)
+    // `todo` and `command` summarize a problem's remedies, so they are cleared if one of those is left out.
     return ways.length === one.ways.length ? one : { ...one, ways, todo: '', command: null }
   })
   return { ...cause, consequences }
@@ -120,6 +121,7 @@ export function itemsOf(problems: readonly Problem[]): readonly Item[] {
   return [...groups].flatMap(([key, [first, ...others]]) => (first ? [itemOf(key, first, others)] : []))
 }
 
+/** Merges a group of problems into one item. If their headlines differ, the quantities move from the headline into each member's detail. */
 function itemOf(key: string, first: Problem, others: readonly Problem[]): Item {
   const all = [first, ...others]
   const { headline, detail } = splitHeadline(first.text)

@@ -53,8 +53,8 @@ export function startLastLeaderRemedy({ scope }: ClusterFacts, name: string): Fo
 }
 
 /**
- * Advice for a server that is stopped in a pause. A start is advised only for a standby: in a pause a server starts in the role that its files give
- * it, so any other could become a second primary.
+ * Advice for a server that is stopped in a pause. A start is advised only for a standby that is neither being restored nor the last leader: in a
+ * pause a server starts in the role that its files give it, so any other could become a second primary.
  */
 export function stoppedInPauseAdvice({ scope, view }: ClusterFacts, { name, report }: AnsweringMember): Advice {
   const text = 'The agent does not start it while the cluster is paused.'
@@ -62,7 +62,8 @@ export function stoppedInPauseAdvice({ scope, view }: ClusterFacts, { name, repo
   if (report.role !== 'replica' || isRestored || name === lastLeaderOf(view))
     return { ways: [proposeRemedy('wait', text)] }
   const command = commandLine`matriarchctl restart ${scope} ${name}`
-  // The field `command` is `null`, because a script that runs it must not start a server that a DBA has stopped.
+  // The remedy shows the command, but the problem's own field `command` is `null`, because a script that runs that field must not start a server that
+  // a DBA has stopped.
   return {
     ways: [proposeRemedy('start_postgres', `${text} Start it unless you are working on its data.`, { command })],
     command: null,
@@ -86,6 +87,7 @@ export function stoppedLastLeader(facts: ClusterFacts): string | undefined {
   const last = members.find(({ name }) => name === view.status.leader?.name)
   if (!settings.paused || !last?.report || (lockOwner(view) ?? last.name) !== last.name) return undefined
   const hasPrimary = members.some(({ report }) => report?.state === 'running' && report.inRecovery === false)
+  // In a closed site no member may be started, because its partner site may have been promoted.
   const isClosed = members.some(({ report }) => report?.problems.some(closesSite))
   if (hasPrimary || isClosed || inManualRecovery(facts)) return undefined
   const { state, role } = last.report

@@ -32,8 +32,8 @@ export function knownMember(member: Member): KnownMember {
 }
 
 /**
- * All other members that may exist, each with the newest data about it. They come from the last view that had a leader, the failsafe record
- * and this view, because the key of a member that has lost the DCS expires although that member may have the best copy.
+ * All other members that may exist, each with the newest data about it. They come from the last view that had a leader (`lockedView`), the `failsafe`
+ * key and the current view, because the key of a member that has lost the DCS expires although that member may have the best copy.
  */
 export function otherMembers({
   view,
@@ -43,8 +43,8 @@ export function otherMembers({
 }: Pick<OwnFacts, 'view' | 'settings' | 'name' | 'lockedView'>): readonly KnownMember[] {
   const known = new Map<string, KnownMember>()
   for (const member of lockedView?.members ?? []) known.set(member.name, knownMember(member))
-  const record = settings.failsafeMode ? (failsafeMembers(view) ?? {}) : {}
-  for (const [name, apiUrl] of Object.entries(record))
+  const failsafeUrls = settings.failsafeMode ? (failsafeMembers(view) ?? {}) : {}
+  for (const [name, apiUrl] of Object.entries(failsafeUrls))
     known.set(name, { name, address: { name, apiUrl }, isNofailover: false })
   for (const member of view.members) known.set(member.name, knownMember(member))
   known.delete(self)
@@ -55,12 +55,18 @@ export function otherAddresses(facts: Parameters<typeof otherMembers>[0]): reado
   return otherMembers(facts).flatMap(({ address }) => address ?? [])
 }
 
-/** With synchronous replication only members that the `sync` key names have every commit. */
+/**
+ * Returns those of `members` that count as having every acknowledged commit. With synchronous replication these are the ones that the `sync` key
+ * names. Without it, none is left out.
+ */
 export function withEveryCommit(cluster: ClusterFacts, members: readonly KnownMember[]): readonly KnownMember[] {
   return isSyncActive(cluster) ? members.filter(({ name }) => isSyncMember(cluster.view.sync, name)) : members
 }
 
-/** The members whose keys in the DCS let them succeed the leader `name`. */
+/**
+ * The members whose keys in the DCS let them succeed the leader `name`. They have no `nofailover` tag, and match the candidate and the site of the
+ * switchover or failover `request`, if it names those.
+ */
 export function successorCandidates(
   question: Pick<OwnFacts, 'view' | 'settings' | 'name' | 'request'>,
 ): readonly Member[] {

@@ -12,7 +12,8 @@ import type { WalPosition } from './facts.ts'
 
 /**
  * Updates `lockedView`, the last view in which this agent saw a leader, with the record of the last leader in the current `status` key. That record
- * outlives the leader's session, so it can name a leader that this agent has never seen.
+ * outlives the leader's session, so it can name a leader that this agent has never seen. The view stays as it is if it already has that leader, with
+ * its address and the same pause state. Otherwise the leader gets a member key that is made from the record.
  */
 export function withLastLeader(lockedView: ClusterView | null, view: ClusterView): ClusterView | null {
   const { leader: record, version } = view.status
@@ -64,8 +65,10 @@ export function leaseOfLostSession(
 ): Instant | null {
   const { leader } = view.status
   if (!leader || memberNamed(view, leader.name)) return null
+  // `renewedAfter` is a moment after which the leader is known to have renewed its lease.
   const isEarly = renewedAfter !== null && now < later(renewedAfter, leader.leaseMs * ON_TIME_SHARE)
   // The leader may have renewed its lease once more than it has published, so a whole lease is counted from now.
   if (isEarly) return later(now, leader.leaseMs)
+  // `renewal` is the mark in `status` that changes with each renewal, and `seenAt` is when this agent first read its current value.
   return renewal ? later(renewal.seenAt, leader.leaseMs) : null
 }

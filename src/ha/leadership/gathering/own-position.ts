@@ -37,8 +37,10 @@ const FAILED_PROMOTION_MS = 600_000
 export async function ownPosition(c: PositionSources): Promise<WalPosition | null> {
   const { memory, dataDirectory } = c
   const seen = await observeServer(c)
+  // With a `doubt`, the data directory may lack WAL that this member has confirmed, so it must neither vote nor lead.
   if (!seen?.inRecovery || memory.wal.doubt !== null) return null
   const timeline = await learnTimeline(c, seen, c.signal)
+  // The end is known if the server has replayed all of `pg_wal`, or if the agent has a proof from this run of the server.
   const isProven = (observedWalEnd(seen) ?? provenWalEnd(seen, memory.position.proof)) !== null
   if (!isProven) await awaitWalMeasurement(c, seen)
   const lsn = provenWalEnd(seen, memory.position.proof) ?? observedWalEnd(seen)
@@ -73,8 +75,10 @@ export function voterFacts({
 }: Pick<Cycle, 'memory' | 'clock' | 'fastFailover'>): VoteFacts {
   const { store, settings, position, wal } = memory
   const { trust } = store
+  // An old primary without the lock that this standby has recently seen running.
   const runningPrimary = seenPrimary({ memory, settings, clock })
-  // Until this standby has probed the old primary in an election, it reports what the probes of fast failover have found.
+  // Until this standby has probed the old primary in an election (`freeLock.since` is `null`), it reports what fast failover has found: an old
+  // primary that still answered after its lease guard should have suspended it.
   const unfenced = memory.freeLock.since === null ? fastFailover?.unfencedLeader()?.primary.name : undefined
   // This agent has heard of a timeline that the DCS does not know, which tells the candidates that the DCS may have been restored.
   const knowsNewerTimeline = !trust.isConfirmed && trust.timeline > (store.view?.status.timeline ?? 1)
@@ -84,6 +88,7 @@ export function voterFacts({
     seesPrimary: runningPrimary?.isPrimary ? runningPrimary.name : unfenced,
     view: mayHaveMissedLeader(trust, clock.now(), settings.ttlMs) ? null : store.view,
     proof: position.proof,
+    // `null`: the agent has not looked for a marker of missing WAL yet.
     isIncomplete: wal.isRead ? wal.doubt !== null : null,
   }
 }
@@ -101,7 +106,10 @@ async function awaitWalMeasurement(c: PositionSources, seen: Observation): Promi
     log.info('Still reading pg_wal to find its end. Until then this member neither votes nor leads')
 }
 
-/** A run is the time from one start or backend crash of the server to the next. A result is discarded if a later run is being measured by then. */
+/**
+ * Reads `pg_wal` from the replayed position on, and records its end as the proof for this run of the server. A run lasts from one start or backend
+ * crash to the next. A result is discarded if a later run is being measured by then.
+ */
 async function measureWalEnd(
   { memory, recovery, clock, log, signal }: PositionSources,
   seen: Observation,

@@ -21,11 +21,15 @@ const POLL_MS = 100
 export function standbyToCatchUpFrom(facts: GivingWayFacts & Pick<RaceFacts, 'position'>): Reachable | null {
   const { view, position, answers } = facts
   if (position === null) return null
-  const barred = unlikelyWinners(facts)
+  // These members are not expected to take the lock: the `failsafe` key bars them, their promotion has failed, or this member has given way for too
+  // long.
+  const unlikely = unlikelyWinners(facts)
+  // In a synchronous mode, a standby that the `sync` key leaves out, or names as the former leader, is not expected to lead either.
   const willNotLead = (peer: Reachable): boolean =>
     whyCannotTakeOver(peer) !== null ||
-    barred.includes(peer.name) ||
+    unlikely.includes(peer.name) ||
     (isSyncActive(facts) && (!isSyncMember(view.sync, peer.name) || isSyncLeader(view.sync, peer.name)))
+  // `isAhead` compares the timelines too, so that WAL on an abandoned timeline does not count.
   const [best] = answers
     .filter((peer) => peer.kind === 'reachable')
     .filter((peer) => peer.inRecovery && peer.lsn > position.lsn && isAhead(peer, position) && willNotLead(peer))
@@ -42,6 +46,7 @@ export const catchUpFirst: RaceRule = {
     const peer = standbyToCatchUpFrom(facts)
     if (peer === null) return null
     const ahead = `${peer.name} has more WAL (${printLsn(peer.lsn)})`
+    // `aheadSeenAt` is since when such a standby has been ahead. `waiting` is `null` once the time is over.
     const waiting = waitAtMost(
       'missing WAL',
       aheadSeenAt ?? now,

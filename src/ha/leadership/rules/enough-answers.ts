@@ -23,16 +23,22 @@ import { siteAdvantage, siteRanks } from './site-preference.ts'
  */
 export function areAnswersEnough(facts: RaceFacts): boolean {
   const { request, name, answers, position } = facts
+  // A request that names no leader is a manual failover, and no switchover.
   if (!request || request.leader === null) return false
   const { candidate } = request
   const answerOf = (member: string) => answers.find((answer) => answer.name === member)
   if (candidate !== null && candidate !== name) {
-    // A member that may still take the lock has to hear from the old leader, because the DCS may have ended that leader's lock early.
+    // Another member is the candidate. Its answer is enough only if this member then stands back for it. A member that may still take the lock has to
+    // hear from the old leader, because the DCS may have ended that leader's lock early.
     return answerOf(candidate) !== undefined && leaveToCandidate.judge(facts)?.verdict === 'stand-back'
   }
   const oldLeader = answerOf(request.leader)
+  // The old leader must have answered that it is no primary and relies on no failsafe consent, and it must be the last holder of the lock that this
+  // member has seen.
   if (!oldLeader || mayBeFailsafePrimary(oldLeader) || formerLeader(facts) !== request.leader) return false
+  // This member needs a proven WAL position. In failsafe mode it has to hear everyone if the `failsafe` key omits it or its agent has just started.
   if (position === null || mustAskFailsafeMembers(facts) || !hasVotes(facts)) return false
+  // The named candidate may go ahead. Without one, this member must have all of the old leader's WAL, and no better member may be unheard.
   return candidate === name || (lostBytesIfPromoted(facts, position) <= 0 && !mayBeOutranked(facts))
 }
 
@@ -44,7 +50,7 @@ function hasVotes(facts: RaceFacts): boolean {
   return found?.result.hasElectingSet ?? false
 }
 
-/** A member with a higher priority, or in a preferred site, has not answered yet. */
+/** Whether a member that has not answered yet is in a better site than this one, or in an equally good site with a higher `failover_priority`. */
 function mayBeOutranked(facts: RaceFacts): boolean {
   const { view, tags, answers } = facts
   const ranks = siteRanks(facts)
@@ -62,6 +68,7 @@ function mayBeOutranked(facts: RaceFacts): boolean {
  */
 export function maySkipSilentVoters(facts: RaceFacts, others: number): boolean {
   const { revokedLeader, trust, view, name } = facts
+  // `isConfirmed`: this agent has followed the DCS without a gap or a rollback since it last saw a primary, so the `sync` key is current.
   if (!revokedLeader || !isQuorumActive(facts) || !trust.isConfirmed || mustAskFailsafeMembers(facts)) return false
   return others > votesNeeded(view.sync, name)
 }

@@ -18,8 +18,9 @@ export type SuccessorSearch = Pick<
 >
 
 /**
- * What to ask `judgeSuccession` for a primary that has failed, and stops without an operator's request. It ignores any request, because one that is
- * scheduled for later must not narrow the election.
+ * What to ask `judgeSuccession` for a primary that has failed, and stops without an operator's request. `becomes` is what the asking member will be
+ * during the election: only as a `standby` can it vote and confirm commits. The question ignores any request, because one that is scheduled for later
+ * must not narrow the election.
  */
 export function failoverQuestion({
   view,
@@ -58,7 +59,10 @@ export async function isFailoverPossible(c: SuccessorSearch): Promise<boolean> {
   return logSuccession(c, await askAndJudge(c, question))
 }
 
-/** For a member that holds the lock but cannot be promoted: whether another member, whose own promotion has not failed yet, could take over. */
+/**
+ * For a member that holds the lock but cannot be promoted: whether another member, whose own promotion has not failed yet, could take over. `terms`
+ * may name the WAL position and the timeline that it needs.
+ */
 export async function hasUntriedSuccessor(
   c: SuccessorSearch,
   terms: Partial<Pick<SuccessionQuestion, 'requiredLsn' | 'requiredTimeline' | 'becomes'>>,
@@ -67,7 +71,10 @@ export async function hasUntriedSuccessor(
   return hasWinner(succession) && logSuccession(c, succession)
 }
 
-/** Which successors have received `requiredLsn`. Callers poll this, so the result is recorded only once a successor has that position. */
+/**
+ * Judges which members could take over with the WAL up to `requiredLsn`. Callers poll this, so the result goes into the journal only once there is
+ * such a member.
+ */
 export async function successionAt(
   c: SuccessorSearch,
   requiredLsn: Lsn,
@@ -87,7 +94,8 @@ async function askAndJudge(c: SuccessorSearch, question: SuccessionQuestion): Pr
 /**
  * Asks all other members, because one that cannot lead may still vote, or have WAL for the winner. The wait ends as soon as the answers show a
  * successor, so that one silent member delays nothing.
- * @param hearsAllCandidates the caller goes on to choose among the candidates, or to tell why some cannot take over
+ * @param hearsAllCandidates also wait for every candidate's answer, because the caller goes on to choose among them, or to tell why some cannot take
+ * over
  */
 export function askForSuccession(
   c: SuccessorSearch,

@@ -23,9 +23,9 @@ const IDENTITY_VARIABLES = ['PGUSER_SUPERUSER', 'PGUSER_STANDBY', 'KUBERNETES_SC
 export function podChanges(
   manifest: Manifest,
   settings: Settings,
-  set: JsonObject,
+  runningSet: JsonObject,
 ): { readonly blockers: readonly string[]; readonly changes: readonly string[] } {
-  const before = mapAt(set, 'spec', 'template')
+  const before = mapAt(runningSet, 'spec', 'template')
   const after = mapAt(
     statefulSet(manifest, settings, { replicas: 0, firstConfiguration: '', before }),
     'spec',
@@ -35,9 +35,13 @@ export function podChanges(
   const variable = (container: Json | undefined, name: string): Json | undefined =>
     listAt(container, 'env').find((one) => textAt(one, 'name') === name)
   const droppedVariables = missing(old, next, 'env')
-  // Zalando's operator copies the entries of this ConfigMap and this Secret into `env`, while this operator refers to them.
-  const hasSources = settings.pod_environment_configmap + settings.pod_environment_secret !== ''
-  const droppedBackupVariables = hasSources ? [] : droppedVariables.filter((name) => BACKUP_VARIABLES.test(name))
+  // Zalando's operator copies the entries of this ConfigMap and this Secret into `env`, while this operator refers to them. So if either is
+  // configured, a variable that leaves `env` may still reach the pods, and is no blocker.
+  const hasEnvironmentSources = settings.pod_environment_configmap + settings.pod_environment_secret !== ''
+  const droppedBackupVariables = hasEnvironmentSources
+    ? []
+    : droppedVariables.filter((name) => BACKUP_VARIABLES.test(name))
+  // Returns a blocker if both containers have the variable, and its field at `path` differs.
   const differs = (name: string, ...path: readonly string[]): readonly string[] => {
     const [from, to] = [old, next].map((container) => textAt(variable(container, name), ...path))
     return from && to && from !== to
@@ -61,7 +65,7 @@ export function podChanges(
   const changes = [
     ...change('image (a rolling update with one switchover)', textAt(old, 'image'), textAt(next, 'image')),
     ...(version === '' ? [] : change('major version', version, manifest.spec.version)),
-    ...change('pods', JSON.stringify(valueAt(set, 'spec', 'replicas') ?? 1), String(manifest.spec.instances)),
+    ...change('pods', JSON.stringify(valueAt(runningSet, 'spec', 'replicas') ?? 1), String(manifest.spec.instances)),
     ...change(
       'service account',
       textAt(before, 'spec', 'serviceAccountName'),
@@ -75,7 +79,9 @@ export function podChanges(
     ),
     ...change('pod anti-affinity', antiAffinity(before), antiAffinity(after)),
     ...removed(
-      hasSources ? 'variables, unless pod_environment_configmap or pod_environment_secret has them' : 'variables',
+      hasEnvironmentSources
+        ? 'variables, unless pod_environment_configmap or pod_environment_secret has them'
+        : 'variables',
       droppedVariables.filter((name) => !droppedBackupVariables.includes(name)),
     ),
     ...removed(
@@ -95,6 +101,7 @@ export function podChanges(
   return { blockers, changes }
 }
 
+/** Lists how the cluster's Services would change. `find` returns the existing Service of a name. */
 export function serviceChanges(
   manifest: Manifest,
   settings: Settings,
@@ -118,6 +125,7 @@ export function serviceChanges(
   })
 }
 
+/** Returns `required` or `preferred`, or an empty text if the pods have no anti-affinity. */
 function antiAffinity(template: JsonObject): string {
   return (
     /^(required|preferred)/.exec(Object.keys(mapAt(template, 'spec', 'affinity', 'podAntiAffinity')).join())?.[0] ?? ''

@@ -16,7 +16,10 @@ import type { BackupNeeds, ClusterSpec, Manifest, SecretKey } from '../manifest/
 import type { FieldReader } from '../manifest/reader.ts'
 import { isRepositoryAddressVariable } from '../origin/place.ts'
 
-/** What one kind of storage (S3, GCS, Azure or a volume) adds to the pod. */
+/**
+ * What one kind of storage (S3, GCS, Azure or a volume) adds to the pod. `secrets` are the keys of Secrets that it needs, and `claim` is its
+ * PersistentVolumeClaim, if any.
+ */
 interface Storage extends BackupNeeds {
   readonly variables: Readonly<Record<string, string | undefined>>
   /** This has the form of an entry of `spec.additionalVolumes`. */
@@ -30,6 +33,7 @@ export const BACKUP_PATTERNS = {
   endpoint: /^https?:\/\/\w[-.\w]{0,252}(:\d{1,5})?\/?$/,
   path: /^([-.\w/]|\{major\}|\$\((SCOPE|POD_NAMESPACE)\)){1,500}$/,
 } as const
+/** The bounds and the default (`usual`) of `spec.backup.keepFull`, the number of full backups to keep. */
 export const KEEP_FULL = { least: 1, usual: 5, most: 9999 } as const
 
 const DEFAULT_SCHEDULE = 'daily 01:00'
@@ -122,6 +126,7 @@ function readVolume(volume: FieldReader, path: string): Storage {
 const STORAGES = { s3: readS3, gcs: readGcs, azure: readAzure, volume: readVolume }
 export const STORAGE_FIELDS: readonly string[] = Object.keys(STORAGES)
 
+/** Reads the one kind of storage that `spec.backup` names. Its variables have WAL-G's names, whichever tool is used. */
 function readStorage(backup: FieldReader, tool: string): Storage {
   // WAL-G needs an archive for each major version.
   const defaultPath = `$(POD_NAMESPACE)/$(SCOPE)${tool === 'wal-g' ? '/{major}' : ''}`
@@ -186,8 +191,8 @@ export function withBackupSection(spec: FieldReader, read: ClusterSpec): Cluster
     backup.text('tool', new RegExp(`^(${BACKUP_TOOLS.join('|')})$`), BACKUP_TOOLS.join(' or ')) ?? 'pgbackrest'
   const storage = readStorage(backup, tool)
   const secrets = [...storage.secrets, ...secretKey(backup, 'encryptionKey', 'WALG_LIBSODIUM_KEY')]
-  const kept = backup.number('keepFull', KEEP_FULL.least, KEEP_FULL.most) ?? KEEP_FULL.usual
-  const variables = { BACKUP_TOOL: tool, BACKUP_NUM_TO_RETAIN: String(kept), ...storage.variables }
+  const keepFull = backup.number('keepFull', KEEP_FULL.least, KEEP_FULL.most) ?? KEEP_FULL.usual
+  const variables = { BACKUP_TOOL: tool, BACKUP_NUM_TO_RETAIN: String(keepFull), ...storage.variables }
   const env = [
     ...Object.entries(variables).flatMap(([name, value]) => (value === undefined ? [] : [{ name, value }])),
     ...secrets.flatMap(({ variable, name, key }) =>
@@ -221,10 +226,12 @@ export function withKeysVolume(manifest: Manifest, image: string, before: JsonOb
   const [container] = listAt(before, 'spec', 'containers')
   const has = (list: string, name: string | null): boolean =>
     listAt(container, list).some((one) => textAt(one, 'name') === name)
+  // The pods already have this image and all the variables, so the volume would be the only reason to replace them.
   const wouldReplacePods =
     textAt(container, 'image') === image &&
     keys.every(({ variable }) => has('env', variable)) &&
     !has('volumeMounts', KEYS_VOLUME.name)
+  // One of the user's own volumes has that name or path.
   const isTaken = pod.volumes.some(
     ({ name, mountPath }) => name === KEYS_VOLUME.name || mountPath === KEYS_VOLUME.mountPath,
   )

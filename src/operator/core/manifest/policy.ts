@@ -15,7 +15,10 @@ import { settablePoolerParameters } from './pooler-parameters.ts'
 import { amountOf } from './quantity.ts'
 import type { FieldProblem } from './reader.ts'
 
-/** Applies to a manifest the limits that the operator's settings put on all clusters. */
+/**
+ * Applies to a manifest the limits and defaults that the operator's settings give all clusters. A negative `max_instances`, group ID or
+ * `spilo_fsgroup` means "not set".
+ */
 export function applyOperatorPolicy(manifest: Manifest, settings: Settings): ManifestOutcome {
   const { spec, notes: dropped } = withoutForbidden(manifest.spec, settings)
   const system = [settings.super_username, settings.replication_username]
@@ -34,12 +37,12 @@ export function applyOperatorPolicy(manifest: Manifest, settings: Settings): Man
   if (problems.length > 0) return { kind: 'invalid', problems }
   const maxInstances = settings.max_instances < 0 ? Number.POSITIVE_INFINITY : settings.max_instances
   const instances = Math.min(maxInstances, Math.max(settings.min_instances, spec.instances))
-  const limited = `spec.numberOfInstances (min_instances and max_instances of the operator make it ${instances})`
+  const instancesNote = `spec.numberOfInstances (min_instances and max_instances of the operator make it ${instances})`
   const { resources, notes } = boundResources(spec.resources, settings)
   const { options, notes: podOptionNotes } = effectivePodOptions(spec.pod.options, settings)
   const ignored = [
     ...manifest.ignored,
-    ...(instances === spec.instances ? [] : [limited]),
+    ...(instances === spec.instances ? [] : [instancesNote]),
     ...notes,
     ...dropped,
     ...podOptionNotes,
@@ -69,6 +72,7 @@ export function applyOperatorPolicy(manifest: Manifest, settings: Settings): Man
 /** Drops what the settings do not allow the author of a manifest. */
 function withoutForbidden(spec: ClusterSpec, settings: Settings): { spec: ClusterSpec; notes: readonly string[] } {
   const notes: string[] = []
+  // Returns the items if they are allowed. Otherwise it drops them, and adds the note.
   const allowed = <T>(items: readonly T[], isAllowed: boolean, note: string): readonly T[] => {
     if (!isAllowed && items.length > 0) notes.push(note)
     return isAllowed ? items : []
@@ -142,6 +146,7 @@ const PARAMETER_MINIMUMS = {
 const SET_BY_AGENTS =
   /^(port|listen_addresses|cluster_name|config_file|primary_(conninfo|slot_name)|recovery_target.*)$/i
 
+/** The manifest's PostgreSQL parameters that have no effect, because the agents set them. */
 function overriddenParameters({ parameters, patroni }: ClusterSpec): readonly string[] {
   const isSynchronous = patroni.dynamic['synchronous_mode'] !== false
   return Object.keys(parameters).filter(
@@ -151,18 +156,21 @@ function overriddenParameters({ parameters, patroni }: ClusterSpec): readonly st
 
 /** Lists the fields that are valid but do nothing in this cluster, each with the reason. */
 function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[] {
-  const small = Object.entries(PARAMETER_MINIMUMS).filter(([name, least]) => Number(spec.parameters[name]) < least)
+  const tooLow = Object.entries(PARAMETER_MINIMUMS).filter(([name, least]) => Number(spec.parameters[name]) < least)
   const users = usersOf(spec)
+  // The manifest asks to rotate the password of a user that does not exist, or that is never rotated, such as a system user.
   const unrotated = [...spec.rotation].filter(
     ([user, way]) => way !== 'never' && (!users.has(user) || rotationWay(user, spec, settings) === 'never'),
   )
   const { primary, replica, sources } = spec.services
   const services = [primary, replica, ...Object.values(spec.pooler?.services ?? {})]
+  // `sources` is `spec.allowedSourceRanges`.
   const isUnfiltered = sources.length > 0 && services.some((service) => service?.type === 'NodePort')
   const inOtherNamespace = settings.enable_cross_namespace_secret
     ? []
     : spec.prepared.filter((one) => one.secretNamespace)
   const lacksImage = spec.logicalBackup !== null && settings.logical_backup_docker_image === ''
+  // Without `spec.verifyServerCertificates`, `whyUnverified` names a field that keeps the verification of PostgreSQL's certificates off.
   const unverified = spec.pod.secureConnections && spec.pod.verifiesServers === null ? whyUnverified(spec) : null
   return [
     ...(unverified
@@ -176,7 +184,7 @@ function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[]
     ...inOtherNamespace.map(
       ({ name }) => `spec.preparedDatabases.${name}.secretNamespace (enable_cross_namespace_secret is false)`,
     ),
-    ...small.map(([name, least]) => `spec.postgresql.parameters.${name} (expected at least ${least})`),
+    ...tooLow.map(([name, least]) => `spec.postgresql.parameters.${name} (expected at least ${least})`),
     ...overriddenParameters(spec).map((name) => `spec.postgresql.parameters.${name} (the agents set it)`),
     ...unrotated.map(([user]) => `the rotation of ${user} (expected a user of the application)`),
   ]
@@ -188,13 +196,13 @@ function secretNameClashes(manifest: Manifest, settings: Settings): readonly Fie
     rightsOf(flags).includes('login') ? [user] : [],
   )
   const owners = new Map<string, string>()
-  const usual = [settings.super_username, settings.replication_username, ...logins].map(
+  const defaultSecrets = [settings.super_username, settings.replication_username, ...logins].map(
     (user) => ['spec.users', user, secretOf(manifest, user, settings)] as const,
   )
-  const named = [...manifest.spec.userSecrets].flatMap(([user, { name }]) =>
+  const namedSecrets = [...manifest.spec.userSecrets].flatMap(([user, { name }]) =>
     name === null ? [] : [['spec.userSecrets', user, name] as const],
   )
-  return [...usual, ...named].flatMap(([key, user, secret]) => {
+  return [...defaultSecrets, ...namedSecrets].flatMap(([key, user, secret]) => {
     const first = owners.get(secret) ?? user
     owners.set(secret, first)
     const message = `has ${first} and ${user}, who would share the password in the Secret ${secret}: rename one`

@@ -31,6 +31,7 @@ export interface TeamPlan {
   readonly steps: readonly { readonly role: string; readonly sql: string }[]
   /** The team members that have a role after the steps. */
   readonly members: readonly string[]
+  /** One message for each team member whose name is taken by a role of somebody else. That role is left alone. */
   readonly conflicts: readonly string[]
 }
 
@@ -45,20 +46,22 @@ export function teamPlan(
   roles: ReadonlyMap<string, ServerRole>,
   { manifest, settings }: { readonly manifest: Manifest; readonly settings: Settings },
 ): TeamPlan {
-  const { pam_role_name: login, team_admin_role: admin, role_deletion_suffix: suffix } = settings
-  const groups = [MANAGED_GROUP, login, admin].filter(Boolean)
+  const { pam_role_name: loginGroup, team_admin_role: admin, role_deletion_suffix: suffix } = settings
+  const groups = [MANAGED_GROUP, loginGroup, admin].filter(Boolean)
   const users = [...usersOf(manifest.spec).keys()]
-  // A team member must not take over a system user, a user of the manifest or one of `protected_role_names`.
+  // A team member must not take over one of these groups, a system user, one of `protected_role_names`, a user of the manifest, or a login that
+  // password rotation makes for such a user.
   const isExempt = (name: string): boolean =>
     groups.includes(name) ||
     isReserved(name, manifest, settings) ||
     users.some((user) => user === name || isLoginOf(user, name))
   // Zalando's operator marks its team members only by the group `pam_role_name`.
   const isTeamRole = (name: string): boolean =>
-    [MANAGED_GROUP, login].some((group) => roles.get(name)?.groups.includes(group))
+    [MANAGED_GROUP, loginGroup].some((group) => roles.get(name)?.groups.includes(group))
   const mayRevoke = settings.enable_team_member_deprecation && roster.gaps.length === 0
   const rosterNames = [...roster.members.keys()].filter((name) => !isExempt(name))
   const members = rosterNames.filter((name) => !roles.has(name) || isTeamRole(name))
+  // The renamed roles of people who had left and are in a team again.
   const deprecatedRoles = new Set(
     members.map((name) => name + suffix).filter((old) => isTeamRole(old) && !roster.members.has(old)),
   )
@@ -67,6 +70,7 @@ export function teamPlan(
     const isReturning = !roles.has(name) && deprecatedRoles.has(name + suffix)
     const role = roles.get(isReturning ? name + suffix : name)
     const isSuperuser = roster.members.get(name) === true
+    // The groups that the role still has to join. A superuser does not need the admin role.
     const lacking = groups.filter((group) => !role?.groups.includes(group) && !(isSuperuser && group === admin))
     return [
       ...(isReturning ? [`ALTER ROLE ${quoted(name + suffix)} RENAME TO ${quoted(name)}`] : []),
@@ -104,7 +108,7 @@ export function teamPlan(
     .filter((name) => roles.has(name) && !isTeamRole(name))
     .map(
       (name) =>
-        `the role ${name} exists and is no team member's: if it is theirs, GRANT ${quoted(login)} TO ${quoted(name)}`,
+        `the role ${name} exists and is no team member's: if it is theirs, GRANT ${quoted(loginGroup)} TO ${quoted(name)}`,
     )
   return { steps: steps.filter(({ sql }) => sql !== ''), members, conflicts }
 }
@@ -114,9 +118,10 @@ function adminGrants({ spec }: Manifest, roles: ReadonlyMap<string, ServerRole>,
   const names = new Set([...spec.users.keys(), ...spec.prepared.map(({ name }) => `${name}_owner`)])
   return [...names].flatMap((name) => {
     const role = roles.get(name)
-    // Infrastructure roles are left out, because all clusters share them. So is a role that belongs to the admin role: that grant would be
-    // circular.
+    // Infrastructure roles, which have an entry in `spec.grants`, are left out, because all clusters share them. So is a role that belongs to the
+    // admin role: that grant would be circular.
     if (!role || name === admin || spec.grants.has(name) || role.groups.includes(admin)) return []
+    // A `Database` object of Kubernetes owns this role.
     if (holderOfRole({ roles }, name)) return []
     const isGranted = roles.get(admin)?.groups.includes(name) ?? false
     if (role.isSuperuser) return isGranted ? [{ role: name, sql: `REVOKE ${quoted(name)} FROM ${quoted(admin)}` }] : []

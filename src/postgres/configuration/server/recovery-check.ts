@@ -80,6 +80,7 @@ export class RecoveryCheck {
     this.#lastMatch = found === 'none' ? { question, at: clock.now() } : null
     if (found === 'unknown') return 'none'
     const isByHand = await this.#isCausedByDba(wantedText, found)
+    // The write scope `nothing` means that the agent may not repair any configuration file now, as in a pause.
     this.isKeptInPause = found !== 'none' && isByHand && (await files.writeScopeFor('repair')) === 'nothing'
     if (this.isKeptInPause || found === 'none') return 'none'
     // A missing standby.signal normally calls for a restart. It does not if the file is gone because the DBA is promoting the server.
@@ -100,6 +101,9 @@ export class RecoveryCheck {
     const { files } = this.#parts
     const server = this.#serverKey
     if (this.#lastWanted?.server !== server) {
+      // This is the first check of this postmaster. A difference is the DBA's if ALTER SYSTEM has set a recovery parameter. It is also the DBA's if
+      // that held for the previous postmaster, and neither the wanted settings nor the owner of postgresql.conf have changed. postgresql.auto.conf is
+      // skipped if the server reads another postgresql.conf than the agent's (`isReadElsewhere`).
       const alterSystemSettings = settingsIn(
         files.state.isReadElsewhere ? null : await readText(autoConfPath(files.config())),
       )
@@ -118,6 +122,7 @@ export class RecoveryCheck {
     return words.includes(`application_name=${config.name}`)
   }
 
+  /** Checks standby.signal, the settings and the password file, in that order. Returns `unknown` if the server does not show its settings yet. */
   async #findDifference(
     wanted: RecoverySettings,
     acceptsQueries: boolean,
@@ -127,6 +132,7 @@ export class RecoveryCheck {
     const { files, passwordFile } = this.#parts
     const found = {
       hasStandbySignal: await exists(join(files.dataDir, 'standby.signal')),
+      // A former primary has to pass the checks of former-primary/prepare-standby.ts, at a restart, before it gets an upstream.
       isUnprepared: await needsPreparingRestart(files.dataDir),
     }
     if (mustRestartToFollow(found, wanted.connection !== null)) return 'restart'
@@ -135,6 +141,7 @@ export class RecoveryCheck {
     // libpq reads the password file at each attempt, so no version needs a restart for a new password.
     const lines = passwordLines(wanted.connection ?? {})
     if (lines.length > 0 && !sameLines((await passwordFile.read()) ?? '', lines)) return 'reload'
+    // A postgresql.conf that an earlier agent has written needs one rewrite and reload, even if its settings are right.
     return difference === 'none' ? withInheritedFile(difference, files.state.hasInheritedFile) : 'unknown'
   }
 
@@ -159,16 +166,17 @@ export class RecoveryCheck {
     if (isStarting(server.state)) return differenceFromFile((await readText(path)) ?? '')
     const isReloading = server.reloadedAt !== null && elapsedMs(server.reloadedAt, clock.now()) < RELOAD_MS
     const live = acceptsQueries ? await liveSettings(sql, path, RECOVERY_NAMES, signal) : null
-    const written = differenceFromFile(files.state.recovery && files.managed.textOf(path))
-    if (!live) return written === 'none' ? 'on its way' : written
+    const fileDifference = differenceFromFile(files.state.recovery && files.managed.textOf(path))
+    if (!live) return fileDifference === 'none' ? 'on its way' : fileDifference
     const difference = this.#compare(wanted, [...live.values()], receiver)
-    return difference === 'reload' && isReloading && written === 'none' ? 'on its way' : difference
+    return difference === 'reload' && isReloading && fileDifference === 'none' ? 'on its way' : difference
   }
 
   #compare(wanted: RecoverySettings, present: readonly LiveSetting[], receiver: Receiver | null): RecoveryDifference {
     const { files, passwordFile } = this.#parts
     const { connection } = wanted
     const settings = wanted.settings(passwordFile.path)
+    // Where the WAL receiver is connected counts more than what `primary_conninfo` says.
     const { host, port } = receiver?.sender ?? connection ?? {}
     const isOnWantedUpstream = !connection || (host === connection['host'] && port === connection['port'])
     /**
