@@ -9,6 +9,7 @@ export interface JournalKeeper {
 }
 
 export interface JournalOptions {
+  /** How many records are held in memory. */
   readonly max: number
   readonly wallMs: () => number
   readonly keeper?: JournalKeeper
@@ -24,9 +25,9 @@ export class CycleJournal implements Journal {
   readonly #options: JournalOptions
   readonly #records: CycleRecord[]
   #steps = new CycleSteps()
-  #next: number
+  #nextNumber: number
   /** The number of this run's first record. A record of an earlier run is never extended. */
-  readonly #first: number
+  readonly #firstNumber: number
   /** The totals since the agent started. */
   readonly totals = { cycles: 0, tookMs: 0 }
   /** The last record that was passed to the `JournalKeeper`. */
@@ -35,8 +36,8 @@ export class CycleJournal implements Journal {
   constructor(options: JournalOptions) {
     this.#options = options
     this.#records = (options.earlier ?? []).slice(-options.max)
-    this.#next = (this.#records.at(-1)?.number ?? 0) + 1
-    this.#first = this.#next
+    this.#nextNumber = (this.#records.at(-1)?.number ?? 0) + 1
+    this.#firstNumber = this.#nextNumber
   }
 
   record(event: JournalEvent): void {
@@ -51,24 +52,28 @@ export class CycleJournal implements Journal {
     this.#steps = new CycleSteps()
     const at = wallMs()
     const last = this.#records.at(-1)
-    if (last && last.number >= this.#first && isRepetition(last, result, entries)) {
-      const grown = { ...last, until: at, times: last.times + 1 }
-      this.#records[this.#records.length - 1] = grown
-      if (at - this.#lastStored.at >= REWRITE_MS) this.#store(grown)
+    if (last && last.number >= this.#firstNumber && isRepetition(last, result, entries)) {
+      const extended = { ...last, until: at, times: last.times + 1 }
+      this.#records[this.#records.length - 1] = extended
+      // A repeated record is stored again only at intervals, so that a quiet cluster causes few writes.
+      if (at - this.#lastStored.at >= REWRITE_MS) this.#store(extended)
       return
     }
     // The previous record will not be repeated any more, so it is stored again with its final count of cycles.
     if (last && last.times > 1 && last.until > this.#lastStored.at) this.#store(last)
     const { rule, text, startedAt, endedAt } = result
     const tookMs = Math.round((endedAt - startedAt) * 10) / 10
-    const record = { number: this.#next, at, until: at, times: 1, rule, text, tookMs, entries }
-    this.#next += 1
+    const record = { number: this.#nextNumber, at, until: at, times: 1, rule, text, tookMs, entries }
+    this.#nextNumber += 1
     this.#records.push(record)
     if (this.#records.length > max) this.#records.shift()
     this.#store(record)
   }
 
-  /** Leaves out the records that ended before `sinceMs`, which is in milliseconds since 1970. */
+  /**
+   * Leaves out the records that ended before `sinceMs`, which is in milliseconds since 1970. The steps of the running cycle come last, as a record
+   * with the rule `unended`.
+   */
   records(sinceMs = 0): readonly CycleRecord[] {
     const ended = this.#records.filter((record) => record.until >= sinceMs)
     return this.#steps.list.length === 0 ? ended : [...ended, this.#unended('unended', '')]
@@ -85,7 +90,7 @@ export class CycleJournal implements Journal {
   /** Builds a record from the steps that were journalled after the last cycle ended. */
   #unended(rule: string, text: string): CycleRecord {
     const at = this.#options.wallMs()
-    return { number: this.#next, at, until: at, times: 1, rule, text, tookMs: 0, entries: [...this.#steps.list] }
+    return { number: this.#nextNumber, at, until: at, times: 1, rule, text, tookMs: 0, entries: [...this.#steps.list] }
   }
 
   #store(record: CycleRecord): void {
@@ -94,7 +99,7 @@ export class CycleJournal implements Journal {
   }
 }
 
-/** The details are not compared, because WAL positions change from cycle to cycle. */
+/** Whether a cycle has the same result and steps as the last record. The steps' details are not compared, because WAL positions keep changing. */
 function isRepetition(
   last: CycleRecord,
   { rule, text }: { readonly rule: string; readonly text: string },

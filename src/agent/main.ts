@@ -31,25 +31,26 @@ Start it as the user that owns the data directory: sudo -u postgres matriarch FI
 `
 
 /** At exit, the agent waits only this long for its standard output and error to be read, so that it ends even if nothing reads them. */
-const SERVICE_END_MS = 1000
+const OUTPUT_FLUSH_LIMIT_MS = 1000
 
 async function main(argv: readonly string[]): Promise<void> {
-  // A configuration file of this name can still be given as `./adopt`.
+  // `adopt` is always the subcommand. A configuration file of that name can be given as `./adopt`.
   if (argv[0] === 'adopt') {
     const { adopt } = await import('./adopt/adopt.ts')
     exitAfterOutput(await adopt(argv.slice(1)))
     return
   }
-  // `init` can also be the name of a configuration file. The command `init` always has `--cluster`, which is no valid argument for an agent.
+  // `init` can also be the name of a configuration file. It is the subcommand if there is no such file, or if the arguments are invalid for an agent
+  // (`readArguments` then returns an error text). The subcommand always has `--cluster`, which an agent does not accept.
   if (argv[0] === 'init' && (!existsSync('init') || typeof readArguments(argv) === 'string')) {
     const { init } = await import('./init/init.ts')
     exitAfterOutput(await init(argv.slice(1)))
     return
   }
-  // `observe` without further arguments still means a configuration file, if one of that name exists.
+  // The same rule applies to `observe`.
   if (argv[0] === 'observe' && (!existsSync('observe') || typeof readArguments(argv) === 'string')) {
     const { observe } = await import('./observe.ts')
-    exitAfterOutput(await observe(argv.slice(1)), SERVICE_END_MS)
+    exitAfterOutput(await observe(argv.slice(1)), OUTPUT_FLUSH_LIMIT_MS)
     return
   }
   const read = readArguments(argv)
@@ -60,7 +61,7 @@ async function main(argv: readonly string[]): Promise<void> {
   }
   const isService = read.mode === 'run' || read.mode === 'raft-controller'
   if (!isService) exitOnClosedPipe()
-  exitAfterOutput(await perform(read), isService ? SERVICE_END_MS : undefined)
+  exitAfterOutput(await perform(read), isService ? OUTPUT_FLUSH_LIMIT_MS : undefined)
 }
 
 /** @returns the exit code (spec configuration.md 11.4) */
@@ -113,6 +114,7 @@ async function run(args: Arguments): Promise<number> {
   }
   takePriority(childNice ? Number(childNice) : null)
   const environment = readEnvironment(process.env)
+  // The `PATRONI_*` variables that were read are removed, so that no child process inherits a secret.
   for (const variable of environment.consumed) delete process.env[variable]
   const origin: ConfigOrigin = { path: args.configPath, environment }
   const loaded = await loadConfiguration({ path: args.configPath, env: environment })
@@ -134,6 +136,7 @@ async function run(args: Arguments): Promise<number> {
     process.stderr.write(`matriarch: ${refusal}. Nothing was changed.\n`)
     return 1
   }
+  // A lease guard makes a shorter lease safe, so it lowers the least `ttl`, `loop_wait` and `retry_timeout` that are accepted.
   const minimumTiming = hasGuard(localOnly.config) ? MINIMUM_GUARDED_TIMING : MINIMUM_TIMING
   const initial = await initialDynamic(localOnly.config)
   const effective = effectiveConfig({
@@ -168,6 +171,7 @@ async function start(
   if (assembled.kind === 'problems') return printProblems(assembled.problems, 1)
   const { agent, log } = assembled
   logProblems(log.log('config'), warnings)
+  // A package upgrade sends SIGURG before it kills the agent, so that the agent's absence causes no fast failover.
   process.on('SIGURG', agent.expectReplacement)
   process.on('SIGHUP', agent.requestReload)
   process.on('SIGTERM', agent.terminate)
@@ -189,5 +193,5 @@ function printProblems(problems: readonly Problem[], exitCode: number): number {
 
 main(process.argv.slice(2)).catch((error: unknown) => {
   process.stderr.write(`matriarch: ${errorText(error)}\n`)
-  exitAfterOutput(1, SERVICE_END_MS)
+  exitAfterOutput(1, OUTPUT_FLUSH_LIMIT_MS)
 })

@@ -76,6 +76,7 @@ export async function runWitness(document: JsonObject): Promise<number> {
       clock: systemClock,
       random: systemRandom,
       log,
+      // Answers the requests that reach a witness over its Raft port, because it has no REST API. `undefined` means an unknown request.
       asWitness: (request) => {
         if (request['do'] === 'certificates') return answerCertificates(document, request, systemClock.wallMs())
         if (request['do'] !== 'peer-lease') return undefined
@@ -98,6 +99,7 @@ export async function runWitness(document: JsonObject): Promise<number> {
   return exit
 }
 
+/** Waits until the witness is told to stop (exit code 0) or its Raft node fails (1). Until the node has joined its group, it logs why not. */
 async function waitForExit(node: RaftNode, log: { info(text: string): void }, signal: AbortSignal): Promise<number> {
   for (let waitedMs = 0; !signal.aborted; waitedMs += CHECK_MS) {
     if (node.failure !== null) return 1

@@ -76,6 +76,7 @@ export function checkRequest(
   if (!['undefined', 'boolean'].includes(typeof raw.allowSlotLoss))
     return refused(400, 'allow_slot_loss: expected true or false')
   if (raw.gentle === true && leader === null) return refused(400, 'Only a switchover can be gentle')
+  // A named candidate overrides `site`, which is then ignored.
   const site = candidate === null && isTruthy(raw.site) ? raw.site : undefined
   if (site !== undefined && typeof site !== 'string') return refused(400, 'site: expected the name of a site')
   if (action === 'failover' && schedule !== null) return refused(400, "Failover can't be scheduled")
@@ -134,6 +135,7 @@ export function checkPossibility(
     : refused(412, `${action} is not possible: cluster does not have members except leader`)
 }
 
+/** Refuses a request for a site that has no member; `null`: the site has one, or the request names none. */
 export function unknownSite(
   view: ClusterView,
   { action, site }: Pick<ManualRequest, 'action' | 'site'>,
@@ -157,7 +159,10 @@ export type RequestProgress =
   | { readonly kind: 'failed'; readonly text: string }
   | { readonly kind: 'pending' }
 
-/** @param leaderBefore who held the lock when the request arrived */
+/**
+ * A request has succeeded as soon as another member has the lock. It has failed if the `failover` key was emptied without that.
+ * @param leaderBefore who held the lock when the request arrived
+ */
 export function requestProgress(
   view: ClusterView,
   request: Pick<ManualRequest, 'action' | 'candidate'>,
@@ -166,8 +171,8 @@ export function requestProgress(
   const verb = request.action === 'switchover' ? 'Switched' : 'Failed'
   const now = lockOwner(view)
   if (now !== null && now !== leaderBefore) {
-    const asWished = request.candidate === null || request.candidate === now
-    const text = asWished
+    const isRequestedLeader = request.candidate === null || request.candidate === now
+    const text = isRequestedLeader
       ? `Successfully ${verb.toLowerCase()} over to "${now}"`
       : `${verb} over to "${now}" instead of "${request.candidate}"`
     return { kind: 'succeeded', text }

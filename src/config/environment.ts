@@ -91,13 +91,14 @@ export function readEnvironment(env: Readonly<Record<string, string | undefined>
       consumed.push(name)
       continue
     }
-    const modern = LEGACY[unprefixed]
-    const named = NAMED_VARIABLES.get(modern ?? unprefixed)
+    const modernName = LEGACY[unprefixed]
+    const named = NAMED_VARIABLES.get(modernName ?? unprefixed)
     const found = named ?? genericVariable(unprefixed)
     if (!found) continue
     // The path of a secret is no secret, and a callback may read the same variable.
     if (!name.endsWith('_FILE')) consumed.push(name)
-    const superseded = modern !== undefined && Boolean(env[PREFIX + modern])
+    const superseded = modernName !== undefined && Boolean(env[PREFIX + modernName])
+    // An old name is ignored if its new name is set. An empty variable counts as unset, unless it has a generic suffix.
     if (superseded || (named && text === '')) continue
     const value = parseVariable(text, found.type)
     if (value.kind === 'unreadable') warnings.push(`${name}: ${value.message}`)
@@ -118,6 +119,7 @@ export function variableFor(key: string): string | null {
   return deeper.length === 0 && genericVariable(generic)?.path.join('.') === key ? PREFIX + generic : null
 }
 
+/** Reads a name as `SECTION_SUFFIX`, such as `ETCD3_HOSTS` for `etcd3.hosts`; `undefined`: the suffix is not a generic one. */
 function genericVariable(unprefixed: string): Variable | undefined {
   const cut = unprefixed.indexOf('_')
   if (cut <= 0) return undefined
@@ -128,6 +130,7 @@ function genericVariable(unprefixed: string): Variable | undefined {
   return type && section !== 'citus' ? { path: [section, suffix.toLowerCase()], type } : undefined
 }
 
+/** A `dropped` value, such as an invalid number, is ignored silently. An `unreadable` one is ignored with a warning. */
 type Parsed =
   | { readonly kind: 'value'; readonly value: Json }
   | { readonly kind: 'dropped' }
@@ -149,6 +152,7 @@ function parseVariable(text: string, type: VariableType): Parsed {
       return given(parseInteger(text) ?? text)
     case 'flag or text':
       return given(parseBool(text) ?? text)
+    // A log format is either a text with fields such as `%(message)s`, or a list of fields.
     case 'format':
       return /%\(\w+\)/.test(text) ? given(text) : parseCollection(text, 'list')
     case 'list':
@@ -161,9 +165,9 @@ function parseVariable(text: string, type: VariableType): Parsed {
 function parseCollection(text: string, type: 'list' | 'dictionary'): Parsed {
   const trimmed = text.trim()
   if (trimmed === '') return { kind: 'dropped' }
-  const bare = type === 'list' ? !trimmed.startsWith('-') && !trimmed.includes('[') : !trimmed.startsWith('{')
+  const lacksBrackets = type === 'list' ? !trimmed.startsWith('-') && !trimmed.includes('[') : !trimmed.startsWith('{')
   const wrapped = type === 'list' ? `[${trimmed}]` : `{${trimmed}}`
-  const yaml = parseYaml(bare ? wrapped : trimmed)
+  const yaml = parseYaml(lacksBrackets ? wrapped : trimmed)
   if (yaml.kind === 'error')
     return {
       kind: 'unreadable',
@@ -204,6 +208,7 @@ class Tree {
   }
 }
 
+/** The variable for a dotted key, without the prefix. `postgresql.authentication.superuser.username` becomes `SUPERUSER_USERNAME`. */
 function variableName(path: string): string {
   const shortPath = path.replace(/(?:^postgresql\.)?authentication\./, '').replace('bin_name', 'bin')
   return shortPath.replaceAll('.', '_').toUpperCase()

@@ -1,5 +1,9 @@
 import type { CommandEntry } from './cli/command.ts'
 
+/**
+ * The commands of `matriarchctl`, each with its line in the help. A command's module is loaded only when it is needed. `takesRouterFile` marks those
+ * that also work on an application's host, with the configuration file of `matriarch router`.
+ */
 export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   'admit-site': {
     summary: 'Let the other site replicate from this cluster',

@@ -25,6 +25,7 @@ export function Diagram(props: Pick<ClusterState, 'members' | 'lockOwner'> & { r
   )
 }
 
+/** One level of the tree. A node without a `member` is an upstream outside the cluster, of which only the address is known. */
 function Boxes(props: {
   readonly nodes: readonly TopologyNode[]
   readonly maximumLag: number
@@ -64,6 +65,7 @@ function Link(props: { readonly link: LinkKind; readonly member: MemberState; re
   )
 }
 
+/** One member, with its role, state, stalls and running work. An unreachable member shows its role only if that is more than a plain replica. */
 function Box({ member }: { readonly member: MemberState }) {
   const { name, state, answers, isLeader, silentForMs, timeline, stalls, work } = member
   const role = roleCell(member)

@@ -42,10 +42,12 @@ async function currentStatus(c: StatusScope, hasHistory = false): Promise<Status
   if (!seen) return null
   const slots = c.settings.useSlots ? slotPositions(c, seen) : null
   const { shutdownLsn } = c.view.status
+  // With `member_slots_ttl: 0` no slot is kept for an absent member, so only the permanent slots and the leader's own are published.
   const permanentOnly = c.settings.memberSlotsTtlMs <= 0
-  const keepsOldPosition = seen.inRecovery || (!hasHistory && lacksTimeline(c.view, seen))
+  // This leader's own position is held back until it is promoted and the `history` key says where its timeline began (`lacksTimeline`).
+  const keepsLastPrimaryLsn = seen.inRecovery || (!hasHistory && lacksTimeline(c.view, seen))
   return {
-    lastLsn: keepsOldPosition ? positionBeforePromotion(c, walPosition(seen)) : walPosition(seen),
+    lastLsn: keepsLastPrimaryLsn ? positionBeforePromotion(c, walPosition(seen)) : walPosition(seen),
     // The old primary's shutdown position stays in the key, because the successor may still die before its promotion ends.
     ...(seen.inRecovery && !c.settings.standbyCluster && shutdownLsn !== undefined ? { shutdownLsn } : {}),
     slots: slots && permanentOnly ? onlyPermanent(c, slots) : slots,
@@ -60,6 +62,7 @@ async function currentStatus(c: StatusScope, hasHistory = false): Promise<Status
   }
 }
 
+/** The records of the logical slots to publish: those that the key has, brought up to date with this server's slots. */
 export function currentSlotRecords(
   c: Pick<Cycle, 'view' | 'settings' | 'slots'>,
   seen: Observation | null,
@@ -85,6 +88,7 @@ function archiveBacklog({ view }: StatusScope, seen: Observation): Pick<LastLead
 }
 
 /**
+ * The record by which later members know this leader after its keys have expired: its addresses, its version and the length of its lease.
  * @param isStandby this leader is still in recovery. Its promotion may fail, so the record keeps the old primary's `hasPeerLease`, which tells the
  * next leader that the lease guard may have suspended the old primary.
  */
@@ -94,6 +98,7 @@ export function asLastLeader(
 ): LastLeader {
   const { connUrl, apiUrl, version: agentVersion } = identity()
   const leaseMs = Math.round(memory.lease.termMs || memory.settings.ttlMs)
+  // A DCS such as Consul can end a session early. There the record changes with each renewal, which shows others that the lease may still run.
   const renewal = dcs.losesSessions ? { renewal: Math.max(0, Math.round(memory.lease.until)) } : {}
   const mayHavePeerLease = memory.settings.peerLeaseMs !== null || (isStandby && view.status.leader?.hasPeerLease)
   const peerLease = mayHavePeerLease ? { hasPeerLease: true } : {}
@@ -105,6 +110,7 @@ export async function publishStatus(c: StatusScope): Promise<void> {
   const status = await currentStatus(c)
   if (status) {
     await withDcsBudget(c, (budget) => c.dcs.writeStatus(status, budget))
+    // Patroni before 2.1.0 reads the leader's position only from the key `optime/leader`.
     if (c.view.members.some((member) => isVersionBelow(member.data.agentVersion, [2, 1, 0]))) {
       await withDcsBudget(c, (budget) => c.dcs.writeLegacyOptime(status.lastLsn, budget))
     }
@@ -137,6 +143,8 @@ function positionBeforePromotion({ view, settings }: Pick<Cycle, 'view' | 'setti
  * Returns the field `timeline` of the `status` key: the highest timeline that was used or reserved. It is left out if there was never a promotion.
  */
 function usedTimelines({ memory }: Pick<Ha, 'memory'>, known: Status, own: Timeline): Pick<Status, 'timeline'> {
+  // `highestCredible` ignores a recorded timeline that is implausibly far above the server's. `reserved` is the ID chosen for this member's
+  // promotion.
   const seen = own === UNKNOWN_TIMELINE ? (known.timeline ?? own) : highestCredible(own, [known.timeline])
   const highest = timeline(Math.max(seen, memory.promotion.reserved ?? UNKNOWN_TIMELINE))
   return highest > 1 ? { timeline: highest } : {}
@@ -184,8 +192,10 @@ export async function writeLastLsn(
   lastLsn: Lsn,
 ): Promise<boolean> {
   const { view, lockedView } = ha.memory.store
+  // If the DCS cannot be read now, `lockedView`, the last view that had a leader, stands in for the current one.
   const last = view ?? lockedView
   const known = last?.status
+  // The logical slots are recorded anew from the data directory. `hasRecordedSlots` below tells the next leader that these records are complete.
   const reading = last && ha.slots?.recordsAtShutdown?.({ view: last, settings: ha.memory.settings })
   const records = reading && (await inTime(ha.clock, SLOT_FILES_MS, reading))
   const status: Status = {

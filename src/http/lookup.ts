@@ -11,8 +11,8 @@ export type Lookup = LookupFunction
 /** All addresses of a name, as the system's resolver gives them (hosts file included); throws when there are none. */
 export type ResolveAll = (name: string) => Promise<readonly LookupAddress[]>
 
-const GOOD_FOR_MS = 600_000
-const BAD_FOR_MS = 30_000
+const ADDRESS_TTL_MS = 600_000
+const FAILURE_TTL_MS = 30_000
 
 interface Known {
   readonly addresses: readonly LookupAddress[]
@@ -50,6 +50,7 @@ export class NameCache {
     }
     const asked = this.#ask(name)
     if (!known) return asked
+    // The expired addresses are served while the refresh goes on in the background. `#ask` records its failure.
     asked.catch(() => {})
     return known.addresses
   }
@@ -77,6 +78,7 @@ export class NameCache {
     )
   }
 
+  /** Asks the resolver, and caches the addresses or the error. Concurrent callers share one query. */
   #ask(name: string): Promise<readonly LookupAddress[]> {
     const underWay = this.#asking.get(name)
     if (underWay) return underWay
@@ -84,11 +86,11 @@ export class NameCache {
       .then(
         (addresses) => {
           this.#failed.delete(name)
-          this.#known.set(name, { addresses, until: later(this.#clock.now(), GOOD_FOR_MS) })
+          this.#known.set(name, { addresses, until: later(this.#clock.now(), ADDRESS_TTL_MS) })
           return addresses
         },
         (error: unknown) => {
-          this.#failed.set(name, { error, until: later(this.#clock.now(), BAD_FOR_MS) })
+          this.#failed.set(name, { error, until: later(this.#clock.now(), FAILURE_TTL_MS) })
           throw error
         },
       )

@@ -20,7 +20,7 @@ import { checkedConfiguration } from './password-files.ts'
 import { withoutServiceLinks } from './service-links.ts'
 
 /** The image's build writes its major versions into this file, with the one for new clusters first. */
-const MAJORS = '/usr/lib/matriarch-image/majors'
+const MAJORS_FILE = '/usr/lib/matriarch-image/majors'
 const LIBRARY = /^([\w-]+)\.so$/
 
 /** A file in this volume overrides the variable of the same name. Unlike a variable, it can change while the container runs. */
@@ -34,7 +34,8 @@ const logLine = (line: string): boolean => process.stderr.write(`matriarch image
 /** Writes the configuration files of the member; with the argument `backups`, only those of the backup tool. @returns the exit code */
 async function configure(): Promise<number> {
   const isForBackups = process.argv[2] === 'backups'
-  // New keys must reach the backup tool of a running member, whatever has become of the files of its passwords.
+  // `checkedConfiguration` is `imageConfiguration` plus a check of the password files. That check is skipped for `backups`, because new keys must
+  // reach the backup tool even if a password file has become unreadable. `withoutServiceLinks` drops the variables that Kubernetes sets for Services.
   const generated = await (isForBackups ? imageConfiguration : checkedConfiguration)(
     { ...withoutServiceLinks(process.env), ...backupKeys() },
     await gatherFacts(process.env),
@@ -57,7 +58,8 @@ async function configure(): Promise<number> {
 }
 
 /**
- * Runs the jobs of `CRONTAB` until SIGTERM. The arguments are `cron FILE [reboot]`.
+ * Runs the jobs of `CRONTAB` until SIGTERM. The arguments are `cron FILE [reboot]`. With `reboot`, the `@reboot` jobs, which have no schedule, run at
+ * once.
  * @returns the exit code
  */
 async function runCron(path: string, isReboot: boolean): Promise<number> {
@@ -84,7 +86,7 @@ function backupKeys(): Readonly<Record<string, string>> {
 }
 
 async function gatherFacts(env: NodeJS.ProcessEnv): Promise<ImageFacts> {
-  const majors = readFileSync(MAJORS, 'utf8').trim().split(/\s+/)
+  const majors = readFileSync(MAJORS_FILE, 'utf8').trim().split(/\s+/)
   const version = `${env['PGDATA']}/PG_VERSION`
   return {
     hostName: hostname(),
@@ -93,7 +95,7 @@ async function gatherFacts(env: NodeJS.ProcessEnv): Promise<ImageFacts> {
     processors: availableParallelism(),
     majors,
     libraries: Object.fromEntries(majors.map((major) => [major, librariesOf(major)])),
-    restrictingPlugins: majors.filter(restrictsPlugins),
+    restrictingPlugins: majors.filter(hasOutputPluginSetting),
     hasWalG: existsSync('/usr/lib/matriarch-image/wal-g'),
     pgBackRestMinor: pgBackRestMinor(),
     ...loginModuleErrors(env, majors),
@@ -102,7 +104,7 @@ async function gatherFacts(env: NodeJS.ProcessEnv): Promise<ImageFacts> {
   }
 }
 
-/** Returns 0 if pgBackRest prints no version. */
+/** The minor number of the installed pgBackRest 2.x, or 0 if it prints no version. */
 function pgBackRestMinor(): number {
   // pgBackRest gets none of the container's variables, which it would read as options.
   const { stdout } = spawnSync('pgbackrest', ['version'], {
@@ -117,7 +119,8 @@ function librariesOf(major: string): readonly string[] {
   return readdirSync(`/usr/lib/postgresql/${major}/lib`).flatMap((name) => LIBRARY.exec(name)?.[1] ?? [])
 }
 
-function restrictsPlugins(major: string): boolean {
+/** Whether this major version's installed release has `output_plugin_libraries`, the parameter that restricts logical decoding plugins. */
+function hasOutputPluginSetting(major: string): boolean {
   const sample = `/usr/share/postgresql/${major}/postgresql.conf.sample`
   return existsSync(sample) && readFileSync(sample, 'utf8').includes('output_plugin_libraries')
 }

@@ -24,21 +24,21 @@ export interface Origin {
   readonly files: readonly WrittenFile[]
 }
 
-/** Describes this container's own cluster. */
+/** Describes this container's own cluster: its name (`scope`), and the backup repository that it archives into, if it has one. */
 interface OwnCluster {
   readonly scope: string
   readonly archive: Archive | null
 }
 
 const EMPTY: Origin = { bootstrap: {}, postgresql: {}, dynamic: {}, files: [] }
-const FETCH = '/usr/lib/matriarch/node/node /usr/lib/matriarch-image/fetch-backup.cjs'
+const FETCH_BACKUP_PROGRAM = '/usr/lib/matriarch/node/node /usr/lib/matriarch-image/fetch-backup.cjs'
 /**
  * The method that creates the members of a standby cluster from an archive. It keeps Spilo's name, which migrated standby clusters have in their
  * dynamic configuration.
  */
 const STANDBY_METHOD = 'bootstrap_standby_with_wale'
 
-/** Reads the variables `CLONE_*` and `STANDBY_*`. */
+/** Reads the variables `CLONE_*` and `STANDBY_*`. Invalid ones are added to `variables.problems`. Without any, all parts of the result are empty. */
 export function readOrigin(variables: Variables, container: Container, own: OwnCluster): Origin {
   const standby = standbyCluster(variables, container, own)
   const method = variables.matching(
@@ -64,11 +64,11 @@ function cloneFromServer(variables: Variables, { places: { data, run } }: Contai
   // The marker file gives the clone an ID of its own, which keeps it from archiving into its source's repository.
   const markAsCloneAfter = `sh -c '"$@" && cat /proc/sys/kernel/random/uuid > ${data}/${COPY_MARK}' sh`
   const command = `${markAsCloneAfter} pg_basebackup --pgdata=${data} --wal-method=stream --checkpoint=fast --no-password --host=${host} --port=${port} --username=${user}`
-  const escaped = [host, port, '*', user, password].map((part) => String(part).replace(/[\\:]/g, '\\$&'))
+  const pgpassFields = [host, port, '*', user, password].map((part) => String(part).replace(/[\\:]/g, '\\$&'))
   return {
     ...EMPTY,
     bootstrap: { method: 'clone_with_basebackup', clone_with_basebackup: { command, no_params: true } },
-    files: [{ path: `${run}/pgpass`, text: `${escaped.join(':')}\n` }],
+    files: [{ path: `${run}/pgpass`, text: `${pgpassFields.join(':')}\n` }],
   }
 }
 
@@ -87,7 +87,8 @@ function cloneFromBackup(variables: Variables, container: Container, own: OwnClu
   const ownArchiveArguments = own.archive
     ? [`--own-tool=${own.archive.tool}`, ...own.archive.command.map((word) => `--own-command=${word}`)]
     : []
-  // `PASS_TIMELINES` makes the promotion skip the timeline numbers that the archives already have.
+  // `PASS_TIMELINES` makes the promotion skip the timeline numbers that the archives already have. The strict command makes recovery fail on an error
+  // of the repository, which PostgreSQL would otherwise take for the end of the WAL.
   const restore = PASS_TIMELINES + strictRestoreCommand(archive.tool, archive.command, request.scope)
   const method = {
     command: fetchCommand(archive, request, [`--clone=${own.scope}`, ...ownArchiveArguments, ...words]),
@@ -114,8 +115,8 @@ function readTarget(
   }
   const [time, name] = [variables.text('CLONE_TARGET_TIME'), variables.text('CLONE_BACKUP_NAME')]
   const lsn = variables.matching('CLONE_TARGET_LSN', LSN_FORM.form, LSN_FORM.expected)
-  const point = variables.matching('CLONE_TARGET_NAME', RESTORE_POINT_FORM.form, RESTORE_POINT_FORM.expected)
-  if ([time, lsn, point].filter((one) => one !== null).length > 1)
+  const restorePoint = variables.matching('CLONE_TARGET_NAME', RESTORE_POINT_FORM.form, RESTORE_POINT_FORM.expected)
+  if ([time, lsn, restorePoint].filter((one) => one !== null).length > 1)
     variables.problems.push('CLONE_TARGET_TIME, CLONE_TARGET_LSN and CLONE_TARGET_NAME: expected only one of them')
   if (name !== null && (time !== null || !/^\w[\w-]*$/.test(name)))
     variables.reportInvalid('CLONE_BACKUP_NAME', 'the name of a backup, and no CLONE_TARGET_TIME')
@@ -123,8 +124,12 @@ function readTarget(
   const backupChoice = [...(name === null ? [] : [`--name=${name}`]), ...timelineArguments]
   if (lsn !== null)
     return { words: [`--lsn=${lsn}`, ...backupChoice], settings: { ...settings, recovery_target_lsn: lsn } }
-  if (point !== null)
-    return { words: [`'--point=${point}'`, ...backupChoice], settings: { ...settings, recovery_target_name: point } }
+  if (restorePoint !== null)
+    return {
+      words: [`'--point=${restorePoint}'`, ...backupChoice],
+      settings: { ...settings, recovery_target_name: restorePoint },
+    }
+  // A backup's name without a target means the state at the end of that backup.
   if (name !== null) {
     return {
       words: [`--name=${name}`],
@@ -135,7 +140,7 @@ function readTarget(
   const atMs = at && epochMs(at)
   if (time !== null && atMs === null)
     variables.reportInvalid('CLONE_TARGET_TIME', 'a time with its zone, such as 2026-12-17 17:21:30+00')
-  // A time in the future means the latest state.
+  // No time, or a time in the future, means the latest state.
   if (atMs === null || atMs > nowMs) return { words: [], settings }
   return {
     words: [`--before=${new Date(atMs).toISOString()}`, ...timelineArguments],
@@ -143,13 +148,14 @@ function readTarget(
   }
 }
 
+/** The command line that restores a backup into the data directory. `words` are further options, and the words after `--` start the backup tool. */
 function fetchCommand(
   { tool, command }: Archive,
   { scope, major, places }: ArchiveRequest,
   words: readonly string[],
 ): string {
   return [
-    FETCH,
+    FETCH_BACKUP_PROGRAM,
     `--tool=${tool}`,
     `--scope=${scope}`,
     `--major=${major}`,

@@ -19,6 +19,9 @@ const MEMBER_REQUEST = { endpoint: 'dashboard/member' } as const
 /** An agent reports these fields about itself. They are left out here, because an observer cannot know their values for Patroni. */
 const AGENT_ONLY_FIELDS = ['holds_lock', 'lease_left_ms', 'store_heard_ms_ago', 'store_silent']
 
+/**
+ * The read-only interface through which the REST server gets its answers. `watch` holds what the observer has last read from the DCS, and its ports.
+ */
 export function readingControl(watch: Watch): ReadingControl {
   return {
     status: () => statusOf(watch),
@@ -103,6 +106,7 @@ function insightOf(watch: Watch): Insight {
 /**
  * Merges the answers of a member's Patroni and of its observer. Both get the same request. Patroni does not know that path, and so answers with its
  * ordinary status document. A member counts as unreachable when its Patroni is, whatever its observer does.
+ * @param apiUrl the observer's address. Patroni listens on the same host, at a port that is lower by `portOffset`
  */
 async function memberReply({ ports }: Watch, apiUrl: string, budget: Budget): Promise<MemberReply> {
   const [ofPatroni, ofObserver] = await Promise.all([

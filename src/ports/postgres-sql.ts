@@ -29,9 +29,12 @@ export interface ServerSql {
    * @returns the process IDs of those sessions
    */
   unblockReplay(signal: AbortSignal, when: 'always' | 'unless the standby delay is raised'): Promise<readonly number[]>
-  /** `null`: the server does not answer. The method is absent where no status is asked for, as in the simulator. */
+  /**
+   * Reads the settings that make commits safe, for `status`; `null`: the server does not answer. The method is absent where no status is asked for,
+   * as in the simulator.
+   */
   commitSettings?(signal: AbortSignal): Promise<CommitSettings | null>
-  /** Writes a little WAL without waiting for standbys, so that all of them report progress. */
+  /** Writes a little WAL without waiting for standbys, so that each standby reports a new position. */
   nudgeWal(signal: AbortSignal): Promise<void>
 }
 
@@ -137,9 +140,11 @@ export interface ServerActivity {
   readonly serverTime?: number
   /** By the server's clock, when the newest statement began whose commit waits for a standby; `null`: none waits. */
   readonly newestWaitingCommit?: number | null
-  /** Changes when a transaction that has written ends, except the agent's own. */
+  /** The next transaction ID, less the agent's own transactions. It changes when another transaction that has written ends. */
   readonly nextXid: string
-  /** Changes when a client sends a statement and, from PostgreSQL 15 on, when one connects. The agent's login check is no client. */
+  /**
+   * An opaque text that changes when a client sends a statement and, from PostgreSQL 15 on, when one connects. The agent's login check is no client.
+   */
   readonly clientMark: string
   /** A session waits for the lock on a table or an index. */
   readonly waitsForRelation?: true

@@ -82,18 +82,21 @@ async function originFacts(
   // rewind, because every rewind writes the same line, `BACKUP METHOD: pg_rewind`.
   const isOwnCopy =
     work.kind === 'copy' && (work.control === control.identity || hasExpectedLine(await readText(`${labelPath}.old`)))
-  const isComparable = expectedLine !== undefined && /^LABEL: .*\n/m.test(label ?? '')
+  const hasComparableLabel = expectedLine !== undefined && /^LABEL: .*\n/m.test(label ?? '')
   const state = await peekClusterState(dataDir)
   // The upper half of a system identifier is the time of initdb.
   const initdbAt = Number(BigInt((await peekSystemIdentifier(dataDir)) ?? 0) >> 32n)
   return {
     writer: writerOf(work),
+    // `isInside` means that the marker lies in the data directory itself.
     hasSignOfWork: isInside || isOwnCopy || hasExpectedLine(label),
-    label: isComparable ? 'other' : (await exists(labelPath)) ? 'unknown' : 'none',
+    // `other`: the backup_label is complete, and the work's own line is known, so it is another backup's unless `hasSignOfWork` says otherwise.
+    label: hasComparableLabel ? 'other' : (await exists(labelPath)) ? 'unknown' : 'none',
     isControlFileCreatedSince: control.createdMs > writtenMs,
     isControlFileOlder: state !== null && control.modifiedMs < writtenMs,
     wasPrimarySince:
       state === (isRunning ? 'in production' : 'shut down') && isAfterMarker(await peekUpdateTime(dataDir)),
+    // A server writes postmaster.opts at its first start.
     isUnusedInitdb: isAfterMarker(initdbAt) && !(await exists(join(dataDir, 'postmaster.opts'))),
     wasStartedByHandSince: await wasStartedByHand(dataDir, writtenMs),
   }
@@ -119,13 +122,13 @@ export async function withUnfinishedMarker<T>(
   const { dataDir } = config().postgresql
   await note().write(work)
   // A control file that existed before the script ran belongs to an earlier database, so it is not recorded.
-  let known = (await controlFile(dataDir))?.identity
+  let recordedIdentity = (await controlFile(dataDir))?.identity
   let writing = Promise.resolve()
   const record = async (): Promise<void> => {
     const control = (await controlFile(dataDir))?.identity
-    if (!control || control === known) return
+    if (!control || control === recordedIdentity) return
     await note().write({ ...work, control })
-    known = control
+    recordedIdentity = control
   }
   // The writes are queued and the last is awaited, so that none brings back a marker that was removed.
   const queueRecord = (): Promise<void> => {

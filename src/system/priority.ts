@@ -10,7 +10,7 @@ import { readdirSync, writeFileSync } from 'node:fs'
 import { getPriority, setPriority } from 'node:os'
 import { readKernelFile } from './memory.ts'
 
-/** At this value a thread weighs as much as 28 at the default. `LimitNICE` in the unit permits it. */
+/** At this value a thread weighs as much as 28 at the default. `LimitNICE` in the systemd unit permits it. */
 const AGENT_NICE = -15
 const LOWEST_NICE = 19
 /** The kernel accepts one change of an autogroup in 100 ms, from all unprivileged processes together. */
@@ -20,13 +20,17 @@ const AUTOGROUP_RETRY = { pauseMs: 150, times: 20 }
 let childNice: number | null = null
 let hasRaisedAutogroup = false
 
-/** @param fallbackNice the nice value for children if the agent may not raise itself */
+/**
+ * Raises the priority of all of the agent's threads, if it may, and chooses the nice value of its future children.
+ * @param fallbackNice the nice value for children if the agent may not raise itself
+ */
 export function takePriority(fallbackNice: number | null): void {
-  const startedAt = getPriority()
-  if (startedAt > AGENT_NICE) for (const thread of threadsOf(process.pid)) trySetPriority(thread, AGENT_NICE)
-  const isRaised = getPriority() < startedAt
-  childNice = isRaised ? startedAt : fallbackNice
-  // The autogroup of a session that the agent does not lead also holds other programs.
+  const initialNice = getPriority()
+  if (initialNice > AGENT_NICE) for (const thread of threadsOf(process.pid)) trySetPriority(thread, AGENT_NICE)
+  const isRaised = getPriority() < initialNice
+  childNice = isRaised ? initialNice : fallbackNice
+  // An autogroup is the scheduler's group for one session (see `raiseAutogroup`). It is raised only if the agent leads its session, because it would
+  // otherwise hold other programs too. The session ID is the fourth field after the command name.
   const session = readKernelFile('/proc/self/stat')?.split(') ').at(-1)?.split(' ')[3]
   hasRaisedAutogroup = isRaised && Number(session) === process.pid
   raiseAutogroup(process.pid)
@@ -34,8 +38,8 @@ export function takePriority(fallbackNice: number | null): void {
 
 /**
  * Raises the priority of a process's session. Outside a CPU cgroup, Linux may divide the CPU among sessions first (autogroups), and a nice value then
- * counts only within its session. Each backend is a session. So is each lease guard, which therefore inherits the agent's nice value but not its
- * autogroup.
+ * counts only within its session. Each PostgreSQL backend is a session. So is each lease guard, which therefore inherits the agent's nice value but
+ * not its autogroup.
  */
 export function raiseAutogroup(pid: number | undefined, retries: number = AUTOGROUP_RETRY.times): void {
   if (!hasRaisedAutogroup || pid === undefined) return
@@ -47,7 +51,7 @@ export function raiseAutogroup(pid: number | undefined, retries: number = AUTOGR
   }
 }
 
-/** Starts PostgreSQL, a tool or a script, outside a raised autogroup. */
+/** Starts PostgreSQL, a tool or a script at the children's nice value. If the agent's autogroup is raised, the child gets a session of its own. */
 export function spawnBelowAgent(program: string, args: readonly string[], options: SpawnOptions): ChildProcess {
   const child = spawn(program, args, hasRaisedAutogroup ? { ...options, detached: true } : options)
   if (child.pid !== undefined) lowerChild(child.pid)
@@ -59,11 +63,12 @@ export function lowerChild(pid: number): void {
   if (childNice !== null) lowerTree(pid, childNice)
 }
 
-/** Puts a child behind PostgreSQL. */
+/** Gives a child that does background work a lower priority than PostgreSQL has. */
 export function lowerToBackground(pid: number): void {
   lowerTree(pid, Math.min(LOWEST_NICE, Math.max(0, childNice ?? 0) + 10))
 }
 
+/** Whether the agent gets a CPU before the programs that it starts. */
 export function outranksChildren(): boolean {
   return childNice !== null && getPriority() < childNice
 }

@@ -20,6 +20,7 @@ export const dashboard: ReadingHandler = (request, call) => {
     case '/dashboard/':
       return page(call)
     case '/dashboard/state':
+      // With `live=1` the answer is a stream of updates, and otherwise one document.
       return request.query.get('live') === '1' ? call.dashboard.viewers.answer(call) : clusterState(call)
     case '/dashboard/member':
       return memberDocument(call).then((document) => jsonText(200, JSON.stringify(document)))
@@ -43,7 +44,9 @@ async function page(call: ReadingCall): Promise<ApiResponse> {
 }
 
 /**
- * Serves the dashboard page. Its HTML has its own Content-Security-Policy, which allows only the page's inline script and style.
+ * Serves the dashboard page. Its HTML has its own Content-Security-Policy, which allows only the page's inline script and style. The header adds whom
+ * the page may call, and forbids framing it.
+ * @param body the page, compressed with gzip; `null`: it is not installed
  * @param members the origins that the page may call
  */
 export function pageAnswer(body: Buffer | null, members: readonly string[]): ApiResponse {

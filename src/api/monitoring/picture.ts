@@ -47,6 +47,7 @@ export function takeMemberSnapshot(status: MemberStatus, query: ServerQueryResul
   }
   const { observation } = query
   const seen: Role = observation.inRecovery ? 'replica' : 'primary'
+  // In a standby cluster the leader is in recovery too, so only the agent knows whether this member is the standby leader.
   const role = seen === 'replica' && status.settings.standbyCluster ? status.role : seen
   return {
     status,
@@ -64,6 +65,7 @@ function replicationState({ inRecovery, walReceiver, hasRestoreCommand }: Observ
   return hasRestoreCommand ? 'in archive recovery' : null
 }
 
+/** The kind of synchronous standby that this member is; `null`: the `sync` key does not list it, or synchronous mode is off. */
 function standbyKind({ name, settings, view }: MemberStatus): MemberSnapshot['standby'] {
   const mode = syncMode(settings)
   if (mode === 'off' || !view || !isVoter(view.sync, name)) return null
@@ -113,6 +115,7 @@ function lacksStandby({ name, view, settings }: MemberStatus, seen: Observation)
     const member = view.members.find((one) => one.name.toLowerCase() === applicationName.toLowerCase())
     return member !== undefined && !isNosync(member.data.tags) && state !== 'backup'
   })
+  // A leader that is still in recovery is taken to need at least one standby, whatever its `synchronous_standby_names` says now.
   return usable.length < (seen.inRecovery ? Math.max(needed, 1) : needed)
 }
 
@@ -128,8 +131,8 @@ function votePart(
 }
 
 /**
- * A member whose server is stopped reports how far its WAL on disk goes, so that a member with less WAL does not take over just before this
- * server is up.
+ * A member whose server is stopped reports how far its WAL on disk goes, so that a member with less WAL does not take over just before this server is
+ * up. The field is `null` while that WAL is unread, and absent if no start is pending.
  */
 function walOnDiskPart({ walOnDisk }: MemberStatus): JsonObject {
   if (!walOnDisk) return {}
@@ -144,6 +147,7 @@ function clonePart({ cloneProgress }: MemberStatus): JsonObject {
   return { clone: { done_bytes: doneBytes, ...(totalBytes === null ? {} : { total_bytes: totalBytes }) } }
 }
 
+/** The fields that only a server that has answered can give: its start time, WAL positions, timeline and WAL senders. */
 function serverPart(snapshot: MemberSnapshot, observation: Observation): JsonObject {
   const { status, role, standby, replicationState } = snapshot
   const senders = observation.walSenders.map((sender) => ({

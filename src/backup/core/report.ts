@@ -15,6 +15,7 @@ export interface RequestedWork {
 }
 
 export interface ReportFacts {
+  /** The cluster's name in the backup repository. */
   readonly stanza: string
   readonly plan: BackupPlan
   /** This member makes the backups. */
@@ -24,6 +25,7 @@ export interface ReportFacts {
   readonly repository: Repository | null
   /** When the repository was last listed. */
   readonly askedMs: number | null
+  /** The backup or restore test that runs now. */
   readonly running: { readonly work: BackupWork; readonly sinceMs: number } | null
   readonly progress: WorkProgress | null
   readonly requested: RequestedWork | null
@@ -44,7 +46,7 @@ export function backupReport(facts: ReportFacts): JsonObject {
   const { plan, repository, running, failure, archiving, askedMs, nowMs, window, wal } = facts
   const backups = repository?.backups ?? []
   const due = repository ? dueBackup(plan, repository, nowMs, wal) : null
-  const first = backups[0]
+  const oldest = backups[0]
   const progress = facts.progress && { progress: progressDocument(facts.progress) }
   return {
     tool: plan.tool,
@@ -59,7 +61,7 @@ export function backupReport(facts: ReportFacts): JsonObject {
     series: repository && seriesOf(repository),
     // The Kubernetes operator treats every backup before this time as expired. So the time is that of the oldest backup, even if it cannot be
     // restored.
-    restorable_from: moment(first?.stopMs ?? null),
+    restorable_from: moment(oldest?.stopMs ?? null),
     recovery_window: window && windowDocument(window),
     backups: backups.slice(-SHOWN_MAX).map((one) => backupDocument(one, wal)),
     ...(repository?.earlier && { earlier_backups: earlierDocuments(repository.earlier) }),
@@ -96,6 +98,7 @@ function seriesOf({ database, databaseId = '1' }: Repository): JsonObject | null
   return database && { id: `${database.systemIdentifier}-${databaseId}`, version: database.version }
 }
 
+/** The backup that is due now, with the time since which it is, or else the next one of the schedule. */
 function nextBackupDocument(due: ReturnType<typeof dueBackup>): JsonObject {
   return due.kind === 'backup'
     ? { type: due.type, at: moment(due.sinceMs), is_due: true }

@@ -12,10 +12,13 @@ export interface ClusterView {
   readonly initialize: string | null
   readonly config: DynamicConfig | null
   readonly leader: LeaderKey | null
+  /** What leaders leave for their successors: the last WAL position, the slots and the timeline. */
   readonly status: StoredStatus
   /** Sorted by name. */
   readonly members: readonly Member[]
+  /** An operator's request for a switchover or a manual failover. */
   readonly failover: FailoverRequest | null
+  /** The synchronous standbys, and the leader that has chosen them. */
   readonly sync: SyncState
   readonly history: History | null
   readonly failsafe: FailsafeRecord | null
@@ -94,6 +97,7 @@ export class ViewReader {
       initialize: keys.get(KEYS.initialize)?.text ?? null,
       config: this.#config.of(keys.get(KEYS.config)),
       leader: this.#leader.of(keys.get(KEYS.leader)),
+      // Without a `status` key, the WAL position comes from `optime/leader`, which old versions of Patroni write.
       status: this.#status.of(keys.get(KEYS.status)) ?? parseStatus(undefined, keys.get(KEYS.legacyOptime)?.text),
       members: this.#readMembers(keys),
       failover: this.#failover.of(keys.get(KEYS.failover)),
@@ -110,6 +114,7 @@ export class ViewReader {
       const member = name !== '' && !name.includes('/') ? this.#readMember(name, stored) : null
       if (member) members.push(member)
     }
+    // The caches of members whose keys are gone are dropped.
     if (this.#members.size > members.length) {
       for (const name of this.#members.keys()) if (!keys.has(KEYS.members + name)) this.#members.delete(name)
     }

@@ -18,13 +18,17 @@ export interface Kind<T> {
   readonly schema: JsonObject
 }
 
-/** What `--validate-config` demands under `bootstrap.dcs`. Like Patroni's validation, it is stricter than a running agent. */
+/**
+ * What `--validate-config` demands under `bootstrap.dcs`. Like Patroni's validation, it is stricter than a running agent. `whole` is an integer of at
+ * least `least`, and `boolean-or` is a boolean or the given `word`.
+ */
 export type FileRule =
   | { readonly kind: 'whole'; readonly least: number; readonly unit?: string }
   | { readonly kind: 'boolean' }
   | { readonly kind: 'boolean-or'; readonly word: string }
   | { readonly kind: 'text' }
 
+/** What a row says about a setting besides the values that it accepts. */
 interface Notes {
   /** The sentence that describes the setting in docs/configuration.md. */
   readonly meaning: string
@@ -32,7 +36,9 @@ interface Notes {
   readonly otherwise?: string
   /** What is in force in place of an invalid value, where that is not the default. */
   readonly instead?: string
-  /** Validation usually takes `false`, `0` and empty values as unset. With `empty` it checks them too, and with `null` it also checks `null`. */
+  /**
+   * Validation usually skips `null`, `false`, `0` and empty values as unset. With `'empty'` it skips only `null`, and with `'null'` it skips nothing.
+   */
   readonly validates?: 'empty' | 'null'
   readonly inFile?: FileRule
   /** Patroni 4.1 has no such key, so the REST API can refuse an invalid value without breaking a client of Patroni. */

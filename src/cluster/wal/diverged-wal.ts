@@ -16,6 +16,7 @@ export type DivergedWal = {
   readonly timeline: number
   /** As PostgreSQL prints an LSN; `null`: not known. */
   readonly fork_lsn: string | null
+  /** The number of commits after the fork point, which the leader lacks. */
   readonly commits: number
   /** This many transactions were prepared after the fork point, and neither committed nor rolled back. */
   readonly prepared: number
@@ -27,6 +28,7 @@ export type DivergedWal = {
   readonly more_tables: number
   /** Why there may be more commits than were counted; `null`: all WAL was read. */
   readonly read_error: string | null
+  /** Where the diverged WAL segments were saved, so that a DBA can still examine them. */
   readonly directory: string
   readonly saved_bytes: number
   /** Why WAL segments are missing from `directory`; `null`: none is. */
@@ -37,6 +39,7 @@ export type DivergedWal = {
 
 export type DivergedTable = { readonly name: string; readonly commits: number }
 
+/** `TEXT_MAX` and `TABLES_MAX` bound what is parsed. The other two limit the tables in a report that is passed on, and in a message. */
 const TEXT_MAX = 500
 const TABLES_MAX = 1000
 const TABLES_SENT = 10

@@ -88,13 +88,17 @@ function endpointUrl(apiUrl: string, endpoint: string | null): URL | null {
   return endpoint === null ? url : new URL(`/${endpoint}`, url)
 }
 
-/** With a client certificate, the server's chain is verified even with `--insecure` (spec ctl.md 2.6). */
+/**
+ * Chooses how the server's certificate is verified: `full` checks its chain and its name, and `chain` only the chain. With the router's configuration
+ * file (`asRouter`) the name is never checked. Otherwise, a client certificate has the chain verified even with `--insecure` (spec ctl.md 2.6).
+ */
 function tlsFor({ certfile, keyfile, cacert, insecure, asRouter }: RestAccess, keyPassword: string | null): TlsOutcome {
   const files = { cacert, cert: certfile, key: keyfile, keyPassword }
   if (asRouter) return loadTls(files, insecure ? 'none' : 'chain')
   return loadTls(files, !insecure ? 'full' : certfile === null ? 'none' : 'chain')
 }
 
+/** Sends a request, with retries and redirects. A failure is `unknown` if the last attempt may have reached the server, and otherwise `not sent`. */
 async function send(
   client: HttpClient,
   request: HttpRequest & { readonly url: URL },

@@ -70,14 +70,14 @@ const NO_SETTINGS =
  */
 export async function recoverFromBackup(
   session: Session,
-  { cluster, member, force, storage, origin: given }: Request,
+  { cluster, member, force, storage, origin: restoreOptions }: Request,
 ): Promise<void> {
   const { terminal, clock } = session
   const obstacle = await restoreTargetObstacle(member.dataDir)
   if (obstacle !== null) throw new CtlError(`Nothing was changed: ${obstacle}`)
   const view = await requireDeadCluster(session, cluster)
   const origin = await planRestore(session, cluster, groupOf(null, withBootstrapFallback(session, view)), {
-    ...given,
+    ...restoreOptions,
     ...(storage === null ? { repositoryHint: NO_SETTINGS } : {}),
     binDir: null,
   })
@@ -86,11 +86,13 @@ export async function recoverFromBackup(
   await refuseBesidePartner(session, view.config?.document ?? {}, origin.repository.database?.systemIdentifier)
   const lastWriteMs = await lastArchivedMs(session, origin)
   const copyDir = recoveryStagingDir(member.dataDir)
+  // `place` describes the temporary server that has run on the restored copy, with its directory and its log file.
   const { systemIdentifier, place } = await restore(session, member, origin, copyDir)
   const found = await dynamicConfig(session, view, copyDir)
   terminal.write(`${shortfallText(origin)}The dynamic configuration is that of ${found.source}.
 All later commits are lost. Make sure that the old hosts are off: if they run, this causes split-brain.
 ${strictModeText(settingsOf(found.document), true)}`)
+  // A lost primary's last WAL can take `QUIET_MS` to reach the archive, so a write this recent is only a warning.
   if (lastWriteMs !== null && clock.wallMs() - lastWriteMs < QUIET_MS)
     terminal.write(`WARNING: ${cluster} has archived WAL at ${printUtcSeconds(lastWriteMs)}, and may still run.\n`)
   try {
@@ -105,6 +107,7 @@ ${strictModeText(settingsOf(found.document), true)}`)
   }
   const document = await withStorageOfHost(session, { cluster, member, storage }, found.document)
   const config = recoveredConfig(withOwnHosts(session, document), clock.wallMs())
+  // The configuration is cached in the restored directory, and then written to the DCS. Each step returns why it has failed, or `null`.
   const failed =
     (await saveCache(copyDir, config)) ?? (await prepareDcs(session, { cluster, member }, systemIdentifier, config))
   if (failed !== null) throw new CtlError(`${failed}. Run this command again`)
@@ -135,11 +138,11 @@ async function requireQuietArchive(session: Session, origin: RestorePlan, before
   )
 }
 
-const isRaft = ({ stores }: Session): boolean => stores.section === 'raft'
+const usesRaft = ({ stores }: Session): boolean => stores.section === 'raft'
 
 /** @returns what the DCS still knows @throws {CtlError} if any member may be alive */
 async function requireDeadCluster(session: Session, cluster: string): Promise<ClusterView> {
-  if (isRaft(session)) {
+  if (usesRaft(session)) {
     const signOfLife = await whatStillRuns(session)
     if (signOfLife !== null) throw new CtlError(`Nothing was changed: ${signOfLife}`)
     return EMPTY_VIEW
@@ -160,6 +163,7 @@ function withBootstrapFallback({ config }: Session, view: ClusterView): ClusterV
     : { ...view, config: { version: version('0'), valid: true, document } }
 }
 
+/** Chooses the dynamic configuration: that of the DCS, or else the copy in the backup, or else `bootstrap.dcs`. `source` names it for the user. */
 async function dynamicConfig(
   session: Session,
   view: ClusterView,
@@ -175,6 +179,7 @@ async function dynamicConfig(
 /**
  * Installs on this host the repository settings that the restore has used, because `backups --setup` had stored them only on the lost hosts. The
  * other members later copy them from this host.
+ * @returns the dynamic configuration with the ID of those settings. It is unchanged if the tool is configured by hand, or after a failure
  */
 async function withStorageOfHost(
   { log }: Session,
@@ -198,9 +203,12 @@ async function withStorageOfHost(
   }
 }
 
-/** Makes the `pg_hba` rules admit this host and its Raft partners, which may have other addresses than the lost hosts. */
+/**
+ * Makes the `pg_hba` rules admit this host and its Raft partners, which may have other addresses than the lost hosts. This applies only with the
+ * built-in Raft, on a host whose TLS servers share one certificate (`hostTls`).
+ */
 function withOwnHosts(session: Session, document: JsonObject): JsonObject {
-  if (!isRaft(session) || hostTls(session.config.document) === null) return document
+  if (!usesRaft(session) || hostTls(session.config.document) === null) return document
   const { selfAddress, partners } = ownRaftOptions(session)
   return withHosts(
     document,
@@ -218,10 +226,11 @@ function restore(
   const { terminal, clock, signal } = session
   const { binDir, backup, until } = origin
   return withPrivateServerSettings(dataDir, binDir, async (place) => {
+    // This removes what a killed run has left. Root removes nothing.
     if (process.geteuid?.() !== 0) await removeUnfinished(place)
     const obstacle = await copyPlaceObstacle(place, backup)
     if (obstacle !== null) throw new CtlError(`Nothing was changed: ${obstacle}`)
-    if (isRaft(session)) await makeRaftDirectory(ownRaftOptions(session).dataDir)
+    if (usesRaft(session)) await makeRaftDirectory(ownRaftOptions(session).dataDir)
     terminal.write(`Restoring ${untilText(until)}, ${sourceText(origin)}\n`)
     let putSettingsBack = async (_nowMs: number): Promise<void> => {}
     const beforeStart = async (): Promise<void> => {
@@ -269,7 +278,7 @@ async function prepareDcs(
   systemIdentifier: string,
   config: JsonObject,
 ): Promise<string | null> {
-  if (isRaft(session)) {
+  if (usesRaft(session)) {
     const keys = keysForSolePrimary(member.name, systemIdentifier, config)
     return createGroupOffline(ownRaftOptions(session), withPrefix(clusterPrefix(session, cluster), keys))
   }

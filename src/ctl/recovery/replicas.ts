@@ -20,7 +20,10 @@ const RETRY_MS = 2000
 /** The interval is short, because the command has to see the copy under way, and the copy of a small database takes less than a second. */
 const COPY_POLL_MS = 100
 const COPY_ATTEMPTS = 3
-/** A running replica that makes no progress and reports no reason gets this long, plus three cycles, to begin a rewind. */
+/**
+ * A running replica that makes no progress and reports no reason gets this long, plus three cycles, to begin a rewind. A replica also gets this long
+ * to accept a `reinit`, and again to begin the copy.
+ */
 const PATIENCE_MS = 60_000
 /** The first release whose agent knows when a PITR would mislead pg_rewind. */
 const FIRST_SAFE_REWIND_VERSION = [5, 3]
@@ -68,8 +71,8 @@ async function discardData(session: Session, target: Target): Promise<string | n
     if (await poll(session, { everyMs: COPY_POLL_MS, limitMs: PATIENCE_MS }, isCopying)) return 'gone'
     // The status does not say whether the agent is still preparing the copy, but its answer to another request does. If the agent has given up,
     // that request starts the next attempt.
-    const isAtWork = (await requestReinit(session, target, false))?.includes('reinitialize already in progress')
-    return !isAtWork && ++attempts > COPY_ATTEMPTS && 'given up'
+    const isPreparingCopy = (await requestReinit(session, target, false))?.includes('reinitialize already in progress')
+    return !isPreparingCopy && ++attempts > COPY_ATTEMPTS && 'given up'
   })
   return outcome === 'gone' ? null : `${target.name} has accepted the request, but has not begun the copy: see its log`
 }
@@ -111,11 +114,12 @@ export async function awaitReplicas(
   const leader = leaderMember(view)
   const copied = new Set(alreadyCopied)
   const refusals = new Set<string>()
-  const seen = new Map<string, { readonly progress: string; readonly since: Instant }>()
+  const lastProgress = new Map<string, { readonly progress: string; readonly since: Instant }>()
+  // Whether a replica's state, timeline and WAL position have stood still for too long. A starting server may be replaying WAL, so it is exempt.
   const isStuck = (name: string, status: JsonObject): boolean => {
     const progress = JSON.stringify([status['state'], status['timeline'], status['xlog']])
-    if (seen.get(name)?.progress !== progress) seen.set(name, { progress, since: clock.now() })
-    const stillMs = elapsedMs(seen.get(name)?.since ?? clock.now(), clock.now())
+    if (lastProgress.get(name)?.progress !== progress) lastProgress.set(name, { progress, since: clock.now() })
+    const stillMs = elapsedMs(lastProgress.get(name)?.since ?? clock.now(), clock.now())
     return status['state'] !== 'starting' && stillMs > PATIENCE_MS + 3 * settings.loopWaitMs
   }
   const copyIfNeeded = async (target: Target, status: JsonObject): Promise<void> => {
@@ -138,6 +142,7 @@ export async function awaitReplicas(
     // The timeline is compared too, because a replica that is stuck on the abandoned timeline is in archive recovery, and so seems to be in
     // service.
     isDone: (_name, status) => isInService(status) && Number(status['timeline']) >= (leader?.data.timeline ?? 0),
+    // `help` is called with the status of each replica that is not done yet.
     help: copyIfNeeded,
     limitMs: DAY_MS,
   })

@@ -50,6 +50,7 @@ export async function restartInTurn(
 
 /** Waits for a member to return after its restart. Returns why no other member may be stopped now, or `null`. */
 export async function awaitReturn(session: Session, target: Target, answer: MemberAnswer): Promise<string | null> {
+  // The member was not restarted, so there is nothing to wait for.
   if (textOf(answer) === RESTART_CONDITIONS_UNMET) return null
   if (textOf(answer) === RESTART_FAILED) await logRestartFailure(session, target)
   if (!hasStatus(answer, 200)) return `${target.name} failed to restart`
@@ -64,7 +65,8 @@ export function textOf(answer: MemberAnswer): string | null {
 
 /**
  * Defines when a restarted member counts as back. A replica that streamed before has to stream again, because replay from the archive confirms no
- * commit. Any other member, and one that is not going to stream, only has to run.
+ * commit. It is enough that a member runs if it did not stream before, has become the leader, or is a delayed replica that no commit waits for
+ * (`needsNoStream`).
  */
 function backAsBefore({ name, member, group }: Target): MemberWait {
   const streamed = member.data.replicationState === 'streaming' && lockOwner(group.view) !== name

@@ -35,9 +35,11 @@ const REVOKE_OTHERS = `DECLARE other text; BEGIN
   END LOOP;
 END`
 
+/** SQL for the name of an object's owner, or NULL if that is a superuser. `owner` is the column, and `source` the catalog with its condition. */
 const nonSuperuserOwner = (owner: string, source: string): string =>
   `(SELECT rolname FROM pg_authid WHERE NOT rolsuper AND oid = (SELECT ${owner} FROM ${source}))`
 
+/** The query whose single row `parseFacts` reads. The left join gives a row even if the lookup role does not exist. */
 export const FACTS = `SELECT pg_is_in_recovery(),
   ${nonSuperuserOwner('datdba', `pg_database WHERE datname = '${DATABASE}'`)},
   to_regnamespace('${SCHEMA}') IS NOT NULL,
@@ -63,6 +65,7 @@ export interface LoginFacts {
   readonly schemaOwner: string | null
   readonly hasSchema: boolean
   readonly hasRole: boolean
+  /** The lookup role's present password hash. */
   readonly secret: string | null
   /** What the role has beyond a login, in words. It is empty if there is nothing. */
   readonly privileges: string
@@ -81,6 +84,7 @@ export function parseFacts(row: readonly (string | null)[]): LoginFacts {
   }
 }
 
+/** Why the lookup cannot be set up safely, with the remedy; `null`: it can. */
 export function whyRefused(facts: LoginFacts, isPasswordGiven: boolean): string | null {
   if (facts.isInRecovery) return 'the leader is still in recovery. Try again when it accepts writes'
   if (facts.databaseOwner !== null)

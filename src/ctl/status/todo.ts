@@ -46,6 +46,7 @@ export function canWaitLines(notes: readonly Problem[], width: number): readonly
   return [BULLETS.note + first.trimStart(), ...rest]
 }
 
+/** Sums problems up in one line: each headline once, after the members that have it. */
 function headlinesOf(problems: readonly Problem[]): string {
   const membersOf = new Map<string, readonly string[]>()
   for (const { members, headline } of itemsOf(problems))
@@ -55,14 +56,17 @@ function headlinesOf(problems: readonly Problem[]): string {
     .join('; ')
 }
 
+/** The displayed remedies of a problem as one string, which serves only for comparisons. */
 function adviceOf(problem: Problem | undefined): string {
   return JSON.stringify(problem && shownRemedies(problem))
 }
 
+/** Replaces a problem's remedies. `todo` and `command` are cleared, because they hold the same advice in the form that older agents send. */
 function withWays(problem: Problem, ways: readonly Remedy[]): Problem {
   return { ...problem, ways, todo: '', command: null }
 }
 
+/** Leaves out the advice to replace or remove a member, unless the problem has no other remedy. */
 function withoutNewHosts(problem: Problem): Problem {
   const ways = problem.ways.filter(({ action }) => action !== 'replace_member' && action !== 'remove_member')
   return ways.length === 0 || ways.length === problem.ways.length ? problem : withWays(problem, ways)
@@ -71,12 +75,12 @@ function withoutNewHosts(problem: Problem): Problem {
 /** Removes the advice to start a host if an earlier item already gives it for the same host. */
 function withoutRepeatedStartHost(problem: Problem, earlier: readonly Problem[]): Problem {
   const started = earlier.flatMap(({ ways }) => ways.filter(({ action }) => action === 'start_host'))
-  const isKnown = ({ action, member }: Remedy): boolean =>
+  const isAlreadyAdvised = ({ action, member }: Remedy): boolean =>
     action === 'start_host' && member !== null && started.some((one) => one.member === member)
-  if (!problem.ways.some(isKnown)) return problem
+  if (!problem.ways.some(isAlreadyAdvised)) return problem
   return withWays(
     problem,
-    problem.ways.filter((one) => !isKnown(one)),
+    problem.ways.filter((one) => !isAlreadyAdvised(one)),
   )
 }
 
@@ -93,6 +97,7 @@ function withNotesMerged(problems: readonly Problem[]): readonly Problem[] {
   })
 }
 
+/** One item: `sign` and the problem's text, and below them each remedy with its command and the host on which to run it. */
 function itemLines(sign: string, problem: Problem, width: number): readonly string[] {
   const { member, text } = problem
   const [indent, deeper] = [' '.repeat(sign.length), ' '.repeat(sign.length + 2)]

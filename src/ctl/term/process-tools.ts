@@ -31,7 +31,7 @@ export function processTools(env: NodeJS.ProcessEnv): ProcessTools {
   const temporary = new Set<string>()
   let terminalUsers = 0
   let protectedWork: AbortController | null = null
-  let pressedAt: number | null = null
+  let firstCtrlCAt: number | null = null
   const variable = (name: string): string | null => env[name] || null
   const which = (name: string): string | null => {
     if (name.includes('/')) return isExecutable(name) ? name : null
@@ -73,8 +73,9 @@ export function processTools(env: NodeJS.ProcessEnv): ProcessTools {
       if (protectedWork === null) return false
       protectedWork.abort()
       if (cause === 'other') return true
-      pressedAt ??= performance.now()
-      return performance.now() - pressedAt < SAME_PRESS_MS
+      // The first Ctrl-C lets the work clean up. A second one ends the tool, unless it comes so soon that it is the same key press.
+      firstCtrlCAt ??= performance.now()
+      return performance.now() - firstCtrlCAt < SAME_PRESS_MS
     },
     withTemporaryFile: async ({ prefix, suffix }, text, use) => {
       const path = join(tmpdir(), `${prefix}${randomBytes(6).toString('hex')}${suffix}`)
@@ -123,6 +124,7 @@ function reasonOf(error: unknown): string {
   return code ?? 'unknown error'
 }
 
+/** Runs a program on the user's terminal, and returns its exit code, or -1 if a signal has ended it. */
 function exitCode(program: string, args: readonly string[]): Promise<number> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: 'inherit' })
@@ -131,7 +133,11 @@ function exitCode(program: string, args: readonly string[]): Promise<number> {
   })
 }
 
-/** The command gets a process group of its own, which the terminal's Ctrl-C does not reach. */
+/**
+ * Runs a shell command in a process group of its own, which the terminal's Ctrl-C does not reach. Its output goes to standard error. On `signal` the
+ * group gets SIGTERM, and SIGKILL after `KILL_AFTER_MS`.
+ * @returns the exit code, or 128 plus the number of the signal that has ended the command
+ */
 function runInOwnGroup(commandLine: string, env: NodeJS.ProcessEnv, signal: AbortSignal): Promise<number> {
   return new Promise((resolve, reject) => {
     const child = spawn('/bin/sh', ['-c', commandLine], { env, detached: true, stdio: ['ignore', 2, 2] })

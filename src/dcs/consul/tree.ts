@@ -23,7 +23,9 @@ const MAX_ATTEMPTS = 4
  * `matriarchctl` asks Consul each time. Consul cannot make a write conditional on a value, so such a condition is checked here and sent as a version.
  */
 export class ConsulTree implements Tree {
+  /** Consul may end a session before its TTL has passed, without its holder noticing. */
   readonly losesSessions = true
+  /** One transaction can check any keys of the cluster's tree. */
   readonly atomic = 'tree'
   readonly #parts: Parts
 
@@ -31,6 +33,7 @@ export class ConsulTree implements Tree {
     this.#parts = parts
   }
 
+  /** The cached keys; `null` in a client, and while the mirror is not ready. */
   get copy(): Keys | null {
     const mirror = this.#parts.member?.mirror
     return mirror?.ready ? mirror.cache.keys : null
@@ -81,6 +84,7 @@ export class ConsulTree implements Tree {
 
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
     const mirror = this.#parts.member?.mirror
+    // The write is registered with the mirror while it is under way, so that the watch can recognize its event as this agent's own.
     const done = mirror?.ownWrites.begin(write.key, write.to?.text ?? null)
     try {
       let outcome: WriteOutcome = { kind: 'not-applied', present: null, lease: null }
@@ -104,6 +108,7 @@ export class ConsulTree implements Tree {
     const { member } = this.#parts
     if (!member) return { kind: 'not-held' }
     this.#updateService(held.key, held.text)
+    // `always` forces a renewal. `ensure` may skip the request if the session was renewed a moment ago.
     const session = await (held.always ? member.session.renew(budget) : member.session.ensure(budget))
     if (session.kind !== 'held') return session
     const now = member.mirror.ready ? member.mirror.cache.get(held.key) : held
@@ -114,7 +119,7 @@ export class ConsulTree implements Tree {
   async deleteAll(budget: Budget): Promise<WriteOutcome> {
     const { gateway, prefix, member } = this.#parts
     const mirror = member?.mirror
-    const ends = [...(mirror?.cache.keys.keys() ?? [])].map((key) => mirror?.ownWrites.begin(key, null))
+    const endOwnWrites = [...(mirror?.cache.keys.keys() ?? [])].map((key) => mirror?.ownWrites.begin(key, null))
     try {
       const request = { method: 'DELETE', path: pathOf(prefix), query: { recurse: '1' } } as const
       const answer = await gateway.call(request, budget, 'persist')
@@ -122,7 +127,7 @@ export class ConsulTree implements Tree {
       await mirror?.refresh(budget)
       return { kind: 'applied', version: null, lease: null }
     } finally {
-      for (const end of ends) end?.()
+      for (const end of endOwnWrites) end?.()
     }
   }
 
@@ -168,13 +173,16 @@ export class ConsulTree implements Tree {
       const session = needsSession ? await member.session.ensure(budget) : null
       if (session && session.kind !== 'held') return session
       const [id, lease] = session ? [session.id, session.lease] : [null, null]
-      const texts = conditions.filter((condition) => condition.kind === 'text')
-      if (texts.length > 0 && !texts.every((condition) => knownKeys && conditionHolds(condition, knownKeys))) {
+      const textConditions = conditions.filter((condition) => condition.kind === 'text')
+      if (
+        textConditions.length > 0 &&
+        !textConditions.every((condition) => knownKeys && conditionHolds(condition, knownKeys))
+      ) {
         // Consul cannot compare values. So the value is read and compared here, and the write is conditional on the version that was read.
         const read = await this.readAll(budget)
         if (read.kind !== 'done') return { kind: 'unknown', reason: read.reason }
         knownKeys = read.value
-        if (!texts.every((condition) => conditionHolds(condition, read.value))) {
+        if (!textConditions.every((condition) => conditionHolds(condition, read.value))) {
           return { kind: 'not-applied', present: read.value.get(key) ?? null, lease }
         }
       }
@@ -201,11 +209,13 @@ export class ConsulTree implements Tree {
         deletesFirst = true
         continue
       }
+      // A `persist` write retries while its budget lasts. The wait for the lock delay does not count as an attempt.
       if (verdict.kind === 'held-back' && write.effort === 'persist' && (await this.#waitOutLockDelay(write, budget))) {
         round -= 1
         continue
       }
       if (verdict.kind === 'held-back') return { kind: 'forbidden', reason: verdict.reason }
+      // Of the other errors only an invalid session is worth another attempt, which gets a new session.
       if (verdict.kind === 'other') {
         if (id === null || !isInvalidSession(verdict.reason) || isLast)
           return outcomeOfBadAnswer(answer, verdict.reason, mayHaveApplied)
@@ -214,7 +224,12 @@ export class ConsulTree implements Tree {
       }
       // A condition on a value was sent as a version from the cached keys. That version may have been outdated, even if the watch has updated
       // the cache by now, so the keys are read from Consul for the next attempt.
-      if (texts.length > 0 && knownKeys !== null && (knownKeys === cached || knownKeys === this.copy) && !isLast) {
+      if (
+        textConditions.length > 0 &&
+        knownKeys !== null &&
+        (knownKeys === cached || knownKeys === this.copy) &&
+        !isLast
+      ) {
         knownKeys = null
         continue
       }
@@ -229,14 +244,17 @@ export class ConsulTree implements Tree {
    */
   async #waitOutLockDelay({ key, to, when }: Write, budget: Budget): Promise<boolean> {
     const { clock, timing } = this.#parts
-    const isOwn = when.flat().some((one) => one.kind === 'text' && one.key === key && one.text === to?.text)
-    const pauseMs = isOwn ? 50 : 400
+    const isFormerHolder = when.flat().some((one) => one.kind === 'text' && one.key === key && one.text === to?.text)
+    const pauseMs = isFormerHolder ? 50 : 400
     if (timeLeftMs(clock, budget) <= pauseMs + leastTryMs(timing.now.retryTimeoutMs)) return false
     await clock.sleep(pauseMs, budget.signal)
     return !budget.signal.aborted
   }
 
-  /** If the key already has the new value after an attempt whose answer was lost, the write counts as applied. */
+  /**
+   * Ends a write whose conditions have failed, and reads the key's present value. If the key already has the new value after an attempt whose answer
+   * was lost (`doubtful`), the write counts as applied.
+   */
   async #notApplied(
     write: Write,
     {
@@ -280,7 +298,7 @@ export class ConsulTree implements Tree {
   }
 }
 
-/** Turns an unexpected answer to a write into an outcome. */
+/** Turns an unexpected answer to a write into an outcome. It is `unknown` after a server error or a lost answer, and otherwise a refusal. */
 function outcomeOfBadAnswer(answer: Answer, reason = '', mayHaveApplied = answer.doubtful): WriteOutcome {
   if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
   const text = reason || `Consul answered ${answer.status} ${answer.body.slice(0, 200).trim()}`

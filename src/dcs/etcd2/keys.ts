@@ -73,6 +73,7 @@ export function readVerdict({ status, headers, body }: Answered): Verdict {
     const reason = [message, cause]
       .flatMap((text) => (typeof text === 'string' && text !== '' ? [text] : []))
       .join(': ')
+    // etcd's error codes: 100 key not found, 101 comparison failed, 105 key exists, 400 watcher cleared, 401 event index cleared.
     if (errorCode === 100 && typeof index === 'number') return { kind: 'missing', revision: String(index) }
     if (errorCode === 101 || errorCode === 105) return { kind: 'conditions' }
     if (errorCode === 400 || errorCode === 401) return { kind: 'forgotten' }
@@ -104,13 +105,13 @@ export function readListing(prefix: string, answer: Answered): Listing | string 
   }
 }
 
-/** Collects the keys below `root`. The depth of the recursion is limited by the JSON parser and by the length of a key. */
+/** Collects the keys below `root`, from directories of any depth. */
 function leaves(prefix: string, root: JsonObject): Change[] {
   const found: Change[] = []
-  const open: JsonObject[] = [root]
-  for (let node = open.pop(); node; node = open.pop()) {
+  const unvisited: JsonObject[] = [root]
+  for (let node = unvisited.pop(); node; node = unvisited.pop()) {
     const nodes: Json | undefined = node['nodes']
-    if (Array.isArray(nodes)) for (const one of nodes as readonly Json[]) if (isObject(one)) open.push(one)
+    if (Array.isArray(nodes)) for (const one of nodes as readonly Json[]) if (isObject(one)) unvisited.push(one)
     const change = node['dir'] === true ? null : readNode(prefix, node)
     if (change) found.push(change)
   }

@@ -49,7 +49,9 @@ export class Cache {
     const listed = new Set(keys.map(({ key }) => key))
     const gone = [...this.#keys.keys()].filter((key) => !listed.has(key))
     return [...keys, ...gone.map((key) => ({ key, revision, to: null }))].filter((change) => {
+      // The cache already knows a change of this key that came after the listing.
       if (isNewer(this.#knownRevision(change.key), revision)) return false
+      // What remains is a change if the key is gone, is new, or has another revision than the cached one.
       return change.to === null || !this.#keys.has(change.key) || this.#revisions.get(change.key) !== change.revision
     })
   }
@@ -66,7 +68,10 @@ export class Cache {
     this.revision = newest(this.revision, revision)
   }
 
-  /** @returns the key as it was before; `undefined` when the change was known already */
+  /**
+   * Applies a watch event or an own write, unless the cache has a newer state of the key.
+   * @returns the key as it was before; `undefined` when the change was known already
+   */
   apply(change: Change): StoredValue | null | undefined {
     if (!isNewer(change.revision, this.#knownRevision(change.key))) return undefined
     if (change.to === null && !this.#keys.has(change.key)) return undefined
@@ -81,7 +86,7 @@ export class Cache {
     this.revision = '0'
   }
 
-  /** For a missing key, this is the revision up to which it is known to be missing. */
+  /** The revision of the key's last known change. For a missing key, this is the revision up to which it is known to be missing. */
   #knownRevision(key: string): string {
     const own = this.#revisions.get(key) ?? '0'
     return this.#keys.has(key) ? own : newest(own, this.revision)

@@ -12,10 +12,12 @@ export interface MemberJournal {
   readonly records: readonly CycleRecord[]
 }
 
+/** The keys of all alternatives of a union, whereas `keyof` gives only the common ones. */
 type KeyOf<T> = T extends unknown ? keyof T : never
 /** The details of a step as read from a journal. Any release may have written them, so each field can be missing or have another type. */
 export type UntrustedDetail<T> = { readonly [K in KeyOf<NonNullable<T>>]?: Json }
 
+/** The union of all steps of one kind, such as `saw` or `did`. `JournalSteps` maps each kind and step name (`what`) to its details. */
 type Step<K extends keyof JournalSteps> = {
   readonly [W in keyof JournalSteps[K]]: {
     readonly kind: K
@@ -24,7 +26,7 @@ type Step<K extends keyof JournalSteps> = {
   }
 }[keyof JournalSteps[K]]
 
-/** `what` is the member that might take over. */
+/** An election's or a request's verdict on one member, whose name is in `what`. */
 interface Considered {
   readonly kind: 'considered'
   readonly what: string
@@ -76,6 +78,7 @@ function eventsOf({ member, records }: MemberJournal): JournalEvent[] {
       // A step that the agent discovered later has its real time in `detail.at`, and is sorted by that time.
       return { at: numberOf(detail['at']) ?? at, member, cycle, previous, kind, what, detail } as JournalEvent
     })
+    // `rule` names the outcome of a cycle. The first cycle of a restarted agent always counts as new.
     const isNewResult = record.rule !== previous?.rule || record.entries.some(({ what }) => what === 'start agent')
     const result = {
       at: record.at,
@@ -95,8 +98,10 @@ function eventsOf({ member, records }: MemberJournal): JournalEvent[] {
  * replaces the last leader that this member saw.
  */
 function withRecordedLastLeader(leaderChange: JsonObject, { entries }: CycleRecord): JsonObject {
+  // The step `last leader` names the leader that the DCS records. Its `hasKey` is false if no member holds the leader key.
   const note = entries.find(({ what }) => what === 'last leader')?.detail
   const last = isObject(note) && note['hasKey'] === false ? textOf(note['member']) : null
+  // Only a change to no leader (`to` is `null`) is corrected.
   return last === null || leaderChange['to'] !== null || leaderChange['from'] === last
     ? leaderChange
     : { from: last, to: null, ttlMs: leaderChange['ttlMs'] ?? null }

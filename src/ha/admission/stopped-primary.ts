@@ -34,13 +34,16 @@ export async function startReadOnlyIfAhead(
   signal: AbortSignal,
 ): Promise<StartOutcome | null> {
   const { memory, name } = ha
+  // If the DCS cannot be read now, `lockedView`, the last view that had a leader, stands in for the current one.
   const leader = { name, view: memory.store.view ?? memory.store.lockedView ?? EMPTY_VIEW, settings: memory.settings }
+  // There is nothing to protect unless a failover could go to a member that lacks this leader's WAL.
   if (!mustAwaitStandbys(leader)) return null
   if (!hasCrashed(await ha.dataDirectory.controlData(signal))) return null
   if ((await ha.recovery.countUnarchived(signal)) > UNARCHIVED_MAX) return null
   const end = wal && { lsn: wal.lsn, timeline: wal.timeline, timelineSwitches: null }
   const judge = (standbys: readonly Standby[], waitedMs: number): CatchUpVerdict =>
     judgeCatchUp({ ...leader, end, standbys, waitedMs, stalledMs: waitedMs })
+  // The standbys get `GRACE_MS` to report their positions. The wait ends earlier once the answers show that they have this server's WAL.
   const answered = await askStandbys(
     { ...ha, ...leader, signal },
     GRACE_MS,
@@ -54,6 +57,7 @@ export async function startReadOnlyIfAhead(
   if (signal.aborted) return 'failed'
   if (memory.settings.paused) return null
   ha.log.warning(`PostgreSQL starts read-only: ${because}`)
+  // A server in recovery takes no writes, so it needs no watchdog or lease guard.
   await ha.fence.disable()
   const outcome = await ha.lifecycle.follow({ upstream: null, role: 'replica', timeoutMs, reload: false }, signal)
   // Record that the wait for standbys has begun, so that in a pause this leader is promoted instead of losing its lock.

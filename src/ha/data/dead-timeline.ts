@@ -15,10 +15,11 @@ import { awaitsRepair } from './comparison-plan.ts'
 import { adviceOn, mayHoldRealData } from './data-verdict.ts'
 import { clearFailedRepair, repairAwaitsResume } from './divergence.ts'
 
+/** The longest reason, in characters, beside the short advice to run `reinit`. */
 const REASON_MAX = 160
 /** The advice where `reinit` is refused: on a leader, and in a cluster without one. */
 const NO_SOURCE = 'No leader to copy from: see docs/backups.md'
-/** The longest reason, in characters, that leaves room for the advice within the size limit of a problem's text. */
+/** The longest reason beside the long advice for data that may not be replaced. Both must fit into the size limit of a problem's text. */
 const SHORT_REASON_MAX = 80
 /**
  * The longest reason for a refused login. The server's error text says what to repair, so it also gets the room that the WAL position would
@@ -32,10 +33,10 @@ const CANNOT_FOLLOW = 'it cannot follow the leader: '
 const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no space left|structure needs cleaning/i
 
 /**
- * Whether this standby has diverged: it has WAL beyond the point where the cluster left its timeline. No leader can stream to it any more,
- * and its readers see rows that the cluster does not have.
- * Example: the cluster left timeline 1 at 0/5000000, and this standby is on timeline 1 at 0/5000060. At 0/5000000 it would only have to
- * follow, as all standbys do in the first second after a failover.
+ * Whether this standby has diverged: it has WAL beyond the point where the cluster left its timeline. No leader can stream to it any more, and its
+ * readers see rows that the cluster does not have. Example: the cluster left timeline 1 at 0/5000000, and this standby is on timeline 1 at 0/5000060.
+ * At 0/5000000 it would only have to follow, as all standbys do in the first second after a failover.
+ * If the standby streams the cluster's timeline, the call also forgets a failed repair, which then no longer matters.
  * @returns `null`: the DCS has no timeline history
  */
 export function hasWalPastFork(
@@ -46,14 +47,16 @@ export function hasWalPastFork(
   const position = walPosition(seen)
   const history = memory.store.view?.history ?? null
   if (!history) return null
-  const follows = (streamedTimeline(seen) ?? UNKNOWN_TIMELINE) >= clusterTimeline(history)
-  if (follows) clearFailedRepair(memory)
-  if (!follows && isSkippedTimeline(history, timeline)) return true
+  const streamsClusterTimeline = (streamedTimeline(seen) ?? UNKNOWN_TIMELINE) >= clusterTimeline(history)
+  if (streamsClusterTimeline) clearFailedRepair(memory)
+  // A timeline ID that the cluster has skipped was never part of its history. On any other, `sharedWalEnd` is the LSN up to which the WAL is common.
+  if (!streamsClusterTimeline && isSkippedTimeline(history, timeline)) return true
   return timeline !== null && position > sharedWalEnd(history, timeline, position)
 }
 
 /** Whether this server has diverged from the cluster's history, so that readers must not be sent to it. */
 export function isOnDeadTimeline({ memory }: Pick<Ha, 'memory'>): boolean {
+  // Either the DCS's history shows WAL past the fork point (`isLeftBehind`), or a comparison with the leader has found a divergence.
   return memory.report.isLeftBehind || awaitsRepair(memory.divergence)
 }
 
@@ -62,6 +65,7 @@ export function reportDeadTimeline(ha: Pick<Ha, 'name' | 'memory' | 'log' | 'pos
   const { log, problems, postgres } = ha
   const problem = postgres.role === 'primary' || postgres.role === 'promoted' ? null : whyUnrepaired(ha)
   const text = typeof problem === 'string' ? problem : problem?.text
+  // `report` returns true only for news, so the error is not logged in every cycle.
   if (problems.report('cannot_rewind', problem))
     log.error(`This member cannot follow the leader: ${text?.replace(CANNOT_FOLLOW, '')}`)
 }
@@ -70,12 +74,14 @@ export function reportDeadTimeline(ha: Pick<Ha, 'name' | 'memory' | 'log' | 'pos
 function whyUnrepaired(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'>): ProblemWithReasons | string | null {
   const { divergence, position, start, store, settings } = ha.memory
   const hasDiverged = isOnDeadTimeline(ha) || divergence.lastRepair === 'failed'
+  // `verdict` says whether the local data may be discarded (`replaceable`). `obstacle` is why the last comparison or repair has failed.
   const verdict = divergence.judged?.verdict
   if (awaitsRepair(divergence) && divergence.obstacle === null && repairAwaitsResume(ha))
     return "its data are not in the leader's history. The agent rewinds or replaces them when the pause ends"
   if (divergence.obstacle === null || !(hasDiverged || start.failed)) return null
   const because = inOneLine(divergence.obstacle, verdict === 'replaceable' ? REASON_MAX : SHORT_REASON_MAX)
   const leader = store.view && leaderMember(store.view)
+  // In a standby cluster, `reinit` is advised only if another member leads and runs.
   const hasCopySource = !settings.standbyCluster || (leader?.data.state === 'running' && leader.name !== ha.name)
   const advice = adviceOn(verdict, hasCopySource ? 'A new copy helps: matriarchctl reinit' : NO_SOURCE)
   const withAdvice = (text: string): ProblemWithReasons => ({
@@ -96,7 +102,7 @@ function whyUnrepaired(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'>
     return withAdvice(`its data${where} are not in the leader's history, and were not repaired: ${because}`)
   }
   // A failed start alone proves no divergence, least of all if it is known to have another cause.
-  const reason = ha.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? ''
-  if (/FATAL:|PANIC:|cannot be started/.test(reason) && !/timeline/.test(reason)) return null
+  const startFailure = ha.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? ''
+  if (/FATAL:|PANIC:|cannot be started/.test(startFailure) && !/timeline/.test(startFailure)) return null
   return withAdvice(`PostgreSQL does not start, and cannot be rewound: ${because}`)
 }

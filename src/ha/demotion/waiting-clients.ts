@@ -47,8 +47,8 @@ export async function whileClientsWait<T>(
 }
 
 /**
- * Holds the clients before a leader's agent exits, while its REST server still answers. No cycle renews the lease any more, so this takes
- * only a part of the lease that is left.
+ * Holds the clients before a leader's agent exits, while its REST server still answers. No cycle renews the lease any more, so the checkpoint may
+ * take a quarter of the lease that is left, and the hold a third of what then remains.
  */
 export async function letClientsWaitForShutdown(
   ha: HoldScope & LockWatcher & Pick<Ha, 'sql'>,
@@ -58,17 +58,18 @@ export async function letClientsWaitForShutdown(
   // Without a successor the clients of a pooler would wait for nothing. A Citus worker without a successor is often back within ttl, and until
   // then the coordinator could only fail its queries.
   const asksRouters = routers.present.length > 0 && isAnotherServerRunning(memory.store.view ?? EMPTY_VIEW, ha.name)
+  // `coordinator.isThere` is true on a Citus worker.
   if (!asksRouters && !coordinator.isThere) return
   if (memory.settings.paused || !isLeader(ha) || postgres.role !== 'primary') return
   if (!isLockInForce(ha)) return
-  const leftMs = (): number => elapsedMs(clock.now(), memory.lease.until)
+  const leaseLeftMs = (): number => elapsedMs(clock.now(), memory.lease.until)
   await runUntilLockIsLost(ha, signal, async (untilLockLost) => {
     // A checkpoint now shortens the shutdown checkpoint, during which clients wait.
-    await withBudget(ha.clock, leftMs() / 4, untilLockLost, (budget) =>
+    await withBudget(ha.clock, leaseLeftMs() / 4, untilLockLost, (budget) =>
       repeatCheckpoint(clock, () => sql.checkpoint(budget.signal)),
     )
     if (untilLockLost.aborted) return
-    const limitMs = leftMs() / 3
+    const limitMs = leaseLeftMs() / 3
     await Promise.all([
       asksRouters &&
         letClientsWait(ha, 'shutdown', Math.min(memory.settings.routingHoldLimitMs, limitMs), untilLockLost),
@@ -140,6 +141,7 @@ export async function letClientsWait(
   const { routers, log } = ha
   const report = await routers.hold(because, Math.max(0, limitMs), signal)
   if (report.routers === 0) return report
+  // `held` counts the poolers that hold their clients, `open` the transactions that still run, and `unheld` names the other poolers.
   const { held, open, tookMs, unheld } = report
   log.info(
     `Clients wait at ${held} of ${report.routers} poolers after ${Math.round(tookMs)} ms, ${open} transactions have not ended`,

@@ -21,8 +21,10 @@ import { startTimeLeft } from './start-plan.ts'
  */
 export async function waitOrFailOver(c: Cycle, { action }: { readonly action?: LongAction }): Promise<CycleResult> {
   const { postgres, clock } = c
-  // The action may have ended during this cycle.
+  // `since` is when the wait began. It is `null` if the action has ended during this cycle.
   const since = action ? c.actions.since : postgres.stateSince
+  // `leftMs` is what remains of `primary_start_timeout`, or of the time limit of a requested restart (`grantedMs`). With `mayBeCutShort`, fast
+  // failover may end the wait before that.
   const { leftMs, mayBeCutShort } = startTimeLeft({
     action: action?.kind ?? null,
     state: postgres.state,
@@ -37,6 +39,7 @@ export async function waitOrFailOver(c: Cycle, { action }: { readonly action?: L
     return action ? result('crash-recovery-too-slow') : result('start-too-slow')
   }
   if (action) return (await interruptForFailover(c, action)) ?? result('kept-lock-during-action', action.text)
+  // This restarts a crash recovery that has stopped making progress. A pause forbids such a repair.
   if (!c.settings.paused) c.lifecycle.repeatHungRecovery?.()
   if (leftMs <= 0) return result('start-too-slow-alone')
   return (await handleRequestAsLeader(c)) ?? result('still-starting', Math.round(leftMs / 1000))
@@ -56,7 +59,8 @@ export async function resignAfterFailedStart(
     c.callbacks.fire('on_role_change', 'demoted')
   }
   // The end of the stopped server's WAL is published with the release of the lock. Otherwise a restart that fails, on a bad setting for example,
-  // could let a replica win that lacks the last commits.
+  // could let a replica win that lacks the last commits. Nothing is published without a clean shutdown, or if the DCS has a later position.
+  // `previous` is the start of the shutdown checkpoint, or of a WAL switch just before it.
   const end = await endOfShutdown(c, signal)
   await deleteLock(c, signal, end && end.checkpoint >= c.view.status.lastLsn ? end.previous : null)
   return result('lock-removed-start-failed')

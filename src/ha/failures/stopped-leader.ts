@@ -28,6 +28,7 @@ export async function failOverAtOnce(c: Cycle): Promise<CycleResult | null> {
   const isStartTimeoutZero = c.settings.primaryStartTimeoutMs === 0
   if (!(isStartTimeoutZero || c.memory.promotion.failed) || !(await isFailoverPossible(c))) return null
   await c.fence.disable()
+  // Both release the lock. `stepAside` also keeps this member out of the next election.
   await (isStartTimeoutZero ? stepDown(c, 'crashed') : stepAside(c, 'promotion'))
   return result(isStartTimeoutZero ? 'crashed-fail-over' : 'lock-released-promotion')
 }
@@ -54,8 +55,10 @@ export async function startInPlace(c: InPlaceScope): Promise<CycleResult | null>
   if (timeoutMs === 0 || !(await isLastPrimary(c))) return null
   recordStartRequested(c.memory)
   return beginOrBusy(c, longAction('start-primary'), result('start-in-place'), async (signal) => {
+    // `wal` is where the WAL on disk ends. Without `mayRecover`, the server may lack WAL, and must not start as a primary.
     const { mayRecover, wal } = await checkWalBeforeStart(c, 'in place', signal)
     if (!mayRecover || (await startReadOnlyIfAhead(c, wal, timeoutMs, signal))) return
+    // `permissionToLaunch` arms the watchdog or the lease guard, and returns `null` if no primary may start.
     const permission = await permissionToLaunch(c)
     if (permission) await c.lifecycle.startAsPrimary({ timeoutMs, ...permission }, signal)
   })
@@ -69,7 +72,8 @@ async function isLastPrimary(c: InPlaceScope): Promise<boolean> {
   const control = await dataDirectory.controlData(c.signal)
   const endedAsPrimary = hasCrashed(control) || control?.clusterState === 'shut down'
   if (!endedAsPrimary || (await dataDirectory.hasRecoverySignal())) return false
-  // A lock that this agent has held without a break proves that no other member has led. One that it only found may come from a restored DCS.
+  // A lock that this agent has taken itself (`lease.taken`) and held without a break proves that no other member has led. One that it only found may
+  // come from a restored DCS.
   const objection = c.memory.lease.taken
     ? null
     : await whyNotStartOnInheritedLock(c, control?.checkpointTimeline ?? null)

@@ -80,6 +80,7 @@ export function votersAmong(enrolled: readonly Voter[]): readonly Voter[] {
   return hasRoomForWitness(replicas) ? [...replicas, ...enrolled.filter(isWitness).slice(0, 1)] : replicas
 }
 
+/** The replicas that have no vote on the peer lease. They are recorded too, because they can still take over. */
 export function nonVotersAmong(replicas: readonly Member[], voters: readonly Voter[]): readonly NonVoter[] {
   return replicas
     .flatMap(({ name, data: { apiUrl: url } }) => (url === null ? [] : [{ name, url }]))
@@ -105,8 +106,10 @@ async function enrollOne(
   if (answer.kind === 'refused') return `${name}: ${answer.reason}`
   const tookMs = elapsedMs(sentAt, c.clock.now())
   if (tookMs > roundTripMs) {
-    // A slow enrollment is repeated once, because the first request may have had to open a TLS connection, which heartbeats then reuse.
+    // A slow enrollment is repeated once, because the first request may have had to open a TLS connection, which heartbeats then reuse. A voter that
+    // was slow before gets no second try.
     if (!isRepeated && !c.evidence.hadSlowRoundTrip(name, sentAt)) return enrollOne(c, { name, url }, timeoutMs, true)
+    // If the answer was in time apart from the time in which this agent could not run, the voter is not to blame.
     if (tookMs - (c.clock.starvedMs?.(sentAt) ?? 0) <= roundTripMs)
       return `${name}: its answer was read too late, because the agent of ${c.name} was starved of CPU or memory`
     // The time is rounded because the text goes into the member key, and each change of it is a DCS write.

@@ -1,8 +1,8 @@
 /**
  * Fast failover lets standbys (the voters) delete the leader key of a silent primary. With each heartbeat that it acknowledges, a voter promises not
- * to do so for one timeout. The primary must be suspended before any such promise ends, although the clocks are not synchronized and the lease guard
- * needs time to act. So the primary's lease is shorter than the promise. This file derives that margin, and the protocol's other intervals, from the
- * one timeout.
+ * to do so for one timeout (`fast_failover_timeout`). The primary must be suspended before any such promise ends, although the clocks are not
+ * synchronized and the lease guard needs time to act. So the primary's lease is shorter than the promise. This file derives that margin, and the
+ * protocol's other intervals, from the one timeout.
  */
 import { isShortTimeout, PEER_LEASE_MS } from '../../cluster/keys/peer-lease.ts'
 
@@ -41,12 +41,17 @@ export function peerTiming(timeoutMs: number): PeerTiming {
  */
 export const firstEchoMs = (timeoutMs: number): number => Math.round(0.4 * timeoutMs)
 
-/** How long after a heartbeat a voter must assume that echoes keep the primary's lease alive. It has the same margin for drift as a promise. */
+/**
+ * How long after a heartbeat a voter must assume that echoes keep the primary's lease alive. Echoes go on for `graceMs` from the first one, and the
+ * factor 1.2 covers clock drift, as the margin of a promise does. The last echo then renews the lease for one more timeout.
+ * @param enrolledMs the result of `enrolledTimeoutMs`
+ */
 export const echoesEndMs = (enrolledMs: number, graceMs: number): number =>
   Math.ceil(1.2 * (firstEchoMs(enrolledMs) + graceMs)) + enrolledMs
 
 /**
- * The timeout that the voters accept when fast failover is set up. For a wanted one below 1 s it is the default, and the heartbeats name the shorter.
+ * The timeout that the voters accept when fast failover is set up (their enrollment). If the configured timeout is below 1 s, they enroll with the
+ * default, and the primary announces the shorter one later, in its heartbeats.
  */
 export const enrolledTimeoutMs = (wantedMs: number): number =>
   isShortTimeout(wantedMs) ? PEER_LEASE_MS.default : wantedMs

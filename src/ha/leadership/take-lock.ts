@@ -42,7 +42,9 @@ import { decide, type Verdict } from './rules/rule.ts'
  */
 export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>): Promise<boolean> {
   const own = await gatherOwnFacts(c)
+  // The version of the `failover` key is noted, so that the candidate of a new request gets the whole time to take the lock.
   noteRequest(c.memory, own.request?.version ?? null)
+  // The other members are recorded with the way of winning, as those that this member has competed with.
   const rivals = otherAddresses(own)
   const ownVerdict = decide(OWN_RULES, own)
   await recordVerdict(c, ownVerdict)
@@ -54,8 +56,9 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
     return verdict.verdict !== 'stand-back'
   }
   if (ownVerdict.verdict !== 'undecided') {
-    // Even a standby that does not enter the race goes on following a primary that still takes writes, and its vote needs a proven position.
-    // In a pause, the candidate of a manual failover needs to know whether this standby sees that primary.
+    // A standby that does not enter the race still probes the old primary and measures its own WAL. It must go on following that primary if it still
+    // takes writes, and its answer to the candidates (its vote) needs a proven WAL position. In a pause, the candidate of a manual failover also
+    // needs to know whether this standby sees that primary.
     if (own.server.kind === 'standby') await Promise.all([probeSuspectedPrimary(c), ownPosition(c)])
     noteWin(c.memory, 'votes', rivals)
     return ownVerdict.verdict === 'lead'
@@ -67,6 +70,7 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
   const heard = facts.answers.filter(({ name }) => name !== facts.revokedLeader)
   noteWin(c.memory, contestOf(own) === 'ordered-to-me' ? 'order' : 'votes', rivals)
   if (hasOldPrimaryEnded(own.view, heard)) recordOldPrimaryEnded(c.memory)
+  // `catchUpFrom` names a standby with more WAL, from which this member streams before it competes again.
   noteCatchUp(c.memory, verdict.catchUpFrom)
   reportOutdatedDcs(c, verdict.objection)
   await recordVerdict(c, verdict)
@@ -75,7 +79,9 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
 
 /**
  * Judges a manual failover in a pause. The candidate skips the race, but the old primary may still run. The other members are not asked if that
- * server has itself shown that it takes no writes. They are asked after the first probe, so that their own probes have had time too.
+ * server has itself shown that it takes no writes. They are asked after the first probe, so that their own probes have had time too. `unattended` is
+ * what this member's probe of the old primary has found. `unknownToSuspendedPrimary` makes a new member wait, because a primary that fast failover
+ * has suspended would not ask it before resuming.
  */
 async function judgeOrderInPause(c: ElectionSources, own: OwnFacts): Promise<Verdict> {
   const factsWithoutAnswers = { ...own, unattended: await probeSuspectedPrimary(c), position: null, answers: [] }
@@ -92,6 +98,7 @@ async function judgeOrderInPause(c: ElectionSources, own: OwnFacts): Promise<Ver
  */
 export async function whyRevokedPrimaryMayWrite(c: ElectionSources): Promise<string | null> {
   await c.fastFailover?.awaitFenceCheck(c.signal)
+  // `unfencedLeader` is the old primary if its server has answered after its lease guard should have suspended it.
   const member = c.fastFailover?.unfencedLeader()?.primary
   if (!member) return null
   const [unattended, answers] = await Promise.all([

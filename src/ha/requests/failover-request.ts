@@ -32,13 +32,14 @@ const HURRIED_QUERY_MS = 700
 export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | null> {
   const { view, settings, name } = c
   const request = pendingRequest(view.failover)
+  // In a pause, a lock holder whose server is no primary leaves the request alone.
   if (!request || (settings.paused && !(await isPrimary(c)))) return null
   const order = handoverOrder(request, name, settings.paused)
   const verdict = scheduleOrder(c, order)
   // The request is scheduled for later (`wait`), or it is a scheduled one and the cluster is paused (`hold`).
   if (verdict.kind === 'wait' || verdict.kind === 'hold') return null
   if (verdict.kind !== 'run') return dismissRequest(c, verdict.kind === 'drop' ? verdict.because : null)
-  // The other members are asked only for a request that would otherwise run.
+  // `handoverObstacle` asks the other members, and says why none could take over. So it comes last, for a request that would otherwise run.
   const obstacle = await handoverObstacle(c)
   if (obstacle !== null) {
     c.log.info(`${actionName(request)}: ${obstacle}`)
@@ -71,9 +72,11 @@ export async function interruptForFailover(c: Cycle, action: LongAction): Promis
   const request = manualFailover(c)
   if (!request) return null
   const isPlanned = action.kind === 'restart' || action.text === longAction('demote-for-request', 'switchover').text
+  // `since` is when the running long action began.
   const { since } = c.actions
   const isOverdue = isPlanned && since !== null && elapsedMs(since, c.clock.now()) >= c.settings.retryTimeoutMs
   if (!isOverdue && action.kind !== 'wait-for-disk') return null
+  // Without a member that could take over, cancelling the action would gain nothing.
   if ((await handoverObstacle(c)) !== null) return null
   c.log.warning(`Cancelling "${action.text}" for a manual failover`)
   await endLongAction(c)
@@ -115,6 +118,7 @@ function failoverTerms(c: Pick<Cycle, 'settings' | 'postgres'>, seen: Observatio
 /**
  * Runs a switchover, which loses no commit: either a successor has all WAL, or this member stays the primary. Before the stop it checks that the
  * successor could commit, has the logical slots and has caught up, and that clients can be paused if that is required.
+ * @returns false if the attempt has failed. A request that was refused, or rewritten for the next cycle, counts as handled
  */
 async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation | null): Promise<boolean> {
   const { signal } = c
@@ -127,6 +131,7 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
   // In strict mode, the successor can commit only if a standby can log in to it. For an immediate request, the member that received it has just
   // tested those logins, so only a scheduled one is checked here.
   const successors = request.scheduledAt === null ? null : await checkSuccessors(c, request)
+  // `name`: the election might choose a member that cannot commit, so the request is rewritten to name one that can.
   if (successors?.kind === 'name') return nameCandidate(c, request, successors)
   if (successors?.kind === 'refused') {
     await stayLeader(c, successors.because)
@@ -134,7 +139,10 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
   }
   const slots = await handOverSlots(c, request, seen)
   if (slots.kind === 'refused') await stayLeader(c, slots.because)
+  // Besides a refusal, this covers `reassigned`: the request now names a candidate that has the slots, and the next cycle runs it.
   if (slots.kind !== 'ready') return true
+  // While clients can still write, the leader waits for a successor to receive the WAL flushed so far, and then for its replay. Then
+  // `objectionToStop` has the routers hold their clients, if a gentle switchover or `routing.required` demands that.
   const flushed = seen && !seen.inRecovery ? seen.primaryLsn : null
   const lagObjection = flushed === null ? null : await objectionBeforeStop(c, flushed)
   if (lagObjection === null && seen && !seen.inRecovery) await awaitReplay(c, seen)
@@ -144,7 +152,8 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
     await stayLeader(c, objection)
     return true
   }
-  // A standby cluster loses no commit, because its remote primary keeps all WAL.
+  // A standby cluster loses no commit, because its remote primary keeps all WAL. Any other leader passes `resume`, which `demote` calls instead of
+  // releasing the lock if no successor has all WAL after the stop.
   if (c.settings.standbyCluster && flushed === null) return demote(c, 'graceful', signal)
   return demote(c, 'graceful', signal, { resume: (because) => resume(c, because) })
 }
@@ -170,6 +179,7 @@ async function nameCandidate(
 
 type DismissScope = Pick<Cycle, 'name' | 'mutex' | 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>
 
+/** Refuses the switchover from within the long action. That runs beside the cycles, so it takes their mutex to remove the request. */
 async function stayLeader(c: DismissScope, because: string): Promise<void> {
   await c.mutex.runUnlessAborted(async () => {
     await dismissRequest(c, `switchover: I stay the leader: ${because}`, `${c.name} stays the leader: ${because}`)
@@ -182,7 +192,9 @@ async function resume(
   because: string,
 ): Promise<void> {
   await stayLeader(c, `${because}. PostgreSQL was stopped, and a failover may follow if it does not start again`)
+  // While killed processes still hang in I/O, the data directory must be left alone.
   if (c.postgres.hasKilledProcesses || !(await comesUpAsPrimary(c))) return
+  // `permissionToLaunch` arms the watchdog or the lease guard, and returns `null` if no primary may start.
   const permission = await permissionToLaunch(c)
   if (!permission || !isLeader(c) || c.signal.aborted) return
   recordStartRequested(c.memory)

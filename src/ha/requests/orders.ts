@@ -10,6 +10,7 @@ import { parseVersionLimit } from '../../cluster/text/version-limit.ts'
 import type { RestartConditions } from '../state/scheduled-restart.ts'
 
 export interface Order {
+  /** The kind of order as messages name it: `restart`, `switchover` or `failover`. */
   readonly what: string
   /** The scheduled time, at which the order's window opens; `null`: it may run at any time. */
   readonly at: string | null
@@ -31,6 +32,7 @@ export type OrderVerdict =
  */
 const WINDOW_LOOP_WAITS = 1.5
 
+/** Decides what becomes of an order at the wall-clock time `wallMs`. A scheduled time that cannot be parsed counts as passed. */
 export function judgeOrder(
   { what, at, unmet, isFulfilled }: Order,
   wallMs: number,
@@ -49,7 +51,10 @@ export function judgeOrder(
   return unmet[0] === undefined ? { kind: 'run' } : { kind: 'drop', because: unmet[0] }
 }
 
-/** The `failover` key as an order to the lock holder. REST answers quote these reasons. */
+/**
+ * Turns the `failover` key into an order for the lock holder. It is unmet if it names another leader, if it names the holder as the candidate, or if
+ * it names no candidate in a pause. REST answers quote these reasons.
+ */
 export function handoverOrder(request: FailoverRequest, holder: string, isPaused: boolean): Order {
   const { leader, candidate, scheduledAt } = request
   const action = actionName(request)
@@ -61,6 +66,10 @@ export function handoverOrder(request: FailoverRequest, holder: string, isPaused
   return { what: bareAction(action), at: scheduledAt, unmet: unmet.filter((one) => one !== false) }
 }
 
+/**
+ * The conditions of a restart request that this server does not meet. A request may be limited to a role, to versions below a given one, and to
+ * servers with a pending restart.
+ */
 export function unmetConditions(
   { role, postgresVersion: below, restartPending }: RestartConditions,
   server: { readonly role: string; readonly version: number; readonly needsRestart: boolean },

@@ -17,6 +17,7 @@ import { type Ha, holdsLock } from '../world.ts'
 export interface ReinitializeRequest {
   /** Cancels any long action that runs. */
   readonly force: boolean
+  /** Copies the leader with pg_basebackup, instead of using the usual source and replica methods. */
   readonly fromLeader: boolean
   /** Permits the loss of logical slots that the primary lacks. It defaults to `force`. */
   readonly allowSlotLoss?: boolean
@@ -36,6 +37,7 @@ export async function reinitialize(
   attempt = 1,
 ): Promise<RequestAnswer> {
   if (request.force) {
+    // The request is checked first, so that one that will be refused cancels nothing.
     const plan = await ha.mutex.run(() => planCopy(ha, request, signal))
     if (plan.kind === 'refused') return plan.answer
     // This runs outside the mutex, because the action that is cancelled may be waiting for it.
@@ -47,6 +49,7 @@ export async function reinitialize(
     const begun = ha.actions.begin(longAction('reinitialize'), (running) =>
       reinitializeFrom(ha, plan.source, running, request.fromLeader),
     )
+    // `null` starts over: a cycle has begun another action since the cancellation.
     if (begun.kind === 'busy' && request.force && attempt < CANCELLATIONS_MAX) return null
     if (begun.kind === 'busy') return refusal(`${begun.running.text} already in progress`)
     if (plan.lastSlots !== null) ha.log.warning(`Reinitializing as requested, although ${plan.lastSlots}`)
@@ -69,6 +72,7 @@ async function planCopy(
   const c = await freshCycle(ha, signal)
   if (!c || !isLocked(c.view)) return refused('Cluster has no leader, can not reinitialize')
   if (holdsLock(c)) return refused('I am the leader, can not reinitialize')
+  // A base backup fails at its end if its source was promoted meanwhile.
   if (isPromotionAhead(c)) return refused('Can not reinitialize: the leader is not promoted yet; try again')
   const lastSlots = lastSlotCopiesText(c, c.name, usableSlots(ha))
   if (lastSlots !== null && !allowSlotLoss)

@@ -19,6 +19,7 @@ const NO_PROGRESS_MS = 1000
 
 /**
  * Waits while the candidates' replay lag shrinks, for at most `retry_timeout`. Only time is at stake: the switchover follows in any case.
+ * @param first the primary's last observation, whose WAL senders show the lag at the start
  */
 export async function awaitReplay(
   c: Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'signal' | 'log' | 'sql'>,

@@ -33,16 +33,19 @@ export async function switchoverObstacle(
   const possible = checkPossibility(view, c.settings, { ...request, action })
   if (possible.kind === 'refused') return possible.text
   const { name } = ha
+  // A gentle switchover, or `routing.required`, needs routers that can hold the clients. The leader knows its routers, and publishes them for others.
   const routers = lockOwner(view) === name ? ha.routers.present : (leaderMember(view)?.data.routers ?? [])
   const missing = action === 'switchover' ? missingRouters(c.settings, request.gentle === true, routers) : null
   if (missing !== null) return `${action} is not possible: ${missing}`
   const others = possible.members.filter((member) => member.name !== name)
+  // If this member is among the possible candidates, it judges itself first. The others are asked only if it cannot take over.
   const own = others.length < possible.members.length ? [await ownStatus(c)] : []
   // A request that names no leader is a manual failover. It may also go to a standby that has not yet proven where its WAL ends.
   const isAble = (answer: PeerStatus): boolean =>
     whyCannotTakeOver(answer) === null || (request.leader === null && isUnproven(answer))
   const answers = own.some(isAble) ? own : [...own, ...(await askMembers(c, addressesOf(others)))]
   for (const answer of answers) {
+    // Each verdict goes into the journal, from which `why` explains a refusal.
     const { member, verdict } = consideredAs(answer, whyCannotTakeOver(answer))
     considered(ha, member, verdict)
   }
@@ -56,6 +59,7 @@ async function ownStatus(c: ServerScope & Pick<Cycle, 'name' | 'fence' | 'identi
   if (outcome.kind !== 'observed') return { kind: 'unreachable', name }
   const { observation } = outcome
   const { inRecovery } = observation
+  // A standby's WAL ends where the agent has proven it to end (`position.proof`), or else where the query shows it beyond doubt.
   const lsn = inRecovery
     ? (provenWalEnd(observation, memory.position.proof) ?? observedWalEnd(observation))
     : walEnd(observation.primaryLsn)

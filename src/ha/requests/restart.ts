@@ -1,6 +1,6 @@
 /**
- * Restarts PostgreSQL in its present role. A standby first waits (`awaitSyncStandbyRelease`) for the primary to stop counting on it as a synchronous standby. A
- * primary keeps the lock, and routers hold its clients meanwhile.
+ * Restarts PostgreSQL in its present role. A standby first waits (`awaitSyncStandbyRelease`) for the primary to stop counting on it as a synchronous
+ * standby. A primary keeps the lock, and routers hold its clients meanwhile.
  */
 import { longAction } from '../../cluster/reports/long-action.ts'
 import type { StartOutcome } from '../../ports/postgres.ts'
@@ -22,6 +22,7 @@ export function restartObjections(
   const needsRestart = Object.keys(configuration.pendingRestart).length > 0
   const unmet = unmetConditions(conditions, { role, version: sql.serverVersion, needsRestart })
   if (unmet.length > 0) return { unmet, answer: 'restart conditions are not satisfied' }
+  // With `routing.required`, a primary restarts only if routers are present to hold its clients. `false` means that no gentle stop was asked for.
   const missing = role === 'primary' ? missingRouters(memory.settings, false, routers.present) : null
   return { unmet: missing ? [missing] : [], answer: missing && `restart is not possible: ${missing}` }
 }
@@ -36,8 +37,10 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
   const begun = ha.actions.begin(longAction('restart'), async (signal) => {
     journalAction(ha, 'restart')
     await awaitSyncStandbyRelease(ha, signal)
+    // `permissionToLaunch` arms the watchdog or the lease guard for a primary. Without that permission the server is not even stopped.
     const permission = await permissionToLaunch(ha)
     if (!permission) return 'failed'
+    // With `routing.required`, the routers must confirm now that they hold their clients.
     const objection = await objectionToStop(ha, { because: 'restart', isGentle: false }, signal)
     if (objection === null)
       return whileClientsWait(ha, 'restart', (hook) =>
@@ -56,6 +59,7 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
     return 'failed'
   })
   if (begun.kind === 'begun') {
+    // The cycles allow the start this long before they consider a failover.
     recordStartRequested(memory, limitMs)
   }
   return begun

@@ -16,15 +16,19 @@ export interface SiteRecords {
   readonly settings: Pick<ClusterSettings, 'standbyCluster' | 'paused'>
 }
 
-/** @returns the members that have rejoined, if this one has still to do so; otherwise `null` */
+/**
+ * Whether this member has yet to rejoin. No rejoin is pending outside a standby cluster, without the list `standby_cluster.rejoined`, or in a pause.
+ * @returns the members that have rejoined so far, if this one is not among them; `null`: there is nothing to do
+ */
 export function rejoinedIfStillPending({ name, view: { config }, settings }: SiteRecords): readonly string[] | null {
   const rejoined = config && settings.standbyCluster && !settings.paused ? rejoinedMembers(config.document) : null
   return rejoined?.includes(name) ? null : rejoined
 }
 
 /**
- * Whether the data that a member sets aside may be deleted later (`replaced`). They may only if `demote-cluster --rejoin` has found that the member
- * was merely a standby of the partner before the partner's upgrade.
+ * Whether the data that a member sets aside may be deleted later (`replaced`), or stay for good (`kept`). They may be deleted only if the rejoin
+ * follows a major upgrade of the partner, or its rollback, and the data were merely a standby's copy of that partner. `demote-cluster --rejoin` lists
+ * such members in `replaces`.
  */
 export function fateOfData({ name, view }: Pick<SiteRecords, 'name' | 'view'>): 'replaced' | 'kept' {
   return upgradedPartner(view.config?.document ?? {})?.replaces.includes(name) ? 'replaced' : 'kept'

@@ -22,7 +22,7 @@ interface Deps {
 
 type ClusterName = Pick<Reference, 'namespace' | 'name'>
 
-const RECONCILE_MS = 60_000
+const RECONCILE_LIMIT_MS = 60_000
 const RETRY_MS = 10_000
 const IDLE_RECHECK_MS = 1_800_000
 
@@ -67,6 +67,7 @@ export class BackupController {
       .filter((one) => BACKUP_CONDITIONS.includes(textAt(one, 'type')))
       .map((one) => textAt(one, 'status') === 'False')
     const fingerprint = JSON.stringify([currentPrimary, observedGeneration, PostgresClusterStatus, failing])
+    // A lane is a part of the queue with its own workers. A cluster that is seen for the first time, as at the operator's start, is routine work.
     const lane = this.#clusterFingerprints.has(keyOf(cluster)) ? 'progress' : 'routine'
     if (isGone) this.#clusterFingerprints.delete(keyOf(cluster))
     else if (this.#clusterFingerprints.get(keyOf(cluster)) === fingerprint) return
@@ -101,17 +102,19 @@ export class BackupController {
     }
   }
 
+  /** Queues a cluster, or takes it out of the queue if neither it nor any of its backup objects exists any more. */
   #wake(cluster: ClusterName, lane: Lane): void {
     const key = keyOf(cluster)
     if (this.#clusterFingerprints.has(key) || this.#objects.has(key)) this.#queue.add(key, cluster, lane)
     else this.#queue.remove(key)
   }
 
+  /** @returns the milliseconds until the cluster is due again, or `null` for `IDLE_RECHECK_MS` */
   async #reconcile(named: ClusterName, signal: AbortSignal): Promise<number | null> {
     const { api, clock, settings } = this.#deps
-    const scope = { api, namespace: named.namespace, budget: budgetOf(clock, RECONCILE_MS, signal) }
+    const scope = { api, namespace: named.namespace, budget: budgetOf(clock, RECONCILE_LIMIT_MS, signal) }
     const cluster = await readObject(scope, { apiVersion: API_VERSION, kind: 'postgresql' }, named.name)
-    // The cluster belongs to another operator.
+    // A cluster that exists, but that `onClusterEvent` was never told about, belongs to another operator.
     if (cluster && !this.#clusterFingerprints.has(keyOf(named))) return null
     const objects = [...(this.#objects.get(keyOf(named))?.values() ?? [])]
     const backups = oldestFirst(objects.filter(({ kind }) => kind === BACKUP.kind))

@@ -102,6 +102,7 @@ export class ReplicaCopies implements Copies {
     return this.#progress.running
   }
 
+  /** Whether a configured replica method can make a copy without a running server, as from a backup. */
   needNoSource({ standbyCluster }: ClusterSettings): boolean {
     const config = this.#parts.config()
     const names = standbyCluster ? standbyCluster.createReplicaMethods : config.postgresql.createReplicaMethods
@@ -111,6 +112,7 @@ export class ReplicaCopies implements Copies {
   /**
    * Checks that the source can deliver a copy. This comes before any data are given up, because they may be the only data left if the source is lost.
    * A custom replica method may need no replication connection, so for such a method it suffices that the server answers.
+   * @returns why no copy can be expected; `null`: one can
    */
   async obstacle(request: CopyRequest, signal: AbortSignal): Promise<string | null> {
     const config = this.#parts.config()
@@ -168,6 +170,7 @@ export class ReplicaCopies implements Copies {
     return this.replacement.reportOldData()
   }
 
+  /** Makes the copy, and returns whether it has succeeded. A failure is reported as the problem `cannot_copy`, unless the copy was cancelled. */
   async make(request: CopyRequest, signal: AbortSignal): Promise<boolean> {
     const { dataDirectory, log, problems, server } = this.#parts
     this.#lastFailure = 'no replica method can be used without a source'
@@ -194,6 +197,7 @@ export class ReplicaCopies implements Copies {
     const earlier = await note().read()
     // An interrupted copy may have left files in WAL and tablespace directories, which its marker lists as `places`.
     if (earlier?.kind === 'copy' && request.source) await emptyOutsideDirectories(earlier.places ?? [], log)
+    // A killed agent may have moved the old data directory aside, but not yet its WAL and tablespace directories.
     if ((await dataDirectory.inspect()).kind === 'empty') await finishSettingAside(dataDir)
     await note().write(COPY_MARKER)
     server.setState('creating replica')
@@ -207,6 +211,7 @@ export class ReplicaCopies implements Copies {
     )
     if (done) {
       await files.repairFilesAfterCopy()
+      // This is the first copy of a new standby cluster. The mark keeps it from archiving into a repository that does not list it as a writer.
       if (upstream?.kind === 'remote' && systemIdentifier === null)
         await markNewCluster(dataDir, 'standby', config.postgresql.parameters)
       // `doubt` says why the copy may lack WAL that this member has confirmed. The marker `matriarch.incomplete`
@@ -216,6 +221,7 @@ export class ReplicaCopies implements Copies {
     }
     // After a failure the marker of the unfinished copy stays if files are left, as they are after a method with `keep_data`.
     if (done || (await dataDirectory.inspect()).kind === 'empty') await note().remove()
+    // The record of where `pg_wal` linked to was kept only for this copy.
     if (done) await clearWalLinkRecord(dataDir, log)
     if (done && (await isDiskFull(dataDir)))
       await this.replacement.deleteOldData('The new copy has no room to stream', signal)
@@ -227,6 +233,7 @@ export class ReplicaCopies implements Copies {
     for (const [i, name] of methods.entries()) {
       if (signal.aborted) return false
       if (i > 0 && hasOldFiles && !(await this.#mayGiveUpOldFiles(name, copy, signal))) continue
+      // The old files outlast only a custom method with `keep_data`. Any other method empties the data directory first.
       hasOldFiles &&= name !== 'basebackup' && keepsData(methodSection(copy.config, name))
       const done = await (name === 'basebackup'
         ? this.#basebackup(copy, signal)
@@ -264,10 +271,10 @@ export class ReplicaCopies implements Copies {
     const { args, problems } = toolArguments('basebackup', postgresql.basebackup, major)
     for (const problem of problems) log.error(problem)
     // pg_basebackup need not sync the files, because the agent does that after every replica method.
-    const all = [`--pgdata=${postgresql.dataDir}`, '-X', 'stream', '--progress', ...args, '--no-sync']
+    const backupArgs = [`--pgdata=${postgresql.dataDir}`, '-X', 'stream', '--progress', ...args, '--no-sync']
     // The unique backup label lets the next agent tell this copy from a backup that a DBA has restored in its place.
     const label = args.some((arg) => arg.startsWith('--label')) ? null : `matriarch-${randomBytes(8).toString('hex')}`
-    if (label !== null) all.push(`--label=${label}`)
+    if (label !== null) backupArgs.push(`--label=${label}`)
     for (const attempt of [1, 2]) {
       await this.#emptyDataDirectory(copy.config)
       const wal = walDirectoryOf(args) === null ? await waldirArguments(postgresql, log) : []
@@ -276,7 +283,7 @@ export class ReplicaCopies implements Copies {
       this.#progress.begin('pg_basebackup')
       const onErrorLine = (line: string): boolean => this.#progress.read(line)
       const backup = { upstream: copy.upstream, source, version: major, env: copy.env, onErrorLine, signal }
-      const failure = await baseBackup(this.#parts, [...all, ...wal], backup).finally(() => this.#progress.end())
+      const failure = await baseBackup(this.#parts, [...backupArgs, ...wal], backup).finally(() => this.#progress.end())
       if (failure === null) return true
       await emptyOutsideDirectories(outsideDirs, log)
       this.#lastFailure = failure
@@ -285,6 +292,7 @@ export class ReplicaCopies implements Copies {
       if (signal.aborted || attempt === 2) break
       // No retry if the source was replaced as leader: the next HA cycle chooses a source anew.
       if (successorOf(copy.upstream, this.#parts.agent?.()?.lastView() ?? null) !== null) break
+      // Nor is there a retry if the source does not answer at all.
       const answer = await this.#identify(source, signal)
       if (answer.kind === 'unreachable' && answer.sqlState === undefined) break
       log.error(`pg_basebackup gets one more attempt in ${RETRY_AFTER_MS / 1000} s`)
@@ -330,6 +338,7 @@ export class ReplicaCopies implements Copies {
     return false
   }
 
+  /** After a copy has filled the disk, deletes the data that were set aside, if that is safe. Otherwise it adds the reason to the failure's text. */
   async #makeRoom({ config, upstream }: Copy, method: string, signal: AbortSignal): Promise<void> {
     const refusal = await this.replacement.makeRoom({ source: upstream }, method, signal)
     if (refusal !== null) this.#lastFailure += `. The old data are not deleted to make room: ${refusal}`
@@ -355,7 +364,10 @@ export class ReplicaCopies implements Copies {
     return unusedDirectories([...tablespaces, ...(wal === null ? [] : [wal])])
   }
 
-  /** A replica method may use a libpq of any version, so the connection string omits keywords that an older one would not know. */
+  /**
+   * The connection string for a custom method's command line, without the passwords. The method may use a libpq of any version, so the connection
+   * string omits keywords that an older one would not know.
+   */
   #conninfo(
     { password: _hidden, sslpassword: _lent, ...publicKeywords }: ConnectionKeywords,
     { postgresql: { krbsrvname } }: Config,

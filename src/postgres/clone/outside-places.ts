@@ -40,10 +40,10 @@ export async function tablespaceDirectories(
   args: readonly string[],
   signal: AbortSignal,
 ): Promise<string[]> {
-  const moved = new Map(args.flatMap(mappingOf))
+  const mappedPaths = new Map(args.flatMap(mappingOf))
   const rows = (await askUpstream(context, upstream, { sql: TABLESPACES }, signal)) ?? []
   return rows.flatMap(({ place }) =>
-    typeof place === 'string' && place.startsWith('/') ? [moved.get(place) ?? place] : [],
+    typeof place === 'string' && place.startsWith('/') ? [mappedPaths.get(place) ?? place] : [],
   )
 }
 
@@ -84,7 +84,10 @@ export async function setOldWalAside(wal: string, log: Log): Promise<void> {
   if (await isLeftOver(wal, WAL_ENTRY)) await setAside(wal, 'WAL', log)
 }
 
-/** Sets a leftover tablespace aside. Its path comes from the source, so it is first proved not to be the source's own directory. */
+/**
+ * Sets a leftover tablespace aside. Its path comes from the source server, so the agent first proves that the source does not use this very
+ * directory.
+ */
 export async function setOldTablespaceAside(
   context: Context,
   upstream: Upstream | null,
@@ -94,11 +97,12 @@ export async function setOldTablespaceAside(
   if (!(await isLeftOver(place, VERSION_FOLDER))) return
   // On shared storage, or in another container of this host, the source's processes cannot be seen. So the agent writes a test file, which the source
   // would see if the directory were its own.
-  const marker = `.matriarch-${randomUUID()}`
+  const testFile = `.matriarch-${randomUUID()}`
   try {
-    await writeFile(join(place, marker), '', { flag: 'wx' })
-    const seen = await askUpstream(context, upstream, { sql: SEES_FILE, parameters: [marker] }, signal)
-    await rm(join(place, marker))
+    await writeFile(join(place, testFile), '', { flag: 'wx' })
+    const seen = await askUpstream(context, upstream, { sql: SEES_FILE, parameters: [testFile] }, signal)
+    await rm(join(place, testFile))
+    // No row means that the source sees the file in none of its tablespaces. Without an answer (`null`) nothing is proven.
     if (seen?.length === 0) await setAside(place, 'a tablespace', context.log)
     else context.log.error(`${place} is left as it is: it may be the tablespace of the source itself`)
   } catch (error) {
@@ -139,8 +143,8 @@ async function isInUse(place: string): Promise<boolean> {
 }
 
 /**
- * The option of pg_basebackup that puts the WAL into `wal_dir`, or into the directory that held it before; none if the copy would fail with it. In
- * that case it warns, and the copy goes ahead.
+ * The option of pg_basebackup that puts the WAL into `wal_dir`, or, without that setting, into the directory that `pg_wal` linked to before; none if
+ * the copy would fail with it. In that case it warns, and the copy goes ahead.
  */
 export async function waldirArguments(
   { dataDir, walDir }: Pick<PostgresqlConfig, 'dataDir' | 'walDir'>,

@@ -66,6 +66,10 @@ export class Configuration implements ServerConfiguration {
     this.#recovery = new RecoveryCheck(parts)
   }
 
+  /**
+   * All that a restart would change: an installed minor update, the changed parameters, and those that a failed start has set back to the last good
+   * values.
+   */
   get pendingRestart(): PendingRestart {
     const { pendingRestart, lastGood, installed } = this.#files
     const { heartbeat } = this.#parts.sql
@@ -78,6 +82,7 @@ export class Configuration implements ServerConfiguration {
     return this.#state.syncOverride
   }
 
+  /** Forgets the override, unless a pause has kept the agent from removing it, so that it is still in force. */
   forgetSyncOverride(): void {
     if (!this.#overrides.isKeptInPause) this.#state.setSyncOverride(null)
   }
@@ -86,6 +91,7 @@ export class Configuration implements ServerConfiguration {
     return this.#files.isInManualRecovery()
   }
 
+  /** How the standby's recovery settings differ from those for following `upstream`. A starting server is checked only if it can be reloaded. */
   async recoveryDifference(upstream: Upstream | null, signal: AbortSignal): Promise<RecoveryDifference> {
     const { server, sql } = this.#parts
     if (isStarting(server.state) && !(await this.#isStartingStandby())) return 'none'
@@ -126,8 +132,8 @@ export class Configuration implements ServerConfiguration {
     const wanted = valueOf(next.parameters, SYNC_NAMES) ?? null
     const isSyncMode = syncMode(this.#parts.settings()) !== 'off'
     // The file of an earlier agent may have other standby names, such as the placeholder of release 5.2.
-    const isKnown = !isSyncMode || !this.#state.hasInheritedFile
-    if (isKnown && wanted === (valueOf(files.inForce.parameters, SYNC_NAMES) ?? null)) return
+    const isFileContentKnown = !isSyncMode || !this.#state.hasInheritedFile
+    if (isFileContentKnown && wanted === (valueOf(files.inForce.parameters, SYNC_NAMES) ?? null)) return
     if (wanted !== null && isSyncMode) this.#parts.log.info(`Assigning synchronous_standby_names to ${wanted}`)
     this.#state.putInForce(next)
     // A standby gets synchronous standby names only when it is about to be promoted, so this write counts as a `takeover`.
@@ -148,7 +154,9 @@ export class Configuration implements ServerConfiguration {
    */
   async apply({ force }: { readonly force: boolean }, signal: AbortSignal): Promise<void> {
     const files = this.#files
+    // A forced reload tries the values again that PostgreSQL has refused before.
     if (force) files.trials.forget('refusals')
+    // The agent releases waiting commits only as long as this server may commit without a standby.
     if (!mayCommitAlone(files.syncFacts())) this.#commitRelease.stop()
     if (this.#state.customBootstrap) {
       this.#parts.log.info('The configuration is applied after the custom bootstrap has finished.')
@@ -208,10 +216,13 @@ export class Configuration implements ServerConfiguration {
     // The server has left recovery, but the cycle has yet to record the new role, on which the configuration depends.
     if (this.#state.postponed && !inRecovery && server.role === 'replica') return
     if (this.#state.postponed?.step === 'join') await this.#resumePostponed(signal)
+    // The parameters of a running server are the fallback for a later start that fails.
     if (!this.#state.customBootstrap) await this.#files.lastGood.record(postmasterStartTime, signal)
     await this.#overrides.check(loadedAt, signal)
     await this.#resumePostponed(signal)
+    // The placeholder depends on the role, so it is checked only while the recorded role agrees with the server's answer.
     if (!this.#state.postponed && inRecovery === (server.role === 'replica')) await this.#checkPlaceholder(seen, signal)
+    // `#overrides` has looked for ALTER SYSTEM. `#drift` repairs edits of the settings that HA depends on, and `edits` reports edits without effect.
     if (!this.#state.postponed) await this.#drift.check(seen, this.#recovery.isKeptInPause, signal)
     await this.#checkPendingAfterReload(loadedAt, signal)
     const { edits, inForce } = this.#files
@@ -260,6 +271,7 @@ export class Configuration implements ServerConfiguration {
       const isOutdated = await files.standbyNames.isIncludeOutdated(files.syncFacts())
       if (isOutdated && (await files.writeScopeFor('repair')) !== 'nothing')
         await files.writeServerConfiguration(signal)
+      // postgresql.conf stays as it is, so only the placeholder's own file is updated. `update` returns whether that file has changed.
       else if (!(await files.managed.serialized(() => files.standbyNames.update(files.syncFacts())))) return true
       server.reload()
     } catch (error) {
@@ -315,14 +327,16 @@ export class Configuration implements ServerConfiguration {
     if (this.#mustInheritSyncNames() && this.#parts.settings().synchronousModeStrict)
       this.#state.setSyncOverride(this.#state.syncOverride ?? '')
     files.recompute()
-    const rewritten = await files.writeAccess({ keepsEdits: true })
-    if (roleClass(server.role) === 'primary') return this.apply({ force: rewritten }, signal)
+    const accessChanged = await files.writeAccess({ keepsEdits: true })
+    if (roleClass(server.role) === 'primary') return this.apply({ force: accessChanged }, signal)
     // Until the agent has chosen an upstream, it keeps the server's present recovery settings, so that a write of postgresql.conf does not remove
     // them.
-    const own = this.#state.isReadElsewhere ? 'alter system' : 'agent'
-    this.#state.chooseRecovery(settingsFrom(live, ({ name, source }) => source === own && isRecoverySetting(name)))
+    const recoverySource = this.#state.isReadElsewhere ? 'alter system' : 'agent'
+    this.#state.chooseRecovery(
+      settingsFrom(live, ({ name, source }) => source === recoverySource && isRecoverySetting(name)),
+    )
     this.#state.advance({ kind: 'standby joined' })
-    if (rewritten) this.#reload()
+    if (accessChanged) this.#reload()
   }
 
   /**
@@ -338,6 +352,7 @@ export class Configuration implements ServerConfiguration {
     this.#pendingRestartAskedFor = loadedAt
     this.#state.recordPendingRestart(asked)
     this.#logOtherPendingRestarts(known)
+    // After a failed start, the server was started with the last access rules that it had accepted. Now that it runs, it gets the configured ones.
     const runsWithOldAccessRules = this.#state.accessRules === 'last accepted'
     this.#state.useConfiguredAccessRules()
     if (runsWithOldAccessRules) await this.apply({ force: true }, signal)
@@ -391,8 +406,9 @@ export class Configuration implements ServerConfiguration {
     const expected = this.#logChanges(live ? verdicts : [])
     // If the server does not answer, a needless write and reload is safer than a missed one.
     const differs = !live || strongestAction(verdicts) !== 'nothing'
-    const isRepair = verdicts.every(({ name, value }) => value === (valueOf(this.#state.written, name) ?? null))
-    const settingsChanged = differs && (await files.writeScopeFor(isRepair ? 'repair' : 'change')) !== 'nothing'
+    // If the agent has written all these values before, someone else has caused the difference. Undoing that is a `repair`, which a pause forbids.
+    const isAlreadyWritten = verdicts.every(({ name, value }) => value === (valueOf(this.#state.written, name) ?? null))
+    const settingsChanged = differs && (await files.writeScopeFor(isAlreadyWritten ? 'repair' : 'change')) !== 'nothing'
     if (settingsChanged || force) await files.writeServerConfiguration(signal)
     const accessChanged = await files.writeAccess({ keepsEdits: !force })
     if (settingsChanged || accessChanged || force) return this.#reloadAndCheckPending(expected, signal)
@@ -409,6 +425,8 @@ export class Configuration implements ServerConfiguration {
     const before = await configurationLoadedAt(sql, signal)
     if (!this.#reload()) return
     await waitForLoad(sql, before, clock, signal)
+    // The agent may have started this server with higher limits than are configured. From here on, the server's answer covers those pending restarts
+    // too.
     this.#state.forgetRaisedLimits()
     this.#pendingRestartAskedFor = await configurationLoadedAt(sql, signal)
     this.#state.replacePendingRestart((await this.#askPendingRestart(signal)) ?? expected)
@@ -456,6 +474,7 @@ export class Configuration implements ServerConfiguration {
     return inheritsSyncNames(this.#files.syncFacts())
   }
 
+  /** Keeps the running primary's `synchronous_standby_names` (`live`), if this agent has not chosen any yet. */
   #takeOverSyncNames(live: string | undefined): void {
     if (this.#mustInheritSyncNames() && live) this.#state.chooseSyncNames(live)
   }

@@ -1,7 +1,8 @@
 /**
- * Which values PostgreSQL accepts for each parameter, by version (spec configuration.md 15). A row has
- * versions, type and names: `a-b` is from version a up to but not including b, `a+` from a on. An `enum` has its words, a number
- * its least and greatest value in the unit given.
+ * Which values PostgreSQL accepts for each parameter, by version (spec configuration.md 15). A row has versions, type and names: `a-b` is from
+ * version a up to but not including b, `a+` from a on. An `enum` has its words, a number its least and greatest value in the unit given. `bool or`
+ * accepts a boolean or one of the words, and an empty word stands for the empty string. A range such as `13.8-13.99` covers a parameter that a minor
+ * release has added to that major version.
  */
 export const SERVER_PARAMETERS = `
 12+ bool: allow_system_table_mods array_nulls autovacuum bonjour check_function_bodies data_sync_retry debug_pretty_print debug_print_parse debug_print_plan debug_print_rewritten default_transaction_deferrable default_transaction_read_only enable_bitmapscan enable_gathermerge enable_hashagg enable_hashjoin enable_indexonlyscan enable_indexscan enable_material enable_mergejoin enable_nestloop enable_parallel_append enable_parallel_hash enable_partition_pruning enable_partitionwise_aggregate enable_partitionwise_join enable_seqscan enable_sort enable_tidscan exit_on_error fsync full_page_writes geqo hot_standby hot_standby_feedback ignore_checksum_failure ignore_system_indexes jit jit_debugging_support jit_dump_bitcode jit_expressions jit_profiling_support jit_tuple_deforming krb_caseins_users lo_compat_privileges log_checkpoints log_disconnections log_duration log_executor_stats log_hostname log_lock_waits log_parser_stats log_planner_stats log_replication_commands log_statement_stats log_truncate_on_rotation logging_collector parallel_leader_participation quote_all_identifiers recovery_target_inclusive restart_after_crash row_security ssl ssl_passphrase_command_supports_reload ssl_prefer_server_ciphers standard_conforming_strings synchronize_seqscans syslog_sequence_numbers syslog_split_messages trace_notify trace_sort track_activities track_commit_timestamp track_counts track_io_timing transaction_deferrable transaction_read_only transform_null_equals update_process_title wal_init_zero wal_log_hints wal_recycle zero_damaged_pages

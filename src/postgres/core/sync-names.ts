@@ -35,13 +35,15 @@ export function writtenSyncNames(
   // a new cluster has the placeholder until it has the leader lock, also while it recovers from a backup.
   if (syncMode(settings) === 'off')
     return syncNames && (isPrimary || syncNames === STRICT_PLACEHOLDER) ? syncNames : configured
+  // In synchronous mode the cycle's choice holds. Until it has chosen, a primary in strict mode gets the placeholder, so that it never commits alone.
   if (syncNames !== undefined) return syncNames
   return settings.synchronousModeStrict && isPrimary ? STRICT_PLACEHOLDER : null
 }
 
 /**
- * Whether the server takes its value from `standbySyncNames`, which no copy of the data may inherit.
- * Without strict mode that needs a third member that may be synchronous, because the former primary may be lost.
+ * Whether this is a standby that takes its value from `standbySyncNames`, through a separate file that no copy of the data inherits. It does so if
+ * its first commit after a promotion may have to wait. In strict mode that is always so. Otherwise it needs a third member that could be its
+ * synchronous standby, because the former primary may be lost.
  */
 export function usesStandbyNames({ settings, role, syncNames, hasOtherStandbys = false }: SyncNamesFacts): boolean {
   const mayHaveToWait = settings.synchronousModeStrict || hasOtherStandbys

@@ -26,6 +26,7 @@ export async function latentFaults(config: Config, ask: RunQuery): Promise<reado
 
 async function rewindFaults({ postgresql }: Config, ask: RunQuery): Promise<readonly LatentFault[]> {
   const { useRewind, removeOnDivergedTimelines, rewind, binName, binDir, dataDir } = postgresql
+  // With `remove_data_directory_on_diverged_timelines`, a former primary rejoins by a new copy, and needs no rewind.
   if (!useRewind) return removeOnDivergedTimelines ? [] : [NO_REWIND]
   const role = rewind?.username || null
   const outcome = await ask(rewindQuery(role))
@@ -91,11 +92,11 @@ function roleFault(role: string, denied: readonly string[] | null): LatentFault 
 }
 
 /**
- * The files that the agent's user cannot write. Only the top of the data directory is searched, which is where root tends to leave keys,
+ * Up to five files that the agent's user cannot write. Only the top of the data directory is searched, which is where root tends to leave keys,
  * certificates and copies.
  */
 async function readOnlyFiles(dataDir: string): Promise<readonly string[]> {
-  if (!(await isOwner(dataDir))) return []
+  if (!(await runsAsOwnerOf(dataDir))) return []
   const found: string[] = []
   for (const entry of await readdir(dataDir, { withFileTypes: true }).catch(() => []))
     if (entry.isFile() && (await writeError(join(dataDir, entry.name))) === 'EACCES') found.push(entry.name)
@@ -137,7 +138,7 @@ async function whyNotRunnable(command: string): Promise<string | null> {
 }
 
 async function divergedWalDirFaults({ divergedWal, postgresql }: Config): Promise<readonly LatentFault[]> {
-  if (divergedWal.maxBytes === 0 || !(await isOwner(postgresql.dataDir))) return []
+  if (divergedWal.maxBytes === 0 || !(await runsAsOwnerOf(postgresql.dataDir))) return []
   let nearestExisting = divergedWal.dir
   while ((await writeError(nearestExisting)) === 'ENOENT') nearestExisting = dirname(nearestExisting)
   // EROFS proves nothing, because `matriarch observe` may run as a service that sees every file system as read-only.
@@ -156,10 +157,11 @@ async function divergedWalDirFaults({ divergedWal, postgresql }: Config): Promis
  * Whether this process runs as the owner of the data directory. If it runs as another user, such as root, its permission checks say nothing about the
  * agent's permissions.
  */
-async function isOwner(dataDir: string): Promise<boolean> {
+async function runsAsOwnerOf(dataDir: string): Promise<boolean> {
   return (await stat(dataDir).catch(() => null))?.uid === process.getuid?.()
 }
 
+/** The error code of a check for write access, such as `EACCES`; `null`: the path is writable. */
 function writeError(path: string): Promise<string | null> {
   return access(path, constants.W_OK).then(
     () => null,

@@ -14,8 +14,8 @@ import type { ServerVersion } from '../version.ts'
 import { isWriteLimit, writeLimitQuery } from './write-refusal.ts'
 
 const DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024
-/** The OID of that catalog. */
-const PG_DATABASE = 1262
+/** The OID of the catalog `pg_database`, with which the query gets the name of a slot's database without a join. */
+const PG_DATABASE_OID = 1262
 
 /** The REST API's timestamp format: ISO 8601 with a blank, microseconds and the offset. */
 const TIMESTAMP_FORMAT = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`
@@ -39,6 +39,7 @@ export type CatalogUse = 'read' | 'cache' | 'avoid'
  */
 export function observationQuery(version: ServerVersion, catalogs: CatalogUse = 'read'): string {
   const ifCatalogsAreRead = (expression: string): string => (catalogs === 'read' ? expression : 'NULL')
+  // Chooses `expression` from the server version `first` on, and `otherwise` for older servers.
   const since = (first: ServerVersion, expression: string, otherwise: string): string =>
     version >= first ? expression : otherwise
   return `
@@ -81,7 +82,7 @@ SELECT r.in_recovery,
     FROM pg_catalog.pg_stat_get_wal_senders() w JOIN pg_catalog.pg_stat_get_activity(NULL) a USING (pid)) s) AS wal_senders,
   (SELECT coalesce(pg_catalog.json_agg(s), '[]'::json) FROM (
     SELECT slot_name::text AS name, slot_type AS type, plugin::text AS plugin, active,
-      (pg_catalog.pg_identify_object_as_address(${PG_DATABASE}, datoid, 0)).object_names[1] AS database,
+      (pg_catalog.pg_identify_object_as_address(${PG_DATABASE_OID}, datoid, 0)).object_names[1] AS database,
       restart_lsn::text AS restart_lsn, confirmed_flush_lsn::text AS confirmed_flush_lsn,
       xmin::text AS xmin, catalog_xmin::text AS catalog_xmin,
       ${since(130000, 'wal_status', 'NULL::text')} AS wal_status,
@@ -141,6 +142,7 @@ export function readObservation(row: SqlRow, at: Instant, own: OwnActivity): Obs
     timeline: parseTimeline(Number.parseInt(text(row['wal_file'])?.slice(0, 8) ?? '', 16)) ?? UNKNOWN_TIMELINE,
     primaryLsn: position(row['primary_lsn']) ?? ZERO_LSN,
     insertLsn: position(row['insert_lsn']) ?? ZERO_LSN,
+    // `received_lsn` is what the WAL receiver has flushed. From PostgreSQL 13 on, `written_lsn` also shows what it has written but not yet flushed.
     receivedLsn: maxLsn(position(row['received_lsn']), position(row['written_lsn'])),
     replayedLsn: position(row['replayed_lsn']) ?? ZERO_LSN,
     replayedAt: text(row['replayed_at']),
@@ -176,7 +178,8 @@ export function readObservation(row: SqlRow, at: Instant, own: OwnActivity): Obs
 }
 
 function activity(row: SqlRow, own: OwnActivity): ServerActivity {
-  const without = (count: unknown, ours: number): string => (typeof count === 'string' ? `${Number(count) - ours}` : '')
+  const minusOwn = (count: unknown, ours: number): string =>
+    typeof count === 'string' ? `${Number(count) - ours}` : ''
   return {
     freeConnections: Number(row['free_connections']),
     ...(row['waits_for_relation'] === true && { waitsForRelation: true }),
@@ -186,9 +189,9 @@ function activity(row: SqlRow, own: OwnActivity): ServerActivity {
     checkpointerWait: text(row['checkpointer_wait']),
     serverTime: Number(row['server_time']),
     newestWaitingCommit: Number(row['newest_waiting_commit']) || null,
-    nextXid: without(row['next_xid'], own.transactions),
+    nextXid: minusOwn(row['next_xid'], own.transactions),
     // An opaque value that changes when a client runs a statement or opens a session.
-    clientMark: `${text(row['last_statement_at'])} ${without(row['sessions'], own.sessions)}`,
+    clientMark: `${text(row['last_statement_at'])} ${minusOwn(row['sessions'], own.sessions)}`,
   }
 }
 
@@ -217,6 +220,7 @@ function waitOf(event: string | null): 'disk' | 'standby' | null {
   return event === null ? null : event === 'syncrep' ? 'standby' : 'disk'
 }
 
+/** The host and port that a connection string names; `null`: it names no host. */
 function senderOf(conninfo: string | null): { readonly host: string; readonly port: string } | null {
   const { host, port = '5432' } = (conninfo === null ? null : parseConninfo(conninfo)) ?? {}
   return host ? { host, port } : null

@@ -41,6 +41,7 @@ const SETTING_LIMIT_MS = 30_000
 /** If the postmaster has been silent for this long, the agent opens no new session, because that would only use up its time limit. */
 const SKIP_LOGIN_AFTER_MS = 2000
 const NO_ANSWER: ProbeOutcome = { kind: 'failed', reason: 'no answer in time' }
+/** The state letters of /proc/PID/stat. Any other letter counts as sleeping. */
 const PROCESS_STATES: Readonly<Record<string, ProbeReadings['process']>> = {
   R: 'running',
   D: 'blocked',
@@ -56,6 +57,7 @@ export class LocalProbes implements ServerProbes {
   readonly #connection: Probe
   readonly #archiveError: ArchiveErrorFinder
   #streamError: Promise<StreamError> | null = null
+  /** When a test connection was last answered after its time limit, which shows a slow server rather than one that hangs. */
   #lateAnswerAt: Instant = LONG_AGO
 
   constructor(
@@ -98,6 +100,7 @@ export class LocalProbes implements ServerProbes {
     return this.#context.clock.now() - openSince > SKIP_LOGIN_AFTER_MS
   }
 
+  /** The last results of all probes; `null`: no postmaster runs, or only a single-user server. */
   read(): ProbeReadings | null {
     const postmaster = this.#server.current()
     if (postmaster === null || postmaster.singleUser) return null
@@ -109,6 +112,7 @@ export class LocalProbes implements ServerProbes {
       disk: this.#disk.state,
       connection: this.#connection.state,
       lateAnswerAt: this.#lateAnswerAt,
+      // While connections go unanswered, this tells whether the postmaster sleeps elsewhere than in its wait for them, as in a frozen cgroup.
       isBlockedOutsidePoll: this.#connection.state.openSince === null ? null : isBlockedOutsidePoll(postmaster.pid),
       ...(login ? { login } : {}),
       ...(loginLock === null ? {} : { loginLock }),
@@ -132,11 +136,13 @@ export class LocalProbes implements ServerProbes {
     void this.#sql.testLogin()
   }
 
+  /** Why archive_command fails for this WAL file, as far as it is known yet; `null`: it is not known. */
   archiveError(file: string): string | null {
     const { clock, config } = this.#context
     return this.#archiveError.errorFor(file, config().postgresql.dataDir, clock.now())
   }
 
+  /** The last error of streaming replication that the server's log shows. */
   streamError(): Promise<StreamError> {
     // Callers share one read, so that a disk that hangs occupies only one thread of the pool.
     this.#streamError ??= this.#readStreamError().finally(() => (this.#streamError = null))
@@ -167,7 +173,11 @@ export class LocalProbes implements ServerProbes {
   }
 }
 
-/** Writes in a child process: a hung write of the agent itself would hold one of its few I/O threads, and keep it from exiting. */
+/**
+ * Writes and syncs one block in pg_wal and in the data directory. Only an I/O error or a read-only file system counts as `failed`, and any other
+ * error makes the probe `unavailable`. A child process writes, because a hung write of the agent itself would hold one of its few I/O threads, and
+ * keep it from exiting.
+ */
 export async function probeDisk(
   commands: Pick<Commands, 'run'>,
   dataDir: string,

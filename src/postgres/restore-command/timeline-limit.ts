@@ -49,8 +49,9 @@ export class TimelineLimit {
   #timelineWithHistory: Timeline | null = null
   /** The timeline of a restored backup. The limit is never lower, because the backup needs that history file whatever the DCS says. */
   #backupTimeline = 0
+  /** The queue of writes to the limit file, so that two never overlap. */
   #writing: Promise<void> = Promise.resolve()
-  #failure: string | null = null
+  #lastLoggedError: string | null = null
   /** The postmaster for which `MEMBER_LINK` was made. */
   #linkedPostmaster: string | null = null
 
@@ -90,9 +91,11 @@ export class TimelineLimit {
     const postmaster = server.current()
     if (!postmaster) return false
     if (postmaster.isLaunchedHere || this.#linkedPostmaster === identityText(postmaster)) return true
+    // The server is no recovery of a DBA's if the agent manages the cluster now, or if an agent has started it, as `--cluster_name` shows.
     const isManaged = this.#clusterTimelines() !== 'unknown' && !settings().paused
     const isOfEarlierAgent = argumentsOf(postmaster.pid).some((word) => word.startsWith('--cluster_name='))
     if (!isManaged && !isOfEarlierAgent) return false
+    // Only a standby gets the link. A server without standby.signal is either a primary or a DBA's own recovery.
     if (!(await exists(join(dataDirectory.path, 'standby.signal')))) return server.role === 'primary'
     const [path, staged] = [join(dataDirectory.path, MEMBER_LINK), join(dataDirectory.path, `${MEMBER_LINK}.new`)]
     try {
@@ -121,12 +124,15 @@ export class TimelineLimit {
     const backup = (await dataDirectory.hasBackupLabel()) ? await dataDirectory.controlData(signal) : null
     this.#backupTimeline = controlTimeline(backup)
     this.#timelineWithHistory = null
+    // The search of the archive has the time limit of restore_command, if one is set. After the restore of a backup it has none.
     const limitMs = backup ? null : settings().restoreCommandTimeoutMs || null
     await withBudget(clock, limitMs, signal, (budget) => this.#checkHistoryFile(budget.signal))
     await this.#writeLimitFile()
+    // A promotion that never happened may have left history files, and the standby would take the highest of them for its target.
     await removeTrailingPlaceholders(dataDirectory.path)
     const limit = await this.#limit()
     const wal = walFolder(dataDirectory.path)
+    // Nothing has to be renamed if the highest history file in pg_wal, whose name is its timeline ID in hex, is within the limit.
     if (Number.parseInt((await historyFiles(wal)).at(-1) ?? '0', 16) <= (limit ?? NO_LIMIT)) return
     const control = await dataDirectory.controlData(signal)
     for (const name of control && limit ? await setForeignTimelinesAside(wal, limit, control) : [])
@@ -147,6 +153,7 @@ export class TimelineLimit {
     const cluster = this.#clusterTimelines()
     if (typeof cluster === 'string' || cluster.current === this.#timelineWithHistory) return
     const [command, name] = [this.#restoreCommand, historyFileName(cluster.current)]
+    // If no ID lies between the parent and the current timeline, there is no foreign timeline to follow, and the file is not looked for.
     const isAvailable =
       cluster.current <= cluster.parent + 1 ||
       (await exists(join(walFolder(this.#parts.dataDirectory.path), name))) ||
@@ -154,6 +161,7 @@ export class TimelineLimit {
     if (isAvailable) this.#timelineWithHistory = cluster.current
   }
 
+  /** The highest timeline that the standby may follow. While the DCS cannot be read, the limit in the file stays; `null`: the file has none. */
   async #limit(): Promise<number | null> {
     const written = Number(await readText(join(this.#parts.dataDirectory.path, LIMIT_FILE))) || null
     const cluster = this.#clusterTimelines()
@@ -182,7 +190,7 @@ export class TimelineLimit {
 
   #logOnce(error: unknown): void {
     const text = `The timelines that a standby follows cannot be limited: ${errorText(error)}`
-    if (text !== this.#failure) this.#parts.log.error(text)
-    this.#failure = text
+    if (text !== this.#lastLoggedError) this.#parts.log.error(text)
+    this.#lastLoggedError = text
   }
 }

@@ -32,12 +32,15 @@ export class OlderWal {
     this.#stagingDir = join(this.#wal, 'matriarch_slot_wal')
   }
 
-  /** Where pg_wal begins. */
+  /** The LSN at which the oldest segment in pg_wal begins; `null`: there is none. */
   async oldest(): Promise<number | null> {
     return oldestWal(await readdir(this.#wal).catch(() => []), this.#segmentBytes)
   }
 
-  /** @throws {Error} with the error text of the primary or of the disk */
+  /**
+   * Downloads the segments of `range` into the staging directory, and discards any that were fetched earlier.
+   * @throws {Error} with the error text of the primary or of the disk
+   */
   async fetch(primary: SqlConnection, range: WalRange, clock: Clock, signal: AbortSignal): Promise<void> {
     const ask = async (sql: string, parameters: readonly unknown[]): Promise<readonly SqlRow[]> => {
       const outcome = await primary.query(sql, parameters, budgetOf(clock, ANSWER_LIMIT_MS, signal))
@@ -69,6 +72,7 @@ export class OlderWal {
     // If a restartpoint has removed more WAL meanwhile, the fetched segments would not join up with the rest.
     if (this.#fetched === null || this.#fetched.to !== (await this.oldest())) return
     const { file: mode } = await dataDirectoryModes(this.#dataDir)
+    // A segment's name without its first eight digits, the timeline, sorts by LSN.
     const position = (name: string): string => name.slice(8)
     const names = await readdir(this.#stagingDir)
     for (const name of names.sort((a, b) => position(b).localeCompare(position(a)))) {

@@ -104,20 +104,25 @@ function hasOtherLeader({ view, name }: SlotSituation): boolean {
 function dropOrKeepSteps(slot: SlotFact, input: PlanInput): SlotStep[] {
   const { situation, wanted, observation } = input
   const { settings, version } = situation
+  // A lock holder that is not promoted yet keeps all logical slots, because they are about to be the primary's.
   if (slot.type === 'logical' && observation.inRecovery && awaitsPromotion(situation)) return []
   const isFailover = slot.type === 'logical' && slot.failover && version >= 170000
+  // A standby cluster gives its logical slots up, because nothing advances them there. A pause postpones the drop.
   if (isFailover && observation.inRecovery && givesUpLogicalSlots(settings))
     return settings.paused
       ? []
       : [dropOrLeave(slot, `Dropping failover slot '${slot.name}': a standby cluster keeps no logical slots`)]
   if (isFailover && observation.inRecovery)
+    // This standby has the failover slot from its time as the primary. `ownSlotFate` keeps it while it may be the only copy.
     return hasOtherLeader(situation) && ownSlotFate(slot, input) === 'drop'
       ? [{ kind: 'drop', name: slot.name, message: null }]
       : []
   const want = wanted.get(slot.name)
   if (want && !isSameSlot(want, slot)) return redefinitionSteps(slot, want, input)
   if (settings.paused || isIgnored(slot, settings.ignoreSlots) || (isFailover && !want)) return []
+  // Citus drops the slots that it makes to move or split a shard.
   if (!observation.inRecovery && isSlotOfCitus(slot, situation.citusDatabase ?? null)) return []
+  // A last copy always stays, but only the primary of a primary cluster reports it.
   if (!want && isLastCopy(slot, input))
     return observation.inRecovery || settings.standbyCluster ? [] : [{ kind: 'leave-last', name: slot.name }]
   if (!want && awaitsItsConsumer(slot, input)) return [{ kind: 'leave-unmanaged', name: slot.name }]
@@ -141,8 +146,9 @@ function awaitsItsConsumer(slot: SlotFact, { situation, observation, unmanaged }
   return slot.active || !unmanaged?.expired.includes(slot.name) || !isGapPublished(slot, situation)
 }
 
+/** The steps for a slot whose type, database or plugin differs from its definition. It is dropped, with extra care if it may be the last copy. */
 function redefinitionSteps(slot: SlotFact, want: WantedSlot, input: PlanInput): SlotStep[] {
-  const change = `from ${describe(slot)} to ${describeWanted(want)}`
+  const change = `from ${describeExisting(slot)} to ${describeWanted(want)}`
   const step = dropOrLeave(slot, `Dropping slot '${slot.name}': its definition changes ${change}`)
   if (step.kind !== 'drop' || !isLastCopy(slot, input)) return [step]
   if (input.observation.inRecovery) return []
@@ -163,6 +169,7 @@ function isLastCopy(slot: SlotFact, { situation, observation, records }: PlanInp
   return entryForSlot(records, slot.name) !== undefined && usableOnPrimary(situation.view, slot.name) === null
 }
 
+/** Drops a wanted slot that has lost its WAL, and a standby's copy that PostgreSQL's own synchronization is to replace. */
 function dropIfUnusable(slot: SlotFact, { situation, observation, broken }: PlanInput): SlotStep[] {
   const { name } = slot
   const drop = (why: string): SlotStep[] => [dropOrLeave(slot, `Dropping slot '${name}' ${why}`)]
@@ -187,7 +194,7 @@ function isSameSlot(want: WantedSlot, slot: SlotFact): boolean {
   return want.kind === 'physical' || (want.database === slot.database && want.plugin === slot.plugin)
 }
 
-function describe(slot: SlotFact): string {
+function describeExisting(slot: SlotFact): string {
   return slot.type === 'physical' ? 'physical' : `logical database=${slot.database} plugin=${slot.plugin}`
 }
 
@@ -219,8 +226,11 @@ function physicalSlotSteps(
   if (!slot) return [{ kind: 'create-physical', name }]
   if (slot.active || slot.type !== 'physical') return []
   const mayHoldBackVacuum = hasOtherLeader(situation) || roleClass(situation.role) === 'primary'
+  // `expectedActive` says whether a consumer should stream from this slot on this server, and is `null` if that is unknown. A slot's xmin can be
+  // cleared only by recreating it, which is done only while the cluster has a primary whose VACUUM it may hold back.
   if (want.expectedActive === false && slot.xmin !== null && mayHoldBackVacuum && !keepsAll)
     return recreateSteps(name, `because it should be unused, and its xmin ${slot.xmin} holds back VACUUM`)
+  // A slot is not advanced if its consumer is expected here, or if it has an xmin from one.
   if (want.expectedActive === true || slot.xmin !== null) return []
   if (slot.restartLsn === null)
     return recreateSteps(name, 'because it reserves no WAL (no restart_lsn), and so cannot be advanced')
@@ -245,6 +255,7 @@ function cappedAt(wanted: Lsn | null, end: Lsn): Lsn | null {
   return wanted !== null && wanted > end ? end : wanted
 }
 
+/** Creates a missing logical slot, unless its record has a gap, which a new slot would hide from the consumer. */
 function logicalStepsOnPrimary(
   want: Logical,
   slot: SlotFact | undefined,
@@ -260,11 +271,13 @@ function logicalStepsOnStandby(want: Logical, slot: SlotFact | undefined, input:
   // During a gap a copy stays where it is: it may be the only way to the missing changes.
   if (want.lsn === null || hasSlotGap(record)) return []
   if (slot) return isSameSlot(want, slot) && !isSyncedByServer(slot) ? advanceCopySteps(slot, want.lsn, input) : []
+  // A missing slot is copied from the primary, unless PostgreSQL synchronizes it itself, or this server is about to be the primary.
   return record?.failover || roleClass(situation.role) === 'primary' || awaitsPromotion(situation)
     ? []
     : [{ kind: 'copy-logical', name: want.name }]
 }
 
+/** Advances a standby's copy of a logical slot to the position that the primary has `published`, but not beyond the replayed WAL. */
 function advanceCopySteps(
   slot: SlotFact,
   published: Lsn | undefined,

@@ -31,7 +31,8 @@ const CANNOT_EXIST = ['3D000', '58P01', '42501', '55000']
 
 /**
  * Creates a slot of a logical upgrade, unless this server has a disabled `matriarch_upgrade` subscription. Of the two clusters of a logical upgrade,
- * the one with the disabled subscription is the publisher. Its slots have been in use, so a missing one is not created anew.
+ * the one with the disabled subscription is the publisher. Its slots have been in use, so a missing one is not created anew: a new slot would hide
+ * that the subscriber has missed rows.
  */
 const CREATE_UNLESS_PUBLISHER = `${CREATE_LOGICAL}
 WHERE NOT EXISTS (SELECT 1 FROM pg_catalog.pg_subscription WHERE subname = 'matriarch_upgrade' AND NOT subenabled)`
@@ -83,6 +84,7 @@ export class SlotSteps {
         if (step.successor && !(await this.#canCreate(step.successor, signal))) return false
         await this.#drop(step.name, step.message, signal)
         return true
+      // These steps need no statement here. `performAll` advances the physical slots together, and the caller copies the logical ones.
       case 'leave-active':
       case 'leave-last':
       case 'leave-unmanaged':

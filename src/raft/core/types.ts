@@ -43,7 +43,7 @@ export interface Snapshot {
 
 /** What one member says to another. */
 export type Body =
-  /** The `term` of this message is the one that the sender would campaign for. */
+  /** A trial election that changes no member's term. The `term` of this message is the one that the sender would campaign for. */
   | { readonly kind: 'pre-vote'; readonly lastIndex: number; readonly lastTerm: number }
   | { readonly kind: 'pre-vote-answer'; readonly granted: boolean }
   /** With `transfer`, the leader has asked for this election, so voters need not wait for it to fall silent. */
@@ -58,7 +58,10 @@ export type Body =
     }
   /** The sender has every entry up to `index` on its disk, and they match the leader's. */
   | { readonly kind: 'append-accepted'; readonly index: number }
-  /** `index` is the `prevIndex` that did not match. `hint` is the last index at which the logs might agree, judging by its term. */
+  /**
+   * `index` is the `prevIndex` that did not match. `hint` is the last index at which the logs might agree, and `hintTerm` the term of the sender's
+   * entry there.
+   */
   | { readonly kind: 'append-rejected'; readonly index: number; readonly hint: number; readonly hintTerm: number }
   /** `round` numbers the heartbeats of a term, so that an answer proves leadership at that moment. */
   | { readonly kind: 'heartbeat'; readonly commit: number; readonly round: number }
@@ -95,7 +98,10 @@ export interface Write {
   readonly hardState: HardState | null
 }
 
-/** What the core has to pass on to the state machine, which must process the three fields in this order. */
+/**
+ * What the core passes on to the state machine, which must process the fields in this order: restore the snapshot, apply the entries, serve the
+ * reads.
+ */
 export interface Learned {
   readonly snapshot: Snapshot | null
   readonly committed: readonly Entry[]
@@ -133,7 +139,10 @@ export interface Restored {
 
 export const NOTHING_RESTORED: Restored = { hardState: { term: 0, vote: null }, snapshot: null, entries: [] }
 
-/** `waiting` means that the leader cannot accept the proposal now, but may soon. */
+/**
+ * The answer to a proposed entry. `accepted` means that it is in the leader's log, not that it is committed. `waiting` means that the leader cannot
+ * accept the proposal now, but may soon.
+ */
 export type Proposed =
   | { readonly kind: 'accepted'; readonly index: number; readonly term: number }
   | { readonly kind: 'not-leader'; readonly leader: NodeId | null }

@@ -25,22 +25,22 @@ const SPARE_ORIGINS = 4
 /** Checks the replication limits of the old cluster. It needs room as a publisher and as a subscriber, because it subscribes after the cutover. */
 export function capacityFindings(source: SourceFacts): readonly Finding[] {
   const wanted = source.databases.length
-  const slots = source.maxSlots - source.usedSlots
-  const senders = source.maxSenders - source.usedSenders
+  const freeSlots = source.maxSlots - source.usedSlots
+  const freeSenders = source.maxSenders - source.usedSenders
   const found: Finding[] = []
-  if (slots < wanted)
+  if (freeSlots < wanted)
     found.push(
       blocker(
         null,
-        `${count(slots, 'replication slot is', 'replication slots are')} free, the upgrade needs ${wanted}`,
+        `${count(freeSlots, 'replication slot is', 'replication slots are')} free, the upgrade needs ${wanted}`,
         [raiseAdvice('max_replication_slots', source.usedSlots + wanted)],
       ),
     )
-  if (senders < wanted + BASE_BACKUP_SENDERS)
+  if (freeSenders < wanted + BASE_BACKUP_SENDERS)
     found.push(
       blocker(
         null,
-        `${count(senders, 'wal sender is', 'wal senders are')} free, the upgrade needs ${wanted + BASE_BACKUP_SENDERS}`,
+        `${count(freeSenders, 'wal sender is', 'wal senders are')} free, the upgrade needs ${wanted + BASE_BACKUP_SENDERS}`,
         [raiseAdvice('max_wal_senders', source.usedSenders + wanted + BASE_BACKUP_SENDERS)],
       ),
     )
@@ -53,6 +53,7 @@ export function subscriberLimitFindings(server: Capacity, databases: number): re
     ['max_logical_replication_workers', server.maxWorkers, databases],
     // The launcher of the workers needs one more process.
     ['max_worker_processes', server.maxProcesses, databases + server.usedProcesses + 1],
+    // `maxOrigins` is `null` before 18, which has no such parameter, and this check then passes.
     [MAX_ORIGINS_PARAMETER, server.maxOrigins ?? databases, databases],
   ] as const
   return limits
@@ -73,6 +74,7 @@ export function inPlaceOriginFindings(
   target: TargetFacts,
   parameters: JsonObject,
 ): readonly Finding[] {
+  // Only an upgrade from before 18 to 18 or later is concerned, because the new parameter then takes over with its own default.
   if (source.maxOrigins !== null || target.major < ORIGINS_FIRST_MAJOR) return []
   const needed = source.databases.reduce((sum, { subscriptions }) => sum + subscriptions.count, 0)
   const newLimit = parseInteger(parameters[MAX_ORIGINS_PARAMETER]) ?? DEFAULT_ORIGINS

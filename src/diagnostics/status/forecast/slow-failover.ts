@@ -16,6 +16,7 @@ const PORTS = { rest: 'REST API', postgres: 'PostgreSQL port' } as const
 
 /** Whether a standby would be late to follow a new leader. PostgreSQL connects to one only after it has replayed the WAL that it has. */
 export function followsLate({ report }: AnsweringMember): boolean {
+  // If the member does not report its delay, but its replay is seen waiting for one (`replayDelayed`), the delay counts as long.
   return report.replayPaused || (report.applyDelayMs ?? (report.replayDelayed ? Infinity : 0)) > SHORT_DELAY_MS
 }
 
@@ -43,6 +44,7 @@ export function backlogText(facts: ClusterFacts, leader: string, winners: readon
   const backlogOf = ({ report }: AnsweringMember): number => (report.lsn ?? 0) - (report.replayedLsn ?? report.lsn ?? 0)
   const isBehind = (one: AnsweringMember): boolean =>
     backlogOf(one) >= BACKLOG_BYTES || one.report.progress.stalls.some(({ cause }) => cause === 'replay_stuck')
+  // The members whose replay the first commit waits for: the winner itself, and its standbys unless enough of them have no backlog.
   const neededForCommits = (winner: string): readonly AnsweringMember[] => {
     const names = syncMode(facts.settings) === 'off' ? [] : facts.standbysOf(winner, leader)
     const standbys = answering.filter((one) => names.includes(one.name) && !followsLate(one))

@@ -48,6 +48,7 @@ const STANDBY_FAULTS: readonly StatusCode[] = [
 ]
 const REPLICA_IS_OUT: readonly StatusCode[] = ['member_silent', ...STANDBY_FAULTS, 'voter_absent']
 
+/** Maps the code of a problem to the codes of the problems that can cause it. */
 const CAUSES: Readonly<Partial<Record<StatusCode, Causes>>> = {
   not_running: {
     own: ['cannot_start', ...CANNOT_RUN, 'crash_loop', 'processes_hang', 'shutdown_waits', 'way_back', 'upgrade_stuck'],
@@ -104,6 +105,7 @@ const KEEP_THEIR_ADVICE: readonly StatusCode[] = ['no_standby', 'clients_not_adm
 
 type Listed = Problem<StatusCode>
 
+/** Attaches each problem to its root cause, and sorts the list by severity, but with the safe repairs of standbys ahead of drastic advice. */
 export function groupByCause(all: readonly Listed[], leader: string | null): readonly Problem[] {
   const trees = treesOf(
     all,
@@ -117,16 +119,20 @@ const DO_WITHOUT_STANDBY: readonly Action[] = ['disable_strict_mode', 'replace_m
 
 /** Moves the safe repairs of the standbys that answer ahead of any advice to turn strict mode off or to give a host up, which they may make needless. */
 function repairsFirst(listed: readonly Problem[]): readonly Problem[] {
+  // A root cause with its consequences. A consequence's own item (`causedBy`) is empty, because it is counted with its cause.
   const treeOf = (one: Problem): readonly Problem[] => (one.causedBy ? [] : [one, ...(one.consequences ?? [])])
   const waysOf = (one: Problem): Problem['ways'] => treeOf(one).flatMap(({ ways }) => ways)
-  const at = listed.findIndex((one) => waysOf(one).some(({ action }) => DO_WITHOUT_STANDBY.includes(action)))
-  if (at < 0) return listed
+  const firstSacrificeAt = listed.findIndex((one) =>
+    waysOf(one).some(({ action }) => DO_WITHOUT_STANDBY.includes(action)),
+  )
+  if (firstSacrificeAt < 0) return listed
   const isRepair = (one: Problem): boolean =>
     treeOf(one).some(({ code }) => STANDBY_FAULTS.some((fault) => fault === code)) && !waysOf(one).some(isDrastic)
-  const rest = listed.slice(at)
-  return [...listed.slice(0, at), ...rest.filter(isRepair), ...rest.filter((one) => !isRepair(one))]
+  const rest = listed.slice(firstSacrificeAt)
+  return [...listed.slice(0, firstSacrificeAt), ...rest.filter(isRepair), ...rest.filter((one) => !isRepair(one))]
 }
 
+/** The direct cause of a problem: the likeliest one on the same member, or else on a replica, or else anywhere; `null`: there is none. */
 function causeOf({ code, member }: Listed, all: readonly Listed[], leader: string | null): Listed | null {
   const { own = [], replica = [], any = [] } = CAUSES[code] ?? {}
   const among = (codes: readonly StatusCode[], counts: (other: Listed) => boolean): Listed | undefined =>

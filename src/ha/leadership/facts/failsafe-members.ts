@@ -18,8 +18,8 @@ export function isLeftOutOfFailsafe({ view, settings }: ClusterFacts, name: stri
 }
 
 /**
- * Whether a member must ask the members of the failsafe record: either it was left out, or its agent has just started and may have forgotten
- * a consent that it gave.
+ * Whether a member must ask the members of the failsafe record: either it was left out, or its agent started less than `ttl` ago and may have
+ * forgotten a consent that it gave.
  */
 export function mustAskFailsafeMembers(
   own: Pick<OwnFacts, 'view' | 'settings' | 'name' | 'now' | 'agentStartedAt'>,
@@ -37,6 +37,8 @@ export function mustAskFailsafeMembers(
  * can have an outdated `shutdown_lsn` too. The agent of a former leader therefore stays up to answer (demotion/shutdown.ts).
  */
 export function mayBeFailsafePrimary(peer: PeerStatus): boolean {
+  // A peer without a usable answer may be one, unless its agent has said that the server is `stopped`. A peer that answers is one if it is out of
+  // recovery, and `failsafeActive` shows that it leads by consent or has given its consent.
   return peer.kind === 'unreachable' ? peer.stopped !== true : !peer.inRecovery || peer.failsafeActive === true
 }
 
@@ -58,7 +60,10 @@ export function possibleFailsafePrimary(
   return unsure ?? null
 }
 
-/** Members that answered and will stand back themselves, because the failsafe record leaves them out. */
+/**
+ * The members that answered and will stand back themselves, because the failsafe record leaves them out. The list is empty if the answers rule out a
+ * primary in failsafe mode, because those members may then lead too.
+ */
 export function barredByFailsafe(
   cluster: ClusterFacts,
   name: string,

@@ -9,7 +9,8 @@ import { info, type Rule, standBack, waitAtMost, waitWithoutEnd, warning } from 
 /**
  * The rules that a member applies to a free lock without asking the others. A rule lets the member `lead`, makes it stand back (leave the lock to
  * others) or wait, or returns `null` to pass on to the next rule. If no rule decides, the member is a standby that may enter the race, in which it
- * compares itself with the other members (`RACE_RULES`).
+ * compares itself with the other members (`RACE_RULES`). `prevents` says what would go wrong without a rule. `request` is the pending switchover or
+ * manual failover, and `freeSince` is when this agent first saw the lock free.
  */
 export const OWN_RULES: readonly Rule<OwnFacts>[] = [
   {
@@ -20,6 +21,7 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
       const text =
         'This member stays out of elections for ttl, because its promotion or its pre_promote script has just failed'
       const because = 'it has just released the lock because its promotion or its pre-promote script failed'
+      // `waitAtMost` returns a verdict to wait, or `null` once the limit for that kind of wait has passed.
       const waiting = waitAtMost('failed promotion', promotionFailedAt, { now, settings }, because, info(text))
       // `lockedView` is the last view with a leader. If that leader was still a replica, its promotion has failed too, or never began.
       const wasUnpromoted = lockedView !== null && leaderMember(lockedView)?.data.role === 'replica'
@@ -40,6 +42,7 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
     name: 'in pause only the candidate of a request takes over',
     prevents: 'A cluster that an operator has paused fails over by itself.',
     judge({ request, settings, tags, name, view, server }) {
+      // A member with `nofailover` is left to the later rules, so that it does not lead as a standby even if the request names it.
       if (!request || !settings.paused || isNofailover(tags)) return null
       const { candidate } = request
       if (candidate === name) return { verdict: 'lead' }
@@ -70,6 +73,7 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
     // Example: old leader A is on timeline 1. B was promoted to timeline 2 and is lost, and A lacks the commits that B acknowledged.
     prevents: 'A former leader that comes back takes the lock over the commits of its successor.',
     judge({ server, settings, view }) {
+      // In a pause the rule does not apply, because the DBA decides which server is the primary.
       if (server.kind !== 'primary' || settings.paused || server.timeline === null) return null
       const known = clusterTimeline(view.history)
       return server.timeline < known ? behindTimeline(server.timeline, known, warning) : null

@@ -11,7 +11,7 @@ export interface Layout {
   readonly leader: string
   /** The members that are up, including the leader. */
   readonly servers: readonly string[]
-  /** The voters of the built-in Raft, or those of an external DCS from `storeVoters`. It is `null` if they are unknown. */
+  /** The voters of the built-in Raft, or the hosts of an external DCS: those that are up (`present`), and how many there are. `null`: unknown. */
   readonly voters: { readonly present: readonly string[]; readonly total: number; readonly isExternal?: true } | null
   /** The members that may win the election, depending on which of them gets the last WAL. */
   readonly successors: readonly string[]
@@ -39,11 +39,11 @@ export interface Outcome {
   readonly obstacle: Obstacle | null
 }
 
-/** A pause is ignored here. It is reported separately, and this outcome holds once the cluster is resumed. */
+/** Who would lead and take writes after the loss of the host `lost`. A pause is reported separately, so this is the outcome once it has ended. */
 export function outcomeOfHostLoss(layout: Layout, lost: string): Outcome {
   const { settings, leader, servers, voters } = layout
   const hasQuorum = !voters || voters.present.filter((one) => one !== lost).length > voters.total / 2
-  // In failsafe mode the primary outlasts the DCS while every member answers it.
+  // In failsafe mode the primary outlasts the DCS while every member answers it, so only if the lost host has no PostgreSQL server.
   if (!hasQuorum && (servers.includes(lost) || !settings.failsafeMode))
     return { leaders: [], writers: [], obstacle: 'no quorum' }
   const leaders = lost === leader ? layout.successors : [leader]
@@ -53,6 +53,7 @@ export function outcomeOfHostLoss(layout: Layout, lost: string): Outcome {
   return { leaders, writers, obstacle: writers.length < leaders.length ? 'no standby' : null }
 }
 
+/** How many standbys a primary needs in order to commit: one in strict synchronous mode, and otherwise none. */
 export function standbysNeeded(settings: ClusterSettings): number {
   return syncMode(settings) === 'off' ? 0 : minimumSync(settings)
 }

@@ -14,7 +14,7 @@ import { type DatabaseRequest, databaseNameOf, type ObjectName } from './request
 /** The comment that marks a role as belonging to a Database. Servers store this text, so it must never change. */
 export const ownershipCommentOf = ({ namespace, name }: ObjectName): string =>
   `operator.matriarch: Database ${namespace}/${name}`
-const MARK = /^operator\.matriarch: Database ([-a-z0-9]+)\/([-a-z0-9]+)$/
+const OWNERSHIP_COMMENT = /^operator\.matriarch: Database ([-a-z0-9]+)\/([-a-z0-9]+)$/
 
 export const ownerRoleOf = (objectName: string): string => `${databaseNameOf(objectName)}_owner`
 
@@ -24,7 +24,8 @@ export function holderOfRole(
   role: string,
 ): ObjectName | null {
   const comment = roles.get(role)?.comment ?? ''
-  const [, namespace, name] = MARK.exec(comment) ?? []
+  const [, namespace, name] = OWNERSHIP_COMMENT.exec(comment) ?? []
+  // The role's comment counts only while the Database's owner role has the same one.
   return namespace && name && roles.get(ownerRoleOf(name))?.comment === comment ? { namespace, name } : null
 }
 
@@ -32,6 +33,7 @@ export function holderOfRole(
 export function holderOfDatabase(facts: ServerFacts, database: string): ObjectName | null {
   const owner = `${database}_owner`
   const holder = holderOfRole(facts, owner)
+  // The role must be its holder's owner role, and must own the database if that exists already.
   return holder && ownerRoleOf(holder.name) === owner && (facts.databases.get(database) ?? owner) === owner
     ? holder
     : null
@@ -43,18 +45,19 @@ const belongsTo = ({ namespace, name }: ObjectName): string => `belongs to the D
 export function collisionOf(request: DatabaseRequest, spec: ClusterSpec, facts: ServerFacts): string | null {
   const taken = (what: string, holder: ObjectName | null): string =>
     `${what} ${holder ? belongsTo(holder) : 'exists already'}: choose another name`
-  const named = (what: string): string => `the cluster's manifest names ${what}: choose another name`
+  const namedInManifest = (what: string): string => `the cluster's manifest names ${what}: choose another name`
   const { name } = request.database
   const isOurs = (role: string): boolean => facts.roles.get(role)?.comment === ownershipCommentOf(request)
+  // `facts.databases` maps each existing database to its owner. An existing one is accepted only if this request's own owner role has it.
   const owner = facts.databases.get(name)
   if (owner !== undefined && !(owner === ownerRoleOf(request.name) && isOurs(owner)))
     return taken(`the database ${name}`, holderOfDatabase(facts, name))
-  if (!isOurs(ownerRoleOf(request.name)) && databasesOf(spec).has(name)) return named(`the database ${name}`)
+  if (!isOurs(ownerRoleOf(request.name)) && databasesOf(spec).has(name)) return namedInManifest(`the database ${name}`)
   const users = usersOf(spec)
   for (const { name: role } of preparedRoles(request.database)) {
     if (isOurs(role)) continue
     if (facts.roles.has(role)) return taken(`the role ${role}`, holderOfRole(facts, role))
-    if (users.has(role)) return named(`the role ${role}`)
+    if (users.has(role)) return namedInManifest(`the role ${role}`)
   }
   return null
 }
@@ -65,18 +68,22 @@ const ROLES_MAX = 4000
 /** @returns why the cluster has no room for the roles that the request lacks */
 export function whyTooManyRoles({ database }: DatabaseRequest, { roles }: ServerFacts): string | null {
   const lacking = preparedRoles(database).filter(({ name }) => !roles.has(name)).length
-  const present = [...roles.values()].filter(({ comment }) => MARK.test(comment ?? '')).length
+  const present = [...roles.values()].filter(({ comment }) => OWNERSHIP_COMMENT.test(comment ?? '')).length
   return lacking > 0 && present + lacking > ROLES_MAX
     ? `the cluster's Databases would have ${present + lacking} roles: expected at most ${ROLES_MAX}. Drop unused ones, or use another cluster`
     : null
 }
 
-/** Removes from a cluster's manifest each entry that would change a role or database of a Database. `conflicts` has a sentence for each. */
+/**
+ * Removes from a cluster's manifest each entry that would change a role or database of a Database. `conflicts` has a sentence for each, except for
+ * the entries of `grants`, which are dropped silently.
+ */
 export function withoutDatabaseOwnedEntries(
   spec: ClusterSpec,
   facts: ServerFacts,
 ): { readonly spec: ClusterSpec; readonly conflicts: readonly string[] } {
   const conflicts: string[] = []
+  // Whether no Database holds these roles or this database. If one does, a conflict is recorded for the manifest's `key`.
   const isFree = (key: string, roles: readonly string[], database?: string): boolean => {
     const candidates = [
       ...(database === undefined ? [] : [[`the database ${database}`, holderOfDatabase(facts, database)] as const]),

@@ -10,6 +10,7 @@ import { type Provision, roleOid } from './provision.ts'
 /** Lists what a prepared database needs once it and its roles exist. Nothing is dropped. */
 export function preparedProvisions(database: PreparedDatabase): readonly Provision[] {
   const { name, schemas, extensions } = database
+  // The roles that create objects under a name prefix: the owner role, and with `hasUsers` also its login role.
   const owners = (prefix: string, hasUsers: boolean): readonly string[] => [
     `${prefix}_owner`,
     ...(hasUsers ? [`${prefix}_owner_user`] : []),
@@ -17,6 +18,7 @@ export function preparedProvisions(database: PreparedDatabase): readonly Provisi
   const databaseOwners = owners(name, database.hasUsers)
   const inSchemas = schemas.flatMap((schema) => {
     const schemaPrefix = `${name}_${schema.name}`
+    // The database's reader and writer get privileges in every schema. A schema with `hasRoles` also has roles of its own, and its own owner.
     const prefixes = schema.hasRoles ? [name, schemaPrefix] : [name]
     const creators = [...databaseOwners, ...(schema.hasRoles ? owners(schemaPrefix, schema.hasUsers) : [])]
     return [
@@ -41,8 +43,9 @@ export function extensionProvision(extension: string, schema: string): Provision
   }
 }
 
+/** A role's memberships and its `search_path`. */
 function roleProvisions({ name, memberOf, searchPath }: PreparedRole): readonly Provision[] {
-  const path = ['$user', ...searchPath]
+  const searchPathWithUser = ['$user', ...searchPath]
   return [
     ...memberOf.map((group) => ({
       isThere: `SELECT FROM pg_auth_members WHERE member = ${roleOid(name)} AND roleid = ${roleOid(group)}`,
@@ -50,8 +53,8 @@ function roleProvisions({ name, memberOf, searchPath }: PreparedRole): readonly 
     })),
     {
       isThere: `SELECT FROM pg_roles, unnest(rolconfig) setting
-        WHERE rolname = ${quoteLiteral(name)} AND replace(setting, '"', '') = 'search_path=${path.join(', ')}'`,
-      make: `ALTER ROLE ${quoteIdentifier(name)} SET search_path = ${path.map(quoteIdentifier).join(', ')}`,
+        WHERE rolname = ${quoteLiteral(name)} AND replace(setting, '"', '') = 'search_path=${searchPathWithUser.join(', ')}'`,
+      make: `ALTER ROLE ${quoteIdentifier(name)} SET search_path = ${searchPathWithUser.map(quoteIdentifier).join(', ')}`,
     },
   ]
 }
@@ -71,6 +74,7 @@ function defaultPrivileges(creator: string, rolePrefix: string, schema: string |
   const [reader, writer] = [quoteIdentifier(`${rolePrefix}_reader`), quoteIdentifier(`${rolePrefix}_writer`)]
   const grant = `ALTER DEFAULT PRIVILEGES FOR ROLE ${quoteIdentifier(creator)} ${schema === null ? '' : `IN SCHEMA ${quoteIdentifier(schema)}`} GRANT`
   return {
+    // The writer's grants come last in `make`, so the query looks only for those.
     isThere: `SELECT FROM pg_default_acl, aclexplode(defaclacl) WHERE defaclrole = ${roleOid(creator)}
       AND defaclnamespace = ${schema === null ? '0' : `${quoteLiteral(quoteIdentifier(schema))}::regnamespace`} AND grantee = ${roleOid(`${rolePrefix}_writer`)}`,
     make: [

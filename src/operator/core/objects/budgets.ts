@@ -9,7 +9,7 @@ import { labelsOf, ROLE, roleLabels } from '../names.ts'
 import type { Settings } from '../settings.ts'
 
 /** Pods have this label while their data are being created or upgraded, and a disruption budget forbids their eviction. */
-const CRITICAL = { 'critical-operation': 'true' }
+const CRITICAL_LABEL = { 'critical-operation': 'true' }
 
 /**
  * Builds the disruption budgets. The leader is not evicted: when its node is drained, another member takes over first, and then the pod is an
@@ -18,7 +18,7 @@ const CRITICAL = { 'critical-operation': 'true' }
  */
 export function disruptionBudgets(manifest: Manifest, settings: Settings, isEvictable = false): readonly JsonObject[] {
   const { name, namespace, spec } = manifest
-  const isOn = settings.enable_pod_disruption_budget && spec.instances > 0
+  const isEnforced = settings.enable_pod_disruption_budget && spec.instances > 0
   const budget = (budgetName: string, matchLabels: JsonObject, limit: JsonObject): JsonObject => ({
     apiVersion: 'policy/v1',
     kind: 'PodDisruptionBudget',
@@ -27,13 +27,13 @@ export function disruptionBudgets(manifest: Manifest, settings: Settings, isEvic
   })
   return [
     budget(leaderBudgetName(name, settings), roleLabels(manifest, settings, 'primary'), {
-      minAvailable: isOn && !isEvictable ? 1 : 0,
+      minAvailable: isEnforced && !isEvictable ? 1 : 0,
     }),
     budget(
       `postgres-${name}-critical-op-pdb`,
-      { ...labelsOf(manifest, settings), ...CRITICAL },
+      { ...labelsOf(manifest, settings), ...CRITICAL_LABEL },
       {
-        maxUnavailable: isOn ? 0 : '100%',
+        maxUnavailable: isEnforced ? 0 : '100%',
       },
     ),
   ]
@@ -42,7 +42,7 @@ export function disruptionBudgets(manifest: Manifest, settings: Settings, isEvic
 /** Tells whether the disruption budget of the leader or that of critical operations selects this pod. */
 export function selectingDisruptionBudget(pod: JsonObject, settings: Settings): 'leader' | 'critical' | null {
   const labels = mapAt(pod, 'metadata', 'labels')
-  if (selects({ matchLabels: CRITICAL }, labels)) return 'critical'
+  if (selects({ matchLabels: CRITICAL_LABEL }, labels)) return 'critical'
   return labels[settings.pod_role_label] === ROLE.primary ? 'leader' : null
 }
 
@@ -55,9 +55,11 @@ export type Protection = 'nothing' | 'leader' | 'leader and standby'
 export function protection({ spec }: Manifest, settings: Settings): Protection {
   if (!settings.enable_pod_disruption_budget) return 'nothing'
   const { synchronous_mode: mode, synchronous_mode_strict: isStrict } = spec.patroni.dynamic
+  // The standby is protected in a primary cluster of three or more, with strict mode on and synchronous mode not turned off.
   return spec.instances > 2 && !spec.standby && mode !== false && isStrict === true ? 'leader and standby' : 'leader'
 }
 
+/** The disruption budget that keeps one ready replica from being evicted. */
 export function standbyBudget(manifest: Manifest, settings: Settings): JsonObject {
   const { name, namespace } = manifest
   return {
@@ -87,6 +89,7 @@ export function replicaLabels(
  * Tells whether a user's own disruption budget selects the replicas. It then replaces the operator's budget for the standby, because Kubernetes
  * evicts no pod that two budgets select.
  * @param found the budgets of the namespace
+ * @param replicas the label sets from `replicaLabels`
  */
 export function hasOtherBudget(
   manifest: Manifest,
@@ -102,7 +105,7 @@ export function hasOtherBudget(
   )
 }
 
-/** An empty selector selects every pod, and a missing one none. */
+/** Whether a Kubernetes label selector matches these labels. An empty selector selects every pod, and a missing one none. */
 function selects(selector: Json | undefined, labels: JsonObject): boolean {
   const holds = (expression: Json): boolean => {
     const [key, operator] = [textAt(expression, 'key'), textAt(expression, 'operator')]

@@ -9,8 +9,9 @@ import type { Settings } from '../settings.ts'
  * generations, and this annotation says which one a template has. A user may pin it in `spec.podAnnotations`.
  */
 const GENERATION = 'operator.matriarch/defaults'
-const THIRD = '3'
-const NEWEST = '4'
+const THIRD_GENERATION = '3'
+const NEWEST_GENERATION = '4'
+/** The environment variable that gives a member its site. */
 const SITE = 'PATRONI_SITE'
 
 /** This annotation marks a pod template with the second generation of defaults. The first release wrote no such annotation. */
@@ -22,7 +23,7 @@ export const SECOND_DEFAULTS = { [GENERATION]: '2' } as const
  * @param before the current template, a pod, or `undefined` for a new cluster
  */
 function generationOf({ spec }: Manifest, before: JsonObject | undefined): string {
-  const inForce = isOwnTemplate(before) ? textAt(before, 'metadata', 'annotations', GENERATION) : NEWEST
+  const inForce = isOwnTemplate(before) ? textAt(before, 'metadata', 'annotations', GENERATION) : NEWEST_GENERATION
   return spec.pod.annotations[GENERATION] ?? inForce
 }
 
@@ -34,11 +35,11 @@ export function isOwnTemplate(template: JsonObject | undefined): boolean {
 
 /** Whether a cluster's pods get the second or a later generation of defaults. @param before as for `generationOf` */
 export function hasSecondDefaultsOrLater(manifest: Manifest, before: JsonObject | undefined): boolean {
-  return [SECOND_DEFAULTS[GENERATION], THIRD, NEWEST].includes(generationOf(manifest, before))
+  return [SECOND_DEFAULTS[GENERATION], THIRD_GENERATION, NEWEST_GENERATION].includes(generationOf(manifest, before))
 }
 
 /**
- * Applies the third and fourth generations of defaults to the members' StatefulSet.
+ * Applies the third and fourth generations of defaults to the members' StatefulSet (`set`). `before` is as for `generationOf`.
  * - Third (release 5.2): pods get no variables for the namespace's Services. They also start with the system passwords that the server has, not with
  *   those of a Secret whose change was refused or is still to be applied.
  * - Fourth: with `synchronous_cross_site: prefer_remote`, each member's node is its site. An older cluster may have that setting already and must not
@@ -51,19 +52,22 @@ export function withNewestDefaults(
   before: JsonObject | undefined,
 ): JsonObject {
   const kept = generationOf(manifest, before)
+  // With `enable_lazy_spilo_upgrade` a new image alone need not replace the pods, so it is no occasion to change their defaults.
   const hasNewImage = imageOf(before) !== imageOf(mapAt(set, 'spec', 'template')) && !settings.enable_lazy_spilo_upgrade
   const isPinned = GENERATION in manifest.spec.pod.annotations
-  const generation = kept === THIRD && hasNewImage && !isPinned && asksForNodeSites(manifest) ? NEWEST : kept
-  if (generation !== THIRD && generation !== NEWEST) return set
+  const generation =
+    kept === THIRD_GENERATION && hasNewImage && !isPinned && asksForNodeSites(manifest) ? NEWEST_GENERATION : kept
+  if (generation !== THIRD_GENERATION && generation !== NEWEST_GENERATION) return set
   const node = { name: SITE, valueFrom: { fieldRef: { apiVersion: 'v1', fieldPath: 'spec.nodeName' } } }
-  const site = generation === NEWEST && asksForNodeSites(manifest) ? [node] : []
-  const keys = new Map([
+  const site = generation === NEWEST_GENERATION && asksForNodeSites(manifest) ? [node] : []
+  const appliedKeyBySecret = new Map([
     [secretOf(manifest, settings.super_username, settings), 'superuser'],
     [secretOf(manifest, settings.replication_username, settings), 'replication'],
   ])
+  // Redirects a variable from a system user's own Secret to `appliedSecret`, the Secret with the passwords that the servers have now.
   const withAppliedPassword = (variable: Json): Json => {
     const source = mapAt(variable, 'valueFrom', 'secretKeyRef')
-    const key = source['key'] === 'password' && keys.get(textAt(source, 'name'))
+    const key = source['key'] === 'password' && appliedKeyBySecret.get(textAt(source, 'name'))
     return key
       ? { ...mapAt(variable), valueFrom: { secretKeyRef: { name: appliedSecret(manifest.name), key } } }
       : variable
@@ -96,6 +100,6 @@ function asksForNodeSites({ spec: { pod, patroni } }: Manifest): boolean {
  * or as `$(MINIO_SERVICE_HOST)` in `spec.env`. Such a manifest must keep working, so its pods still get them. The image itself ignores them.
  */
 function mayNeedServiceLinks({ spec: { pod } }: Manifest): boolean {
-  const namesOne = pod.env.some((one) => /\$\(\w+_(SERVICE_HOST|PORT)\w*\)/.test(textAt(one, 'value')))
-  return namesOne || pod.sidecars.length + pod.initContainers.length > 0
+  const usesServiceVariable = pod.env.some((one) => /\$\(\w+_(SERVICE_HOST|PORT)\w*\)/.test(textAt(one, 'value')))
+  return usesServiceVariable || pod.sidecars.length + pod.initContainers.length > 0
 }

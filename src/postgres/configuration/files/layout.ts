@@ -63,6 +63,7 @@ function quoted(value: string): string {
 export function settingsIn(text: string | null): ReadonlyMap<string, string> {
   const settings = new Map<string, string>()
   for (const line of (text ?? '').split('\n')) {
+    // The groups are the name, a quoted value and an unquoted value. The `=` is optional, and a comment may follow.
     const match = /^\s*([\w.]+)\s*(?:=\s*|\s)(?:'((?:[^'\\]|''|\\.)*)'|([^\s#']+))\s*(?:#.*)?$/.exec(line)
     if (!match?.[1]) continue
     const value = match[2]?.replace(/''|\\(.)/g, (pair, escaped: string | undefined) =>
@@ -74,18 +75,18 @@ export function settingsIn(text: string | null): ReadonlyMap<string, string> {
 }
 
 /**
- * Gives postgresql.auto.conf these recovery settings and no others, because a forgotten one there would override the agent's file (spec
- * postgres.md 2.12).
+ * Returns the text of postgresql.auto.conf without the lines whose names `isReplaced` selects, and with `settings` appended. It serves above all for
+ * recovery settings, because a forgotten one there would override the agent's file (spec postgres.md 2.12).
  */
 export function withRecoverySettings(
   text: string,
   settings: readonly Parameter[],
-  isRecoverySetting: (name: string) => boolean,
+  isReplaced: (name: string) => boolean,
 ): string {
   const kept = text.split('\n').filter((line) => {
     const name = /^\s*(\w+)[\s=']/.exec(line)?.[1]
-    return name === undefined || !isRecoverySetting(name)
+    return name === undefined || !isReplaced(name)
   })
-  const end = kept.at(-1) === '' || settings.length === 0 ? '' : '\n'
-  return `${kept.join('\n')}${end}${printSettings(settings)}`
+  const separator = kept.at(-1) === '' || settings.length === 0 ? '' : '\n'
+  return `${kept.join('\n')}${separator}${printSettings(settings)}`
 }

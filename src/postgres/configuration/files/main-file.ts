@@ -55,7 +55,9 @@ export async function writeMainFile(content: MainFileContent, log: Log): Promise
   const recovery = sortedParameters(settings).filter(({ name }) => isRecoverySetting(name))
   const path = mainFilePath(config)
   const mode = await fileModeFor(path, postgresql.dataDir, content.originalUmask)
+  // With `custom_conf`, the user's file is included in place of the original, which then need not be kept.
   if (postgresql.customConf === null) await keepOriginal(config, mode)
+  // The default path of an access file, or `null` if a parameter already names that file.
   const managedPathOf = (name: string, file: string): string | null =>
     valueOf(settings, name) === undefined ? join(postgresql.configDir, file) : null
   const text = printMainFile({
@@ -94,6 +96,7 @@ async function keepOriginal(config: Config, mode: number): Promise<void> {
   else await rename(mainFilePath(config), base)
 }
 
+/** The text of the postgresql.conf in the data directory; `null`: there is none, or an agent has generated it. */
 async function originalInDataDirectory({ postgresql }: Config): Promise<string | null> {
   const text = await readText(join(postgresql.dataDir, `${postgresql.configBaseName}.conf`))
   return text === null || text.startsWith(HEADER) ? null : text
@@ -118,9 +121,11 @@ async function replaceInAutoConf(
     // commit.
     const ownsLine = ownsSyncNames || present.includes(STRICT_PLACEHOLDER)
     const isOwned = (name: string): boolean => isRecoverySetting(name) || (ownsLine && isSyncNames(name))
+    // Despite its name, `withRecoverySettings` removes whichever lines its last argument selects, and appends the given settings.
     const text = withRecoverySettings(present, isReadElsewhere ? agentSettings : [], isOwned)
     if (text === present) return
     await replaceFile(path, text, await fileModeFor(path, config.postgresql.dataDir, 0o077))
+    // The last comparison tests whether the old file had a line for `synchronous_standby_names`.
     if (ownsSyncNames && !isReadElsewhere && withRecoverySettings(present, [], isSyncNames) !== present)
       log.warning(`Removed ${SYNC_NAMES} from ${path}: in synchronous mode only the agent sets it`)
   } catch (error) {

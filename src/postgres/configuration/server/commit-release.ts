@@ -23,8 +23,8 @@ import { mainFilePath } from '../files/main-file.ts'
 /** An idle checkpointer handles a reload within this interval, so the agent's WAL receiver is started only for a busy one. */
 const POLL_MS = 250
 const QUERY_LIMIT_MS = 5000
-const FIRST_PAUSE_MS = 1000
-const LONGEST_PAUSE_MS = 30_000
+const FIRST_RETRY_MS = 1000
+const LONGEST_RETRY_MS = 30_000
 
 export class CommitRelease {
   readonly #parts: RunningParts
@@ -42,20 +42,24 @@ export class CommitRelease {
     void this.#release(run)
   }
 
+  /**
+   * Ends the receiver. `onlySender` is the PID of the one WAL sender that gets the receiver's name, so the next write of the files drops that name.
+   */
   stop(): void {
     this.#run?.abort()
     this.#run = null
     this.#parts.files.standbyNames.onlySender = null
   }
 
+  /** Watches until no commit is held any more, and then takes the receiver's name out of the files. After a `stop`, that is left to its caller. */
   async #release(run: AbortController): Promise<void> {
     const { files, log, server } = this.#parts
     try {
       await this.#watch(AbortSignal.any([run.signal, server.watchSignal]))
       if (this.#run !== run) return
-      const isIncluded = files.standbyNames.onlySender !== null
+      const hasReceiverInFiles = files.standbyNames.onlySender !== null
       this.stop()
-      if (isIncluded && server.state === 'running' && !server.watchSignal.aborted && (await this.#mayWrite()))
+      if (hasReceiverInFiles && server.state === 'running' && !server.watchSignal.aborted && (await this.#mayWrite()))
         await files.writeServerConfiguration(server.watchSignal)
     } catch (error) {
       if (this.#run === run) this.stop()
@@ -63,6 +67,7 @@ export class CommitRelease {
     }
   }
 
+  /** Whether commits may be waiting for a standby although the agent lets this primary commit without one. */
   #isNeeded(seen: Observation): boolean {
     return holdsCommitsNeedlessly(this.#parts.files.syncFacts(), seen)
   }
@@ -73,10 +78,13 @@ export class CommitRelease {
     return !settings().paused || (await files.managed.stateOf(mainFilePath(files.config()))) === 'intact'
   }
 
+  /**
+   * Polls the server while the release is needed, and starts the receiver once a commit really waits. A failed receiver is retried with a backoff.
+   */
   async #watch(signal: AbortSignal): Promise<void> {
     const { clock, log, server, sql } = this.#parts
     let isReceiving = false
-    let pauseMs = FIRST_PAUSE_MS
+    let retryMs = FIRST_RETRY_MS
     const receive = async (): Promise<void> => {
       isReceiving = true
       const reason = await this.#receive(signal).catch(errorText)
@@ -84,8 +92,8 @@ export class CommitRelease {
       log.warning(
         `Commits wait until PostgreSQL's checkpointer is free, because the agent cannot release them: ${reason}`,
       )
-      await clock.sleep(pauseMs, signal)
-      pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)
+      await clock.sleep(retryMs, signal)
+      retryMs = Math.min(2 * retryMs, LONGEST_RETRY_MS)
       isReceiving = false
     }
     for (;;) {

@@ -16,16 +16,16 @@ import { configuredValue } from '../checks/binary-facts.ts'
 import { mainFilePath } from '../files/main-file.ts'
 import { type Parameters, valueOf } from '../wanted/parameters.ts'
 
-const LOADED = 'SELECT pg_catalog.pg_conf_load_time()::text AS loaded'
+const LOAD_TIME_QUERY = 'SELECT pg_catalog.pg_conf_load_time()::text AS loaded'
 const LOAD_LIMIT_MS = 1000
 const LOAD_POLL_MS = 20
 
-const RUNNING = `SELECT name, setting, pg_catalog.current_setting(name) AS shown, unit, vartype, pending_restart::text AS flag
+const RUNNING_SETTINGS_QUERY = `SELECT name, setting, pg_catalog.current_setting(name) AS shown, unit, vartype, pending_restart::text AS flag
 FROM pg_catalog.pg_settings WHERE pending_restart OR name = ANY($1) ORDER BY name`
 
 /** When the server last read its configuration files. Ask before a reload, so that `waitForLoad` can see the time change. */
 export async function configurationLoadedAt(sql: SqlSessions, signal: AbortSignal): Promise<string | null> {
-  const [row] = (await sql.rows(LOADED, [], signal)) ?? []
+  const [row] = (await sql.rows(LOAD_TIME_QUERY, [], signal)) ?? []
   return row ? nullableText(row, 'loaded') : null
 }
 
@@ -57,17 +57,20 @@ export async function askPendingRestart(
   signal: AbortSignal,
 ): Promise<PendingRestart | null> {
   const commandLine = new Map(COMMAND_LINE_PARAMETERS.map((name) => [name, valueOf(written, name) ?? null]))
-  const running = (await sql.rows(RUNNING, [[...commandLine.keys(), 'config_file']], signal))?.map(runningParameter)
+  const running = (await sql.rows(RUNNING_SETTINGS_QUERY, [[...commandLine.keys(), 'config_file']], signal))?.map(
+    runningParameter,
+  )
   if (!running) return null
   // A start by the agent also passes `config_file` on the command line. An adopted server may read the same file through a symbolic link, which does
   // not count as a change.
   const ownFile = mainFilePath(config)
-  const readFile = running.find(({ name }) => name === 'config_file')?.setting ?? ownFile
-  commandLine.set('config_file', (await isSameFile(readFile, ownFile)) ? readFile : ownFile)
+  const fileInUse = running.find(({ name }) => name === 'config_file')?.setting ?? ownFile
+  commandLine.set('config_file', (await isSameFile(fileInUse, ownFile)) ? fileInUse : ownFile)
 
   const pending: Record<string, PendingRestart[string]> = {}
   const changes = changesAtNextStart({ running, commandLine, version: sql.serverVersion })
   for (const { name, vartype, unit, setting, shown, next } of changes) {
+    // `next` is the value on the next start's command line. Without one, `postgres -C` tells what the files say, or gives `null` if it fails.
     const value = next ?? (await configuredValue(name, config, commands, signal))
     // PostgreSQL does not clear `pending_restart` when the line that caused it is removed from the files.
     if (value !== null && isEquivalent(vartype, unit, setting, value)) continue
