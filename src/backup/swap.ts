@@ -36,6 +36,7 @@ export async function swapObstacle(dataDir: string): Promise<string | null> {
     return `${restoredDir} is left from a restore that was interrupted. End what still works in it and delete it: pkill -f ${restoredDir}; rm -r ${restoredDir}*`
   if (existsSync(tablespacesOf(restoredDir)))
     return `the tablespaces of the cluster may be in ${tablespacesOf(restoredDir)} since an earlier restore. Do not delete it: restore by hand, as docs/backups.md says`
+  // A data directory on another device than its parent is a mount point.
   const [own, above] = await Promise.all([stat(dataDir), stat(dirname(dataDir))])
   return own.dev === above.dev
     ? null
@@ -65,6 +66,7 @@ export async function swapIn(dataDir: string, nowMs: number): Promise<void> {
     if (existsSync(from)) await copyFile(from, to).then(() => syncDirectory(to))
     else await rm(to, { force: true })
   }
+  // WAL-G leaves the segments that it has prefetched in this folder.
   await removeTree(join(walFolder(restoreStagingDir(dataDir)), '.wal-g'))
   await queueHistoryForArchiving(restoreStagingDir(dataDir), nowMs)
   await syncDirectory(restoreStagingDir(dataDir))
@@ -110,6 +112,7 @@ export async function removeInterrupted(dataDir: string, clock: Clock, signal: A
   const copy = restoreStagingDir(dataDir)
   if (existsSync(tablespacesOf(copy))) return
   signalCopy(copy, 'SIGQUIT')
+  // SIGQUIT stops the copy's postmaster at once. The signal 0 only tests whether that process still exists.
   if (await pollUntil(clock, { everyMs: 100, limitMs: 30_000, signal }, () => !signalCopy(copy, 0)))
     await removeTree(copy)
 }

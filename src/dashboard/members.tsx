@@ -41,7 +41,7 @@ export function Members({ model, state }: { readonly model: Model; readonly stat
   )
 }
 
-/** Orders the members as a tree, with each below the member from which it gets its WAL. */
+/** Orders the members as a tree, with each below the member from which it gets its WAL. The leader's tree comes first. */
 function asReplicationTree(members: readonly MemberState[]): readonly TreeEntry<MemberState>[] {
   const trees = treesOf(
     members,
@@ -123,7 +123,11 @@ function rateText(rate: number | null): string {
   return rate === null ? '' : `${bytesText(rate)}/s`
 }
 
-/** Describes a replica's receive lag, its replay lag, and when it will have caught up. */
+/**
+ * Describes a replica's receive lag, its replay lag if that is greater, and for a lag of over 1 MB when it will have caught up.
+ * @param rate the bytes of WAL per second by which the replica advances
+ * @param leader the same rate for the leader
+ */
 function behindText({ receivedBehind, replayedBehind }: MemberState, rate: number | null, leader: number): string {
   if (receivedBehind === null) return ''
   if (receivedBehind === 0 && (replayedBehind ?? 0) === 0) return '0 B'

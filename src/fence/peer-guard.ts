@@ -27,6 +27,7 @@ interface Binding {
   readonly file: FileHandle
   /** The offset from the agent's clock to the guard's. It is never measured again, so that the lease stays expired after a sleep of the host. */
   readonly offsetMs: number
+  /** What the file tells the guard: the postmaster, the deadline, and how long after that deadline a suspended server is killed. */
   record: PeerRecord
   /**
    * The bytes of `record` as last written, which `extend` updates in place. It is `null` if an earlier agent wrote the record, or if it orders the
@@ -41,6 +42,7 @@ interface Binding {
   executor?: ChildProcess
 }
 
+/** How long a guard process may take to report that it is ready, or to carry out an order. */
 const START_MS = 2000
 /** The offset and the size limit of the `LeaseTerms` in the file. They are stored as JSON, beyond the end of any release's binary records. */
 const TERMS_AREA = { at: 512, maxBytes: 128 * 1024 }
@@ -66,6 +68,7 @@ export class PeerLeaseGuard implements PeerGuard {
     this.#guardClock = new GuardClock(options.program)
   }
 
+  /** Takes over a server that an earlier agent has left bound to its guard. It returns `null`, and removes any stale file, if there is none. */
   async inherit(): ReturnType<PeerGuard['inherit']> {
     const path = await this.#path().catch(() => null)
     const file = path === null ? null : await openOwn(path, 'update').catch(() => null)
@@ -87,6 +90,7 @@ export class PeerLeaseGuard implements PeerGuard {
     return null
   }
 
+  /** Starts a guard that suspends the running server at `until`, and kills it `killAfterMs` later. @returns the reason for a failure, or `null` */
   async bind(until: Instant, killAfterMs: number, terms: LeaseTerms): Promise<string | null> {
     const server = this.#deps.postmaster()
     if (!server) return 'PostgreSQL is not running'
@@ -118,7 +122,10 @@ export class PeerLeaseGuard implements PeerGuard {
     }
   }
 
-  /** Lets the guard renew the present lease through the client that `logIn` starts. @returns the reason, if that fails */
+  /**
+   * Lets the guard renew the present lease by itself, with queries to one voter's PostgreSQL (echoes). `logIn` starts the client for those queries.
+   * @returns the reason, if that fails
+   */
   async addEcho(terms: EchoTerms, logIn: () => Promise<EchoClient | string>): Promise<Echo | string> {
     const binding = this.#binding
     const client = await logIn()
@@ -136,6 +143,7 @@ export class PeerLeaseGuard implements PeerGuard {
     }
   }
 
+  /** Stores the voters and the other members in the file, for `inherit` in a later agent. */
   saveTerms(terms: LeaseTerms): void {
     try {
       if (this.#binding) writeTerms(this.#binding, terms)
@@ -144,6 +152,7 @@ export class PeerLeaseGuard implements PeerGuard {
     }
   }
 
+  /** Moves the deadline to `until`, but never back. */
   extend(until: Instant): void {
     const binding = this.#binding
     if (!binding?.printed) return
@@ -158,6 +167,10 @@ export class PeerLeaseGuard implements PeerGuard {
     }
   }
 
+  /**
+   * Whether the guard runs, and the running postmaster is the one that it guards.
+   * @param byPid it is enough that a process with the postmaster's ID exists, which is cheaper to check
+   */
   isWatching(byPid = false): boolean {
     const binding = this.#binding
     if (binding?.watcher?.exitCode !== null || binding.watcher.signalCode !== null) return false
@@ -172,6 +185,7 @@ export class PeerLeaseGuard implements PeerGuard {
     return this.#binding ? this.#guardClock.now() - deadlineOf(this.#binding) : 0
   }
 
+  /** Ends the guarding, and resumes the server if the lease has expired. */
   unbind(): Promise<void> {
     // The deadline 0 orders the guard to resume the server, and 1 to kill it.
     return this.#orderAndUnbind({ deadlineMs: 0 }, this.hasExpired())
@@ -204,6 +218,7 @@ export class PeerLeaseGuard implements PeerGuard {
     await rm(binding.path, { force: true })
   }
 
+  /** The start time (`startTicks`) tells the postmaster from a later process with the same ID. */
   #isRunningPostmaster({ pid, startTicks }: PeerRecord): boolean {
     const server = this.#deps.postmaster()
     return server?.pid === pid && server.startTicks === startTicks
@@ -222,6 +237,7 @@ export class PeerLeaseGuard implements PeerGuard {
     const { file } = binding
     const child = spawn(program, ['--peer'], { detached: true, stdio: [file.fd, 'pipe', 'inherit'], env: {}, cwd: '/' })
     child.unref()
+    // This raises the CPU priority of the guard's session, so that it acts in time on a busy host.
     raiseAutogroup(child.pid)
     if (until === 'exit') {
       binding.executor?.kill('SIGKILL')

@@ -65,8 +65,8 @@ export class LongActions {
   }
 
   /**
-   * Starts `work` without waiting for it. Its signal aborts when the action is cancelled. Work that has failed, and that the next cycle
-   * would begin again at once, returns `false` to get a backoff.
+   * Starts `work` without waiting for it. Its signal aborts when the action is cancelled. Work that has failed, and that the next cycle would begin
+   * again at once, returns `false` to get a backoff. `ended` yields `undefined` if `work` has thrown, or was cancelled before it began.
    */
   begin<T>(action: LongAction, work: (signal: AbortSignal) => Promise<T>): Begun<T | undefined> {
     if (this.#running) return { kind: 'busy', running: this.#running.action }
@@ -95,6 +95,7 @@ export class LongActions {
     return { kind: 'begun', ended }
   }
 
+  /** Wakes the loop: at once, or after a backoff if the work has returned `false`. */
   async #announceEnd({ kind }: LongAction, failed: boolean): Promise<void> {
     const again = this.#failed.kind === kind
     const pauseMs = again ? Math.min(2 * this.#failed.pauseMs, PAUSE_MAX_MS) : PAUSE_AFTER_FAILURE_MS
@@ -122,7 +123,7 @@ export class LongActions {
   }
 }
 
-/** Starts a long action; if another one is running, the cycle's result says so instead. */
+/** Starts a long action, and returns `begun` as the cycle's result. If another action is running, the result names that one instead. */
 export function beginOrBusy<T>(
   { actions }: { readonly actions: LongActions },
   action: LongAction,

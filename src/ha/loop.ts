@@ -35,12 +35,15 @@ export interface LoopHooks {
  * The loop is created before the HA core, which has to be able to wake it.
  */
 export class Loop {
+  /** The time for which the next cycle is planned. During a cycle it is the time for which that cycle was planned. */
   nextRunAt: Instant = 0 as Instant
   #woken = false
   /** How long the running cycle was delayed on purpose after `nextRunAt`. */
   #delayMs = 0
+  /** `#publishSoon` woke the loop after the last cycle. */
   #ranForProblems = false
   #watchesDisk = false
+  /** Ends the present sleep; `null` while the loop does not sleep. */
   #wakeSleeper: (() => void) | null = null
 
   /** Runs the next cycle now, or at once after the one that is running. */
@@ -65,6 +68,7 @@ export class Loop {
         const result = await runCycle(ha, signal)
         log.info(result.text)
         if (result.exit !== undefined) return result.exit
+        // The cycle has published this list. If a background task changes the problems, the list is replaced by a new one.
         const published = ha.problems.list
         await logErrors(ha, () => hooks.afterCycle(result))
         this.#publishSoon(ha.problems.list !== published)
@@ -86,6 +90,7 @@ export class Loop {
     if (this.#ranForProblems) this.wake()
   }
 
+  /** If a hung disk has a short stall timeout, starts the one watcher that wakes the loop while a test write is late. */
   #watchDisk(ha: Sleeper & Pick<Ha, 'sql' | 'probes' | 'wake'>, signal: AbortSignal): void {
     if (this.#watchesDisk || quickStallLimitMs(ha) === null) return
     this.#watchesDisk = true
@@ -94,7 +99,10 @@ export class Loop {
     })
   }
 
-  /** Sleeps until the next cycle is due: `loop_wait` after the last one was, or earlier for an alarm or a wake-up. */
+  /**
+   * Sleeps until the next cycle is due: `loop_wait` after the last one was due, or earlier for a wake-up or for `ha.alarm`, the time that a cycle has
+   * asked for.
+   */
   async #wait(
     ha: Sleeper & Pick<Ha, 'actions' | 'alarm' | 'postgres'>,
     result: CycleResult,
@@ -103,6 +111,7 @@ export class Loop {
     const { clock, log } = ha
     this.nextRunAt = later(this.nextRunAt, cycleMs(ha))
     const now = clock.now()
+    // A cycle that was delayed on purpose may overrun by that delay without a warning.
     const allowedMs = this.#delayMs
     this.#delayMs = 0
     if (this.nextRunAt <= now) {
@@ -113,6 +122,7 @@ export class Loop {
     const delayMs = isIdleFollower(ha, result) ? FOLLOWER_DELAY_MS : 0
     const untilMs = this.#timeToNext(ha, now) + delayMs
     if (!this.#woken && !signal.aborted) await this.#sleep(ha, untilMs, signal)
+    // After an early wake-up the schedule counts from now. After a full sleep it stays, so that a follower's delays do not add up.
     if (this.#woken || clock.now() < this.nextRunAt) this.nextRunAt = clock.now()
     else this.#delayMs = delayMs
   }
@@ -137,8 +147,9 @@ export class Loop {
   }
 
   /**
-   * These changes in the DCS wake the loop: a new or lost leader, a changed configuration, a request, and a member that has joined, left or
-   * changed its role or state. A WAL position that merely advances does not.
+   * These changes in the DCS wake the loop: a new or lost leader, a changed configuration, a request, a change of the connection to the DCS, a
+   * changed `sync` or `initialize` key, and a member that has joined, left or changed its role or state. A WAL position that merely advances does
+   * not.
    */
   async #onStoreEvent(ha: Pick<Ha, 'clock' | 'dcs'>, event: StoreEvent, signal: AbortSignal): Promise<void> {
     switch (event) {
@@ -156,7 +167,9 @@ export class Loop {
     }
   }
 
+  /** What `#membersChanged` last saw of the keys whose change wakes the loop. */
   #lastMembers = ''
+  /** Whether a read for `#membersChanged` is running. `again`: an event has arrived during that read. */
   #membersRead: 'none' | 'running' | 'again' = 'none'
 
   /** Only one read runs at a time, however many events arrive. One more read follows for the events that arrived meanwhile. */
@@ -188,8 +201,8 @@ export class Loop {
 }
 
 /**
- * A DCS may grant a lease shorter than `ttl` (ZooKeeper's `maxSessionTimeout`). If the leader still renewed only every `loop_wait`, its
- * lease guard would stop it again and again.
+ * The time between two cycles: `loop_wait`, but for the leader at most half of its lease. A DCS may grant a lease shorter than `ttl` (ZooKeeper's
+ * `maxSessionTimeout`). If the leader still renewed only every `loop_wait`, its lease guard would stop it again and again.
  */
 function cycleMs(ha: Pick<Ha, 'memory' | 'clock'>): number {
   const { settings, lease } = ha.memory

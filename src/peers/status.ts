@@ -35,7 +35,10 @@ export function readPeerStatus(name: string, body: string): PeerStatus {
   }
 }
 
-/** A standby has that timeline in its vote. A member whose server does not answer has no vote. */
+/**
+ * Reads the timeline that the member has heard of and the DCS lacks, as after a restore of the DCS. A running standby has it in its vote. A member
+ * whose server does not answer has no vote, and sends it as `heard_timeline`.
+ */
 function heardIn(document: JsonObject): Timeline | null {
   return parseVote(document['vote'])?.heardTimeline ?? parseTimeline(document['heard_timeline'])
 }
@@ -44,6 +47,7 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
   const unreachable: PeerStatus = { kind: 'unreachable', name }
   if (!isObject(document)) return unreachable
   const wal = document['wal'] ?? document['xlog']
+  // In failsafe mode a primary may still run without the DCS, so a member that reports this mode never counts as `stopped`.
   const failsafeActive = isTruthy(document['failsafe_mode_is_active'])
   if (!isObject(wal)) {
     const start = walBeforeStart(document)
@@ -56,7 +60,8 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
   const tags = document['tags']
   const vote = inRecovery ? parseVote(document['vote']) : null
   if (vote?.walEnd === null) {
-    // This standby cannot tell for certain where its WAL ends. So it counts as possibly ahead of the others, like a server that is about to start.
+    // This standby cannot tell for certain where its WAL ends. So it counts as possibly ahead of the others, like a server that is about to start
+    // from an unknown position. The exception is a standby that may lack WAL which it has confirmed (`isIncomplete`), for which waiting is useless.
     const start = vote.isIncomplete ? {} : walBeforeStart({ ...document, wal_on_disk: null })
     return { ...unreachable, unproven: true, ...(failsafeActive ? {} : { stopped: true }), ...start }
   }
@@ -81,7 +86,8 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
 
 /**
  * Reads where the WAL on disk ends for a member whose server is about to start. A member that is not allowed to take over gets no position, so that
- * no candidate waits for it.
+ * no candidate waits for it. `startsFrom` is `null` if the member has not read its position yet. With `isMeasuring` it comes from the control file,
+ * and the real end of the WAL is about to follow.
  */
 function walBeforeStart(
   document: JsonObject,

@@ -15,6 +15,7 @@ const STEP_MS = 60_000
 /** The content of the test file. An empty file would fit even on a full disk. */
 const CONTENT = 'x'.repeat(64 * 1024)
 const OPTIONS = ['--log-level-console=off', '--log-level-stderr=error', '--io-timeout=5']
+/** `PROGRAM` and `OPTION` match the only program and options of a pgBackRest command that the trial repeats. */
 const PROGRAM = /^(?:\/[\w./+@-]*\/)?pgbackrest$/
 const OPTION = /^--(?:stanza=[\w.-]+|config(?:-path|-include-path)?=\/[\w./+@=-]+)$/
 /**
@@ -23,7 +24,7 @@ const OPTION = /^--(?:stanza=[\w.-]+|config(?:-path|-include-path)?=\/[\w./+@=-]
  */
 const WAL_G =
   /^((?:envdir (["']?)\/[\w./+@-]+\2 )?(?:\/[\w./+@-]*\/)?wal-g(?: --config[= ]\/[\w./+@-]+)?) wal-push (["']?)%p\3$/
-/** An invalid option or command is the trial's fault, and says nothing about the archive. */
+/** An invalid option or command (pgBackRest's errors 031 and 048) is the trial's fault, and says nothing about the archive. */
 const USAGE_ERROR = /\[0(?:31|48)\]|unknown (?:command|flag)|--help/
 const NO_SUCH_COMMAND = '[048]'
 /** Makes pgBackRest archive a file that PostgreSQL has not marked as ready. */
@@ -49,7 +50,10 @@ export function walGCall(archiveCommand: string): readonly string[] | null {
   return words?.replace(/["']/g, '').split(' ') ?? null
 }
 
-/** @returns the tool's error, or `null` if the trial shows none */
+/**
+ * Tries a write to the repository that `archiveCommand` names. `file` is the file that PostgreSQL fails to archive.
+ * @returns the tool's error, or `null` if the trial shows none or the command is not a plain call of either tool
+ */
 export async function tryArchive(
   archiveCommand: string,
   { file, member }: { readonly file: string; readonly member: string },
@@ -76,6 +80,7 @@ export async function tryArchive(
   if (info.kind === 'failed') return failure('read', info.reason)
   const [id, version] = [/^db-id=(\d+)$/m, /^db-version="([\d.]+)"$/m].map((line) => line.exec(info.output)?.[1])
   if (!id || !version) return null
+  // pgBackRest keeps a WAL segment in a folder that is named after the first 16 digits of the segment's name.
   const folder = /^[0-9A-F]{24}/.test(file) ? `${file.slice(0, 16)}/` : ''
   const [archive, name] = [`archive/${call.stanza}/${version}-${id}`, `trial-${member.replace(/[^\w-]/g, '_')}`]
   const put = await run(['--raw', 'repo-put', `${archive}/${folder}${name}`], CONTENT)

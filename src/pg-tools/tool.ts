@@ -49,6 +49,7 @@ export async function runTool(argv: readonly string[], options: ToolOptions): Pr
   }
   // Ctrl-C ends matriarchctl at once. The tool must end too, or it could go on filling the disk for hours.
   process.prependOnceListener('exit', terminate)
+  // `runProcess` does not collect a stream that is read line by line. So the lines that the caller's callbacks have not consumed are kept here.
   const unconsumed = { stdout: '', stderr: '' }
   const onOutputLine = (line: string): void => {
     if (!options.onOutputLine?.(line) && unconsumed.stdout.length < KEEP_BYTES.stdout) unconsumed.stdout += `${line}\n`
@@ -68,6 +69,7 @@ export async function runTool(argv: readonly string[], options: ToolOptions): Pr
   const [stdout, stderr] = [collected.stdout || unconsumed.stdout, collected.stderr || unconsumed.stderr]
   if (failure === 'not-started') return { kind: 'failed', reason: stderr }
   if (limit.signal.aborted) {
+    // If the caller's signal has aborted, `limit` has taken over its reason. Otherwise the time limit has run out.
     const cancelled = limit.signal.reason === options.signal.reason
     return { kind: 'failed', reason: cancelled ? 'cancelled' : `no answer within ${Math.round(limitMs / 1000)} s` }
   }
@@ -84,7 +86,7 @@ function signalGroup(pid: number | undefined, signal: NodeJS.Signals): void {
   }
 }
 
-/** Extracts the error, such as `ERROR: [056]: unable to find primary cluster`. Without one, it takes the last line. */
+/** Extracts the error, such as `ERROR: [056]: unable to find primary cluster`, with the next two lines. Without one, it takes the last line. */
 function reasonIn(text: string, otherwise: string, begin = /\b(?:ERROR|FATAL)\b/): string {
   // When pgBackRest cannot log in, its error is "unable to find primary cluster". A warning before it has the reason.
   const login = /unable to check pg-?\d+: .*?(connection to server .*)/.exec(text)?.[1]

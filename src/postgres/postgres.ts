@@ -32,9 +32,11 @@ import { WalKeeper } from './wal-space/keeper.ts'
 
 /** The PostgreSQL server beside this agent: its ports, and the operations that the agent needs outside the HA cycle. */
 export interface LocalPostgres {
+  /** For fast failover: the sessions in which a lease guard renews the peer lease by echoes. */
   readonly guardSessions: GuardSessions
   /** Each port is implemented by the part that does the work. */
   readonly ports: ReturnType<typeof createPorts>
+  /** Asks the servers of the partner site. */
   readonly otherSite: SiteServers
   /** Looks for a server that runs already, before the first cycle. */
   adopt(signal: AbortSignal): Promise<void>
@@ -59,6 +61,8 @@ export function createPostgres(surroundings: ContextOptions): LocalPostgres {
       process.umask((await dataDirectoryModes(dataDirectory.path)).directory === 0o750 ? 0o027 : 0o077)
       void postgres.watch(() => sql.heartbeat.isOpen)
       try {
+        // An earlier agent may have been interrupted in a bootstrap, or while it moved `pg_wal`. In a pause the remains of a bootstrap are left to
+        // the DBA.
         if (!postgres.isAlive() && !context.settings().paused) await ports.recovery.startGuard.clearBootstrap()
         if (!postgres.isAlive()) await finishOrUndoWalMove(dataDirectory.path)
       } catch (error) {
@@ -67,6 +71,7 @@ export function createPostgres(surroundings: ContextOptions): LocalPostgres {
       await lifecycle.adopt(signal)
       await ports.timelineLimit.applyToRunningServer()
       await configuration.adopt(signal)
+      // This resumes the archiving of the WAL that this server has left unarchived as a former primary.
       void ports.backlog.copies.archive()
     },
     nodeTable: (database) => new CitusNodeTable(context, sql, database),
@@ -87,6 +92,8 @@ function createPorts(context: Context) {
   const callbacks = new CallbackRunner(context)
   const sql: SqlSessions = new SqlSessions(context, server, {
     onObserved: (seen, signal) => {
+      // Each status query is followed by a check of the configuration, which may write files. `upkeepWait` keeps a primary's cycle from hanging there
+      // on a stalled disk, because that cycle has to renew the lock.
       const upkeep = (): Promise<void> => configuration.afterObservation(seen, signal)
       return seen.inRecovery ? upkeep() : upkeepWait.run(upkeep)
     },
@@ -99,6 +106,8 @@ function createPorts(context: Context) {
   const dataDirectory = new LocalDataDirectory(context, server, () => slotWitness.readDisk())
   const files = new ConfigurationFiles({ ...context, server, sql, dataDirectory, guard })
   const configuration = new Configuration({ ...context, server, sql, callbacks, files })
+  // These three watch a standby's use of the archive. `timelineLimit` keeps it from following a timeline that its cluster never had, `restoreCalls`
+  // ends a `restore_command` that hangs, and `timelines` looks in the archive for timelines beyond the cluster's own.
   const timelineLimit = new TimelineLimit({ ...context, server, dataDirectory, files })
   const restoreCalls = new RestoreWatch({ ...context, server, sql, dataDirectory })
   const timelines = new ArchivedTimelines({ ...context, server, files })
@@ -125,7 +134,7 @@ function createPorts(context: Context) {
   }
   const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files }, hooks)
   const parts = { ...context, server, sql, dataDirectory, guard, files, configuration, lifecycle }
-  // `walKeeper` keeps WAL from filling its disk.
+  // `walKeeper` keeps WAL from filling its disk, and tells `slots` which slots it has given up for that.
   const walKeeper = new WalKeeper(parts)
   const slots = new ServerSlots({ ...parts, slotWitness, givenUp: walKeeper })
   return {

@@ -17,6 +17,7 @@ const HARMLESS_NAME =
 
 export const isSecretName = (name: string): boolean => SECRET_NAME.test(name) && !HARMLESS_NAME.test(name)
 
+/** Captures the value in `password=...` and the like, quoted or not, and the password in a URL. */
 const LABELLED_SECRET = new RegExp(
   `(?:${SECRET_WORD})s?\\s{0,8}=\\s{0,8}(?:'([^']+)'|"([^"]+)"|([^\\s&]+))|://[^\\s:/@]*:([^\\s/]+)@`,
   'gi',
@@ -33,6 +34,7 @@ export class KnownValues {
   readonly #secrets = new Set<string>()
   readonly #possibleSecrets = new Set<string>()
   readonly #publicNames = new Set(['postgres', 'postgresql', 'matriarch', 'operator', 'localhost'])
+  /** The cached result of `#allForms`; `null` after a value was added. */
   #forms: Readonly<Record<'first' | 'last', readonly string[]>> | null = null
 
   /** Adds a password, or a file that holds several. */
@@ -90,6 +92,7 @@ export class KnownValues {
     const document = /^\s*[[{]/.test(value) ? parseJson(value) : undefined
     if (typeof document === 'object') for (const leaf of textsIn(document)) this.addPossibleSecret(leaf)
     for (const line of value.split('\n').map((one) => one.trim())) {
+      // `field` is the value of a line such as `key = "value"` or `"key": "value",`, without its quotes.
       const field = line.replace(/^[^=:]*[=:]\s*/, '').replace(/^["']|["']?,?$/g, '')
       const password = /:\/\/[^\s:/@]*:([^\s/]+)@/.exec(line)?.[1] ?? ''
       for (const part of [line, field, password])
@@ -145,9 +148,11 @@ const BEFORE_SECRET = new RegExp(
   ].join('|'),
   'i',
 )
+/** Matches SCRAM and MD5 password hashes, JSON Web Tokens and AWS access key IDs. */
 const CREDENTIAL = /SCRAM-SHA-256\$[\w+/=:$]+|\bmd5[\da-f]{32}\b|\beyJ[-\w]{8,}\.[-\w.]+|\bA[KS]IA[A-Z\d]{16}\b/g
 
 function withoutLikelySecrets(record: string): string {
+  // The word at the cut is dropped too, because it may be the beginning of a secret.
   const cut = record.length > RECORD_MAX ? `${record.slice(0, RECORD_MAX).replace(/(?<=^|\s)\S*$/, '')}...` : record
   const text = withoutPasswords(cut)
     .replace(/:\/\/[^\s/]+@/g, `://${STARS}@`)

@@ -51,10 +51,12 @@ export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper
         plan: parseBackupPlan(config().dynamic['backup']),
         source: { dataDir: postgresql.dataDir, ...sql.socket, user: username ?? defaultUser(), password },
         systemIdentifier: isSystemIdentifier(initialize) ? initialize : null,
+        // Only the leader gives its timeline. Among the peers, the leader comes first.
         timeline: (view && leader === name ? leaderMember(view)?.data.timeline : null) || undefined,
         peers: (view?.members ?? [])
           .flatMap((one) => (one.name !== name && one.data.apiUrl ? [{ name: one.name, apiUrl: one.data.apiUrl }] : []))
           .sort((one, other) => Number(other.name === leader) - Number(one.name === leader)),
+        // The REST API is private if it has TLS, or can be reached only from this host.
         isPrivate: restapi.certfile !== null || isLoopback(hostOf(`http://${restapi.connectAddress}`)),
       }
     },
@@ -87,6 +89,7 @@ export function archivingConflict(
   const configured = ['parameters', 'recovery_conf'].flatMap((name) =>
     Object.entries(sectionOf(sectionOf(document, 'postgresql'), name)),
   )
+  // First, any archive or restore command that is neither a no-op nor the agent's conflicts, whether the server or the configuration has it.
   const commands = [...settings.map(({ name, value }) => [name, value] as const), ...configured]
   const [foreignSetting] =
     commands.find(([name, value]) => {
@@ -96,6 +99,8 @@ export function archivingConflict(
     }) ?? []
   if (foreignSetting)
     return `${foreignSetting} is set already, and is not replaced. Remove it, or configure backups by hand`
+  // Second, `archive_command` and an `archive_mode` of `off` conflict if they are set where the dynamic configuration cannot override them: by ALTER
+  // SYSTEM (`isAltered`), or in the member's own file (`local`).
   for (const { name, value, isAltered } of settings) {
     if (name === 'archive_library' || (name === 'archive_mode' && value !== 'off')) continue
     if (isAltered) return `ALTER SYSTEM has set ${name}, which overrides the cluster's: ALTER SYSTEM RESET ${name}`

@@ -17,6 +17,7 @@ const MINUTE = 60_000
 const LOGIN_MS = 5000
 /** A server that has just appeared is left alone for this long, which keeps the logins out of a switchover. */
 const FIRST_DELAY_MS = 3000
+/** The `xmin` of a role's row changes with each ALTER ROLE. */
 const ROLE_VERSION = 'SELECT xmin::text AS version FROM pg_catalog.pg_authid WHERE rolname = $1'
 const NOT_TRIED: TrialLoginResult = { outcome: 'untried', error: 'it has not been tried yet' }
 /** A login to a standby proves nothing if its pg_hba rules change when it is promoted. */
@@ -36,7 +37,7 @@ interface Peer {
   last: TrialLoginResult
   triedAt: Instant | null
   dueAt: Instant
-  /** The logins in a row that have failed in the same way. */
+  /** How often in a row the outcome of the login has repeated itself. It sets the backoff after a failure. */
   failures: number
   running: Promise<void> | null
 }
@@ -94,7 +95,10 @@ export class Rehearsal {
     return leftMs < memory.settings.loopWaitMs ? { repeatMs: Math.max(1, Math.ceil(leftMs)) } : {}
   }
 
-  /** Forgets a server that has stopped or moved. While the DCS does not answer, the peers stay as they were. */
+  /**
+   * Updates the peers from the last view and returns them. A server that has stopped is forgotten, and one with a new address counts as new. While
+   * the DCS does not answer, the peers stay as they were.
+   */
   #currentPeers(): readonly Peer[] {
     const { name, clock, memory } = this.#parts.ha
     const { view } = memory.store
@@ -131,7 +135,7 @@ export class Rehearsal {
     const { ha, config, sql, signal } = this.#parts
     const { view } = ha.memory.store
     const { postgresql } = config()
-    // A member that does not publish its access rules is assumed to be configured like this one.
+    // A member publishes `BY_ROLE` if its pg_hba rules change with its role. One that publishes nothing is assumed to be configured like this one.
     const rules = accessRulesOf(member)
     const dependsOnRole = rules === null ? hasAccessByRole(postgresql) : rules === BY_ROLE
     if (dependsOnRole && !(view && lockOwner(view) === member.name)) return NOT_TESTABLE
@@ -142,7 +146,10 @@ export class Rehearsal {
     )
   }
 
-  /** An ALTER ROLE reaches this server by replication, so a repaired password is noticed without another refused login. */
+  /**
+   * Brings the refused logins forward when the replication role has changed. An ALTER ROLE reaches this server by replication, so a repaired password
+   * is noticed without another refused login.
+   */
   async #retryAfterAlterRole(refused: readonly Peer[]): Promise<void> {
     const { config, sql, signal } = this.#parts
     const before = this.#roleVersion

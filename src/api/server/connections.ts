@@ -29,8 +29,8 @@ interface QueuedRequest {
 }
 
 /**
- * Tracks the REST server's open connections. A new connection is always accepted. When there are too many, the client with the most connections
- * loses the one that has been idle longest. So a health check gets through, whatever other clients hold open.
+ * Tracks the REST server's open connections. A new connection is always accepted. A client at its own limit loses its connection that has been idle
+ * longest, and at the overall limit the client with the most connections does. So a health check gets through, whatever other clients hold open.
  */
 export class Connections {
   readonly #limits: ConnectionLimits
@@ -111,6 +111,7 @@ export class Connections {
   }
 }
 
+/** The connection that has been idle longest, or the first one if all are busy. */
 function longestIdle(connections: ReadonlySet<Connection>): Connection | undefined {
   for (const one of connections) if (!one.isBusy) return one
   return connections.values().next().value

@@ -14,6 +14,7 @@ const KEEP_ALIVE_MS = 75_000
 /** The whole request, including its body, has to arrive in this time. The handler's own time does not count. */
 const REQUEST_LIMIT_MS = 10_000
 const HANDSHAKE_LIMIT_MS = 10_000
+/** How often Node.js looks for requests that have exceeded `REQUEST_LIMIT_MS`. */
 const CHECK_EVERY_MS = 5_000
 const HEAD_BYTES_MAX = 128 * 1024
 
@@ -31,9 +32,11 @@ export interface Protocol {
   destroy(): void
 }
 
+/** @param material the certificates and TLS options; `null` for plain HTTP */
 export function createProtocol(material: TlsMaterial | null, service: AnyService): Protocol {
   let isRetired = false
   const onRequest = (request: http.IncomingMessage, response: http.ServerResponse): void =>
+    // The requests of one connection are served one after another. The last argument tells `serve` whether the connection may stay open.
     service.connections.inTurn(request.socket, response, () => serve(request, response, service, () => !isRetired))
   const options: http.ServerOptions = {
     keepAliveTimeout: KEEP_ALIVE_MS,
@@ -51,6 +54,7 @@ export function createProtocol(material: TlsMaterial | null, service: AnyService
   server.on('clientError', (error: NodeJS.ErrnoException & { rawPacket?: Buffer }, socket) =>
     refuse(error, socket as Socket, service),
   )
+  // `refuseFloods` disconnects a client that puts hundreds of requests into one packet.
   server.on(material ? 'secureConnection' : 'connection', refuseFloods)
   if (material) watchHandshakes(server as https.Server, material, service)
   // This HTTP server never listens itself. Node.js starts its checks for request timeouts only on the `listening` event, so that is emitted here.
@@ -92,6 +96,7 @@ function watchHandshakes(server: https.Server, { verifyClient }: TlsMaterial, { 
 /** Answers a malformed request with the most fitting error page, and closes the connection. */
 function refuse(error: NodeJS.ErrnoException & { rawPacket?: Buffer }, socket: Socket, service: AnyService): void {
   service.log.debug(`Bad request from ${clientAddress(socket.remoteAddress)}: ${error.message}`)
+  // Node.js keeps the response that is under way in `_httpMessage`. Once its headers are sent, no error page can follow.
   const { _httpMessage: current } = socket as Socket & { _httpMessage?: http.ServerResponse | null }
   if (!socket.writable || error.code === 'ECONNRESET' || current?.headersSent) {
     socket.destroy()

@@ -1,6 +1,6 @@
 /*
- * Decides which backup or restore test is due, from the schedule and the contents of the repository. `repositoryMismatch` checks that the repository belongs to
- * this cluster at all.
+ * Decides which backup or restore test is due, from the schedule and the contents of the repository. `repositoryMismatch` checks that the repository
+ * belongs to this cluster at all.
  */
 import {
   type BackupPlan,
@@ -44,6 +44,7 @@ export function dueBackup(
 ): Due {
   const isMade = (schedule: Schedule, accepted: readonly Backup[]): boolean =>
     accepted.some(({ startMs, isInOtherRepository }) => !isInOtherRepository && startMs >= lastDueMs(schedule, nowMs))
+  // A backup that was inherited from another cluster does not count as this cluster's full backup.
   const fulls = backups.filter(({ type, isInherited }) => type === 'full' && !isInherited)
   if (!isMade(full, fulls)) return { kind: 'backup', type: 'full', sinceMs: lastDueMs(full, nowMs) }
   const repair = dueRepair(backups, wal)
@@ -69,6 +70,7 @@ export const OTHER_HOST_GRACE_MS = 12 * 3_600_000
  */
 export function isLeftToStandby(plan: BackupPlan, repository: Repository, nowMs: number): boolean {
   const { backups } = repository
+  // `isExternal`: a job outside the cluster makes the scheduled backups.
   if (!plan.isFromStandby || plan.isExternal || dueRepair(backups, null) !== null) return false
   const isDue = (atMs: number): boolean => dueBackup(plan, repository, atMs).kind === 'backup'
   return isDue(nowMs) && !isDue(nowMs - OTHER_HOST_GRACE_MS)
@@ -82,6 +84,7 @@ function dueRepair(all: readonly Backup[], wal: WalVerdict | null): Extract<Due,
   const backups = all.filter(({ isInOtherRepository }) => !isInOtherRepository)
   const newest = backups.at(-1)
   if (!newest || newest.hasErrors) return null
+  // A backup is sound if it has failed no restore test, and builds on no backup that has. After a gap in the archive, its own WAL must be there too.
   const sound = new Set(soundBackups(backups))
   const brokenSinceMs = wal?.brokenSinceMs ?? null
   const isRestorable = (backup: Backup): boolean =>
@@ -94,8 +97,8 @@ function dueRepair(all: readonly Backup[], wal: WalVerdict | null): Extract<Due,
 }
 
 /**
- * Chooses the backup for a restore test. The newest backup is tested if no test was made since the last scheduled time, or if the last test
- * failed.
+ * Chooses the backup for a restore test. The newest backup is tested if no test was made since the last scheduled time. It is also tested if the last
+ * test failed and this backup has had none.
  */
 export function dueTest({ testRestore }: BackupPlan, { backups }: Repository, nowMs: number): Backup | null {
   const newest = backups.at(-1)

@@ -74,6 +74,7 @@ export interface Repository {
 /** The key of the pgBackRest annotation that holds the result of a restore test. An annotation stays with its backup. */
 export const TEST_ANNOTATION = 'matriarch-test'
 export const BACKUPS_MAX = 10_000
+/** These are status codes of `pgbackrest info`. The code 0 means that all is well. */
 const NO_STANZA = 1
 const NO_BACKUP = 2
 
@@ -88,10 +89,12 @@ export function parseRepository(text: string, major?: string, wanted?: number): 
   const document = parseJson(text.replace(/"system-id":\s*(\d+)/g, '"system-id":"$1"'))
   const [stanza] = Array.isArray(document) ? (document as readonly Json[]) : []
   if (!isObject(stanza)) return null
+  // Without a list `repo`, the stanza itself has the status of its only repository.
   const listed = objects(stanza['repo'])
   const repos = (listed.length > 0 ? listed : [stanza]).map((one) => readRepo(stanza, one, major))
   const scheduledRepo = repos.find(({ key }) => wanted === undefined || key === wanted)
   const database = scheduledRepo?.database ?? repos.find((repo) => repo.database)?.database
+  // Backups are listed only from the repositories that work and hold the same database.
   const usable = repos.filter(
     (repo) => repo.problem === null && repo.database?.['system-id'] === database?.['system-id'],
   )
@@ -142,7 +145,8 @@ function readRepo(stanza: JsonObject, repository: JsonObject, major: string | un
   const status = isObject(repository['status']) ? repository['status'] : {}
   const databases = objects(stanza['db']).filter((one) => isInRepo(key, one))
   const database = databases.findLast(({ version }) => version === major) ?? databases.at(-1)
-  // After the rollback of an upgrade, pgBackRest lists the old system identifier twice, under two database numbers.
+  // After the rollback of an upgrade, pgBackRest lists the old system identifier twice, under two database numbers. If a major version was asked for,
+  // the backups of both numbers count. Otherwise only those of the newest number do.
   const currentEntries = databases.filter((one) =>
     major === undefined ? one === database : one['system-id'] === database?.['system-id'],
   )
@@ -237,7 +241,10 @@ export function printTest({ atMs, problem }: NonNullable<Backup['test']>): strin
   return `${Math.round(atMs / 1000)} ${problem === null ? 'ok' : inOneLine(problem, 200)}`
 }
 
-/** Chooses the newest backup that was complete by `atMs`. A backup that failed its test is the last choice. */
+/**
+ * Chooses the newest backup without checksum errors that was complete by `atMs`. One that has failed its restore test, or that ended in the last
+ * second before `atMs`, is chosen only if there is no other.
+ */
 export function backupBefore(backups: readonly Backup[], atMs: number): Backup | null {
   const complete = backups.filter(({ stopMs, hasErrors }) => stopMs <= atMs && !hasErrors)
   // pgBackRest reports whole seconds, so a backup can have ended up to a second later than it says.

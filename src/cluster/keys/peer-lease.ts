@@ -10,6 +10,7 @@ import { type Version, version } from './stored.ts'
  * leader key, so that an election need not wait for `ttl`. Fast failover is armed while the primary is bound by such a lease.
  */
 
+/** The range and the default of `fast_failover_timeout`, which is the length of the peer lease. */
 export const PEER_LEASE_MS = { min: 500, default: 1500, max: 10_000 }
 const TEXT_MAX = 500
 export const VOTERS_MAX = 16
@@ -86,16 +87,17 @@ export type VoterRequest =
   | { readonly kind: 'release' | 'consent' | 'revoked'; readonly ticket: string }
 
 /**
- * With `leaving`, a voter tells the primary that its agent is about to exit. The primary grants it once the peer lease no longer relies on that
- * voter.
+ * With `leaving`, a voter tells the primary that its agent is about to exit. The primary answers `granted` once the peer lease no longer relies on
+ * that voter.
  */
 export type PeerLeaseRequest = VoterRequest | { readonly kind: 'leaving'; readonly ticket: string }
 
+/** `watchesEcho`: the voter also watches the echo session that the heartbeat has named. */
 export type PeerLeaseAnswer =
   | { readonly kind: 'granted'; readonly ticket: string; readonly watchesEcho?: true }
   | { readonly kind: 'refused'; readonly reason: string }
 
-/** The body of the HTTP answer with which a voter grants a heartbeat and watches its session. Any other grant is the ticket alone. */
+/** The body of the HTTP answer with which a voter grants a heartbeat and watches its echo session. Any other grant is the ticket alone. */
 export const watchingAnswer = (ticket: string): string => `${ticket} watching`
 
 const isText = (value: Json | undefined): value is string =>
@@ -185,7 +187,7 @@ export type FastFailoverState = (ArmedState | { readonly armed: false; readonly 
   readonly heartbeat_timeout?: true
 }
 
-/** This timeout, in seconds, is in force while the agent still tests the shorter `fast_failover_timeout`, or has found it too short. */
+/** A longer timeout, in seconds, that is in force while the agent still tests the configured `fast_failover_timeout`, or has found it too short. */
 type Fallback = { readonly timeout: number; readonly reason: string }
 
 /** `voters` names the replicas. `witness` is the Raft address of a witness that votes too. */
@@ -227,6 +229,7 @@ export function votersText({ voters, witness, no_grace: noGrace }: ArmedState): 
   return `voters: ${voters.join(', ')}${witness === undefined ? '' : ` and the witness at ${witness}`}${grace}`
 }
 
+/** Reads `fast_failover` of a member key. The result omits `heartbeat_timeout`, which the primary reads from the raw key. */
 export function parseFastFailoverState(value: Json | undefined): FastFailoverState | null {
   if (!isObject(value)) return null
   const { armed, voters, witness, reason, no_grace: noGrace } = value

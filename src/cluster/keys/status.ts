@@ -7,8 +7,9 @@ import type { StoredValue, Version } from './stored.ts'
 
 /** What the leader publishes about its WAL: the `status` key (spec dcs.md 2.7). */
 export interface Status {
+  /** The leader's WAL position when it last wrote the key. The JSON calls it `optime`. */
   readonly lastLsn: Lsn
-  /** This equals `lastLsn` if the last primary shut down cleanly at that position. Patroni neither writes nor reads it. */
+  /** This equals `lastLsn` if the last primary shut down cleanly at that position, and is absent otherwise. Patroni neither writes nor reads it. */
   readonly shutdownLsn?: Lsn
   /** Slot name to position; `null` where none were published. */
   readonly slots: Readonly<Record<string, Lsn>> | null
@@ -54,8 +55,8 @@ export interface LastLeader {
   /** The leader relies on the lock for this long after a renewal. */
   readonly leaseMs: number
   /**
-   * This changes with each renewal of the leader lock. That costs a write per cycle, so it is written only to a DCS that may end a session before its
-   * `ttl` has passed.
+   * This number changes with each renewal of the leader lock, and so shows that the leader is alive. That costs a write per cycle, so it is written
+   * only to a DCS that may end a session before its `ttl` has passed.
    */
   readonly renewal?: number
   /** The oldest WAL segment that the leader has not archived. It is absent if the leader does not archive. */
@@ -74,6 +75,7 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
   if (!stored) return legacy === undefined ? NO_STATUS : { ...NO_STATUS, lastLsn: parseLsn(legacy) ?? ZERO_LSN }
   const { version } = stored
   const parsed = parseJson(stored.text)
+  // A bare number is the leader's WAL position alone.
   if (typeof parsed === 'number') return { ...NO_STATUS, version, lastLsn: parseLsn(parsed) ?? ZERO_LSN }
   if (!isObject(parsed)) return { ...NO_STATUS, version }
   const lastLsn = parseLsn(parsed['optime']) ?? ZERO_LSN
@@ -137,7 +139,7 @@ function parseLastLeader(value: Json | undefined): LastLeader | null {
   return { name, connUrl, apiUrl, agentVersion, paused, leaseMs, ...peerLease, ...recorded, ...renewal, ...backlog }
 }
 
-/** The fields have the same names as in a member key. */
+/** Prints `last_leader`. The fields that a member key has too keep the names that they have there. */
 export function printLastLeader({
   name,
   connUrl,

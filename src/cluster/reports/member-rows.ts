@@ -35,7 +35,7 @@ export interface MemberRow {
   readonly host: string | null
   /** `null` only where there is no host. */
   readonly port: number | null
-  /** This holds those `COPIED_KEYS` that the member key has, and also `problems` and `unready_slots`. */
+  /** The fields that go into the JSON as they are: those of `COPIED_KEYS` that the member key has, and also `problems` and `unready_slots`. */
   readonly published: JsonObject
   /** `null` for the holder of the lock. */
   readonly positions: RowPositions | null
@@ -63,6 +63,7 @@ function memberRow(member: Member, view: ClusterView, settings: ClusterSettings)
   return {
     name: member.name,
     role,
+    // Any member but a primary shows its replication state, such as `streaming`, if it has published one.
     state: (role !== 'leader' && text(raw['replication_state'])) || text(raw['state']),
     apiUrl: member.data.apiUrl,
     ...memberAddress(member),
@@ -102,8 +103,9 @@ function text(value: Json | undefined): string {
 }
 
 /**
- * The lag of a member on another timeline is unknown, and its position may even be beyond the leader's. A member that streams is the
- * exception, because it is catching up through the older timelines.
+ * Whether the member's position can be compared with the leader's, which is assumed if a timeline is not known. The lag of a member on another
+ * timeline is unknown, and its position may even be beyond the leader's. A member that streams is the exception, because it is catching up through
+ * the older timelines.
  */
 function isOnLeadersTimeline({ data }: Member, view: ClusterView): boolean {
   const leaderTimeline = leaderMember(view)?.data.timeline ?? null

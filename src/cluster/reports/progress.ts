@@ -23,6 +23,7 @@ export const STALL_CAUSES = [
   'replay_stuck',
   /** The server has crashed several times within a few minutes. */
   'crash_loop',
+  /** No connection slot is free. */
   'connections_full',
   /** New logins wait for a lock on a system catalog. */
   'logins_wait',
@@ -63,8 +64,10 @@ export interface ProgressVerdict {
   readonly failover: StallFailover | null
 }
 
+/** The verdict for a healthy server. */
 export const PROGRESSING: ProgressVerdict = { stalls: [], failover: null }
 
+/** These causes keep a primary's new clients from committing, and those of `BLOCK_REPLAY` keep a standby's from reading current data. */
 const BLOCK_WRITES: readonly StallCause[] = [
   'disk_stalled',
   'not_responding',
@@ -80,7 +83,7 @@ const BLOCK_REPLAY: readonly StallCause[] = [
   'connections_slow',
 ]
 
-/** The stall that keeps a new client of this primary from committing. */
+/** The most serious stall that keeps a new client of this primary from committing. `unreachable` counts only once it is confirmed. */
 export function writeStall({ stalls }: ProgressVerdict): Stall | null {
   return (
     stalls.find(({ cause, confirmed }) => (cause === 'unreachable' ? confirmed : BLOCK_WRITES.includes(cause))) ?? null

@@ -15,12 +15,13 @@ import { memberAddress } from './member-rows.ts'
 
 /** What a standby tells the candidates of an election, as `vote` in `GET /patroni`. */
 export interface Vote {
-  /** `null`: unknown. */
+  /** Where the standby's WAL ends for certain; `null`: unknown. */
   readonly walEnd: WalEnd | null
   /** The standby's data directory may lack WAL that the standby has confirmed, so it is useless to wait for its position. */
   readonly isIncomplete: boolean
   /** This names the holder of the lock once the standby has stopped confirming the previous primary's WAL. Until then it is `null`. */
   readonly follows: string | null
+  /** An LSN that the standby has replayed, with the timeline that it was on by then. */
   readonly replayed?: ReplayPoint
   /** A timeline that the standby's agent has heard of and the DCS lacks, as after a restore of the DCS. */
   readonly heardTimeline?: Timeline
@@ -39,6 +40,7 @@ interface Address {
   readonly port: string
 }
 
+/** What the standby's PostgreSQL reports. `configuredSender` is the server in `primary_conninfo`, and `sender` the one that the WAL receiver uses. */
 type Standby = Parameters<typeof provenWalEnd>[0] & {
   readonly walReceiver: { readonly sender?: Address | null } | null
   readonly configuredSender?: Address | null
@@ -69,6 +71,7 @@ export function voteOf(
     walEnd: isIncomplete === false ? provenWalEnd(standby, proof) : null,
     isIncomplete: isIncomplete === true,
     follows: view && followedLeader(standby, view),
+    // A proof counts only for the `run` of the server in which it was made, which a restart or a backend crash ends.
     ...(proof?.replayed && proof.run === runOf(standby) ? { replayed: proof.replayed } : {}),
     ...(heardTimeline ? { heardTimeline } : {}),
     ...(promotionFailed ? { promotionFailed } : {}),
@@ -86,6 +89,7 @@ function followedLeader({ walReceiver, configuredSender }: Standby, view: Cluste
   // The `sync` key may name a leader that was never promoted. The old primary can then be recognized only by the role in its member key.
   const mayBePrimary = ({ name, data }: Member): boolean =>
     isSyncLeader(view.sync, name) || data.role === 'primary' || data.role === 'promoted'
+  // It is safe to stream from the lock's owner, from a member that cannot be a primary, or from no server. An unknown address is not safe.
   const safeUpstreams = view.members
     .filter((member) => member.name === leader || !mayBePrimary(member))
     .map(memberAddress)

@@ -92,7 +92,7 @@ export class ProgressMeter {
   }
 }
 
-/** From 0 to 1; `null`: the total is unknown. */
+/** The finished share of the step, from 0 to 1; `null`: the total is unknown. */
 export function shareDone({ amount }: WorkProgress): number | null {
   return amount?.totalBytes ? Math.min(1, amount.doneBytes / amount.totalBytes) : null
 }
@@ -102,7 +102,7 @@ function leftMs({ amount, bytesPerSecond }: WorkProgress): number | null {
   return (Math.max(0, amount.totalBytes - amount.doneBytes) / bytesPerSecond) * 1000
 }
 
-/** `1.2 GB of 4.8 GB (25%), 80 MB/s, 45 s left`, `1.2 GB, total unknown, 80 MB/s`, `12 s so far, total unknown` */
+/** Gives a text such as `1.2 GB of 4.8 GB (25%), 80 MB/s, 45 s left`, `1.2 GB, total unknown, 80 MB/s` or `12 s so far, total unknown`. */
 export function progressText(progress: WorkProgress): string {
   const { amount, bytesPerSecond } = progress
   if (!amount) return `${spanText(progress.elapsedMs)} so far, total unknown`
@@ -120,6 +120,7 @@ export function progressDocument(progress: WorkProgress): JsonObject {
   return {
     step: progress.step,
     elapsed_ms: progress.elapsedMs,
+    // The fields for bytes are always present. The computed keys below overwrite them, or add the fields for files.
     done_bytes: null,
     total_bytes: null,
     bytes_per_second: null,

@@ -62,7 +62,11 @@ export function observedWalEnd(seen: Standby): WalEnd | null {
   return hasReplayedAll ? walEnd(maxLsn(seen.receivedLsn, seen.replayedLsn)) : null
 }
 
-/** @returns `null` if the end is unknown, in which case the standby may have more WAL than any other member */
+/**
+ * The end of a standby's WAL for an election. It is known if `proof` is of the present run, in which case WAL that has arrived since is added, or if
+ * the standby streams.
+ * @returns `null` if the end is unknown, in which case the standby may have more WAL than any other member
+ */
 export function provenWalEnd(seen: Standby, proof: WalProof | null): WalEnd | null {
   if (proof?.run === runOf(seen)) return walEnd(maxLsn(proof.end, seen.receivedLsn, seen.replayedLsn))
   return seen.walReceiver?.status === 'streaming' ? observedWalEnd(seen) : null
@@ -77,6 +81,7 @@ export function provenWalEnd(seen: Standby, proof: WalProof | null): WalEnd | nu
  */
 export const INCOMPLETE_WAL_KINDS = ['copy', 'lost', 'unreadable', 'unreadable primary'] as const
 
+/** The marker of a data directory that may lack such WAL. Callers name it `doubt`. */
 export interface IncompleteWalMarker {
   readonly kind: (typeof INCOMPLETE_WAL_KINDS)[number]
   readonly evidence: string

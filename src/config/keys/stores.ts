@@ -1,7 +1,7 @@
 /*
  * The table of the configuration keys for each kind of DCS. The reference page, the schema and `--validate-config` are all derived from it. A row has
- * a key's description and its options, where `otherwise` is a default in words. The second argument of `section` says what a change needs: a
- * `reload`, or a restart of the `agent`.
+ * a key's description and its options: `otherwise` is a default in words, `check` validates the value, and `change` overrides what the section says
+ * about a change. The second argument of `section` says what a change needs: a `reload`, or a restart of the `agent`.
  */
 import {
   boolean,
@@ -23,6 +23,7 @@ import { section, sectionWithVariables } from './key.ts'
 const positive = real((value) => value > 0)
 const namedPort = mapping({ name: { check: string, mandatory: true }, port: { check: port, mandatory: true } })
 
+/** The sections `etcd3` and `etcd` have the same keys. `what` names the service in their descriptions. */
 const etcd = (name: string, what: string) =>
   section(name, 'agent', {
     host: [`Address and port of one member of ${what}; the others are learned from it.`, { check: reachable(2379) }],

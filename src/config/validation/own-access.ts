@@ -12,6 +12,7 @@ interface Login {
   readonly addresses: readonly string[]
 }
 
+/** With any of these hosts in `postgresql.listen`, the agent connects through the loopback interface. */
 const INCLUDES_LOOPBACK = ['*', '0.0.0.0', 'localhost', '127.0.0.1']
 
 /**
@@ -59,6 +60,7 @@ function isLetIn(lines: readonly string[], login: Login, address: string | null)
   for (const line of lines) {
     if (line === '') continue
     const [type = '', databases = '', users = '', ...rest] = line.split(/\s+/)
+    // A rule with quotes, a backslash or a space in a list cannot be judged here, and neither can an included file.
     if (/["\\]|,\s/.test(line) || type.startsWith('include')) return true
     if ((type === 'local') !== (address === null)) continue
     const isFor = listMatches(databases, login.database) && (login.user === null || listMatches(users, login.user))
@@ -68,6 +70,7 @@ function isLetIn(lines: readonly string[], login: Login, address: string | null)
   return false
 }
 
+/** A group (`+`), a file (`@`), a regular expression (`/`), `sameuser` and `samerole` are assumed to match. */
 function listMatches(list: string, name: string): boolean {
   return list.split(',').some((one) => one === 'all' || one === name || /^([+@/]|same)/.test(one))
 }

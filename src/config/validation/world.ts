@@ -8,7 +8,7 @@ import { networkInterfaces } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { readText } from '../../files/read.ts'
 
-/** The outcome of an attempt to connect. */
+/** The outcome of an attempt to connect. `refused` covers a timeout and every error other than a failed name lookup. */
 export type Connection =
   | { readonly kind: 'connected' }
   | { readonly kind: 'refused' }
@@ -95,6 +95,7 @@ export const realHostProbes: HostProbes = {
   },
   read: readText,
   async findExecutable(name, directory) {
+    // A name with a slash is a path, and is not looked up in PATH. Empty entries of PATH are skipped.
     const places = directory === '' && !name.includes('/') ? (process.env['PATH'] ?? '').split(delimiter) : [directory]
     for (const place of places.filter((one) => one !== '' || name.includes('/'))) {
       const path = join(place, name)

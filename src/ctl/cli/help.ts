@@ -26,6 +26,7 @@ export function commandHelp(usage: string, description: string, options: Options
   return `${usage}\n\n${wrapped(description, 2)}\n\n${optionList(options)}`
 }
 
+/** The main help page. `TASKS` groups the commands under headings, and all groups share one column width. */
 export function programHelp(
   usage: string,
   description: string,

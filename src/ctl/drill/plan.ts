@@ -13,6 +13,7 @@ import { UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import type { Keywords } from '../sql/client.ts'
 
+/** Makes a numeric option refuse negative values. The value is multiplied by `factor` and rounded, which turns seconds into milliseconds. */
 function notNegative(option: Option<number | null>, metavar: string, factor = 1): Option<number | null> {
   return {
     ...option,
@@ -94,6 +95,7 @@ export function loginsOf({ config, tools }: Pick<Session, 'config' | 'tools'>, o
     )
   if (via && ('password' in via || 'sslpassword' in via))
     throw new UsageError('--via must have no password, because the process list shows it. Use PGPASSWORD or ~/.pgpass')
+  // The drill runs with the configuration file of a `member`, which has the superuser's login, or of a `router`, which has no login.
   const { member, router } = config
   const named = options.username ?? (router ? via?.['user'] : member?.superuser) ?? tools.env('PGUSER')
   if (router && named === null)
@@ -102,6 +104,7 @@ export function loginsOf({ config, tools }: Pick<Session, 'config' | 'tools'>, o
     )
   const user = named ?? 'postgres'
   const dbname = options.database ?? via?.['dbname'] ?? (router ? (tools.env('PGDATABASE') ?? user) : 'postgres')
+  // The file's password and TLS settings belong to its superuser, and are used for no other user.
   const secrets =
     member?.superuser === user
       ? { ...member.security, ...(member.password === null ? {} : { password: member.password }) }
@@ -146,6 +149,7 @@ export function whyNotReadyForDrill({ view, settings }: Group, state: ClusterSta
     ...(settings.paused ? ['The cluster is paused, so it will not fail over'] : []),
     ...(standbys.length === 0 ? ['No member could take over'] : []),
     ...view.members.flatMap(({ name, data }) => (data.state === 'running' ? [] : [`${name} is not running`])),
+    // If `status` finds the cluster unwell without listing a problem, its verdict is the reason.
     ...(state && problems.length === 0 && exitCode(state) !== EXIT.well ? [state.verdict.sentence] : problems),
   ]
   return reasons.map((reason) => (reason.endsWith('.') ? reason : `${reason}.`))

@@ -11,6 +11,7 @@ import type { DrillEvent } from './record.ts'
 /** The exit codes of a drill. 1 (it could not run) and 2 (a wrong command line) keep their usual meanings. */
 export const EXIT_CODES = { passed: 0, inconclusive: 3, failed: 4 } as const
 
+/** The values of `--max-outage`, `--max-lost` and `--max-recovery`; `null` for an option that was not given. */
 export interface Limits {
   readonly outageMs: number | null
   readonly lost: number | null
@@ -44,6 +45,7 @@ export interface Circumstances {
   readonly unhealthyAtStart: readonly string[]
   /** The drill's own steps that failed, such as the fault command. */
   readonly mishaps: readonly string[]
+  /** The member from which the drill read its rows at the end, to count the lost commits, or why it could not read them. */
   readonly finalRows: { readonly member: string | null; readonly unreadBecause: string | null }
   readonly events: readonly DrillEvent[]
   readonly limits: Limits
@@ -78,6 +80,7 @@ function verdictOf({ limits, ending, mishaps }: Circumstances, findings: Finding
   else if (limits.lost !== null && lost > limits.lost)
     failures.push(`Lost commits: ${lost}, and --max-lost allows ${limits.lost}.`)
   const longest = (outages: readonly Outage[]): number => Math.max(0, ...outages.map(({ ms }) => ms))
+  // These are the longest outage, all that lasted a second or more, and the outage that was seen through the application's address (`--via`).
   const all = [findings.outage, ...findings.outages, findings.applicationOutage ?? []].flat()
   // An outage during which the drill's own host was cut off proves nothing about the cluster.
   const conclusive = all.filter(({ fromMs, toMs }) => !cutOff.some((span) => span.fromMs < toMs && span.toMs > fromMs))
@@ -86,7 +89,8 @@ function verdictOf({ limits, ending, mishaps }: Circumstances, findings: Finding
       `No commit succeeded for ${seconds(longest(conclusive))}, and --max-outage allows ${seconds(limits.outageMs)}.`,
     )
   if (cutOff.length > 0) uncertainties.push("The drill's own host may have been cut off.")
-  // If the cluster never healed, its recovery time counts until the end of the drill, which is a lower bound.
+  // `allMembersMs` is the time from the fault until every member followed the final primary. If the cluster never healed, the time counts until the
+  // last observation of any client (each has a `lane`), which is a lower bound.
   const lastSeenMs = Math.max(...findings.lanes.map(({ spans }) => spans.at(-1)?.toMs ?? 0))
   const recoveryMs = redundancy.allMembersMs ?? (faultAtMs === null ? 0 : lastSeenMs - faultAtMs)
   if (limits.recoveryMs !== null && recoveryMs > limits.recoveryMs && cutOff.length === 0)

@@ -1,3 +1,7 @@
+/*
+ * Runs `matriarchctl switchover` and `matriarchctl failover`. It completes the request from the options and from prompts, warns of its risks, and
+ * sends it to the leader, or to the candidate if there is no leader. If that member cannot be reached, the request is written into the DCS.
+ */
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { withOtherAccessRules } from '../../cluster/reports/rehearsal.ts'
@@ -30,12 +34,15 @@ export interface ManualOptions {
   readonly candidate: string | null
   readonly site?: string | null
   readonly scheduled: string | null
+  /** The command asks no questions. */
   readonly force: boolean
   /** The command waits until every member follows the new leader. */
   readonly wait: boolean
   /** The switchover happens only if no client would notice it. */
   readonly gentle?: boolean
+  /** The switchover may go to a member that lacks a logical slot. */
   readonly allowSlotLoss?: boolean
+  /** The switchover may go to a member that is unfit to lead, for example because it lacks a library. */
   readonly allowUnfit?: boolean
 }
 
@@ -93,13 +100,16 @@ async function decideOrder(session: Session, group: Group, options: ManualOption
   const leader = lockOwner(group.view)
   if (action === 'switchover') await checkLeader(session, group, options)
   const named = await chooseCandidate(session, group, options)
+  // `fitCandidate` refuses an unfit candidate. If none was named and the cluster might choose an unfit one, it names a fit one.
   const candidate =
     action === 'switchover' && !options.allowUnfit
       ? await fitCandidate(session, group, named, options.site ?? null)
       : named
-  // Without a named candidate, the warning is given for every possible successor.
+  // `withOtherAccessRules` lists the members whose pg_hba.conf differs from the leader's. Without a named candidate, each of them gets a warning.
   for (const name of withOtherAccessRules(group.view).filter((one) => one === (candidate || one)))
     session.log.warning(`pg_hba.conf on ${name} differs from that on ${leader}, so clients may be locked out there`)
+  // A manual failover may give up the last leader's commits, or leave that leader running in failsafe mode. Each function returns a warning or
+  // `null`.
   const loss = action === 'failover' ? failoverLoss(group.view, candidate) : null
   if (loss !== null && !group.settings.standbyCluster) session.log.warning(loss)
   const risk = action === 'failover' ? secondPrimaryRisk(group, candidate ?? '') : null
@@ -131,6 +141,7 @@ async function checkLeader(session: Session, group: Group, options: ManualOption
     throw new CtlError(`No router lets clients of ${leader} wait: see docs/routing.md`)
 }
 
+/** Returns the candidate that the user has named. For a switchover without one it returns `null` or an empty string, and the cluster chooses. */
 async function chooseCandidate(session: Session, group: Group, options: ManualOptions): Promise<string | null> {
   const { action, cluster, site } = options
   const leader = lockOwner(group.view)
@@ -150,7 +161,7 @@ async function chooseCandidate(session: Session, group: Group, options: ManualOp
   throw new CtlError(`Member ${named} does not exist in ${place} or is tagged as nofailover`)
 }
 
-/** Asks for another confirmation, because an asynchronous replica may lack acknowledged commits. */
+/** In a synchronous mode, asks for another confirmation if the candidate is no synchronous standby, because it may lack acknowledged commits. */
 async function acceptAsynchronous(session: Session, group: Group, candidate: string): Promise<void> {
   const { view, settings } = group
   if (syncMode(settings) === 'off' || view.sync.leader === null || isSyncMember(view.sync, candidate)) return

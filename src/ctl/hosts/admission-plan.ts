@@ -22,7 +22,11 @@ interface AdmissionPlan {
   readonly notes: readonly string[]
 }
 
-/** Returns the plan, or the reason for a refusal. */
+/**
+ * @param hosts the servers of the other site
+ * @param mayReplace `--replace`: these servers may take the place of a site that was admitted earlier
+ * @returns the plan, or the reason for a refusal
+ */
 export function planAdmission(
   facts: AdmissionFacts,
   hosts: readonly Host[],
@@ -55,6 +59,7 @@ export function planAdmission(
 }
 
 function whyNot({ file, dynamic, members }: AdmissionFacts, hosts: readonly Host[]): string | null {
+  // This cluster's own hosts are the single addresses that have a replication rule in the dynamic `pg_hba`.
   const own = hostsIn(rulesIn(dynamic))
   if (own.length === 0 || at(file, ['postgresql', 'pg_hba']) !== undefined)
     return 'expected a cluster made by matriarch init, whose dynamic postgresql.pg_hba has a replication rule for each host and whose files have no pg_hba'
@@ -80,6 +85,8 @@ function whyNot({ file, dynamic, members }: AdmissionFacts, hosts: readonly Host
 function whySlotIsTaken(dynamic: JsonObject, hosts: readonly Host[]): string | null {
   const admitted = otherSiteHosts(dynamic)
   const hasSlot = Object.hasOwn(clusterSettings(dynamic, DEFAULT_TIMING).permanentSlots, OTHER_SITE_SLOT)
+  // One host in common shows that this is the same site. Without any admitted host, a slot that exists already may serve a site that was set up by
+  // hand.
   if (hosts.some(({ address }) => admitted.includes(address)) || (admitted.length === 0 && !hasSlot)) return null
   const which = admitted.length > 0 ? ` at ${admitted.join(', ')}` : ''
   return `the replication slot ${OTHER_SITE_SLOT} is kept for a site${which} already. If these servers take its place, run matriarchctl admit-site with --replace`

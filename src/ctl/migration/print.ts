@@ -98,7 +98,7 @@ const LOSSES = {
     'Patroni ignores the section routing. Clients wait for a switchover only with before_stop (docs/routing.md).',
 }
 
-/** What stops working on the way back to Patroni, a line each. */
+/** What stops working on the way back to Patroni, a line each. `config` is the dynamic configuration, and `local` the member's file. */
 export function lossesText(config: JsonObject, local: JsonObject): string {
   const losses = Object.entries(LOSSES).flatMap(([section, text]) => (config[section] == null ? [] : [text]))
   return [...losses, ...memoryLoss(config), ...secretsLoss(local)].map((text) => `Warning: ${text}\n`).join('')
@@ -114,6 +114,7 @@ function secretsLoss(local: JsonObject): readonly string[] {
 function memoryLoss({ postgresql }: JsonObject): readonly string[] {
   if (!isObject(postgresql) || !parseBool(postgresql['size_memory'])) return []
   const set = isObject(postgresql['parameters']) ? postgresql['parameters'] : {}
+  // Only the names of the sized parameters are needed, so any memory size will do. Those that the user has set keep their values under Patroni.
   const names = Object.keys(memoryParameters(0)).filter((name) => set[name] == null)
   if (names.length === 0) return []
   const query = names.map((name) => `SHOW ${name};`).join(' ')

@@ -20,6 +20,7 @@ const ANSWER_LIMIT_MS = 10_000
  * @param recoveredTimeline N, or 0 if it is unknown
  */
 export function takeBackObstacle(host: HostReport | null, recoveredTimeline: number): string | null {
+  // A witness and a host without data have no WAL that could conflict.
   if (!host?.systemIdentifier) return null
   if (!host.walEnd || recoveredTimeline === 0)
     return `it is unknown whether ${host.name} was promoted without the cluster`
@@ -47,6 +48,7 @@ export async function checkTakeBack(session: Session, address: string): Promise<
   const peer = await askPeer(session, address)
   if (typeof peer === 'string') throw new CtlError(`Nothing was changed: ${address} does not answer (${peer})`)
   const { id, group } = peer.survey
+  // Only a left-out host needs the check: one that is still in a replaced Raft group, and was not among the first members of the new one.
   if (group === null || !successor.replaces.includes(group) || successor.members.includes(id)) return
   const { settings } = (await readSnapshot(session, clusterName(session, null), null)).groups[0]
   // `recoveredTimeline` applies only to hosts of `replaces[0]`, the old Raft group of the host on which `recover` ran. Hosts of the other replaced
@@ -78,8 +80,10 @@ export async function checkAccessRules(session: Session, address: string): Promi
       ([type, database = '', , from]) =>
         type !== 'local' && database.includes('replication') && !listed.some((one) => hostNetwork(one) === from),
     )
+  // If the rules do not list even this host, they are not those of `matriarch init`, and are not judged.
   if (!listed.includes(own) || listed.includes(host) || admitsOthers) return
   const peer = await askPeer(session, address)
+  // A peer that does not answer is not refused here, and one without a host report is a witness.
   if (typeof peer === 'string' || peer.host === null) return
   throw new CtlError(
     `Nothing was changed: pg_hba has no replication rule for ${host}, so ${peer.host.name} could not stream. To take a removed host back, first run matriarchctl member add ${peer.host.name}=${host}`,

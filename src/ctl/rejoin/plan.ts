@@ -27,7 +27,7 @@ import { mergePatch } from '../../config/merge.ts'
 import { generationInForce, type InPlaceRecord, withInPlaceRecord } from '../../upgrade/core/in-place/record.ts'
 import type { Group } from '../dcs/snapshot.ts'
 
-/** What one server of the partner site says. */
+/** What one server of the partner site says. It is `unfit` if it is no usable primary. */
 export type PartnerAnswer = ServerAddress &
   (
     | {
@@ -60,6 +60,7 @@ const ARCHIVE_KEYS = [
 const presentKeys = (document: JsonObject, keys: readonly string[]): readonly string[] =>
   keys.filter((key) => (at(document, key.split('.')) ?? null) !== null)
 
+/** The keys of `ARCHIVE_KEYS` that this configuration has. */
 export function archiveKeys(document: JsonObject): readonly string[] {
   return presentKeys(document, ARCHIVE_KEYS)
 }
@@ -97,7 +98,10 @@ export function forceWithoutHostBlockers({ members }: ClusterView, { host }: Par
   ]
 }
 
-/** Refuses a repeated `--rejoin` that names another host, port or slot, because the agents already follow the source in `standby_cluster`. */
+/**
+ * Refuses a repeated `--rejoin` that names another host, port or slot, because the agents already follow the source in `standby_cluster`.
+ * @param given the keys of `standby_cluster` that the command line has set, with their values
+ */
 export function changedSourceBlockers(document: JsonObject, given: JsonObject): readonly string[] {
   return Object.entries(given).flatMap(([key, value]) => {
     const [stored, wanted] = [textForm(at(document, ['standby_cluster', key]) ?? ''), textForm(value)]
@@ -121,6 +125,7 @@ export function partnerBlockers(
   leader: PartnerAnswer | null,
   upgrade: InPlaceRecord | string | null = null,
 ): readonly string[] {
+  // The partner must have this cluster's system identifier, or, after a proven upgrade or rollback, the one that its upgrade record names.
   const system =
     upgrade === null || typeof upgrade === 'string' ? expectedSystem(view) : generationInForce(upgrade).system
   const unproven =
@@ -174,7 +179,10 @@ export function rejoiningDocument(
   }
 }
 
-/** Makes sure that the site is closed again if its partner is promoted later: removes `keep_open`, and restores a missing `partner_site`. */
+/**
+ * Makes sure that the site is closed again if its partner is promoted later: it removes `partner_site.keep_open`, which would prevent that, and
+ * restores a missing `partner_site`.
+ */
 export function withGuardedSite(document: JsonObject, { host, port, primarySlotName }: PartnerSite): JsonObject {
   const { keep_open: _, ...section } = sectionOf(document, 'partner_site')
   const named = { host, port, ...(primarySlotName !== null && { primary_slot_name: primarySlotName }) }
@@ -226,6 +234,7 @@ export function pendingSteps(view: ClusterView, withoutStream: readonly string[]
     const isFollowing = data.replicationState === 'streaming' || (data.state === 'running' && isNostream(data.tags))
     if (rejoined.includes(name) && (isFollowing || withoutStream.includes(name))) return []
     const step = rejoined.includes(name) ? `does not stream yet (${data.state})` : 'has not set its old data aside yet'
+    // The problem that says that the site is closed is left out, because the rejoin is its remedy.
     const problems = data.problems.filter((problem) => !closesSite(problem))
     return [[`${name} ${step}`, ...problems.map(({ text }) => text)].join(': ')]
   })

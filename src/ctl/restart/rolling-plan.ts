@@ -33,7 +33,7 @@ export type RollingStep =
   | { readonly kind: 'wait'; readonly reason: string }
   | { readonly kind: 'refuse'; readonly reason: string }
   | { readonly kind: 'restart'; readonly member: LiveMember }
-  /** Without a candidate the leader chooses. */
+  /** `member` is the leader. If `candidate` is `null`, the cluster chooses the successor. */
   | { readonly kind: 'switchover'; readonly member: LiveMember; readonly candidate: string | null }
 
 /** Whether the member has settings, or a new minor version, that wait for a restart. */
@@ -77,6 +77,7 @@ function whyNotReady({ view }: Group, members: readonly LiveMember[]): string | 
     return 'a switchover is under way'
   for (const { name, status } of members) {
     if (status === null) return `${name} does not answer`
+    // A member is ready if its server runs, gets WAL where it should, and leads exactly if the member holds the lock.
     if (isInService(status) && isLeading(status) === (name === leader)) continue
     const words = [status['role'], status['state']].filter(isTruthy).map((word) => textForm(word))
     const problems = parseProblems(status['problems']).map(({ text }) => `; ${text}`)
@@ -94,10 +95,11 @@ function planSwitchover(leader: LiveMember, members: readonly LiveMember[]): Rol
   const wanted = versionAfterRestart(leader)
   const promotable = promotionCandidates(group)
   const candidates = members.filter(({ name }) => promotable.includes(name))
-  const rolledBack = wanted < runningVersion(leader) ? candidates.filter((one) => runningVersion(one) === wanted) : []
-  const updated = rolledBack.length > 0 ? rolledBack : candidates.filter((one) => runningVersion(one) >= wanted)
-  if (updated.length === candidates.length) return { kind: 'switchover', member: leader, candidate: null }
-  const candidate = updated.find(({ name }) => isVoter(group.view.sync, name)) ?? updated[0]
+  const downgraded = wanted < runningVersion(leader) ? candidates.filter((one) => runningVersion(one) === wanted) : []
+  const suitable = downgraded.length > 0 ? downgraded : candidates.filter((one) => runningVersion(one) >= wanted)
+  if (suitable.length === candidates.length) return { kind: 'switchover', member: leader, candidate: null }
+  // Some candidates are unsuitable, so the request must name one. A synchronous standby (a voter of the `sync` key) is preferred.
+  const candidate = suitable.find(({ name }) => isVoter(group.view.sync, name)) ?? suitable[0]
   if (candidate) return { kind: 'switchover', member: leader, candidate: candidate.name }
   const reason = `no replica runs PostgreSQL ${printServerVersion(wanted)} yet: install it on ${nameList(candidates)} first`
   return { kind: 'refuse', reason }

@@ -39,6 +39,7 @@ const EXTRA_COLUMNS = ['Pending restart', 'Pending restart reason', 'Scheduled r
 export function memberRecords(snapshot: Snapshot): MemberRecord[] {
   const rows = snapshot.groups.flatMap((group) => group.rows)
   const hosts = rows.map((row) => row.host).filter((host) => host !== null)
+  // Ports are shown if any member has another than the default, or two members share a host.
   const showPorts = rows.some((row) => row.port !== null && row.port !== 5432) || new Set(hosts).size < hosts.length
   return snapshot.groups.flatMap((group) =>
     group.rows.map((row) => ({
@@ -50,8 +51,8 @@ export function memberRecords(snapshot: Snapshot): MemberRecord[] {
 }
 
 /**
- * Returns the columns in order. `Site` appears if the members' sites differ. The last four appear only if a member has a value for them, or on
- * request (spec ctl.md 4.3).
+ * Returns the columns in order. `Site` appears if the members' sites differ, and `Group` for Citus. The last four appear only if a member with an
+ * address has a value for them, or with `extended` (spec ctl.md 4.3).
  */
 export function memberColumns(snapshot: Snapshot, records: readonly MemberRecord[], extended: boolean): ColumnName[] {
   const isUsed = (column: ColumnName): boolean =>
@@ -105,7 +106,7 @@ function positionCells(row: MemberRow): Pick<MemberCells, 'Receive LSN' | 'Recei
   if (!row.positions) return { 'Receive LSN': '', 'Receive Lag': '', 'Replay LSN': '', 'Replay Lag': '' }
   let { receive, replay } = row.positions
   const { location } = row.positions
-  // Members before 4.1 publish only one position: the received one while they stream, and otherwise the replayed one.
+  // Members that run Patroni before 4.1 publish only one position: the received one while they stream, and otherwise the replayed one.
   if (!receive && !replay && location) {
     if (row.state === 'streaming') receive = location
     else replay = location

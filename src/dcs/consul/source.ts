@@ -36,6 +36,7 @@ const FRESH_MS = 500
  */
 export class PrefixSource implements Source {
   readonly #deps: Deps
+  /** The last listing of the whole tree. `#lastAt` is the time at which it was read. */
   #last: Listing | null = null
   #lastAt: Instant = LONG_AGO
   /** When a key last changed, apart from the member keys and `status`, which are written in each cycle. */
@@ -67,11 +68,13 @@ export class PrefixSource implements Source {
     return this.#acceptListing(await this.#deps.gateway.call(this.#request('', {}, 'consistent'), budget, 'persist'))
   }
 
+  /** Whether the answer has a lower index than the last listing, as after a restart or a restore of Consul. */
   #hasIndexGoneBack(answer: Answer): boolean {
     const index = answer.kind === 'answer' ? answer.headers['x-consul-index'] : undefined
     return index !== undefined && this.#last !== null && isNewer(this.#last.revision, index)
   }
 
+  /** Reports each new listing after `revision` to `sink`, until a query fails or the signal aborts. */
   async follow(revision: string, sink: Sink, signal: AbortSignal): Promise<WatchEnd> {
     const { clock, timing } = this.#deps
     // The first blocking query returns any change from now on, so none is missed.
@@ -143,6 +146,10 @@ export class PrefixSource implements Source {
     return gateway.longPoll(request, { deadline, signal: time.signal }).finally(time.done)
   }
 
+  /**
+   * Parses and remembers a listing of the whole tree, or returns the reason for a failure. A significant change ends the watch of only the urgent
+   * keys.
+   */
   #acceptListing(answer: Answer): Listing | string {
     if (answer.kind === 'unreachable') return answer.reason
     const listing = readListing(this.#deps.prefix, answer)
@@ -169,7 +176,7 @@ function versionsOf(keys: Listing['keys']): string {
   return keys.map(({ key, revision }) => `${key} ${revision}`).join()
 }
 
-/** Whether only the member keys and `status` have changed, which are written in each cycle. */
+/** Whether no key was added or removed, and at most the member keys and `status` have changed, which are written in each cycle. */
 function isRoutine(before: Listing, { keys }: Listing): boolean {
   const known = new Map(before.keys.map(({ key, revision }) => [key, revision]))
   return (

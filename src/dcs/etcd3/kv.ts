@@ -27,8 +27,9 @@ function compare(prefix: string, condition: Condition): JsonObject {
 }
 
 /**
- * Builds a conditional change of one key, as one nested transaction for each alternative in `write.when`. If none holds, the answer has the key's
- * value, so that an earlier attempt whose answer was lost can be told from a change by another client.
+ * Builds a conditional write of one key, or its deletion if `write.to` is `null`. `write.when` lists alternatives, each a set of conditions that must
+ * all hold, and each alternative becomes one nested transaction. If none holds, the answer has the key's value, so that an earlier attempt whose
+ * answer was lost can be told from a change by another client.
  * @param lease the lease to which the key is bound
  */
 export function transaction(prefix: string, write: Write, lease: string | null): JsonObject {
@@ -53,6 +54,7 @@ export type TransactionResult =
   | { readonly kind: 'applied'; readonly revision: string }
   | { readonly kind: 'not-applied'; readonly present: KeyValue | null; readonly revision: string }
 
+/** Reads the answer to `transaction`. It follows one level of nesting, which covers a write with up to two alternatives. */
 export function readTransactionResult(outcome: Extract<CallOutcome, { readonly kind: 'answer' }>): TransactionResult {
   const { revision } = outcome.header
   if (outcome.answer['succeeded'] === true) return { kind: 'applied', revision }
@@ -77,5 +79,6 @@ function presentIn(response: JsonObject | undefined): KeyValue | null {
 export function readKeepAlive(answer: JsonObject): number {
   const result = answer['result']
   const ttl = isObject(result) ? int64(result['TTL']) : '0'
+  // etcd sends 64-bit numbers as text, and `isNewer` tells whether the first such number is the greater.
   return isNewer(ttl, '0') ? Number(ttl) : 0
 }

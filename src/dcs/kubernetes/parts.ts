@@ -20,6 +20,7 @@ export interface Parts {
   readonly name: string
   readonly clock: Clock
   readonly log: Log
+  /** `now` has the timing settings that are in force. It is replaced when they change. */
   readonly timing: { now: DcsTiming }
   readonly options: KubernetesOptions
   readonly gateway: Gateway
@@ -31,8 +32,10 @@ export interface Parts {
   readonly member: { readonly pod: OwnPod; readonly mirror: Mirror } | null
   /** The objects of one Citus group, for an adapter whose labels name no group. */
   readonly group: (number: number) => Group
+  /** `listener` receives the changes of the keys. It is set after the components are made. */
   readonly notify: { listener: (event: StoreEvent) => void }
   readonly closing: AbortController
+  /** Applies a reloaded `kubernetes` section. Only the retriable HTTP codes change, and the credentials are read again. */
   readonly reload: (section: JsonObject) => void
 }
 
@@ -76,6 +79,7 @@ export function assemble(
       http.access = access
       return null
     },
+    // The cached keys may be outdated then, so they are discarded.
     onAllEndpointsFailed: () => mirror?.drop('the DCS does not answer'),
   })
   const gateway = new Gateway(http)
@@ -85,6 +89,7 @@ export function assemble(
   const known = new KnownObjects({
     ...common,
     holder: () => pod?.holder ?? null,
+    // `until` is the time at which the lock expires unless it is renewed again.
     lockSeen: (until) => {
       if (mode === 'member') lockEnd.expect(until)
     },

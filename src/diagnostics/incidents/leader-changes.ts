@@ -5,8 +5,11 @@ import type { Incident, Request } from './story.ts'
 
 /*
  * Finds the failovers and switchovers in the members' merged journals, for `matriarchctl why`. Each acquisition of the leader lock is the `anchor` of
- * one incident (a `Incident`), which reaches back to its first cause and forward to its consequences. Any journal may be missing or may have lost its
- * end in a crash, so what the other members saw fills in.
+ * one incident, which reaches back to its first cause and forward to its consequences. Any journal may be missing or may have lost its end in a
+ * crash, so what the other members saw fills in.
+ *
+ * `isStep(event, kind, what)` tests whether an event is a certain journal step. In the step `saw leader`, `detail.from` and `detail.to` are the old
+ * and the new owner of the leader key, and `to` is `null` if the key is gone.
  */
 
 /** Events up to this long after the lock was taken belong to the change of leader, such as the promotion and the replicas' rejoining. */
@@ -43,7 +46,10 @@ export function loserOf(event: JournalEvent): string | null {
   return isStep(event, 'saw', 'leader') && event.detail.to === null ? textOf(event.detail.from) : null
 }
 
-/** Returns the member that had the leader key last, if the event reports that it has lost it. */
+/**
+ * Returns the member that had the leader key last, if the event reports that it no longer has it. An agent journals `last leader` when it may have
+ * missed a change of leader, as after its own start.
+ */
 function lastLeaderIn(event: JournalEvent): string | null {
   return isStep(event, 'saw', 'last leader') && event.detail.hasKey !== true
     ? textOf(event.detail.member)
@@ -141,6 +147,7 @@ export function leaderChanges(events: readonly JournalEvent[]): Incident[] {
     const request = requestIn([...before, ...own], taking.member, former)
     // A bootstrap is not the cause of this change if the DCS has had a leader since, even if no journal shows that leader taking the lock.
     const ledAt = before.findLast((event) => isStep(event, 'saw', 'last leader'))?.at ?? 0
+    // The incident's cause is the first fault of the former leader since it was last healthy, or the beginning of a bootstrap (`win initialize`).
     const cause = signs.find(
       (event) =>
         event.at >= healthyAt && (isStep(event, 'did', 'win initialize') ? event.at >= ledAt : isCause(event, former)),
@@ -180,8 +187,8 @@ export function leaderChanges(events: readonly JournalEvent[]): Incident[] {
 }
 
 /**
- * Finds the request that caused a change of leader, in the former leader's journal or in that of a member in the election. The former
- * leader's agent is often stopped right after a switchover, and then its journal cannot be read.
+ * Finds the request that caused a change of leader, in the former leader's journal or in that of a member in the election. The second is needed
+ * because the former leader's agent is often stopped right after a switchover, and then its journal cannot be read.
  */
 function requestIn(
   events: readonly JournalEvent[],
@@ -198,6 +205,7 @@ function requestIn(
     !before.some((one) => isRecovery(one) && one.at > accepted.at)
   ) {
     const { action, candidate } = accepted.detail
+    // The leader checks the candidates (an event of the kind `considered`) just before it accepts the request, so the incident begins there.
     const look = before.find(
       ({ kind, member, at }) =>
         kind === 'considered' && member === accepted.member && at >= accepted.at - CANDIDATE_CHECK_MS,
@@ -207,6 +215,7 @@ function requestIn(
     const request = { at: accepted.at, action: kind, candidate: textOf(candidate) } as const
     return { request, askedBy, from: look?.at ?? accepted.at }
   }
+  // Otherwise the newest request counts that any member saw and that fits this change of leader. One that names the leader is a switchover.
   const lastAt = before.at(-1)?.at ?? 0
   for (const event of before.toReversed()) {
     if (!isStep(event, 'saw', 'failover request') || event.at < lastAt - REQUEST_MS) continue
@@ -222,10 +231,12 @@ function requestIn(
   return null
 }
 
+/** Whether the leader has removed a request for a stated reason, without carrying it out. */
 function isDismissedRequest(event: JournalEvent): boolean {
   return isStep(event, 'did', 'dismiss request') && event.detail.because !== null
 }
 
+/** Whether the event is the failover request that `matriarchctl recover` writes. */
 function isRecovery(event: JournalEvent): boolean {
   return isStep(event, 'saw', 'failover request') && event.detail.recovery === true
 }
@@ -236,7 +247,10 @@ function switchoverAsker(before: readonly JournalEvent[], at: number): string | 
   return askerIn(before, { from: at - REQUEST_MS, until: Number.POSITIVE_INFINITY }, isChangeRequest)
 }
 
-/** Whether the event begins a separate incident while the replicas are still joining the new leader. */
+/**
+ * Whether the event begins a separate incident while the replicas are still joining the new `leader`. That is any trouble of the new leader, a new
+ * request or restart, or an agent that stops or starts. The `former` leader's release of the lock and its return still belong to this incident.
+ */
 function beginsOtherIncident(event: JournalEvent, leader: string, former: string | null): boolean {
   if (loserOf(event) === leader) return true
   if (isStep(event, 'did', 'demote') && wasFollowing(event)) return true
@@ -263,6 +277,7 @@ function formerLeader(
   return seen ?? before.map(lastLeaderIn).findLast((member) => member !== null) ?? previous?.member ?? null
 }
 
+/** Whether a replica could have journalled this fault too, so that it does not show that the member was the leader. */
 function isPossibleOnReplica(event: JournalEvent): boolean {
   const isShutdown = isStep(event, 'did', 'stop PostgreSQL for shutdown') && !isRelease(event)
   return isShutdown || isStep(event, 'saw', 'store unreachable')

@@ -24,6 +24,7 @@ interface PlannedWork {
 export function plannedWorkOf(event: JournalEvent): PlannedWork | null {
   const { member } = event
   if (isStep(event, 'did', 'upgrade in place') || isStep(event, 'did', 'admit clients')) {
+    // The phase `returned` is the end of a rollback, in which the replica with the old data takes over.
     const takesLock = event.what === 'upgrade in place' && event.detail.phase === 'returned'
     return { kind: 'upgrade', reason: `${member} ${stepWords(event)}.`, takesLock }
   }
@@ -85,11 +86,14 @@ function incidentsCausedByWork(
   const near = stories
     .filter((story) => distance(story) <= AROUND_MS)
     .sort((one, other) => distance(one) - distance(other))
-  // A restore runs on the leader. So if this member took the lock over from another member, that was a real failover before the restore.
+  // `taking` is the nearest apparent failover to this member. A restore runs on the leader, so for a restore it counts only if the former leader
+  // (`leaders.before`) is unknown or this same member. Otherwise it was a real failover before the restore.
   const taking = near.find(
     ({ kind, leaders }) =>
       kind === 'failover' && leaders?.after === member && (work === 'upgrade' || (leaders.before ?? member) === member),
   )
+  // An apparent crash or restart of this member belongs to the work, unless it begins after the step and shows the end of a primary. An incident's
+  // `anchor` is the event that gives it its kind.
   const isStop = ({ kind, subject, from, anchor }: Incident): boolean =>
     subject === member && LOOKS_LIKE.includes(kind) && (from <= at || !isEndOfPrimary(anchor))
   return near.filter((story) => story === taking || isStop(story))

@@ -1,9 +1,11 @@
 /**
  * Decides when a leader that is not promoted yet may admit clients. Clients should see only commits that are replicated, but a primary shows every
  * commit in its WAL, also those that were still waiting for a standby. So in the synchronous modes a leader stays a hot standby until the other
- * members have its WAL (the catch-up).
- * No acknowledged commit depends on this wait: `synchronous_standby_names` protects those. So the wait ends whenever it could keep a standby from
- * returning, for example if that standby needs a primary for its rewind.
+ * members have its WAL (the catch-up). No acknowledged commit depends on this wait: `synchronous_standby_names` protects those. So the wait ends
+ * whenever it could keep a standby from returning, for example if that standby needs a primary for its rewind.
+ *
+ * In *strict mode* (`minimumSync` above 0) commits wait even if no synchronous standby is left. The *voters* are the synchronous standbys that the
+ * `sync` key names. The names of the waits, such as `further standbys`, select their time limits in src/cluster/reports/waits.ts.
  */
 
 import type { Member } from '../../cluster/keys/member.ts'
@@ -92,6 +94,7 @@ const CATCH_UP_RULES: readonly CatchUpRule[] = [
 export function judgeCatchUp(facts: CatchUpFacts): CatchUpVerdict {
   const tally = tallyOf(facts)
   const verdicts = CATCH_UP_RULES.flatMap((rule) => rule(tally) ?? [])
+  // A verdict that ends the wait has no `limit`, and so sorts before every `wait`.
   const [first] = verdicts.toSorted((a, b) => (a.limit?.leftMs ?? 0) - (b.limit?.leftMs ?? 0))
   return first ?? { kind: 'wait', because: shortfallText(tally) }
 }
@@ -139,7 +142,9 @@ function strictWaitStalled(tally: Tally): CatchUpVerdict | null {
   return waitUpTo(isNoneReady ? 'standbys' : 'strict standbys', stalledMs, tally)
 }
 
-/** Without strict mode, progress does not extend the wait, because clients cannot write meanwhile. */
+/**
+ * Without strict mode, progress does not extend the wait, because clients cannot write meanwhile. If no standby is awaited, the limit is `GRACE_MS`.
+ */
 function waitTimedOut(tally: Tally): CatchUpVerdict | null {
   return tally.isStrict
     ? null
@@ -159,8 +164,10 @@ function tallyOf(facts: CatchUpFacts): Tally {
   const behind = awaited.filter((one) => !hasLeaderWal(one))
   const leftOut = new NameSet([facts.name, ...delayed.map(({ name }) => name)])
   const voters = sync.voters.filter((voter) => !leftOut.has(voter))
+  // The key's leader counts too, because it is a former primary. If the key names no other usable voter, any standby counts.
   const countsAsSynchronous = ({ name }: Standby): boolean =>
     voters.length === 0 || isVoter(sync, name) || isSyncLeader(sync, name)
+  // A commit needs the confirmations of all voters but `quorum`, which is 0 outside quorum mode. Delayed replicas and this leader cannot give one.
   const needed = Math.max(1, Math.min(sync.voters.length - sync.quorum, voters.length))
   return {
     ...facts,
@@ -184,7 +191,11 @@ function shortfallText(tally: Tally): string {
   return `${countText(tally)}; ${delayed.length > 0 ? delayedText(delayed) : 'no further standby answers'}`
 }
 
-/** If only delayed replicas are left, a leader outside strict mode goes on as if it had no standbys. */
+/**
+ * If only delayed replicas are left, a leader outside strict mode goes on as if it had no standbys.
+ * @param crashed as for `keepsSyncStandbys`
+ * @returns `null` if there is no delayed replica, or the leader has to wait even without those
+ */
 export function judgeDelayed(
   leader: Leader,
   standbys: readonly Standby[],
@@ -219,12 +230,17 @@ export function standbysAmong(answers: readonly PeerStatus[]): readonly Standby[
       const state = peer.replayWaits ? ({ state: 'delayed' } as const) : {}
       return peer.inRecovery ? [{ name, lsn: peer.lsn, timeline: peer.timeline, ...state }] : []
     }
+    // `unreachable` only means that the member gives no usable WAL position. Its agent has still answered if it reports a stopped server, a standby
+    // that cannot prove the end of its WAL (`unproven`), or a server that is about to start (`startsFrom`).
     const hasAnswered = peer.stopped || peer.unproven || peer.startsFrom !== undefined
     return hasAnswered ? [{ name, lsn: null, timeline: null, state: 'not ready', ...peer.startsFrom }] : []
   })
 }
 
-/** Whether a failover could go to another member, and so lose what only this leader has. */
+/**
+ * Whether the leader has to wait for the catch-up. It does in a synchronous mode, outside a pause, if the `sync` key names another member and the
+ * leader keeps its synchronous standbys. A failover could then go to that member, and lose what only this leader has.
+ */
 export function mustAwaitStandbys(leader: Leader): boolean {
   const { sync } = leader.view
   const namesAnother = sync.voters.length > 0 || !isSyncLeader(sync, leader.name)
@@ -232,8 +248,9 @@ export function mustAwaitStandbys(leader: Leader): boolean {
 }
 
 /**
- * Whether a new primary keeps its predecessor's synchronous standbys, although none of them is connected yet. A member that still calls
- * itself a primary is the former leader, which was lost or shut down.
+ * Whether a new primary keeps its predecessor's synchronous standbys, although none of them is connected yet. It does in strict mode, and otherwise
+ * if some other member may come back as a synchronous standby. A member that still calls itself a primary is not expected back: it is the former
+ * leader, which was lost or shut down.
  * @param crashed a former leader that needs crash recovery and a rewind before it can stream, which no commit should wait for
  */
 export function keepsSyncStandbys({ name: self, view, settings }: Leader, crashed: string | null = null): boolean {

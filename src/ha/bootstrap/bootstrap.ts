@@ -59,13 +59,17 @@ export function recordJoinAborted(memory: Pick<Memory, 'bootstrap'>): void {
   updateBootstrap(memory, { joinAborted: true })
 }
 
-/** Begins a new cluster or a copy, as bootstrap-plan.ts decides. */
+/**
+ * Fills an empty data directory with a new cluster or a copy, as bootstrap-plan.ts decides. A copy comes from another `member`, from the `remote`
+ * primary of a standby cluster, or from a `backup`, which is any replica method that needs no source server.
+ */
 export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   const { view, settings } = c
   if (view.initialize !== null) updateBootstrap(c.memory, { missingSince: null })
   // Without a leader, old data that this member has moved aside may be the last copy. They are reported as a problem now, so that no member creates
   // an empty cluster if the DCS is wiped as well.
   if (!isLocked(view)) await c.copies.reportOldData?.()
+  // A base backup fails if its source is promoted meanwhile, so no copy begins while the leader of a synchronous cluster awaits its promotion.
   if (isPromotionAhead(c)) return result('wait-for-leader')
   // A site that rejoins its partner as a standby cluster discards its old data. So a member that still has those data will never lead, and is not
   // waited for.
@@ -86,6 +90,7 @@ export async function fillEmptyDirectory(c: Cycle): Promise<CycleResult> {
   const copy = chosen && copies[chosen]
   if (!copy) return result(settings.standbyCluster ? 'wait-for-standby-leader' : 'wait-for-leader')
   return beginOrBusy(c, longAction('clone', copy.text), result('clone', copy.text), (signal) =>
+    // The result `false` brings a backoff. A copy that has failed because its source is no longer the primary needs none.
     cloneAndFollow(c, copy.source, signal).then((isCopied) => isCopied || isSourceReplaced(c, copy.source)),
   )
 }
@@ -107,6 +112,7 @@ function mustWaitForData(
   const text = `No new cluster is created: ${obstacle?.text}`
   const problem = obstacle && { text, reasons: obstacle.reason ? [obstacle.reason] : [] }
   if (c.problems.report('bootstrap_waits', problem)) c.log.warning(text)
+  // `lockedView` is the last view that had a leader. `missingSince` is the time since which the `initialize` key of that cluster has been gone.
   const wasInitialized = isSystemIdentifier(memory.store.lockedView?.initialize ?? null)
   const missingSince = memory.bootstrap.missingSince ?? (wasInitialized ? clock.now() : null)
   updateBootstrap(memory, { missingSince })
@@ -120,6 +126,7 @@ function mustWaitForData(
 /** What the search for signs of an earlier cluster needs. */
 type EarlierDataScope = Pick<Cycle, 'name' | 'view' | 'bootstrap' | 'problems'>
 
+/** The kind `data` means that a member shows a sign of an earlier cluster, and `absent` that a member which may have data is not here. */
 function signOfEarlierData({ name, view, bootstrap, problems }: EarlierDataScope): BootstrapObstacle | null {
   return bootstrapObstacle({
     name,
@@ -198,6 +205,7 @@ type BootstrapScope = Pick<
 /** Begins the bootstrap if this member is the one that creates the `initialize` key. @returns `null` if the DCS does not answer */
 async function raceForInitialize(c: BootstrapScope & Pick<Cycle, 'settings' | 'signal'>): Promise<CycleResult | null> {
   const { memory, settings, dcs, bootstrap } = c
+  // An empty `initialize` key claims the bootstrap. The system identifier replaces that value once the cluster is set up.
   const won = await withDcsBudget(c, (budget) => dcs.writeInitialize('', { createOnly: true }, budget))
   if (won.kind === 'unknown') return null
   if (won.kind === 'refused') return result('initialize-lost')
@@ -243,6 +251,7 @@ async function attemptFacts(
   c: EarlierDataScope & ServerScope & Pick<Cycle, 'settings' | 'dataDirectory' | 'log'>,
 ): Promise<AttemptFacts> {
   const { memory, dataDirectory, postgres } = c
+  // `result` is `null` until the setup (the roles and the user's script) has run. It is also `false` if the data could not be created.
   const { result: isSetUp } = memory.bootstrap
   const setup = isSetUp === null ? 'due' : isSetUp ? 'done' : 'failed'
   // A restored backup can have the same system identifier as an existing cluster that the bootstrap must yield to. So the identifier is read
@@ -269,6 +278,7 @@ async function publishNewCluster(c: Cycle, identifier: string): Promise<CycleRes
   const keysWritten = await writeClusterKeys(c, 'all')
   if (keysWritten === 'refused') return result('initialize-lost')
   const isSynchronous = syncMode(settings) !== 'off'
+  // The first `sync` key names this member as the leader, without standbys and with a quorum of 0.
   const isPublished =
     keysWritten === 'done' &&
     (!isSynchronous || (await writeSync(c, name, new NameSet(), 0)) === 'done') &&
@@ -278,10 +288,12 @@ async function publishNewCluster(c: Cycle, identifier: string): Promise<CycleRes
   updateBootstrap(memory, { active: false })
   await guardLease(c)
   await reloadView(c)
+  // In strict mode commits go on waiting until there is a synchronous standby.
   await resetNames(c, isSynchronous && minimumSync(settings) > 0 ? 'hold commits' : 'release commits')
   await checkpointAfterPromotion(c)
   callbacks.fire('on_start', postgres.role)
   journalAction(c, 'open new cluster', { systemIdentifier: identifier, leader: leaderMember(c.view)?.name ?? name })
+  // The next cycle runs at once.
   c.alarm.set(clock.now())
   return result('initialized')
 }

@@ -47,9 +47,9 @@ export interface DemotionTerms {
 }
 
 /**
- * Stops the primary, lets another member take over, and starts the server again as a standby. Only an operator's request calls this
- * directly; the agent's own reasons go through step-down.ts.
- * @returns false if the server could not be stopped, and so keeps its role
+ * Stops the primary, lets another member take over, and starts the server again as a standby. Only an operator's request calls this directly; the
+ * agent's own reasons go through step-down.ts.
+ * @returns false if the server could not be stopped, and so keeps its role. It is true even if `resume` has taken the demotion back.
  */
 export async function demote(
   c: Cycle,
@@ -62,6 +62,8 @@ export async function demote(
   const demotion = { plan, signal, isLossless: resume !== undefined, isReleased: false }
   if (!(await stopPrimary(c, demotion, limits))) return false
   const positions = await lastPositions(c, demotion)
+  // `isReleased` becomes true as soon as the lock is given away, which can be during the stop, at the shutdown checkpoint. Otherwise a lossless
+  // demotion releases it here, unless there is an objection: it is not certain that a successor has every acknowledged commit.
   const objection = resume && !demotion.isReleased ? await releaseWithoutLoss(c, demotion, positions) : null
   if (resume && objection !== null) {
     if (isLeader(c) && !signal.aborted) await resume(objection)
@@ -84,6 +86,7 @@ export async function demoteCluster(c: Cycle, signal: AbortSignal): Promise<bool
   if (!(await stopPrimary(c, demotion))) return false
   const positions = await lastPositions(c, demotion)
   c.postgres.setRole('demoted')
+  // In a swap the other site is promoted only once it has the shutdown checkpoint, so that position is published.
   if (plan.atCheckpoint === 'publish for swap' && positions)
     await publishShutdownForSwap({ ...c, signal }, positions.checkpoint)
   await settleLock(c, demotion, positions)
@@ -100,6 +103,7 @@ function announce(c: Pick<Cycle, 'log' | 'journal'>, mode: DemotionPlan['mode'])
   journalAction(c, 'demote', { mode })
 }
 
+/** @returns whether the server has stopped. Killed processes that hang in I/O count as stopped (`untilFenced`), because they can serve no client. */
 async function stopPrimary(
   c: LockHandoverScope & Pick<Cycle, 'fence' | 'lifecycle' | 'dataDirectory' | 'routers' | 'coordinator'>,
   demotion: Demotion,
@@ -118,6 +122,7 @@ async function stopPrimary(
     // shutdown checkpoint, so the archiver may take its time.
     blocksWrites: () => plan.mode === 'graceful' && !demotion.isReleased,
     ...limits,
+    // The watchdog and the lease guard are switched off as soon as no client can write any more.
     onSafePoint: () => fence.disable(),
     ...(plan.atCheckpoint === 'nothing' ? {} : { onShutdownCheckpoint }),
   }
@@ -135,6 +140,10 @@ async function stopPrimary(
   return outcome === 'stopped'
 }
 
+/**
+ * Reads where the stopped server's WAL ends. It is `null` if the plan needs no position, the lock is already released, killed processes still hang on
+ * the disk, or nothing shows a clean shutdown.
+ */
 async function lastPositions(
   c: Pick<Cycle, 'dataDirectory' | 'postgres'>,
   { plan, isReleased, signal }: Demotion,
@@ -143,6 +152,9 @@ async function lastPositions(
   return isWanted ? endOfShutdown(c, signal) : null
 }
 
+/**
+ * Does with the lock what the plan says: `keep` renews it, `release` gives it away, and `leave` is for a lock that is already gone or out of reach.
+ */
 async function settleLock(
   c: LockHandoverScope & Pick<Cycle, 'fence' | 'fastFailover'>,
   demotion: Demotion,
@@ -154,7 +166,10 @@ async function settleLock(
   if (lock === 'release') await publishLsnAndReleaseLock(c, demotion, positions)
 }
 
-/** @returns false: the restart needs the data disk, on which killed processes still hang. A later cycle recovers the server when they are gone. */
+/**
+ * Gives the other members a moment to take a released lock, so that the server can restart with its new upstream.
+ * @returns false if killed processes still hang on the data disk, which the restart needs. A later cycle recovers the server when they are gone.
+ */
 async function prepareRestart(
   c: Pick<Cycle, 'memory' | 'clock' | 'dcs' | 'postgres'>,
   { isReleased, signal }: Demotion,
@@ -164,6 +179,7 @@ async function prepareRestart(
   return true
 }
 
+/** With the plan `after divergence check`, the server is compared with the new leader and started here. Otherwise a long action starts it. */
 async function restartAsStandby(
   c: RepairScope & Pick<Cycle, 'configuration'>,
   { plan, signal }: Demotion,
@@ -185,8 +201,9 @@ function startAsLongAction(
 ): void {
   const started = c.actions.begin(longAction('start-after-demotion'), async (begun) => {
     const fresh = restart === 'without upstream' ? null : await freshCycle(c, begun)
-    // The end of this action wakes the loop, whose next cycle repairs the stopped server.
+    // A server with WAL beyond the new leader's fork stays down. The end of this action wakes the loop, whose next cycle repairs it.
     if (fresh && (await staysDownForRepair(fresh))) return true
+    // This looks in the server's files for a sign that another history uses the number of its timeline too.
     if (fresh) await watchForReuse(fresh, null)
     const upstream = fresh ? chooseUpstream(fresh) : null
     const outcome = await c.lifecycle.follow({ upstream, role: 'replica', timeoutMs: null, reload: false }, begun)

@@ -81,6 +81,7 @@ export class PrimarySide {
   /** Why the epoch, or the attempt to arm one, has to end. */
   #endsBecause: string | null = null
   #state: FastFailoverState = { armed: false, reason: 'the replicas have not been asked yet' }
+  /** The voters that last stopped acknowledging heartbeats, and when that was noticed. */
   #lostVoters: { readonly names: readonly string[]; readonly at: Instant } | null = null
   /** The member list is cached, so that the heartbeats between two cycles do not each filter it. */
   #members: Readonly<Record<'all' | 'others', readonly Member[]>> = { all: [], others: [] }
@@ -93,8 +94,11 @@ export class PrimarySide {
   /** The last attempt to arm was given up because a failover would not help. */
   #isFailoverFutile = false
   #isCheckingUsefulness = false
+  /** The value of `awaitedMembers`. */
   #awaited: string | null = null
+  /** The main loop, `#run`, is running. */
   #isRunning = false
+  /** The agent is stopping, so no new epoch is armed. */
   #isEnding = false
   /** The primary does not arm before this time, because its agent is about to be replaced. */
   #unarmedUntil: Instant = LONG_AGO
@@ -156,6 +160,7 @@ export class PrimarySide {
   async adoptEarlierLease(): Promise<void> {
     const left = await this.#c.guard.inherit()
     if (!left) return
+    // This epoch exists only to be disarmed, so it needs no version of the leader key and no measurements. An agent before 5.1 has left no terms.
     this.#epoch = new Epoch(this.#c, left.terms ?? { voters: [], nonVoters: [], timeoutMs: RETRY_MS }, null, () => {})
     this.#endsBecause = 'the agent was restarted'
     void this.#run()
@@ -169,6 +174,7 @@ export class PrimarySide {
     else this.begin()
   }
 
+  /** Starts the main loop, unless it runs already or arming is ruled out. */
   begin(): void {
     if (!this.#isRunning && this.#whyNotArm() === null) void this.#run()
   }
@@ -188,14 +194,15 @@ export class PrimarySide {
     this.#checkNow()
   }
 
+  /** Makes the heartbeat loop run its full check at once. */
   #checkNow(): void {
     this.#fullCheckAt = LONG_AGO
     this.#tick.wake()
   }
 
   /**
-   * Handles a voter's notice that it is leaving. The notice only starts a disarm, which still needs the voters' releases or a rewrite of the
-   * leader key. A running attempt to arm is ended too, because it may count on that voter.
+   * Handles a voter's notice that it is leaving. The notice only starts a disarm, which still needs the voters' releases or a rewrite of the leader
+   * key. A running attempt to arm is ended too, because it may count on that voter. The answer is `granted` only once no epoch relies on the voter.
    */
   voterLeaves(ticket: string): PeerLeaseAnswer {
     const voter = this.#epoch?.voters.find((one) => one.ticket === ticket)
@@ -235,6 +242,10 @@ export class PrimarySide {
     this.#isRunning = false
   }
 
+  /**
+   * Arms one epoch and renews it until it has to end. A new `fast_failover_timeout` (`peerLeaseMs`) ends the epoch only if the voters would have to
+   * enroll with another timeout. For any setting below 1 s they enroll with the default, and only the heartbeats name the shorter one.
+   */
   async #armAndRenew(): Promise<void> {
     const { signal, memory } = this.#c
     if (memory.settings.peerLeaseMs === null) return
@@ -275,8 +286,9 @@ export class PrimarySide {
     while (!signal.aborted && memory.settings.peerLeaseMs === wantedMs) {
       const now = clock.now()
       const isFullCheck = elapsedMs(this.#fullCheckAt, now) >= FULL_CHECK_MS
-      // After a stall of this agent the voters get one round trip to answer, so that the primary can fall back to the default timeout without a
-      // disarm. They get longer while the guard renews the lease, because a new epoch would begin without its sessions.
+      // If this agent has missed a heartbeat (`stalledAt`), the voters' silence is its own fault, and is excused for a moment. With a timeout below 1
+      // s the voters get one round trip to answer, so that the primary can fall back to the default timeout without a disarm. They get longer
+      // (`silenceMs`) if the guard can renew the lease by echoes, because a new epoch would begin without the guard's sessions.
       const { hasEchoes, timing } = epoch
       if ((hasEchoes || isShortTimeout(epoch.timeoutMs)) && elapsedMs(sentAt, now) >= 2 * intervalMs) stalledAt = now
       const isSilenceExcused = elapsedMs(stalledAt, now) < (hasEchoes ? timing.silenceMs : timing.roundTripMs)
@@ -327,6 +339,7 @@ export class PrimarySide {
     }
   }
 
+  /** Why a configured timeout below 1 s cannot be used now. It is `null` if it can, or if the configured timeout is not that short. */
   #whyNoShortTimeout(wantedMs: number, epoch: Epoch, armedMs: number): string | null {
     if (!isShortTimeout(wantedMs)) return null
     return (
@@ -354,6 +367,7 @@ export class PrimarySide {
       return `no replica that may be promoted is a voter (${refusals.join('; ')})`
     const futile = whyFailoverCannotHelp(c, enrolled, heard)
     this.#isFailoverFutile = futile !== null
+    // The members that were left out are invited meanwhile, so that the next attempt can enroll one that has returned.
     if (futile !== null) {
       void this.#invite(
         this.#candidates().filter((one) => !candidates.some(({ name }) => name === one.name)),
@@ -400,6 +414,7 @@ export class PrimarySide {
     this.#evidence.guard = await this.#c.measureGuardMs()
   }
 
+  /** Takes the members that have enrolled again off the list of lost voters. */
   #forgetLostVoters(voters: readonly Voter[]): void {
     const lost = this.#lostVoters
     if (lost)
@@ -407,8 +422,9 @@ export class PrimarySide {
   }
 
   /**
-   * Why the epoch has to end; `null`: it goes on. A silent network looks like lost voters. So does a pause of this agent that outlasts the peer
-   * lease, or half of a timeout of 1 s or more.
+   * Why the epoch has to end; `null`: it goes on. It ends if the guard or PostgreSQL has exited, the lease has expired, too few voters are heard to
+   * renew it, or some voters are lost while others answer. A failed network looks like lost voters. So does a pause of this agent that outlasts the
+   * peer lease, or half of a timeout of 1 s or more.
    */
   #whyEpochMustEnd(epoch: Epoch, isFullCheck: boolean, isSilenceExcused: boolean): string | null {
     const { guard } = this.#c
@@ -418,6 +434,8 @@ export class PrimarySide {
     // While all voters answer, the lease can expire only if the host was suspended, so the expiry is then checked only at intervals.
     const hasExpired = (isFullCheck || !hearsAll) && guard.hasExpired()
     if ((hearsAll || isSilenceExcused) && !hasExpired) return null
+    // `isUnheard`: too few voters acknowledge the heartbeats to renew the lease. Then, and if no replica is heard at all, a voter counts as lost
+    // after the short `silenceMs`. Otherwise it gets the whole timeout.
     const isUnheard = epoch.isUnheard || hasExpired
     this.#hadTooFewAcks = isUnheard
     const silent = epoch.silentFor(isUnheard || epoch.hearsNoReplica ? epoch.timing.silenceMs : epoch.timeoutMs)
@@ -448,6 +466,7 @@ export class PrimarySide {
     const c = this.#c
     const because = this.#endsBecause ?? 'the agent is stopping'
     this.#publish({ armed: false, reason: because })
+    // `end` is `null` if the agent is exiting, and `lost` if the voters may have revoked the leader key.
     const end = await epoch.disarm()
     if (end === null) return
     const hasExpired = c.guard.hasExpired()
@@ -483,6 +502,7 @@ export class PrimarySide {
     wakeToPublish(this.#c)
   }
 
+  /** The other members, from the last view that had a leader (`lockedView`). */
   #others(): readonly Member[] {
     const all = this.#c.memory.store.lockedView?.members ?? []
     if (all !== this.#members.all) this.#members = { all, others: all.filter(({ name }) => name !== this.#c.name) }
@@ -493,6 +513,7 @@ export class PrimarySide {
     return candidatesOf(this.#others(), this.#c.raftGroup?.() ?? null)
   }
 
+  /** Why fast failover must not be armed now; `null`: it may be. */
   #whyNotArm(): string | null {
     if (this.#isEnding) return 'the agent is stopping'
     if (this.#c.clock.now() < this.#unarmedUntil) return 'the agent is about to be replaced'

@@ -8,7 +8,10 @@ import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { ProbeReadings } from '../../ports/postgres-probes.ts'
 import type { Observation, ObservationOutcome } from '../../ports/postgres-sql.ts'
 
-/** What one cycle has learned about the local server. */
+/**
+ * What one cycle has learned about the local server. The inherited `disk` and `connection` are the agent's test write and test connection. Their
+ * `openSince` says since when such a test has gone without success, and is `null` if none is outstanding.
+ */
 export interface Sample extends ProbeReadings {
   readonly isPrimary: boolean
   /** When the cycle began. A query without a reply has been waiting since about then. */
@@ -33,7 +36,7 @@ export interface Replies {
   readonly marks: readonly string[]
   /** The time of the last sign that other hosts reach this server. */
   readonly since: Instant
-  /** No standby has all the WAL, so a healthy standby would reply at once. */
+  /** No standby has all the WAL, so the standbys owe a reply: a healthy one would send it at once. */
   readonly isOwed: boolean
   /** Whether the other members could connect to this primary; `null`: not asked since the last reply. */
   readonly peers: 'reach' | 'fail' | null
@@ -107,10 +110,12 @@ export function lastedMs(signal: { readonly since: Instant } | null, now: Instan
 }
 
 /**
- * Updates the signals with one sample. `track` keeps a standstill while work waits at the same position, and restarts it when the position moves.
+ * Updates the signals with one sample. The local function `track` keeps a standstill while work waits at the same position, and restarts it when the
+ * position moves.
  */
 export function nextSignals(before: Signals, sample: Sample): Signals {
   const { at, answer } = sample
+  // A query that got no reply at all (`silent`) has been waiting since the cycle began, so a new standstill counts from then.
   const since = answer?.kind === 'unreachable' && answer.silent ? sample.askedAt : at
   const track = (last: Standstill | null, waits: boolean, position: string | number = ''): Standstill | null => {
     if (!waits) return null
@@ -121,6 +126,7 @@ export function nextSignals(before: Signals, sample: Sample): Signals {
   if (answer?.kind !== 'observed') {
     return {
       ...NO_SIGNALS,
+      // A hung disk could explain any failed query, so this standstill goes on, or begins now.
       io: before.io ?? track(null, true),
       silence: track(before.silence, answer?.silent === true && loginLock === null),
       loginLock,
@@ -132,7 +138,7 @@ export function nextSignals(before: Signals, sample: Sample): Signals {
   }
   const seen = answer.observation
   const slotsFull = track(before.slotsFull, seen.activity !== undefined && seen.activity.freeConnections <= 0)
-  const isDiskTestOpen = sample.disk.openSince !== null
+  const isTestWritePending = sample.disk.openSince !== null
   if (seen.inRecovery) {
     const { receivedLsn, replayedLsn } = seen
     const isReplayIdle = seen.replayPaused || IDLE_REPLAY_WAITS.test(seen.activity?.startupWait ?? '')
@@ -141,7 +147,7 @@ export function nextSignals(before: Signals, sample: Sample): Signals {
       slotsFull,
       loginLock,
       connectionWait,
-      io: track(before.io, isDiskTestOpen || sample.leaderLsn > replayedLsn, `${receivedLsn} ${replayedLsn}`),
+      io: track(before.io, isTestWritePending || sample.leaderLsn > replayedLsn, `${receivedLsn} ${replayedLsn}`),
       replay: track(before.replay, receivedLsn > replayedLsn && !isReplayIdle, replayedLsn),
     }
   }
@@ -150,7 +156,7 @@ export function nextSignals(before: Signals, sample: Sample): Signals {
     slotsFull,
     loginLock,
     connectionWait,
-    io: track(before.io, isDiskTestOpen || needsDisk(seen), seen.primaryLsn),
+    io: track(before.io, isTestWritePending || needsDisk(seen), seen.primaryLsn),
     flush: track(before.flush, seen.commitsWaitFor === 'disk', seen.primaryLsn),
     syncStandby: track(before.syncStandby, seen.commitsWaitFor === 'standby', confirmedPosition(seen)),
     replies: resetDuringLoginLock(loginLock, nextReplies(before.replies, seen, at), at),
@@ -174,7 +180,10 @@ export function needsDisk(seen: Observation): boolean {
   return hasUnflushedWal(seen) || seen.commitsWaitFor === 'disk' || seen.activity?.waitsForIo === true
 }
 
-/** At a page boundary the insert position lies after the next page header, although there is nothing to write. */
+/**
+ * Whether the insert position is ahead of the flush position (`primaryLsn`). At a page boundary the insert position lies after the next page header,
+ * although there is nothing to write.
+ */
 function hasUnflushedWal({ primaryLsn, insertLsn = primaryLsn }: Observation): boolean {
   return insertLsn - primaryLsn > (primaryLsn % WAL_PAGE_BYTES === 0 ? WAL_PAGE_HEADER_BYTES : 0)
 }
@@ -194,6 +203,7 @@ function clientsOf({ activity }: Observation): Replies['clients'] {
   return activity ? { nextXid: activity.nextXid, mark: activity.clientMark } : null
 }
 
+/** Follows an unanswered test connection from cycle to cycle, and keeps the latest excuse for it. `null`: no test connection is waiting. */
 function nextConnectionWait(before: ConnectionWait | null, sample: Sample): ConnectionWait | null {
   const { at, connection, lateAnswerAt = LONG_AGO } = sample
   const since = connection.openSince
@@ -204,7 +214,8 @@ function nextConnectionWait(before: ConnectionWait | null, sample: Sample): Conn
   // Autovacuum changes only the transaction ID, and a client that reads changes only the sessions' fingerprint.
   const hasCommitted =
     clients && last.clients && clients.nextXid !== last.clients.nextXid && clients.mark !== last.clients.mark
-  // Sessions also commit under a postmaster that hangs, so commits count only while it is seen to wait for connections (`isBlockedOutsidePoll` is false).
+  // Sessions also commit under a postmaster that hangs, so commits count only while the postmaster is seen to wait for connections
+  // (`isBlockedOutsidePoll` is false).
   const kind =
     hasCommitted && sample.isBlockedOutsidePoll === false
       ? 'commits'
@@ -219,7 +230,9 @@ function resetDuringLoginLock(loginLock: Standstill | null, replies: Replies, at
   return loginLock ? { ...replies, since: at, peers: null } : replies
 }
 
+/** Any new reply of a standby starts the record anew. Without one, the record keeps its `since` and adds what clients may have committed. */
 function nextReplies(before: Replies | null, seen: Observation, at: Instant): Replies {
+  // A WAL sender without a client address uses the Unix socket, and so says nothing about the network.
   const remote = seen.walSenders.filter(({ clientAddr }) => clientAddr !== null)
   const marks = remote.map(({ pid, writeLsn, repliedAt }) => `${pid} ${writeLsn} ${repliedAt}`)
   const isOwed = remote.every(({ writeLsn }) => (writeLsn ?? 0) < seen.primaryLsn)

@@ -30,12 +30,16 @@ export function isPromotionAhead({ view, settings }: Pick<Cycle, 'view' | 'setti
   return syncMode(settings) !== 'off' && leaderMember(view)?.data.role === 'replica'
 }
 
-/** An empty member copies from any running member with the tag `clonefrom`, or else from the leader. It prefers its own site. */
+/**
+ * An empty member copies from any running member with the tag `clonefrom`, or else from the leader. It prefers its own site, so a leader in that site
+ * comes before a `clonefrom` member elsewhere.
+ */
 export function chooseCloneSource(c: Pick<Cycle, 'name' | 'view' | 'random' | 'identity'>): CloneSource | null {
   const leader = leaderMember(c.view)
   const offered = c.view.members
     .filter((member) => member.name !== c.name && member.name !== leader?.name && isCloneSource(member))
-    // A copy from a primary that has been replaced is retried without a backoff, so the retry must not choose that primary again.
+    // A copy from a primary that has been replaced is retried without a backoff, so the retry must not choose that primary again. `successorOf` is
+    // `null` for any other member.
     .filter((member) => successorOf({ kind: 'member', member }, c.view) === null)
   const { site } = c.identity()
   const local = offered.filter(({ data }) => data.site === site)
@@ -66,7 +70,9 @@ export type CopyScope = StoreReader &
   Pick<Ha, 'copies' | 'identity' | 'log' | 'dataDirectory' | 'lifecycle'>
 
 interface CloneOptions {
+  /** The copy uses pg_basebackup, whatever `create_replica_methods` says. */
   readonly basebackupOnly?: boolean
+  /** The copy would delete or overwrite this member's data, so the source must answer even for a replica method that needs none. */
   readonly destroysData?: boolean
 }
 
@@ -109,6 +115,8 @@ export function fateOfOldData(
   signal: AbortSignal,
 ): Promise<OldDataFate> {
   const { divergence, wal } = ha.memory
+  // The data are kept if the caller asks for it, if the last comparison with the leader (`judged`) shows that they may hold commits which the leader
+  // lacks, or if their WAL is damaged.
   const retention = {
     mayHoldRealData: keepsOldData || mayHoldRealData(divergence.judged?.verdict) || isWalUnreadable(wal.doubt),
   }
@@ -123,8 +131,10 @@ export function cloneText(source: Upstream | null, leaderName: string | null): s
 }
 
 /**
- * Runs the replica methods and starts the copy as a standby. A failed copy is removed: the next cycle
- * begins anew.
+ * Runs the replica methods and starts the copy as a standby. A failed copy is removed, unless it was cancelled or its files may be the last copy of
+ * the database.
+ * @param source `null` for a method that needs no source server
+ * @returns whether the copy has succeeded
  */
 export async function cloneAndFollow(
   ha: CopyScope,
@@ -163,8 +173,9 @@ export async function cloneAndFollow(
 }
 
 /**
- * Whether the files that a failed copy has left may be the last copy of the database. A method with `keep_data` may fail before it has
- * changed the old data. Those files are then kept, and the marker of an unfinished copy prevents a start of PostgreSQL on them.
+ * Whether the files that a failed copy has left may be the last copy of the database. A method with `keep_data` may fail before it has changed the
+ * old data. If the source cannot deliver a copy now either, those files are kept, and the marker of an unfinished copy prevents a start of PostgreSQL
+ * on them.
  */
 async function mayBeLastCopy(ha: CopyScope, request: CopyRequest, signal: AbortSignal): Promise<boolean> {
   if (!request.source || signal.aborted || (await ha.dataDirectory.inspect()).kind !== 'present') return false

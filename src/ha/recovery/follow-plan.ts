@@ -25,6 +25,7 @@ export interface ConnectionFacts {
 export function whyKeepConnection(
   f: ConnectionFacts,
 ): 'chosen by the DBA' | 'takes no commits' | 'only primary' | null {
+  // There is an upstream to follow: the remote primary of a standby cluster, or a member that has published its address.
   if (f.upstream?.kind === 'remote' || f.upstream?.member.data.connUrl) return null
   if (f.isPaused) return 'chosen by the DBA'
   if (f.isStandbyCluster) return 'takes no commits'

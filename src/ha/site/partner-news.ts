@@ -13,13 +13,14 @@ import type { Finding } from '../state/partner.ts'
 import { isAnswer } from './partner-finding.ts'
 
 /**
- * What the primary has seen: the last timeline switch of each promoted or suspect primary (`promotions`) and standby
- * (`forks`), and the servers' `errors`. A mark is the text that identifies one timeline switch. A finding's `lineage`
- * has the marks of that server's history, oldest first.
+ * What this site's primary has seen of the partner: the last timeline switch of each promoted or suspect primary (`promotions`) and standby
+ * (`forks`), and the servers' `errors`. A mark is the text that identifies one timeline switch. A finding, which is what one server has shown, has a
+ * `lineage` only if that server's history shows a takeover or may. The lineage has the marks of that history, oldest first.
  */
 export type KnownPartnerSigns = Omit<PartnerRecord, 'timeline'>
 export const NO_SIGNS: KnownPartnerSigns = { promotions: [], forks: [], errors: [] }
 
+/** Whether the finding is an error message, or a suspicion that rests on no timeline history. */
 const isError = ({ kind, lineage }: Finding): boolean => kind === 'failing' || (kind === 'suspect' && !lineage)
 
 /** Names and numbers are left out, because an error may name the member that asks, or count connections. */
@@ -28,6 +29,7 @@ const errorFingerprint = ({ address, text }: Finding): string =>
 
 /** Adds one round of answers. Silence erases nothing, because a server that fails is often silent in between. */
 export function signsAfter(before: KnownPartnerSigns, found: readonly Finding[]): KnownPartnerSigns {
+  // An old mark is dropped once servers answer and none has it in its history. An old error is dropped once its server answers properly.
   const answers = found.filter((one) => isAnswer(one) && !isError(one))
   const stillHolds = (mark: string): boolean =>
     answers.length === 0 || answers.some(({ lineage }) => lineage?.marks.includes(mark))
@@ -43,6 +45,10 @@ export function signsAfter(before: KnownPartnerSigns, found: readonly Finding[])
   }
 }
 
+/**
+ * A history is known if it includes a known promotion, or is a standby's and ends in a known fork. An error is known if the same server has sent it
+ * before. After a known promotion, every error and every slow server counts as known.
+ */
 function isAlreadyKnown(finding: Finding, { promotions, forks, errors }: KnownPartnerSigns): boolean {
   const { kind, lineage } = finding
   if (lineage)
@@ -55,8 +61,8 @@ function isAlreadyKnown(finding: Finding, { promotions, forks, errors }: KnownPa
 }
 
 /**
- * Returns all findings, with each that was already known downgraded to the kind `primary` or `any role`. Those kinds
- * let the site open, with the problem `partner_in_doubt`.
+ * Returns all findings, with each that was already known downgraded to the kind `primary` or `any role`. Those kinds show no takeover, and let the
+ * site open, with the problem `partner_in_doubt`.
  */
 export function downgradeKnownFindings(findings: readonly Finding[], known: KnownPartnerSigns): readonly Finding[] {
   return findings.map((one) => {

@@ -26,6 +26,7 @@ import {
 
 /** The reason why the data cannot be set aside is cached for this long, because the check for free space reads the whole data directory. */
 const REFUSAL_LASTS_MS = 30_000
+/** The reason that is given when no specific obstacle is known, as after a failed DCS write that the next cycle repeats. */
 const UNDER_WAY = 'this site rejoins its partner, and the old data are being set aside'
 
 type Scope = OneCycle &
@@ -43,6 +44,7 @@ const STEPS: Readonly<Record<RejoinStep, (c: Scope, rejoined: readonly string[])
  * @returns why the server is not started in this cycle
  */
 export async function takeRejoinSteps(c: Scope): Promise<string> {
+  // `rejoined` lists the members that have rejoined already. It is `null` if this member has no step left.
   const rejoined = rejoinedIfStillPending(c)
   if (rejoined === null) return UNDER_WAY
   const hasData = (await c.dataDirectory.inspect()).kind !== 'empty'
@@ -68,11 +70,13 @@ async function setDataAside(c: Scope): Promise<string | null> {
   const obstacle = await obstacleToNewCopy(c)
   reportWait(c, obstacle)
   if (obstacle !== null) return obstacle
+  // `fateOfData` says whether the old data must be kept, or may be deleted later because they are only a copy of the partner's.
   await c.copies.setOldDataAside(fateOfData(c))
   forgetDivergence(c.memory)
   return (await c.dataDirectory.inspect()).kind === 'empty' ? null : UNDER_WAY
 }
 
+/** Why the data must stay in place for now: the partner cannot be copied, or they cannot be kept beside a new copy. `null`: they may be set aside. */
 async function obstacleToNewCopy(c: Scope): Promise<string | null> {
   const { memory, clock } = c
   const source = remoteMember(c)
@@ -94,6 +98,7 @@ async function obstacleToNewCopy(c: Scope): Promise<string | null> {
 async function resetPositions(c: Scope): Promise<string | null> {
   const { timeline, logicalSlots } = c.view.status
   const status = { ...NO_STATUS, ...(timeline && { timeline }), ...(logicalSlots && { logicalSlots }) }
+  // `resetRecords` borrows the leader lock for its writes, so it has to wait while a member holds that lock.
   if (isLocked(c.view) || (await resetRecords(c, status)) !== 'done') return UNDER_WAY
   const system = expectedSystem(c.view)
   if (system === null || system === c.view.initialize) return null
@@ -101,6 +106,7 @@ async function resetPositions(c: Scope): Promise<string | null> {
   return written.kind === 'done' ? null : UNDER_WAY
 }
 
+/** Adds this member to `standby_cluster.rejoined`. The timelines and the leader that it remembers belong to the old data, and are forgotten first. */
 async function recordName(c: Scope, rejoined: readonly string[]): Promise<string | null> {
   const { config } = c.view
   const section = config?.document['standby_cluster']

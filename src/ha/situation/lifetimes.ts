@@ -1,7 +1,12 @@
 /**
  * The agent remembers some things only for as long as a situation lasts. A wait that outlived its situation would count as elapsed the next time, and
  * a permission would count for a lock that it was not given for. So in each cycle, every row of this table whose `lastsWhile` is false runs its
- * `ends`, and the code that leaves a situation need not clear anything. situation.ts explains the facts.
+ * `ends`, and the code that leaves a situation need not clear anything.
+ *
+ * situation.ts defines the facts. The values of `lock` that occur here are `won` (in this cycle), `renewed`, `idle` (the key has this member's name,
+ * but no server could lead) and `unknown` (the DCS did not answer). Those of `server` are `busy` (a long action runs), `opening` (it starts as the
+ * leader or as a primary), `unkillable` (killed processes hang in I/O), `rejoining` (its site becomes a standby cluster) and `unusable` (the data
+ * directory is empty, unreadable or another cluster's). A *term* is one unbroken tenure of the lock.
  */
 import { isLocked } from '../../cluster/keys/view.ts'
 import { endCatchUp } from '../admission/catch-up.ts'
@@ -41,19 +46,19 @@ const LIFETIMES: readonly Lifetime[] = [
   { lastsWhile: (now) => !now.hasLeader || now.lock === 'won', ends: [endElection] },
   // The promotion attempt, and the time for which the lock was held without a primary, belong to one term.
   { lastsWhile: isSameTerm, ends: [endPromotionAttempt, endIdleness] },
-  // The winner waits for its standbys to catch up only until it is promoted.
+  // The winner waits for its standbys to catch up only until it is promoted. The wait goes on while the winner is `cut off` from the DCS.
   { lastsWhile: (now) => isSameTerm(now) && ['elected', 'cut off'].includes(now.situation), ends: [endCatchUp] },
   // The record that this member was promoted during a pause holds only for that term and that pause.
   { lastsWhile: (now) => now.lock === 'unknown' || (isSameTerm(now) && now.isPaused), ends: [endPromotionInPause] },
-  // The members' consent stands in for the DCS only until the DCS confirms the lock again.
+  // In failsafe mode, the members' consent stands in for the DCS only until the DCS confirms the lock again.
   { lastsWhile: (now) => !isLockConfirmed(now), ends: [endFailsafeOutage] },
   // A start that the agent has ordered is remembered until a cycle has found the server up, or down again.
   {
     lastsWhile: (now) => now.lock === 'unknown' || ['busy', 'opening', 'unkillable'].includes(now.server),
     ends: [clearStartRequest],
   },
-  // A primary writes WAL that no check for divergence has seen, so earlier results are dropped. They are kept for a crashed primary, which can
-  // still have that role while its repair runs.
+  // A primary writes WAL that no check for divergence has seen, so the results of earlier checks are dropped. They are kept for a crashed primary,
+  // which can still have that role while its repair runs.
   {
     lastsWhile: (now) => now.role !== 'primary' || (now.server === 'busy' && !isLockConfirmed(now)),
     ends: [endComparison],
@@ -89,6 +94,8 @@ export async function handlePauseAndResume(
   c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'fence' | 'slots' | 'dataDirectory'>,
 ): Promise<void> {
   if (c.settings.paused) return c.fence.disable()
+  // The rest runs only in the first cycle after a pause. The wait for a silent old primary begins anew, because its silence may have been
+  // maintenance.
   if (!consumeResumeFlag(c.memory)) return
   restartSuspectWait(c.memory, c.clock.now())
   forgetDivergence(c.memory)

@@ -7,8 +7,9 @@ import type { StreamError } from '../../ports/postgres-probes.ts'
 import type { DataVerdict } from '../data/data-verdict.ts'
 
 /**
- * Whether a new copy may replace the local data. `replaceable`: the leader has all the local WAL, on the same timeline. In two more cases that is
- * neither proven nor disproven, and the data may be replaced only if they are set aside and kept:
+ * Whether a new copy may replace the local data. Of the data verdicts only `replaceable` allows that, because the leader has the local commits or the
+ * fork is known. In two more cases the safety of a replacement is neither proven nor disproven, and the data may be replaced only if they are set
+ * aside and kept:
  * - `inconsistent`: the local data can never be opened or promoted.
  * - `superseded`: the leader is on a later timeline, and its history left the local timeline only after the local position.
  */
@@ -27,7 +28,9 @@ export interface Rebuild {
   readonly logged: StreamError | null
   /** A search for the missing WAL runs beside the cycle. */
   readonly isSearching: boolean
-  /** The result of the last search since the standby got stuck. `data` is `null` until the data are compared with the leader's. */
+  /**
+   * The result of the last search for the missing WAL since the standby got stuck. `data` is `null` until the data are compared with the leader's.
+   */
   readonly found: { readonly wal: WalSearch; readonly at: Instant; readonly data: ReplacementProof | null } | null
   /**
    * The end of the standby's WAL when it was last stuck for another reason than removed WAL: a source offered WAL that the standby did not take, or
@@ -44,6 +47,7 @@ export interface Rebuild {
   readonly problem: ProblemWithReasons | null
 }
 
+/** A standby that needs WAL from `leader`, and has got none since `since`. */
 export interface Stuck {
   readonly leader: string
   /** Where the standby's WAL ends; `null`: the server is starting or fails to start, and cannot be asked. */

@@ -44,9 +44,10 @@ export function orderBySite<T extends SitedStandby>(policy: SitePolicy, standbys
 }
 
 /**
- * Chooses the voters of quorum mode. Any voter can acknowledge a commit, so the preference for a site has an effect only if the standbys of other
- * sites are left out. They are left out whenever there are enough preferred standbys.
- * @param ordered by `orderBySite`
+ * Chooses the voters (the synchronous standbys) of quorum mode. Any voter can acknowledge a commit, so the preference for a site has an effect only
+ * if the standbys of other sites are left out. They are left out whenever there are enough preferred standbys.
+ * @param ordered the result of `orderBySite`
+ * @param wanted how many synchronous standbys the primary should have
  */
 export function votersBySite<T extends SitedStandby>(
   policy: SitePolicy,
@@ -56,6 +57,8 @@ export function votersBySite<T extends SitedStandby>(
   const { mode, primarySite } = policy
   if (primarySite === null || (mode !== 'prefer_local' && mode !== 'prefer_remote')) return ordered
   const spansZones = ordered.some(({ site, isDoubtful }) => !isDoubtful && isInOtherZone(policy, site))
+  // The first `wanted` standbys always stay. A further one stays if it is in a preferred site, or, once a healthy standby is in another zone, only if
+  // it is in another zone too.
   return ordered.filter(({ site }, index) => index < wanted || (spansZones ? isInOtherZone : isPreferred)(policy, site))
 }
 
@@ -65,6 +68,7 @@ function isInOtherZone({ mode, primarySite, zones = {} }: SitePolicy, site: stri
   return mode === 'prefer_remote' && typeof own === 'string' && typeof other === 'string' && own !== other
 }
 
+/** The local modes prefer the primary's site, and the remote modes any other. A standby without a site is never preferred. */
 function isPreferred({ mode, primarySite }: SitePolicy, site: string | null): boolean {
   const wantsLocal = mode === 'local_only' || mode === 'prefer_local'
   return site !== null && (site === primarySite) === wantsLocal

@@ -20,6 +20,7 @@ export function pgBackRestArchive(variables: Variables, request: ArchiveRequest)
   if (!isStanza(scope))
     variables.reportInvalid(`${prefix}SCOPE`, 'letters, digits, `.`, `_` and `-`, as pgBackRest wants it for backups')
   const options = {
+    // `kept` is the number of full backups to keep. It is set only for the repository into which this cluster makes its backups.
     ...(kept ? { 'repo1-retention-full': String(kept) } : {}),
     'compress-type': 'zst',
     'process-max': String(Math.min(facts.processors, 4)),
@@ -48,20 +49,20 @@ export function pgBackRestArchive(variables: Variables, request: ArchiveRequest)
 /** Builds the options from Spilo's variables, and from pgBackRest's own (such as `PGBACKREST_REPO1_TYPE`), which win. */
 function readRepository(variables: Variables, request: ArchiveRequest): RepositoryOptions | null {
   const { prefix } = request
-  const own = Object.entries(variables.beginningWith(`${prefix}PGBACKREST_`)).map(
+  const nativeOptions = Object.entries(variables.beginningWith(`${prefix}PGBACKREST_`)).map(
     ([name, value]) => [name.toLowerCase().replaceAll('_', '-'), value] as const,
   )
-  const named = storageOptions(variables, request)
-  if (named === null && own.length === 0) return null
+  const spiloOptions = storageOptions(variables, request)
+  if (spiloOptions === null && nativeOptions.length === 0) return null
   const options = {
-    ...named,
+    ...spiloOptions,
     ...encryption(
       variables,
       prefix,
-      own.some(([name]) => name === 'repo1-cipher-pass'),
+      nativeOptions.some(([name]) => name === 'repo1-cipher-pass'),
     ),
   }
-  const all = { ...options, ...Object.fromEntries(own) }
+  const all = { ...options, ...Object.fromEntries(nativeOptions) }
   for (const [name, value] of Object.entries(all))
     if (/[\r\n]/.test(name + value))
       variables.problems.push(
@@ -87,6 +88,7 @@ function storageOptions(variables: Variables, request: ArchiveRequest): Reposito
 function s3(variables: Variables, { prefix, facts }: ArchiveRequest, bucket: string): RepositoryOptions {
   const read = (name: string): string | null => variables.text(prefix + name)
   const given = read('AWS_ENDPOINT') ?? read('WALE_S3_ENDPOINT')
+  // Spilo's `WALE_S3_ENDPOINT` may have a scheme such as `https+path`, whose suffix is ignored.
   const [, protocol, host, port] = /^(https?)(?:\+\w+)?:\/\/([^/:]+)(?::(\d+))?\/*$/.exec(given ?? '') ?? []
   if (given !== null && protocol === undefined)
     variables.problems.push(`${prefix}AWS_ENDPOINT: expected https://HOST or https://HOST:PORT`)
@@ -107,6 +109,7 @@ function s3(variables: Variables, { prefix, facts }: ArchiveRequest, bucket: str
     'repo1-s3-region': region ?? 'us-east-1',
     'repo1-s3-endpoint': protocol === 'http' ? `http://${host}` : (host ?? `s3.${region}.amazonaws.com`),
     'repo1-s3-uri-style': isByPath ? 'path' : 'host',
+    // Without an access key, pgBackRest uses the pod's web identity, else EKS Pod Identity, else the role of the instance (`auto`).
     ...(key && secret
       ? { 'repo1-s3-key': key, 'repo1-s3-key-secret': secret }
       : { 'repo1-s3-key-type': hasRole ? 'web-id' : hasPodIdentity ? 'pod-id' : 'auto' }),
@@ -147,6 +150,7 @@ function azure(variables: Variables, { prefix, facts }: ArchiveRequest, containe
 /** pgBackRest cannot use these encryption keys. They are refused, because a user who has one must not get unencrypted backups. */
 const OTHER_KEYS = ['WALG_PGP_KEY', 'WALG_PGP_KEY_PATH', 'WALG_LIBSODIUM_KEY_PATH', 'WALE_GPG_KEY_ID']
 
+/** pgBackRest's own `repo1-cipher-pass` wins. Otherwise WAL-G's libsodium key serves as the passphrase. */
 function encryption(variables: Variables, prefix: string, hasCipherPass: boolean): RepositoryOptions {
   const key = variables.text(`${prefix}WALG_LIBSODIUM_KEY`)
   const others = OTHER_KEYS.map((name) => prefix + name).filter((name) => variables.text(name) !== null)

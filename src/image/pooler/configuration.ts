@@ -16,6 +16,7 @@ export const FILES = {
   databases: `${FOLDER}/databases.ini`,
 } as const
 
+/** `tlsFiles` has the paths of the certificate files that PgBouncer's configuration names. */
 export type PoolerConfiguration =
   | { readonly kind: 'files'; readonly files: readonly WrittenFile[]; readonly tlsFiles: readonly string[] }
   | { readonly kind: 'refused'; readonly problems: readonly string[] }
@@ -34,6 +35,7 @@ export function poolerConfiguration(
   { hostName, minor }: { hostName: string; minor: number },
 ): PoolerConfiguration {
   const variables = new Variables(env)
+  // Reads a mandatory variable. A missing or malformed one is added to `variables.problems`.
   const text = (name: string, form = /^.+$/): string => {
     const value = variables.text(name) ?? ''
     if (!form.test(value)) variables.problems.push(`${name}: expected one line of text`)
@@ -86,6 +88,7 @@ export function poolerConfiguration(
     pgbouncer: {
       sockets: [`${FOLDER}/.s.PGSQL.${PORT}`],
       include: FILES.databases,
+      // In a replica pooler every database (`*`) is one for readers, which the router points at a replica.
       ...(text('POOLER_ROLE') === 'replica' ? { readers: { '*': null } } : {}),
     },
   }

@@ -9,6 +9,7 @@ import { listAt, textAt, valueAt } from './fields.ts'
 /** A problem that `matriarchctl status` lists with a higher severity than a note. */
 export interface ListedProblem {
   readonly code: string
+  /** A more specific code where the agent gives one, and otherwise `code` again. */
   readonly reason: string
   /** It is empty if the problem concerns the whole cluster. */
   readonly member: string
@@ -50,6 +51,7 @@ export function listedProblems(state: Json): readonly ListedProblem[] | null {
 function adviceOf(problem: Json): string {
   const ways = listAt(problem, 'ways').map((way) => {
     const loss = textAt(way, 'loses', 'what')
+    // A remedy's text is left out if the problem's own text already contains it.
     const text = textAt(problem, 'text').includes(textAt(way, 'text').replace(/\.$/, '')) ? '' : textAt(way, 'text')
     return [text, loss && `That gives up ${loss}.`, quoted(textAt(way, 'command'))]
   })
@@ -71,11 +73,12 @@ export function publishedProblems(
 }
 
 /**
- * Picks the problems to show. Commits that were lost on a diverged timeline come first, because no other condition reports them.
+ * Picks the problems to show, and leaves out any whose cause is shown too. Commits that were lost on a diverged timeline come first, because no other
+ * condition reports them.
  * @param isChanging the operator is stopping and starting members, which `matriarchctl status` would report as faults
  */
 export function shownProblems(problems: readonly ListedProblem[], isChanging: boolean): readonly ListedProblem[] {
-  // A member's own problems and lost commits are shown even while the operator changes members.
+  // The problems that members report themselves (`PROBLEM_CODES`) and lost commits are shown even while the operator changes members.
   const isLasting = ({ code, reason }: ListedProblem): boolean =>
     reason === DIVERGED || PROBLEM_CODES.some((known) => known === code)
   const kept = problems.filter((one) => !FAILOVER_REASONS.includes(one.reason) && (!isChanging || isLasting(one)))
@@ -86,7 +89,10 @@ export function shownProblems(problems: readonly ListedProblem[], isChanging: bo
 
 export const hasLostCommits = ({ reason }: ListedProblem): boolean => reason === DIVERGED
 
-/** Prints the problems in at most `maxLength` characters. Advice is left out rather than cut, so that no command appears without its caveats. */
+/**
+ * Prints all problems, and adds the advice of each as long as the whole stays within `maxLength` characters. Advice is left out rather than cut, so
+ * that no command appears without its caveats.
+ */
 export function problemsText(problems: readonly ListedProblem[], maxLength: number): string {
   const lines = problems.map(({ member, text }) => (member === '' ? text : `${member}: ${text}`))
   let room = maxLength - lines.join('; ').length

@@ -36,7 +36,10 @@ export function hasOwnCertificate(pod: JsonObject, cluster: string): boolean {
   )
 }
 
-/** Lets `work` use the leader as its superuser, for a limited time. @param passwords by user */
+/**
+ * Lets `work` use the leader as its superuser, for at most `WORK_MS`.
+ * @param passwords the password of each user, by name
+ */
 export async function withLeader<T>(
   { api, clock, manifest, settings, budget }: Omit<ReconcileScope, 'recent'>,
   leader: { readonly ip: string; readonly hasOwnCertificate: boolean },
@@ -66,6 +69,7 @@ export async function inDatabase<T>(
   }
 }
 
+/** The settings of each session. `major: 0` stands for an unknown version. With `local`, a statement does not wait for a synchronous standby. */
 const SESSION = sessionOptions({ major: 0, isSuperuser: true }, { synchronous_commit: 'local' })
 
 const NO_TLS = 'The server does not support SSL connections'
@@ -73,6 +77,7 @@ const NO_TLS = 'The server does not support SSL connections'
 /** If the certificate is not known, the connection uses TLS without verification, or none if the server has none. */
 async function connect({ login, expected, signal }: LeaderLogin, database: string): Promise<Client> {
   const attempt = async (ssl: ClientOptions['ssl']): Promise<Client> => {
+    // This client closes its connection if the server misbehaves, where the plain driver would crash the operator.
     const client = guardedClient(signal, {
       ...login,
       ssl,

@@ -44,18 +44,21 @@ export async function serveRunningMembers(
   const annotations = new FieldReader(mapAt(object, 'metadata'), 'metadata').textMap('annotations') ?? {}
   const manifest = { namespace, name, annotations }
   const secret = await api.get(secretReference(manifest, agentsSecret(name)), budget)
-  // The Secret may have been deleted, and cannot be restored while the manifest is invalid.
+  // The operator needs the password of the agents' REST API. Its Secret may have been deleted, and cannot be restored while the manifest is invalid.
+  // The Secret with the passwords that the pods currently have (`appliedSecret`) then stands in.
   const passwordSecret =
     secret.kind === 'absent' ? await api.get(secretReference(manifest, appliedSecret(name)), budget) : secret
   if (passwordSecret.kind !== 'done') return passwordSecret.kind === 'absent'
   const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf(manifest, settings), budget)
   if (typeof pods === 'string') return false
   if (pods.items.length === 0) return true
+  // The agents' Secret has that password under the key `password`, and the stand-in under `agent`.
   const { agent = '', password = agent } = secretData(passwordSecret.object)
   const observed = await observe(
     { api, clock, manifest, settings, workingSince, budget },
     { pods: pods.items, revisions: null, password },
   )
+  // If a switchover was requested by an annotation, `observed` is outdated now, and the next reconciliation goes on.
   if (await answerSwitchover(api, manifest, observed, budget)) return false
   const windows = settings.enable_maintenance_windows
     ? readWindows(new FieldReader(mapAt(object, 'spec'), 'spec'), listOf(settings.maintenance_windows))
@@ -70,6 +73,7 @@ export async function serveRunningMembers(
     if (isOurs) await api.merge(reference, { spec: { minAvailable } }, budget)
   }
   const standbyBudget = await api.get({ ...DISRUPTION_BUDGET, namespace, name: standbyBudgetName(name) }, budget)
+  // `protects` says which pods a PodDisruptionBudget keeps from being evicted.
   const protects =
     standbyBudget.kind === 'done' ? 'leader and standby' : settings.enable_pod_disruption_budget ? 'leader' : 'nothing'
   const step = stepOf(observed, isWindowOpen, protects)
@@ -91,6 +95,7 @@ export async function serveRunningMembers(
     observed,
     report,
   )
+  // The operator must look again while a volume may have to grow, or the cluster does not serve its clients (`writesRecheckMs`).
   if (hasAutoGrowingVolume || writesRecheckMs(observed.verdict) !== null) return false
   return (
     observed.members?.every(({ isHealthy }) => isHealthy) === true &&
@@ -98,7 +103,10 @@ export async function serveRunningMembers(
   )
 }
 
-/** Decides by the cluster's dynamic configuration, because the manifest may be invalid. */
+/**
+ * Chooses the step that a node drain needs, unless an upgrade in place forbids it. It decides by the cluster's dynamic configuration, because the
+ * manifest may be invalid.
+ */
 function stepOf(observed: Observation, isInWindow: boolean, protects: Protection): RolloutStep {
   const { configuration, pods } = observed
   if (!configuration) return { kind: 'nothing' }

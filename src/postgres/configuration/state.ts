@@ -43,9 +43,9 @@ class State {
   hasOtherStandbys = false
   /** Parameters that logical slots need, such as `hot_standby_feedback`. They override the user's values. */
   forcedForSlots: Readonly<Record<string, string>> = {}
-  /** What this agent last wrote into postgresql.conf. Before its first write, the settings that the adopted server has from that file. */
+  /** What this agent last wrote into postgresql.conf. Before its first write, this has the settings that the adopted server has from that file. */
   written: Parameters = new Map()
-  /** The last plan for postgresql.conf. */
+  /** The last plan for postgresql.conf: for each setting, what the file is to have and whether the server needs a reload or a restart. */
   verdicts: readonly SettingVerdict[] = []
   /** The settings that the running server last reported; `null`: it has reported none since its start. */
   live: LiveSettings | null = null
@@ -76,6 +76,7 @@ class State {
     return this.phase.name === 'postponed' ? this.phase.postponed : null
   }
 
+  /** Whether postgresql.conf is still the one that an earlier agent wrote. A postponed step keeps the phase that follows it in `next`. */
   get hasInheritedFile(): boolean {
     return (this.phase.name === 'postponed' ? this.phase.next : this.phase.name) === 'inherited file'
   }
@@ -136,6 +137,7 @@ class State {
     this.isReadElsewhere = false
   }
 
+  /** `last accepted` outlasts the start, until `useConfiguredAccessRules` ends it. */
   endStart(hasFailed: boolean): void {
     if (this.accessRules !== 'last accepted') this.accessRules = hasFailed ? 'start failed' : 'configured'
   }

@@ -3,7 +3,7 @@
  * decide whether the rewind is postponed, repeated or given up.
  *
  * Invariants:
- * - Data are given up only if pg_rewind has failed although its source is healthy. Otherwise an outage could cause the removal of the last copy.
+ * - Data are given up only while the source of the rewind is a healthy primary. Otherwise an outage could cause the removal of the last copy.
  * - Half-rewound data are finished only from the timeline on which the rewind began. Any other would mix in a third history.
  * - A pg_rewind that finds nothing to do has not finished half-rewound data, although it exits with 0.
  */
@@ -32,6 +32,7 @@ export interface InterruptedRewind {
   readonly isSameBoot: boolean
   readonly hasChangedFiles: boolean
   readonly hasBackupLabel: boolean
+  /** The `Database cluster state` of the control file. pg_rewind sets it to `in archive recovery` at its very end. */
   readonly clusterState: string | null
 }
 
@@ -91,11 +92,16 @@ export interface FailedRewind {
   readonly isRewindable: boolean
 }
 
+/**
+ * Judges a pg_rewind that has failed. A passing outage postpones the rewind. Half-rewound data are given up if the source is still the primary of the
+ * same timeline and the run was not cancelled. In any other case the data are kept.
+ */
 export function judgeFailure(failed: FailedRewind, settings: RemovalSettings): RewindVerdict {
   const { reason, source } = failed
   if (source.kind === 'outage') return { outcome: { kind: 'postponed', reason: source.reason }, data: 'keep' }
   const sourceHealthy = source.kind === 'primary' && source.timeline === failed.timeline
   if (failed.isHalfDone && sourceHealthy && !failed.isCancelled) return giveUp(reason, settings)
+  // `isFinal`: the source was lost, and pg_rewind has left data that a second run will not accept.
   const isFinal = !sourceHealthy && !failed.isRewindable && !failed.isCancelled
   return { outcome: { kind: 'failed', reason, sourceHealthy, ...(isFinal && { isFinal }) }, data: 'keep' }
 }

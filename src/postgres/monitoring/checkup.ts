@@ -17,7 +17,7 @@ const INSUFFICIENT_PRIVILEGE = '42501'
 
 /**
  * `doctor` compares each of these `settings` with the leader's (`setting_differs`), except `fsync` and `full_page_writes`, which must be on
- * everywhere.
+ * everywhere. The query leaves out invalid databases, which an interrupted DROP DATABASE marks with a `datconnlimit` of -2.
  */
 const SERVER_QUERY = `SELECT split_part(current_setting('server_version'), ' ', 1) AS version,
   current_setting('server_version_num') AS number, current_setting('dynamic_library_path') AS library_path,
@@ -33,6 +33,7 @@ const SERVER_QUERY = `SELECT split_part(current_setting('server_version'), ' ', 
   to_json(ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2
     ORDER BY datname COLLATE "C")) AS databases`
 
+/** A condition on a locale name that leaves out C, POSIX and their variants, whose sort order does not depend on the C library. */
 const SORTS_BY_LOCALE = `!~* '^(c|posix|c[.].*)$'`
 
 /**
@@ -48,6 +49,10 @@ function defaultCollationQuery(version: number): string {
       WHERE datname = current_database() AND datcollate ${SORTS_BY_LOCALE} ORDER BY c.oid LIMIT 1)`
 }
 
+/**
+ * The query for one database. Of the default collation and those that indexes or partition keys use, it lists the ones whose version has `changed`.
+ * It also lists the `libraries` of C functions that initdb has not created (OID 16384 and above), and up to ten `unlogged` tables.
+ */
 function databaseQuery(version: number): string {
   return `WITH used(name, recorded, actual) AS (
     SELECT collname::text, collversion, pg_collation_actual_version(oid) FROM pg_collation
@@ -90,6 +95,7 @@ export async function checkServer(
   const databases = texts(server, 'databases')
   const { rows, changed, unchecked } = await readDatabases(ask, databases, Number(textColumn(server, 'number')), signal)
   const all = (column: string): readonly string[] => rows.flatMap((row) => texts(row, column))
+  // `used` has the output plugins of the logical slots. `allowed` is `output_plugin_libraries`, or `null` if the server has no such setting.
   const [used, allowed] = [new Set([...texts(server, 'plugins'), ...plugins]), server['allowed_plugins']]
   const needed = new Set([...all('libraries'), ...used])
   const missing = await missingLibraries(ask, [...needed], server)
@@ -110,6 +116,7 @@ export async function checkServer(
   return { found, databases: databases.length }
 }
 
+/** Runs `databaseQuery` in each database. `changed` names those whose locale is not installed, and `unchecked` says what could not be checked. */
 async function readDatabases(
   ask: Ask,
   databases: readonly string[],
@@ -133,7 +140,11 @@ async function readDatabases(
   return { rows, changed, unchecked }
 }
 
-/** PostgreSQL looks for a bare name along `dynamic_library_path`; since version 18 also for `$libdir/name`. @returns `null`: this role may not check */
+/**
+ * Finds those of the libraries that this host lacks. PostgreSQL looks for a bare name along `dynamic_library_path`, and since version 18 also for
+ * `$libdir/name`.
+ * @returns the missing names, the error text of a failed query, or `null` if this role may not check
+ */
 async function missingLibraries(ask: Ask, names: readonly string[], server: SqlRow): Promise<string[] | string | null> {
   if (names.length === 0) return []
   const withoutLibdir = (name: string): string => name.replace(/^\$libdir\/(?=[^/]+$)/, '')

@@ -41,7 +41,10 @@ export async function readableFile(path: string): Promise<Stats | null> {
   }
 }
 
-/** The whole lines at the end of a file, from the offset `from` at the earliest. @returns `null`: the file cannot be read */
+/**
+ * Reads at most `TAIL_BYTES` from the end of a file, and nothing before the offset `from`. A first line that this limit has cut is dropped.
+ * @returns `null` if the file cannot be read
+ */
 export async function tailOf(path: string, from = 0): Promise<string | null> {
   const size = (await readableFile(path))?.size
   if (size === undefined) return null
@@ -53,7 +56,10 @@ export async function tailOf(path: string, from = 0): Promise<string | null> {
   return tail !== null && start > wanted ? tail.replace(/^.*\n?/, '') : tail
 }
 
-/** The end of the relay's copy of stderr. @returns `null`: there is none that was written since `sinceMs` */
+/**
+ * The end of the relay's copy of stderr. The copy rotates between two files, so the older one is read too while the newer one is short.
+ * @returns `null` if there is no copy that was written since `sinceMs`
+ */
 export async function copiedStderr(dataDir: string, sinceMs = 0): Promise<string | null> {
   const [newer, older] = (await copyFiles(dataDir)) ?? []
   const found = newer ? await readableFile(newer) : null
@@ -77,7 +83,8 @@ export async function readServerLog(
     const log = await tailOf(file.path)
     return log === null ? `${file.path} is missing or not readable` : { format: file.format, log }
   }
-  // A copy that is older than the postmaster is that of an earlier server. One that was started by hand has no relay.
+  // The postmaster writes postmaster.opts when it starts. A copy of stderr that is older belongs to an earlier server, as happens when the present
+  // one was started by hand and so has no relay.
   const startedMs = (await readableFile(join(dataDir, 'postmaster.opts')))?.mtimeMs
   const log = (await tailOf(stderrOf(postmaster))) ?? (await copiedStderr(dataDir, startedMs))
   return log === null ? 'it has no copy of the stderr of this server' : { format: 'stderr', log }

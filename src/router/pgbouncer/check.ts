@@ -87,10 +87,12 @@ export async function checkFiles(
     return [
       { severity: 'error', text: `the router has not written ${include}: start it, or see its log for the reason` },
     ]
+  // `files` is `null` if the configuration cannot be read. Its `databases` are the entries outside the router's file.
   const files = await readIniFiles(main, include)
   if (!files) return []
   if (!files.includesOurs)
     return [{ severity: 'error', text: `clients will not follow the primary: ${main} lacks "%include ${include}"` }]
+  // An entry of the user's for a routed database is an error. If the router only has the wildcard `*` for it, the entry gets a warning.
   const routed = Object.keys({ ...databases, ...readers })
   return files.databases
     .filter(({ name }) => routed.includes(name) || routed.includes('*'))
@@ -116,6 +118,7 @@ export async function checkPooler(
       const settings = [
         ...(await checkFiles(setting(rows, 'conffile') ?? '', pooler)),
         ...checkSettings(rows),
+        // With `lookup`, PgBouncer asks the database for its clients' passwords, so that setup is checked too.
         ...(pooler.lookup ? await checkLookup(pooler.socket, pooler.lookup, rows) : []),
       ]
       if (!primary || addresses.length === 0 || addresses.includes(`${primary.host}:${primary.port}`)) return settings

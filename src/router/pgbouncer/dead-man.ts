@@ -3,8 +3,9 @@ import { readdir, readFile } from 'node:fs/promises'
 import type { Clock } from '../../ports/clock.ts'
 
 /**
- * The script sleeps and then resumes PgBouncer by signals: SIGHUP is RELOAD, which undoes the settings that the router made for its PAUSE, and
- * SIGUSR2 is RESUME. It checks the process name first, because after a restart of the pooler its PID may belong to another process.
+ * The script sleeps for `$1` seconds, and then resumes the PgBouncer with the process ID `$2` by signals: SIGHUP is RELOAD, which undoes the settings
+ * that the router made for its PAUSE, and SIGUSR2 is RESUME. It checks the process name first, because after a restart of the pooler its PID may
+ * belong to another process.
  */
 const SCRIPT =
   'sleep "$1"; [ "$(cat "/proc/$2/comm" 2>/dev/null)" = pgbouncer ] && kill -HUP "$2" && sleep 0.1 && kill -USR2 "$2"'
@@ -24,6 +25,7 @@ export class DeadManSwitch {
   readonly #socket: string
   readonly #clock: Clock
   #child: ChildProcess | null = null
+  /** Aborting this ends the renewals of the script. */
   #armed = new AbortController()
   /**
    * Whether this router has already looked for a resume script that a killed router has left running. Such a script would end a later PAUSE too
@@ -69,6 +71,7 @@ export class DeadManSwitch {
     }
   }
 
+  /** Starts a new script before it kills the previous one, so that one of them is always waiting. */
   #renew(pid: number): void {
     const previousScript = this.#child
     const args = ['-c', SCRIPT, SCRIPT_NAME, String(RESUME_AFTER_S), String(pid), this.#socket]
@@ -90,6 +93,7 @@ export class DeadManSwitch {
       if (!/^\d+$/.test(entry)) continue
       // A process may exit while the list is read.
       const words = (await readFile(`/proc/${entry}/cmdline`, 'utf8').catch(() => '')).split('\0')
+      // The command line is that of `#renew`: `/bin/sh -c SCRIPT SCRIPT_NAME SECONDS PID SOCKET`.
       const isResumeScript = words[3] === SCRIPT_NAME && words[6] === this.#socket
       if (isResumeScript && Number(entry) !== this.#child?.pid) killProcessGroup(Number(entry))
     }

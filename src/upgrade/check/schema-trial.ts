@@ -37,6 +37,7 @@ const ERRORS_MAX = 5
 const MESSAGE_MAX = 200
 const PORT = '5432'
 const TRIAL_USER = `${OWN_PREFIX}_trial`
+/** The settings of the dump's session on the running cluster. `major: 0` stands for an unknown version. */
 const DUMP_SESSION = sessionOptions({ major: 0, isSuperuser: true }, { session_replication_role: 'replica' })
 const DUMP_OPTIONS = [
   '--schema-only',
@@ -95,6 +96,7 @@ export async function trySchema(
       'UTF8',
       '--locale=C',
     )
+    // Unless the folder or the time limit is at fault, the initdb of the real upgrade would fail too (`isInitdbBroken`).
     if (initialized.kind === 'failed')
       return {
         kind: 'impossible',
@@ -104,6 +106,7 @@ export async function trySchema(
     const settings = { ...(await forTemporaryServer(libraries, place, signal)), fsync: 'off', shared_buffers: '32MB' }
     await writeFile(join(dataDir, 'postgresql.auto.conf'), printSettings(settings))
     // The server runs twice: normally for the roles, and then in binary upgrade mode (`-b`) for the databases. Both runs update `trial`.
+    // `withPrivateServer` returns why the server does not start, or `null`, so the second run follows only a first that has started.
     let trial = impossible('cancelled')
     const startFailure =
       (await withPrivateServer(place, signal, async () => {
@@ -137,7 +140,7 @@ export async function trySchema(
 
     /**
      * Dumps from the running cluster, and restores that dump into the server of the new version.
-     * @returns the output of the restore
+     * @returns the output of the restore, which includes its SQL errors, or the reason why the dump or psql itself has failed
      */
     async function dumpAndRestore(
       [program = '', ...args]: readonly string[],

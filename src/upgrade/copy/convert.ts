@@ -88,6 +88,7 @@ export function dropTemporarySettings(dataDir: string): Promise<void> {
 }
 
 /**
+ * Creates an empty cluster of the new version with the properties of the old one.
  * @param initdbFacts the result of `INITDB_OPTIONS_SQL`
  * @returns the reason why initdb failed, or `null` on success
  */
@@ -121,20 +122,24 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
   const { old, new: next, superuser, socketDir, workDir, options, watch } = run
   const folders = ['-b', old.binDir, '-B', next.binDir, '-d', old.dataDir, '-D', next.dataDir, '-s', socketDir]
   const argv = [join(next.binDir, 'pg_upgrade'), ...folders, '-U', superuser, '--link', ...options]
+  // The shell runs pg_upgrade in `workDir`, and merges its stderr into its stdout.
   const command = ['sh', '-c', 'cd "$0" && exec "$@" 2>&1', workDir, ...argv]
   const progress = watch && new PgUpgradeProgress({ old: old.dataDir, new: next.dataDir }, watch.onProgress)
   const onOutputLine = (line: string): boolean => {
+    // The result `false` keeps the line in the output, from which the reason for a failure is taken.
     progress?.onLine(line)
     return false
   }
   const env = { ...(await sessionEnvironmentOf(old.dataDir)), ...run.env, LC_ALL: 'C' }
   const work = (): Promise<ToolOutcome> =>
     runTool(command, { limitMs: DAY_MS, signal, env, reasonAt: FAILED_CHECK, onOutputLine })
+  // pg_upgrade copies no unknown file, so the file that marks this cluster as a copy of another is carried over here.
   await carryMarkToUpgradedData(old.dataDir, next.dataDir)
   const upgraded = await (watch && progress
     ? whileMeasuring(watch.clock, (ended) => progress.measure(ended), work)
     : work())
   if (upgraded.kind === 'done') return null
+  // A failed check lists the refused objects in a file. After any other failure, the first error in pg_upgrade's logs is preferred to its output.
   const logs = await logFiles([workDir], next.dataDir)
   const objects = await refusedObjects(logs)
   return `pg_upgrade: ${objects === null ? ((await firstError(logs)) ?? upgraded.reason) : `${upgraded.reason} ${objects}`}`
@@ -144,6 +149,7 @@ function initdbOptions(initdbFacts: JsonObject, { major }: Installation): readon
   const database = isObject(initdbFacts['database']) ? initdbFacts['database'] : {}
   const { datcollate, datctype, datlocprovider, datlocale, daticulocale } = database
   const provider = datlocprovider === 'i' ? 'icu' : datlocprovider === 'b' ? 'builtin' : 'libc'
+  // PostgreSQL 17 renamed the column `daticulocale` to `datlocale`.
   const locale = datlocale ?? daticulocale
   const hasChecksums = initdbFacts['checksums'] === 'on'
   return [

@@ -17,7 +17,7 @@ const OUTPUT_FOLDER = 'pg_upgrade_output.d'
  */
 const SIDE_EFFECT =
   /terminating connection|canceling statement|database system is (?:shutting down|starting up)|lock file "postmaster.pid"|connection to client lost|server closed the connection|no connection to the server/
-/** The most likely cause comes first. */
+/** The patterns of error lines. A line that matches an earlier pattern is the more likely cause. */
 const ERROR_LEVELS = [/\bERROR: /, /\b(?:FATAL|PANIC): /, /\berror: /]
 
 /**

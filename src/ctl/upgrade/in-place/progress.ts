@@ -49,7 +49,10 @@ export async function writeInPlace(session: Session, { scope, group, record }: I
     throw new CtlError(`The DCS did not answer: ${written.reason}. See matriarchctl upgrade status ${scope}`)
 }
 
-/** Prints each phase until the agents have finished and a primary runs. The agents do not depend on this command. */
+/**
+ * Prints each phase until the upgrade or its rollback is done and a primary runs, or the upgrade is aborted. The agents do not depend on this
+ * command.
+ */
 export async function awaitPrimary(session: Session, scope: string): Promise<InPlaceState> {
   const display = new ProgressDisplay(session)
   const showWork = leaderWorkDisplay(session, display)
@@ -99,6 +102,9 @@ function leaderWorkDisplay(session: Session, display: ProgressDisplay): (upgrade
   }
 }
 
+/**
+ * Whether there is nothing more to wait for: the upgrade was aborted (`called off`), or it was done or rolled back (`returned`) and a primary runs.
+ */
 function isSettled({ record: { phase }, group }: InPlaceState): boolean {
   return phase === 'called off' || (['upgraded', 'finished', 'returned'].includes(phase) && primaryRuns(group.view))
 }
@@ -157,6 +163,7 @@ function phaseText({ scope, record, group: { view, settings } }: InPlaceState): 
   }
 }
 
+/** Whether the cluster has no leader, and the member that has converted its data (`leader`) has no key in the DCS. */
 function lacksLeader(view: ClusterView, leader: string): boolean {
   return !leaderMember(view) && !view.members.some(({ name }) => name === leader)
 }

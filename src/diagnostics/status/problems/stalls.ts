@@ -34,7 +34,9 @@ const ADVICE: Readonly<Record<StallCause, string>> = {
   probe_unavailable: 'PostgreSQL is not affected, but the agent may miss a stall until the probe runs again.',
 }
 
-/** Members of every release name the state of a frozen postmaster in the stall's evidence. */
+/**
+ * The advice for a postmaster that is stopped or blocked, or else `null`. Members of every release name its process state in the stall's `detail`.
+ */
 function processAdvice({ detail }: Stall): string | null {
   return /\(state [TD]\)/.test(detail)
     ? 'Check the state of its PostgreSQL processes: T is stopped (send SIGCONT), D waits for storage.'
@@ -46,6 +48,7 @@ function adviceFor(stall: Stall, facts: ClusterFacts): string {
   // The name of a shared memory segment is the same in every language.
   if (cause === 'login_fails' && /shared memory|\/PostgreSQL\.\d|pg_dynshmem/.test(detail))
     return 'A restart cures lost shared memory: set RemoveIPC=no in logind.conf.'
+  // With fast failover, a postmaster that does not respond may have been suspended by the lease guard, so that advice comes first.
   return (cause === 'not_responding' ? (suspensionAdvice(facts) ?? processAdvice(stall)) : null) ?? ADVICE[cause]
 }
 
@@ -65,7 +68,10 @@ function endBlockerRemedy({ detail }: Stall, { isOnKubernetes }: ClusterFacts, m
   })
 }
 
-/** In a synchronous mode the candidate has every commit that has waited for a standby. Only the leader's settings can show that all have. */
+/**
+ * What a manual failover to `candidate` may lose; `null`: nothing. In a synchronous mode the candidate has every commit that has waited for a
+ * standby. Only the leader's settings can show that all commits have waited.
+ */
 function failoverLoss(facts: ClusterFacts, leader: AnsweringMember, candidate: string): Loss | null {
   if (syncMode(facts.settings) === 'off') return unknownLoss(`the commits that ${candidate} lacks`)
   const isSafe = synchronousLossText(facts, leader, [candidate]) === NO_LOSS
@@ -108,7 +114,7 @@ export function stallProblems(member: AnsweringMember, facts: ClusterFacts): rea
       ways: [proposeRemedy('repair', adviceFor(stall, facts))],
     } as const
     const release = cause === 'logins_wait' ? endBlockerRemedy(stall, facts, member.name) : null
-    // A script must not end a user's session, so the field `command` stays empty.
+    // Scripts may run a problem's own `command`, and must not end a user's session. So that field stays empty, and only the remedy has the command.
     if (release) return { ...found, ways: [release], command: null }
     // A manual failover is offered only for the stall that keeps the primary from writing, and only to a candidate without stalls.
     if (!progress.failover || candidate === undefined || stall !== writeStall(progress)) return found

@@ -8,7 +8,10 @@ import { type Cycle, withDcsBudget } from '../../world.ts'
 
 const NO_REQUEST = { leader: null, candidate: null, scheduledAt: null }
 
-/** The request that is due. One that is scheduled for later does not affect an election before that time. */
+/**
+ * The request that is due, or `null`. One that is scheduled for later does not affect an election before that time. A scheduled request is never due
+ * in a pause, or if its time cannot be parsed.
+ */
 export function requestInForce({
   view,
   settings,
@@ -33,8 +36,8 @@ export async function clearFailoverRequest(
 }
 
 /**
- * The new lock owner removes the request. In a pause it leaves the candidate's name in the key, because a paused cluster promotes only a member that
- * a request names.
+ * The new lock owner removes the request. After a switchover in a pause it leaves the candidate's name in the key, because a paused cluster promotes
+ * only a member that a request names.
  */
 export async function clearRequestAsWinner(
   c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>,

@@ -19,8 +19,9 @@ import { siteAdvantage, siteRanks } from './site-preference.ts'
 
 /**
  * Gives a better member a few seconds to take the lock first, if it has the same WAL, and its site and priority are no worse.
- * @param lack what this member lacks, in words that follow its name
+ * @param lack what this member lacks, in words that follow its name; `null` if it lacks nothing
  * @param merit what the better member has
+ * @returns `null` if this member need not wait
  */
 export function headStart(
   facts: RaceFacts,
@@ -29,8 +30,10 @@ export function headStart(
 ): Ruling | null {
   const { name, tags, position, answers, request, freeSince, settings } = facts
   if (position === null || lack === null) return null
+  // In a synchronous mode only the members that the `sync` key names are rivals, because only they have every commit.
   const rivals = withEveryCommit(facts, otherMembers(facts)).map((member) => member.name)
-  // The user's preferences come first, so a rival in a worse site or with a lower `failover_priority` gets no head start.
+  // The user's preferences come first, so a rival in a worse site or with a lower `failover_priority` gets no head start. Neither does the leader
+  // that a switchover request asks to step down.
   const better = answers.find(
     (peer) =>
       peer.kind === 'reachable' &&
@@ -44,9 +47,9 @@ export function headStart(
       isBetter(peer.name),
   )
   if (!better) return null
-  // The head start begins only once the rival's own waits are over. After an outage of all members, each one that returns first waits for the others.
-  // The rival may return at the very end of this member's wait and then wait as long itself, so that time counts twice. The rival also waits for a
-  // silent standby that is ahead.
+  // The head start counts from when the lock was seen to be free (`freeSince`), but begins only once the rival's own waits are over. After an outage
+  // of all members, each one that returns first waits for the others (`returnWaitMs`). The rival may return at the very end of this member's wait and
+  // then wait as long itself, so that time counts twice. The rival also waits for a silent standby that is ahead.
   const delayMs = 2 * returnWaitMs(facts) + (silentStandbyAhead(facts) ? waitLimitMs('head start', settings) : 0)
   const because = `it ${lack}, and ${better.name} has the same WAL and ${merit}`
   const limitMs = delayMs + waitLimitMs('head start', settings)
@@ -59,6 +62,7 @@ export const fitMembersGoFirst: RaceRule = {
   prevents: 'Queries fail or indexes give wrong results on the new primary, although an equally good member was fit.',
   judge(facts) {
     const { view, name } = facts
+    // A defect is a fault that clients would newly meet on that member as the leader, such as a missing library.
     const isBetter = (rival: string): boolean =>
       defectsAsLeader(view, rival).length < defectsAsLeader(view, name).length
     return headStart(facts, isBetter, { lack: takeoverDefectsText(view, name), merit: 'fewer defects' })

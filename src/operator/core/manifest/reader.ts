@@ -19,6 +19,7 @@ export class FieldReader {
   readonly problems: FieldProblem[]
   readonly #object: JsonObject
   readonly #path: string
+  /** The keys that the parser has asked for. `#parts` has the readers of the nested maps. `unread` needs both. */
   readonly #known = new Set<string>()
   readonly #parts: FieldReader[] = []
 
@@ -39,6 +40,7 @@ export class FieldReader {
     return this.#object[key] ?? undefined
   }
 
+  /** Returns a string that matches `form`. A number counts as its text. */
   text(key: string, form?: RegExp, expected = 'a text'): string | undefined {
     return this.#expect(key, expected, (value) => {
       const text = typeof value === 'number' ? String(value) : value
@@ -117,6 +119,7 @@ export class FieldReader {
     return this.any(key) !== undefined
   }
 
+  /** Records a problem once. An empty `key` stands for this object itself. */
   addProblem(key: string, message: string): void {
     const path = key === '' ? this.#path : `${this.#path}.${key}`
     const isKnown = this.problems.some((one) => one.key === path && one.message === message)
@@ -129,6 +132,7 @@ export class FieldReader {
     return [...own.map((key) => `${this.#path}.${key}`), ...this.#parts.flatMap((part) => part.unread())]
   }
 
+  /** Reads one field with `read`, which returns `undefined` for an invalid value. A missing field and a `null` are unset, and no problem. */
   #expect<T>(key: string, expected: string, read: (value: Json) => T | undefined): T | undefined {
     const value = this.any(key)
     if (value === undefined) return undefined
