@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { cutReplication, requestSwitchover } from '../faults/operator.ts'
 import { crashHost, killAgent } from '../faults/processes.ts'
+import { commitsWithin } from '../ordinary/events.ts'
 import { perform, type Stage } from '../scenario.ts'
 
 async function assertClean(name: string, members: readonly string[], play: (stage: Stage) => Promise<void>) {
@@ -59,4 +60,16 @@ test('a replica outside the sync key, whose disk works, does not get the primary
     for (const { server } of [leader, ...voters]) server.disk.hang()
     await stage.run(50_000)
     stage.expect(stage.holder === leader.name && leader.server.postmaster === postmaster, 'the primary goes on')
+  }))
+
+test('in strict mode a primary with the tag nosync can switch over to its only standby, and then confirms its commits', () =>
+  assertClean('nosync leader', ['a', 'b'], async (stage) => {
+    const { leader, standbys, world } = stage
+    const [candidate = assert.fail()] = standbys
+    leader.tags = { nosync: true }
+    await stage.run(12_000)
+    requestSwitchover(world, leader, candidate)
+    await stage.until('the candidate takes writes', () => candidate.server.isWritable, 8000)
+    await stage.run(60_000)
+    stage.expect(await commitsWithin(stage, 1000), 'commits go on')
   }))

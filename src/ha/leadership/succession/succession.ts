@@ -15,6 +15,8 @@
 import { actionName, type FailoverRequest } from '../../../cluster/keys/failover-request.ts'
 import { clusterTimeline } from '../../../cluster/keys/history.ts'
 import { type Member } from '../../../cluster/keys/member.ts'
+import type { Tags } from '../../../cluster/keys/tags.ts'
+import type { ClusterView } from '../../../cluster/keys/view.ts'
 import type { Lsn } from '../../../cluster/wal/lsn.ts'
 import type { Timeline } from '../../../cluster/wal/timeline.ts'
 import { walEnd } from '../../../cluster/wal/wal-end.ts'
@@ -126,7 +128,7 @@ function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus
   const following = answers.filter((peer) => isReachable(peer) && !peer.replayWaits).map((peer) => peer.name)
   // The last argument is the member to leave out: the asking one, or none if that one becomes a standby.
   const standbysOf = (primary: string): readonly string[] =>
-    previewStandbys(question, primary, becomes === 'standby' ? '' : name).filter(
+    previewStandbys({ settings, view: withoutNosyncOn(view, name) }, primary, becomes === 'standby' ? '' : name).filter(
       (one) => one === name || following.includes(one),
     )
   const { leaders, writers, obstacle } = outcomeOfHostLoss(
@@ -143,6 +145,18 @@ function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus
   const uncertain = prospects.find(({ unknown }) => unknown !== undefined)
   const doubt = uncertain && obstacle !== 'no quorum' ? `${uncertain.member} ${uncertain.unknown}` : null
   return { winners: leaders, writers, obstacle, because, doubt, notes, considered: judged }
+}
+
+/**
+ * The view in which the old leader may be a synchronous standby. Its tag `nosync` does not stop commits in strict mode, because a successor
+ * that has no other standby keeps the old leader in `synchronous_standby_names`.
+ */
+function withoutNosyncOn(view: ClusterView, oldLeader: string): ClusterView {
+  const untagged = (tags: Tags): Tags => ({ ...tags, nosync: false })
+  const members = view.members.map((member) =>
+    member.name === oldLeader ? { ...member, data: { ...member.data, tags: untagged(member.data.tags) } } : member,
+  )
+  return { ...view, members }
 }
 
 /** What the asking member will answer in the election. As a standby it has no WAL that its successor lacks, and does not compete. */
