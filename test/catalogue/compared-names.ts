@@ -62,7 +62,7 @@ const KINDS = {
     files: /[cC]lusterState/,
     foreign: /^(running|starting|crashed|creating replica)$/,
   },
-  'postmaster.pid status': { subject: /file(?:\(\))?\??\.status/ },
+  'postmaster.pid status': { subject: /(?:file|pidFile)(?:\(\))?\??\.status/ },
   'WAL resource manager': {
     subject: /resourceManager|manager/,
     lookup: /resourceManager: '(\w+)'/,

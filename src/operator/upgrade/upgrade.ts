@@ -41,7 +41,7 @@ interface UpgradeOutcome {
   readonly previousMajorVersion: string | null
 }
 
-interface ClusterState {
+interface ClusterSituation {
   /** The cluster's DCS keys, as the operator has read them from Kubernetes. `system` in it is the system identifier. */
   readonly store: DcsConfigObject
   readonly seen: Observation
@@ -72,7 +72,10 @@ function recordOf({ configuration, system }: DcsConfigObject): InPlaceRecord | n
  * Begins or advances an upgrade if the data's major version differs from the manifest's, or an upgrade is unfinished. In the result, a `wait`
  * replaces the rollout step unless that step is safe during the upgrade.
  */
-export async function reconcileMajorVersion(scope: ReconcileScope, situation: ClusterState): Promise<UpgradeOutcome> {
+export async function reconcileMajorVersion(
+  scope: ReconcileScope,
+  situation: ClusterSituation,
+): Promise<UpgradeOutcome> {
   const { store, seen, step } = situation
   const record = recordOf(store)
   const majorVersion = record ? String(generationInForce(record).major) : seen.majorVersion
@@ -99,7 +102,7 @@ export async function reconcileMajorVersion(scope: ReconcileScope, situation: Cl
 /** @returns `null` if the agent has stopped answering since the observation */
 async function gatherFacts(
   scope: ReconcileScope,
-  situation: ClusterState,
+  situation: ClusterSituation,
   record: InPlaceRecord | null,
 ): Promise<Omit<UpgradeFacts, 'running'> | null> {
   const { manifest, budget } = scope
@@ -137,7 +140,7 @@ async function gatherFacts(
 /** Runs ANALYZE once for the upgraded data, whose planner statistics are missing. Returns why that is not done yet, or `null`. */
 async function ensureStatistics(
   scope: ReconcileScope,
-  { store, seen: { leader }, passwords }: ClusterState,
+  { store, seen: { leader }, passwords }: ClusterSituation,
 ): Promise<string | null> {
   const { manifest, settings, recent, clock } = scope
   if (!settings.enable_database_access) return null
@@ -151,7 +154,7 @@ async function ensureStatistics(
 
 const isStrict = ({ configuration }: DcsConfigObject): boolean => isTruthy(configuration['synchronous_mode_strict'])
 
-function obstacleOf({ spec }: Manifest, { store, seen }: ClusterState): string | null {
+function obstacleOf({ spec }: Manifest, { store, seen }: ClusterSituation): string | null {
   if (spec.standby)
     return 'a standby cluster is not upgraded. Upgrade its source, then delete this cluster and create it again'
   if (seen.isPaused) return 'the cluster is paused'

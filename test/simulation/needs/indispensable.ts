@@ -16,7 +16,7 @@ export interface Need {
 }
 
 const DISK: Need = {
-  calls: ['dataDirectory.look'],
+  calls: ['dataDirectory.inspect'],
   jobs: ['lead', 'confirm'],
   because: 'a server cannot commit without its disk',
   isUnreported: true,
