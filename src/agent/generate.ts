@@ -42,6 +42,7 @@ const KEYWORD_MIN_VERSION: Readonly<Record<string, number>> = {
   sslcrldir: 140000,
   sslnegotiation: 170000,
 }
+/** These are libpq's defaults. They are used, and so written into the file, only if `--dsn` is given. */
 const DSN_DEFAULTS = {
   sslmode: 'prefer',
   gssencmode: 'prefer',
@@ -110,6 +111,7 @@ function withBinDir(base: JsonObject): JsonObject {
     throw new GenerationError(
       'PostgreSQL was not found, neither in PATH nor where distributions put it: set PATRONI_POSTGRESQL_BIN_DIR to the directory of its binaries',
     )
+  // An empty text means that PATH has the binaries.
   return found === '' ? base : { ...base, postgresql: { ...postgresql, bin_dir: found } }
 }
 
@@ -131,6 +133,7 @@ async function readRunningServer(dsn: string | null, environment: JsonObject): P
   const superuser = superuserOf(environment)
   const keywords: Record<string, string> = {}
   for (const key of LOGIN_KEYWORDS.split(' ')) {
+    // The variable is `PG` plus the keyword, such as PGSSLMODE. libpq has none for `sslpassword`.
     const variable = key === 'sslpassword' ? '' : (env[`PG${key.replaceAll('_', '').toUpperCase()}`] ?? '')
     const fallback = dsn === null ? '' : (DSN_DEFAULTS[key as keyof typeof DSN_DEFAULTS] ?? '')
     const configured = superuser[key === 'user' ? 'username' : key]
@@ -165,16 +168,17 @@ async function readRunningServer(dsn: string | null, environment: JsonObject): P
     const settings = settingsIn(await rows(RUNNING_SETTINGS_QUERY))
     const { user = '', password = '', ...options } = keywords
     const known = Object.entries(options).filter(([key]) => version >= (KEYWORD_MIN_VERSION[key] ?? 0))
-    const of = (name: string): string => settings.find((one) => one.name === name)?.value ?? ''
-    const dataDir = of('data_directory')
+    const settingOf = (name: string): string => settings.find((one) => one.name === name)?.value ?? ''
+    const dataDir = settingOf('data_directory')
+    // The rules of an access file are copied only if the file is at its default place in the data directory.
     const records = async (kind: string): Promise<string[]> => {
-      const path = of(`${kind}_file`)
+      const path = settingOf(`${kind}_file`)
       return path === join(dataDir, `pg_${kind}.conf`) ? readAccessRules(path, version) : []
     }
     return {
       settings,
       superuser: { username: user, password, ...Object.fromEntries(known) },
-      port: given['port'] ?? env['PGPORT'] ?? of('port'),
+      port: given['port'] ?? env['PGPORT'] ?? settingOf('port'),
       binDir: binDirOf(dataDir),
       pgHba: await records('hba'),
       pgIdent: await records('ident'),

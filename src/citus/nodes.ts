@@ -46,18 +46,24 @@ export function nodeChanges(
   const others = rows.filter((one) => one !== row)
   const obsoleteRows = others.filter((one) => one.role !== 'secondary' || !replicas.some((node) => isAt(one, node)))
   const missing = replicas.filter((node) => !others.some((one) => one.role === 'secondary' && isAt(one, node)))
+  // A new group first gets only its primary, after any row with that address has been removed.
   if (!row)
     return [...obsoleteRows.filter((one) => isAt(one, target)).map(removal), { kind: 'add', group, node: target }]
   const moves = isAt(row, target) ? [] : movePrimary(row, target, obsoleteRows, missing)
+  // An obsolete row is reused for a missing replica, by a change of its address.
   while (obsoleteRows.length > 0 && missing.length > 0) {
     const [from, to] = [obsoleteRows.shift(), missing.shift()]
     if (from && to) moves.push(move(from, to))
   }
+  // Rows are added or removed only in a plan that changes no address.
   if (movesOnly || moves.length > 0) return moves
   return [...obsoleteRows.map(removal), ...missing.map((node): NodeChange => ({ kind: 'add', group, node }))]
 }
 
-/** @param obsoleteRows rows that no longer stand for any member. This function removes the entries that it uses from `obsoleteRows` and from `missing` */
+/**
+ * Gives the primary's `row` the address `target`.
+ * @param obsoleteRows rows that no longer stand for any member. This function removes the entries that it uses from `obsoleteRows` and from `missing`
+ */
 function movePrimary(row: NodeRow, target: Node, obsoleteRows: NodeRow[], missing: Node[]): NodeChange[] {
   const inTheWay = obsoleteRows.findIndex((one) => isAt(one, target))
   const [other] = inTheWay < 0 ? [] : obsoleteRows.splice(inTheWay, 1)
@@ -66,7 +72,9 @@ function movePrimary(row: NodeRow, target: Node, obsoleteRows: NodeRow[], missin
   // address even if that server is down, and is then removed once no query waits.
   const former = { ...row, host: row.host.endsWith(DEMOTED) ? row.host.slice(0, -DEMOTED.length) : row.host }
   const formerIndex = missing.findIndex((node) => isAt(former, node))
+  // If replicas lack a row, `other` is used for one of them: for the former primary if that is among them, and otherwise for the first.
   const [otherAddress = former] = missing.length === 0 ? [] : missing.splice(Math.max(0, formerIndex), 1)
+  // If the primary's row still has the address that `other` is to get, it first moves to the dummy host.
   const aside = isAt(row, otherAddress) ? [move(row, { ...row, host: row.host + DEMOTED })] : []
   return [...aside, move(other, otherAddress), move(row, target)]
 }

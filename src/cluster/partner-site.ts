@@ -49,7 +49,9 @@ export function serversOf({ host, port }: ServerAddress): readonly ServerAddress
 /** What a member of a returning site knows of that site's timeline history. Its own data may be older than the site's, or missing. */
 export interface OwnHistory {
   readonly systemIdentifier: string | null
+  /** The `history` key in the site's DCS. */
   readonly recorded: History | null
+  /** The timeline of this member's data, with the lines of its history file. */
   readonly local: { readonly timeline: Timeline; readonly switches: readonly TimelineSwitch[] } | null
   /** The timeline that this site has streamed from its partner before its own promotion; `null` if none is known. */
   readonly followed: Timeline | null
@@ -65,6 +67,7 @@ export interface PartnerPrimary {
 export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSwitch | null {
   if (partner.systemIdentifier !== own.systemIdentifier) return null
   const present = Math.max(own.local?.timeline ?? 0, clusterTimeline(own.recorded))
+  // `asWritten` gives the switchpoints exactly as the history files have them.
   const known = asWritten([...(own.local?.switches ?? []), ...switchesIn(own.recorded)])
   const theirs = asWritten(partner.history)
   // Both sites may have used one timeline number for different timelines, so every switchpoint of this site must be in the partner's history too. A
@@ -85,6 +88,7 @@ export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSw
  */
 export function hasPartnerForkedEarlier(partner: PartnerPrimary, own: OwnHistory): boolean {
   if (partner.systemIdentifier !== own.systemIdentifier) return false
+  // `fork` is the first timeline that the two sites left at different LSNs. `leadBytes` is positive if this site left it later.
   const fork = [...(own.local?.switches ?? []), ...switchesIn(own.recorded)]
     .toSorted((a, b) => a.timeline - b.timeline)
     .flatMap(({ timeline, switchpoint }) => {

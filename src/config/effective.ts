@@ -61,7 +61,8 @@ export function effectiveConfig(request: EffectiveRequest): EffectiveOutcome {
   const fatal = findings.filter((one) => one.severity === 'fatal')
   if (fatal.length > 0) return { kind: 'broken', problems: fatal.map((one) => withLocation(one, local)), exitCode: 1 }
   const fromDynamic = dynamicProblems(accepted.findings, dynamic, local)
-  // A finding whose key is in no local source comes from the dynamic document. It is left out here, because `fromDynamic` already has it.
+  // A finding with a key but without a file is in no local source, and so comes from the dynamic document. It is left out here, because `fromDynamic`
+  // already has it.
   const fromSections = findings
     .map((one) => withLocation(one, local))
     .filter((one) => one.key === '' || one.file !== null)
@@ -71,6 +72,7 @@ export function effectiveConfig(request: EffectiveRequest): EffectiveOutcome {
   return {
     kind: 'ok',
     config: { ...config, findings: problems, unusable: fromDynamic.filter((one) => one.severity === 'error') },
+    // The warnings about the local files are given again only if those have been read anew.
     warnings: [
       ...(previous?.local === local.document ? [] : localWarnings(local)),
       ...problems.filter((one) => !isKnown(one)),
@@ -135,6 +137,7 @@ function needsQuotesWarning(path: readonly (string | number)[]): Finding {
   return { severity: 'warning', path: path.map(String), message }
 }
 
+/** Finds a `postgresql` or `postgresql.parameters` that is no mapping. This is checked before the dynamic configuration is merged into them. */
 function fatalShapeError(document: JsonObject): Finding | null {
   const postgresql = document['postgresql']
   if (isTruthy(postgresql) && !isObject(postgresql))
@@ -148,6 +151,7 @@ function fatalShapeError(document: JsonObject): Finding | null {
   return null
 }
 
+/** Parses the merged document. Each `Section` adds the faults that it meets to the shared list `findings`. */
 function parseSections(
   local: JsonObject,
   dynamic: DynamicConfiguration,
@@ -196,6 +200,7 @@ function parseSections(
 
 /** Tags are published as they are written, because other members parse them by the same rules. */
 function tagsConfig(tags: Section): Config['tags'] {
+  // `flag` is called only for its warning about a text such as "false", which counts as true.
   for (const name of TRUTHY_TAGS) tags.flag(name)
   return tags.document
 }

@@ -10,13 +10,14 @@ const GET_TIMEOUT = 0x80045707
 const KEEP_ALIVE = 0x80045705
 /** `struct watchdog_info`: options and firmware version, 4 bytes each, then the name of the device. */
 const INFO_BYTES = 40
+/** These bits of the options are WDIOF_SETTIMEOUT and WDIOF_MAGICCLOSE. With the second, the agent can disarm the device as it closes it. */
 const CAN_SET_TIMEOUT = 0x80
 const CAN_BE_CLOSED = 0x100
 
 /** `/dev/watchdog` is an old name of `/dev/watchdog0`, with device numbers of its own. */
 const OLD_NAME = { major: 10, minor: 130 }
 
-/** A watchdog of the Linux kernel (Documentation/watchdog/watchdog-api.rst). */
+/** A watchdog of the Linux kernel (Documentation/watchdog/watchdog-api.rst). `ioctl` is `null` if the native library koffi is not available. */
 export function linuxWatchdog(ioctl: Ioctl | null): OpenWatchdog {
   return ioctl ? (path) => openWithIoctl(path, ioctl) : openWithWrites
 }
@@ -75,7 +76,7 @@ async function openWithWrites(path: string): ReturnType<OpenWatchdog> {
   }
 }
 
-/** Asks sysfs, because opening the device would arm it. False where the kernel does not show the state. */
+/** Whether the device is armed. This asks sysfs, because opening the device would arm it. False where the kernel does not show the state. */
 export async function isCountingDown(path: string): Promise<boolean> {
   try {
     return (await readFile(join(await sysfsFolder(path), 'state'), 'latin1')).trim() === 'active'

@@ -38,6 +38,7 @@ export interface WatchdogTiming {
  */
 export function watchdogTiming({ ttl, safetyMargin, loopWait }: WatchdogSettings, termMs = Infinity): WatchdogTiming {
   const granted = Math.min(ttl, Math.floor(termMs / 1000))
+  // A `safety_margin` of -1 stands for half of the lease.
   const timeout = safetyMargin === -1 ? Math.floor(granted / 2) : granted - safetyMargin
   return { timeout, slack: timeout - loopWait }
 }
@@ -118,6 +119,9 @@ export class Watchdog implements Fence {
     })
   }
 
+  /**
+   * Feeds an armed device, applies changed settings, and makes sure that it fires by `leaseEnd`. `termMs` is how much of `ttl` the DCS has granted.
+   */
   keepAlive(leaseEnd?: Instant, termMs = this.#grantedTtlMs): Promise<void> {
     return this.#serialized(async () => {
       this.#grantedTtlMs = termMs
@@ -182,6 +186,7 @@ export class Watchdog implements Fence {
     return reason
   }
 
+  /** @returns why the device is unusable, as when it has chosen a timeout above `wanted` or below `loop_wait`; `null`: the timeout fits */
   async #setTimeout(
     device: WatchdogDevice,
     wanted: number,
@@ -206,7 +211,8 @@ export class Watchdog implements Fence {
 
   /**
    * Shortens the timeout if the device would fire after `leaseEnd`. The device counts from now, but the lease from when its renewal was sent. So
-   * after a DCS answer that took longer than `safety_margin`, the usual timeout would outlast the lease.
+   * after a DCS answer that took longer than `safety_margin`, the usual timeout would outlast the lease. A shortened timeout is raised again once the
+   * lease allows that.
    */
   async #fireBy(leaseEnd: Instant | undefined): Promise<void> {
     const open = this.#armed

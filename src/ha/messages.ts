@@ -6,13 +6,13 @@ import { printNames } from '../cluster/text/values.ts'
  */
 const TEXTS = {
   busy: (wanted: string, running: string) => `Failed to run ${wanted}, ${running} is already in progress`,
-  // long action running
+  // a long action is running
   'kept-lock-during-action': (action: string) => `updated leader lock during ${action}`,
   'action-in-progress': (action: string) => `${action} in progress`,
   'promotion-cancelled-lock-lost': () => 'lost leader before promote',
   'lock-lost-during-action': (action: string) => `lost leader lock during ${action}`,
   'crash-recovery-too-slow': () => 'terminated crash recovery because of startup timeout',
-  // still starting
+  // PostgreSQL is still starting
   'lock-lost-while-starting': () => 'stopped PostgreSQL while starting up because leader key was lost',
   'start-too-slow': () => 'stopped PostgreSQL because of startup timeout',
   'start-too-slow-alone': () => 'primary start has timed out, but continuing to wait because failover is not possible',
@@ -35,7 +35,7 @@ const TEXTS = {
   'lock-released-system-id': () => 'released leader key voluntarily due to the system ID mismatch',
   'system-id-mismatch': () => 'system ID mismatch',
   'join-aborted': () => 'No initialize key in DCS and PostgreSQL is running as replica, aborting start',
-  // not running
+  // PostgreSQL is not running
   'paused-lock-removed-not-running': () => 'removed leader lock because postgres is not running',
   suspended: (who: string) => `PostgreSQL stays suspended, and waits for ${who}`,
   'killed-processes-remain': () => 'waiting for killed PostgreSQL processes to exit',
@@ -136,6 +136,7 @@ export interface CycleResult {
   readonly exit?: number
 }
 
+/** Builds a cycle's result. `facts` are the values that the rule's text shows, such as a member's name. */
 export function result<R extends RuleId>(rule: R, ...facts: Parameters<(typeof TEXTS)[R]>): CycleResult {
   const text = TEXTS[rule] as (...facts: readonly unknown[]) => string
   return { rule, text: text(...facts) }

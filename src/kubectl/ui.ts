@@ -51,7 +51,10 @@ async function targetOf(flags: readonly string[]): Promise<Target> {
   }
 }
 
-/** Rejects with the message of kubectl, which the page shows. */
+/**
+ * Answers the page's requests: `GET versions`, `GET clusters`, and `POST clusters`, which creates one. Rejects with the message of kubectl, which the
+ * page shows.
+ */
 export async function answerPage(
   kubectl: Pick<Kubectl, 'get' | 'create'>,
   { operatorNamespace, ...target }: Target & { readonly operatorNamespace: string },
@@ -95,6 +98,7 @@ async function imageVersions(kubectl: Pick<Kubectl, 'get'>, namespace: string): 
   }
 }
 
+/** Lists the clusters with their pods. If the pods cannot be read, the clusters are listed without them, and `warning` has the error. */
 async function overview(kubectl: Pick<Kubectl, 'get'>): Promise<object> {
   const items = (list: JsonObject): readonly JsonObject[] => listAt(list, 'items').filter(isObject)
   const [clusters, pods] = await Promise.all([

@@ -130,6 +130,7 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
     return logins?.find(({ member }) => member === upstream) ?? null
   }
 
+  /** Whether the member's agent answers at all. Any HTTP status counts. */
   async isAlive(apiUrl: string, budget: Budget): Promise<boolean> {
     const url = withPath(apiUrl, '/liveness')
     if (url === null) return false
@@ -137,7 +138,10 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
     return answer.kind === 'response'
   }
 
-  /** Unlike the requests of the HA cycle, these are not logged. A request that changes something is never retried. */
+  /**
+   * Sends any request to a member's REST API. Unlike the requests of the HA cycle, these are not logged. A request that changes something is never
+   * retried.
+   */
   async ask(apiUrl: string, { endpoint, maxBodyBytes, ...asked }: MemberRequest, budget: Budget): Promise<MemberReply> {
     const url = withPath(apiUrl, `/${endpoint}`)
     if (url === null) return { kind: 'silent', reason: 'its REST address is not a URL' }
@@ -164,6 +168,7 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
   async #status({ name, apiUrl, stopped }: PeerAddress, budget: Budget, log: Log | null): Promise<PeerStatus> {
     const answer = await this.#request({ method: 'GET', url: apiUrl }, 0, budget)
     if (answer.kind === 'failed') {
+      // A failure is expected if the member has announced its shutdown (`stopped`), or if the caller no longer needs the answer.
       const isExpected = stopped === true || isGivenUp(budget.signal)
       log?.[isExpected ? 'info' : 'warning'](`Request failed to ${name}: GET ${apiUrl} (${answer.reason})`)
       return { kind: 'unreachable', name }
@@ -205,8 +210,8 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
   }
 
   /**
-   * Returns when the budget ends, but lets a read finish, and drops its late answer. To abort it would destroy its connection, and the next
-   * request would need two more round trips for a new one.
+   * Returns when the budget ends, but gives a GET request `LINGER_MS` more to finish, and drops its late answer. To abort the request would destroy
+   * its connection, and the next request would need two more round trips for a new one.
    */
   #attempt(request: HttpRequest, limits: HttpLimits): Promise<HttpResponse | HttpFailure> {
     if (request.method !== 'GET' || limits.signal.aborted) return this.#http.request(request, limits)

@@ -84,7 +84,7 @@ export interface Bootstrap {
 
 /** Makes this member a copy of another one (spec postgres.md 5). */
 export interface Copies {
-  /** Whether a method in `create_replica_methods` needs no source server (`no_leader`). */
+  /** Whether at least one method in `create_replica_methods` works without a source server (`no_leader`). */
   needNoSource(settings: ClusterSettings): boolean
   /**
    * Looks for the WAL that this standby needs next, which shows whether it can do without a new copy. It ends in bounded time, and never rejects.
@@ -139,7 +139,9 @@ export interface CopyRequest {
    * a replica method that needs no source.
    */
   readonly destroysData?: boolean
-  /** Why the copy may lack WAL that this member has confirmed. It is written into the copy before the copy counts as finished. */
+  /**
+   * Why the copy may lack WAL that this member has confirmed as a standby. This marker is written into the copy before the copy counts as finished.
+   */
   readonly doubt?: IncompleteWalMarker | null
   /** The system identifier of the cluster that is copied. A copy with another one is not used. */
   readonly systemIdentifier?: string | null

@@ -39,7 +39,7 @@ export interface ProbeReadings {
   readonly lateAnswerAt?: Instant
   /** The postmaster sleeps, but not in its wait for connections: its cgroup is frozen, or it waits for a lock or a full pipe. `null`: unknown. */
   readonly isBlockedOutsidePoll?: boolean | null
-  /** This is absent if the last login did not fail, or failed for a reason that other checks already detect. */
+  /** The present series of failed logins. It is absent if the last login did not fail, or failed for a reason that other checks already detect. */
   readonly login?: LoginFailure
   /** New logins wait for a lock on a system catalog. The text says who holds it. */
   readonly loginLock?: string

@@ -83,7 +83,7 @@ export class RetryingQueue {
     }
   }
 
-  /** Logs each problem once, however often it recurs. */
+  /** Logs an error only if it differs from the last one. An empty `complaint` means success, which is logged after an error. */
   #logChange(complaint: string): void {
     if (complaint === this.#lastError) return
     this.#lastError = complaint

@@ -133,6 +133,7 @@ export class Router {
     signal.addEventListener('abort', this.#onNews, { once: true })
     this.#members.start()
     const { discover: name, members: seeds, poolers } = this.#config
+    // `name` is a DNS name of all members. Without it, the hosts in PgBouncer's include files are asked if no configured member (`seeds`) answers.
     const hosts = (await Promise.all(poolers.map(({ include }) => hostsInIncludeFile(include)))).flat()
     if (name === null) void fallBackToHosts({ seeds, hosts }, this.#members, clock, signal)
     else void discover(name, this.#members, clock, signal)
@@ -155,7 +156,7 @@ export class Router {
         this.#perform(action, before),
         this.#routeReaders(facts),
       ]).then(() => {})
-      if (action.kind === 'none') await this.#nextNews()
+      if (action.kind === 'none') await this.#awaitNews()
     }
     this.#members.stop()
     await this.#pendingCommands
@@ -190,13 +191,15 @@ export class Router {
         return
       case 'point': {
         const { to, cut } = action
+        // If the old primary also served the read-only clients, their connections are closed too.
         const whom = this.#readers.chosen.some(({ member }) => member === before.target?.member) ? 'all' : 'writers'
         const proxies = this.#haproxies.map((haproxy) => haproxy.routeTo(to))
         const areRouted = await this.#routePoolers(to)
         const where = `${to.member} (${to.host}:${to.port}, timeline ${to.timeline})`
         if (areRouted && (await Promise.all(proxies)).every(Boolean)) {
           log.info(`${scope}: clients go to ${where}${this.#holdTimeText(before)}`)
-          // A higher epoch means that a logical upgrade has moved the clients to its other cluster.
+          // A target's `epoch` has nothing to do with fast failover. A higher one means that a logical upgrade has moved the clients to its other
+          // cluster.
           if (to.epoch > (before.target?.epoch ?? 0)) void this.#reportArrival(to)
         }
         // A router that starts after a failover does not know the old primary. So it ends the queries on each former server that gives no sign of
@@ -236,6 +239,7 @@ export class Router {
   /** @param handover the primary's announcement of a planned stop, which is answered with the outcome. It is `null` if the primary was lost */
   async #hold(handover: Handover | null): Promise<void> {
     const { holdLimitMs } = this.#config
+    // `answerMs` is how long the poolers may wait for open transactions before the router answers the primary.
     const answerMs = handover && Math.max(handover.limitMs - ANSWER_MARGIN_MS, handover.limitMs / 2)
     const member = this.#route.target?.member
     const order = { because: handover?.because ?? LOST, answerMs, limitMs: holdLimitMs }
@@ -304,7 +308,7 @@ export class Router {
     this.#wake?.()
   }
 
-  async #nextNews(): Promise<void> {
+  async #awaitNews(): Promise<void> {
     if (this.#hasNews) return
     const waiting = new AbortController()
     this.#wake = () => waiting.abort()

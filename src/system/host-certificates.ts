@@ -59,6 +59,7 @@ export async function hostCertificate(
   trusted = readAuthorities(directory),
 ): Promise<HostCertificate> {
   const file = join(directory, `${host.name}.crt`)
+  // `ca.crt` is the CA's own file, so it does not count as the certificate of a host that is named `ca`.
   const isSupplied = host.name !== 'ca' && existsSync(file)
   if (!isSupplied && !existsSync(join(directory, TLS_FILES.caKey)))
     throw new Error(`${directory} has neither ${host.name}.crt nor ${TLS_FILES.caKey} with which to sign it`)
@@ -114,6 +115,7 @@ function chainOf(
   file: string,
   nowMs: number,
 ): { readonly chain: readonly X509Certificate[]; readonly root: X509Certificate } {
+  // If a CA was renewed and is listed twice, its certificate that expires last is chosen.
   const newestFirst = others.toSorted((a, b) => Date.parse(b.validTo) - Date.parse(a.validTo))
   const chain: X509Certificate[] = []
   for (let one = first; ; ) {

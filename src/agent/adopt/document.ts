@@ -73,11 +73,15 @@ export function firstConfiguration(
   }
 }
 
-/** Returns the dynamic configuration: the settings that all members share, and those that only the DCS can hold. */
+/**
+ * Returns the dynamic configuration: the settings that all members share, and those that only the DCS can hold.
+ * @param own the pg_hba.conf rules for the agents' roles
+ */
 function dynamicPart(server: FoundServer, dcs: JsonObject, own: readonly string[]): JsonObject {
   const { synchronous_standby_names: standbyNames, ...parameters } = sectionAt(dcs, 'postgresql', 'parameters')
   const others = server.running.pgHba.filter((rule) => !own.includes(rule))
   const rules = managesAccess(server) ? [...own, ...others] : []
+  // The user name maps are taken over only if pg_ident.conf is beside postgresql.conf, where the agent would write it.
   const maps = server.identFile === join(dirname(server.configFile), 'pg_ident.conf') ? server.running.pgIdent : []
   return {
     ...synchronousMode(textForm(standbyNames ?? '')),
@@ -86,6 +90,7 @@ function dynamicPart(server: FoundServer, dcs: JsonObject, own: readonly string[
     postgresql: {
       ...sectionAt(dcs, 'postgresql'),
       use_pg_rewind: true,
+      // pg_rewind needs either data checksums or `wal_log_hints`.
       parameters: { ...parameters, ...(server.hasChecksums ? {} : { wal_log_hints: 'on' }) },
       ...(rules.length > 0 ? { pg_hba: rules } : {}),
       ...(maps.length > 0 ? { pg_ident: maps } : {}),
@@ -99,6 +104,7 @@ function dynamicPart(server: FoundServer, dcs: JsonObject, own: readonly string[
  * other files, which the other hosts do not have.
  */
 export function managesAccess({ hbaFile, configFile, running }: FoundServer): boolean {
+  // This matches an include line, an `@file` reference, or a line that is continued with a backslash.
   const refers = /^include|(^|[\s,])@|\\$/
   return hbaFile === join(dirname(configFile), 'pg_hba.conf') && !running.pgHba.some((rule) => refers.test(rule))
 }
@@ -144,6 +150,7 @@ function localPart(server: FoundServer, postgresql: JsonObject, address: string)
     ident_file: join(folder, 'pg_ident.conf'),
     hosts_file: join(folder, 'pg_hosts.conf'),
   }
+  // A parameter that only names a file's default path is left out.
   const parameters = Object.entries(sectionAt(postgresql, 'parameters')).filter(
     ([name, value]) => defaultPaths[name] !== value,
   )
@@ -180,14 +187,15 @@ export function joiningConfiguration(other: JsonObject, host: JoiningHost): Json
   const { server, address } = host
   const postgresql = sectionAt(other, 'postgresql')
   const restapi = sectionAt(other, 'restapi')
-  const former = splitHostPort(textForm(postgresql['connect_address'] ?? ''), 5432)
+  const otherAddress = splitHostPort(textForm(postgresql['connect_address'] ?? ''), 5432)
   const withOwnHost = (value: Json | undefined): string => {
     const { port } = splitHostPort(textForm(value ?? ''), null)
     return joinHostPort(address, port)
   }
+  // In a list of listen addresses, only the other member's own address is replaced, so `localhost` and wildcards stay.
   const withOwnListen = (value: Json | undefined): string => {
     const { host: hosts, port } = splitHostPort(textForm(value ?? ''), 5432)
-    const own = hosts.split(',').map((one) => (one === former.host ? address : one))
+    const own = hosts.split(',').map((one) => (one === otherAddress.host ? address : one))
     return `${own.join(',')}:${port}`
   }
   const { config_dir: configDir, parameters, ...plain } = postgresql

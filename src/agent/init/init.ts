@@ -113,6 +113,7 @@ function newCluster(options: InitOptions, sourceCluster: FirstCluster | null): N
     dataDir: options.dataDir ?? join(home, major, options.cluster),
     passwords: {
       rest: secret(),
+      // A standby cluster shares the routers' password with its source, because the same routers serve both.
       router: textAt(sourceCluster?.file ?? {}, ['restapi', 'routers', 'password']) || secret(),
       raft: secret(),
       superuser: secret(),
@@ -129,6 +130,7 @@ function installedBinDir(): string {
   if (found !== '') return found
   // The directory that PATH leads to becomes `bin_dir` in the generated configuration, because the systemd service will have another PATH than this
   // shell.
+  // `findPostgres` returns an empty text if the given PATH has the binaries.
   const directory = path.split(delimiter).find((one) => findPostgres(one, []) === '') ?? ''
   return dirname(realpathSync(join(directory, 'postgres')))
 }
@@ -137,6 +139,7 @@ function majorOf(binDir: string): string {
   return majorName(supportedVersionOf(join(binDir, 'postgres')))
 }
 
+/** Provides each host's certificate: from the directory of `--ca`, or else from a new CA. */
 async function tlsOf(
   { cluster, hosts, witnesses, ca, days }: InitOptions,
   sourceCluster: FirstCluster | null,
@@ -169,6 +172,7 @@ function filesOf(
   for (const [host, { certificate, key, hasLocalhost }] of certificates) {
     const plain = memberFile(cluster, host, hasLocalhost)
     const file = sourceCluster ? standbyFile(plain, cluster, sourceCluster) : plain
+    // With `OTHER_SITE_FILE`, `matriarchctl` on a database host of the new site can reach the source cluster.
     if (sourceCluster && cluster.hosts.includes(host))
       files.set(join(host.name, OTHER_SITE_FILE), printYaml(otherSiteFile(file, sourceCluster), { sortKeys: false }))
     const text = cluster.witnesses.includes(host)
@@ -222,6 +226,7 @@ function replicationText(cluster: NewCluster): string {
 
 function standbySummary(cluster: NewCluster, out: string, tls: ClusterTls, sourceCluster: FirstCluster): string {
   const scope = textAt(sourceCluster.file, ['scope'])
+  // These are the keys of the source's file that the first new host's file lacks.
   const [lacking = []] = cluster.hosts.map((host) =>
     keysNotCopied(sourceCluster.file, standbyFile(memberFile(cluster, host, true), cluster, sourceCluster)),
   )

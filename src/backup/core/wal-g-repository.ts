@@ -1,3 +1,6 @@
+/*
+ * Parses WAL-G's list of backups and its sentinel files, and decides which backups the retention settings let the agent delete.
+ */
 import type { Retention } from '../../cluster/settings/backup-plan.ts'
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { epochMs, parseTimestamp } from '../../cluster/text/timestamp.ts'
@@ -26,6 +29,7 @@ export function parseWalGRepository(text: string, tests: JsonObject): WalGReposi
   const document = parseJson(text.trim().replace(/("system_identifier":)\s*(\d+)/g, '$1"$2"') || '[]')
   if (!Array.isArray(document)) return null
   const all = (document as readonly Json[]).flatMap((one) => (isObject(one) && parseEntry(one, tests)) || [])
+  // One unreadable entry makes the whole list unusable.
   if (all.length < document.length) return null
   const database = all.sort((a, b) => a.backup.stopMs - b.backup.stopMs).at(-1)?.database ?? null
   const own = all.filter((one) => one.database.systemIdentifier === database?.systemIdentifier)
@@ -93,6 +97,8 @@ export function oldestToKeep(
   nowMs: number,
 ): Backup | null {
   if (isShared) return null
+  // Only full backups that have failed no restore test count. The newest one is chosen that leaves at least `fullBackups` of them, and that is at
+  // least `days` old.
   const usable = backups.filter(({ type, test }) => type === 'full' && (test?.problem ?? null) === null)
   const found = usable.findLast(
     (one, i) =>
@@ -110,7 +116,7 @@ function firstSegment({ label }: Backup): string {
 }
 
 /**
- * Parses the sentinel file that WAL-G writes at the end of a backup.
+ * Whether a backup has tablespaces, according to the sentinel file that WAL-G writes at its end.
  * @returns `null` if the text is not such a file
  */
 export function hasTablespaces(sentinel: string): boolean | null {

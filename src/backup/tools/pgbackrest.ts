@@ -37,6 +37,8 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
   const run = (words: readonly string[], options: ToolOptions): Promise<ToolOutcome> =>
     runTool([...command, `--stanza=${stanza}`, ...words], options)
   const quiet = ['--log-level-console=off', '--log-level-stderr=warn']
+  // Runs `repo-ls` or `repo-get` in the WAL archive of the present database. `onlyRepository` is set if a backup must be read from one particular
+  // repository, as while another is broken.
   const runInArchive = (
     { database, databaseId, backups }: Repository,
     verb: string,
@@ -70,6 +72,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
       if (repository) return { kind: 'read', repository }
       return { kind: 'unknown', reason: `its answer cannot be understood: ${inOneLine(outcome.output, 200)}` }
     },
+    /** Returns the text of each timeline history file in the archive, or the reason for a failure. */
     async histories(repository, _live, signal) {
       const listed = await runInArchive(repository, 'repo-ls', '', signal)
       if (listed.kind === 'failed') return listed.reason
@@ -81,6 +84,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
       }
       return found
     },
+    /** Archives the history files of the backups' timelines that the leader has in `pg_wal`, and that the archive lacks. */
     async completeHistories(repository, { dataDir, timeline: leaderTimeline }, signal) {
       const pathOf = (name: string): string => resolve(walFolder(dataDir), name)
       const names = [...new Set(repository.backups.flatMap(({ timeline }) => timeline ?? []))]
@@ -107,6 +111,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
       const read = backupLogReader(onAmount)
       const levels = ['--log-level-console=detail', '--log-level-stderr=warn']
       const outcome = await run([...levels, ...serverOptions(source), ...words], {
+        // Each line feeds the progress report. The INFO and DETAIL lines are then left out of the outcome.
         onOutputLine: (line) => {
           read(line)
           return /\b(?:INFO|DETAIL): /.test(line)
@@ -117,6 +122,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
         inBackground: true,
       })
       const isRefused = outcome.kind === 'failed' && outcome.reason.includes('must be run on the repository host')
+      // `elsewhere`: the backups of this cluster have to be started on a dedicated repository host.
       return isRefused ? { kind: 'elsewhere' } : outcome
     },
     fetch: (backup, into, signal) =>
@@ -130,6 +136,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
           ...setOptions(backup),
           ...recoveryOptions(until),
           ...(timeline === undefined ? [] : [`--target-timeline=${timeline}`]),
+          // This restore_command makes recovery fail if the repository fails, instead of ending early. It ends the archive at `gapAt`, a known gap.
           `--recovery-option=restore_command=${escapeSetting(strictRestoreCommand('pgbackrest', [...command, ...repoOption(backup.onlyRepository), `--pg1-path=${into}`], stanza, backup.gapAt))}`,
           // A copy that archives would leave its timelines among those of the cluster.
           '--archive-mode=off',

@@ -43,6 +43,7 @@ export interface MemberData {
   readonly routers: readonly string[]
   /** `null` if the member publishes no slot states. */
   readonly logicalSlots: SlotStates | null
+  /** The positions of failover slots that this member had as a primary, and that never reached the DCS. */
   readonly unrecordedSlots: UnrecordedSlots
   /** These faults of the member need an operator. */
   readonly problems: readonly MemberProblem[]

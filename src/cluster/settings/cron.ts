@@ -3,6 +3,7 @@
 import { CronPattern } from 'croner'
 import { utcTimestamp } from '../text/timestamp.ts'
 
+/** A parsed expression. `dates` are the days of the month, `months` count from 1, and `weekdays` from 0 for Sunday. */
 export interface Cron {
   /** The due times of a day, in milliseconds since midnight and in ascending order. */
   readonly timesMs: readonly number[]
@@ -64,7 +65,7 @@ function parseFields(text: string): Cron | null {
     dates: valuesOf(pattern.day, 1),
     months: valuesOf(pattern.month, 1),
     weekdays: valuesOf(pattern.dayOfWeek, 0),
-    // The rule of cron: where both the date and the weekday are named, one of them is enough.
+    // The rule of cron: if neither the date (`fields[3]`) nor the weekday (`fields[5]`) begins with `*`, a day need fit only one of them.
     needsBoth: isShortForm || [fields[3], fields[5]].some((field) => field?.startsWith('*')),
   }
 }
@@ -88,6 +89,7 @@ function patternOf(text: string): CronPattern | null {
   }
 }
 
+/** Turns the cron library's flags, one for each possible value of a field, into the chosen values. The first flag stands for `lowest`. */
 function valuesOf(flags: readonly number[], lowest: number): readonly number[] {
   return flags.flatMap((flag, index) => (flag ? [lowest + index] : []))
 }

@@ -35,10 +35,14 @@ const MONTHS = [
 ]
 const WEEKDAYS = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday']
 
+/** A time such as `14:30`, `14:30:05.123` or `2:30 pm`. In these patterns `f` is the fraction of a second, and `half` is am or pm. */
 const TIME = /(?<h>\d{1,2}):(?<m>\d{2})(?::(?<s>\d{2})(?:[.,](?<f>\d+))?)?(?:\s*(?<half>[ap]m)\b)?/i
+/** An hour alone, such as `2 pm`. */
 const HALF_DAY = /(?<![\d:.])(?<h>\d{1,2})\s*(?<half>[ap]m)\b/i
+/** ISO 8601 without separators, such as `20240131T1430Z`. */
 const BASIC =
   /^(?<date>\d{8})(?:[T ]?(?<h>\d{2})(?<m>\d{2})(?:(?<s>\d{2})(?:[.,](?<f>\d+))?)?)?(?<zone>\s*(?:[a-z+-].*)?)$/i
+/** An ISO date with only an hour, such as `2024-01-31T14`. */
 const ISO_HOUR = /^(?<date>\d{4}-\d{2}-\d{2}|\d{8})T(?<h>\d{2})(?<zone>\s*(?:[a-z+-].*)?)$/i
 const ZONE = /^(?:z|(?:utc|gmt)?\s*(?<sign>[+-])(?<h>\d{1,2})(?::?(?<m>\d{2}))?|utc|gmt)$/i
 const UNKNOWN_ZONE = /^[A-Z]{3,5}$/
@@ -110,6 +114,7 @@ function parseDate(text: string, today: CalendarDate | undefined): CalendarDate 
   return weekdays[0] ? nextWeekday(today, nameIndex(WEEKDAYS, weekdays[0])) : words === '' ? today : null
 }
 
+/** Reads a day, a month and a four-digit year from the words of a date. The year may be missing only if the month is given by its name. */
 function parseDateParts(parts: readonly string[], today: CalendarDate | undefined): CalendarDate | null {
   const named = parts.filter((part) => nameIndex(MONTHS, part) >= 0)
   const numbers = parts.filter((part) => /^\d{1,2}$|^\d{4}$/.test(part))
@@ -126,6 +131,7 @@ function parseDateParts(parts: readonly string[], today: CalendarDate | undefine
   const [first, second, ...more] = others
   if (first === undefined || second === undefined || more.length > 0) return null
   const yearAt = parts.findIndex((part) => part.length === 4)
+  // The year comes first, as in 2024/1/31, or last, as in 1/31/2024 and 31.1.2024.
   if (yearAt === 1) return null
   return yearAt === 0 || first <= 12 ? { year, month: first, day: second } : { year, month: second, day: first }
 }
@@ -139,6 +145,7 @@ function isRealDate({ year, month, day }: CalendarDate): boolean {
   return year >= 1000 && month >= 1 && month <= 12 && day >= 1 && day <= new Date(Date.UTC(year, month, 0)).getUTCDate()
 }
 
+/** Returns the first date with this weekday from today on, which may be today. */
 function nextWeekday(today: CalendarDate, weekday: number): CalendarDate {
   const at = new Date(Date.UTC(today.year, today.month - 1, today.day))
   at.setUTCDate(at.getUTCDate() + ((weekday - at.getUTCDay() + 7) % 7))

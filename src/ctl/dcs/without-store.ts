@@ -50,6 +50,7 @@ export async function askWithoutStore(
   { cluster, group }: { readonly cluster: string; readonly group: number | null },
   error: DcsUnreachableError,
 ): Promise<DcsUnreachableError> {
+  // The configuration has the agents' addresses only for its own cluster.
   if (session.config.scope !== cluster) return error
   const [members, voters] = await Promise.all([
     askMembers(session, cluster, ownAgents(session, cluster, group)),
@@ -146,6 +147,7 @@ export async function raftTrouble({ raft, clock, signal }: Session): Promise<Raf
   try {
     const { self, members, waiting } = await raft.status({ deadline, signal: time.signal })
     const voters = members.filter(({ isVoter }) => isVoter)
+    // `waiting` says why the member that answers takes no part in a group yet. `isThere` means that this member is in contact with a voter.
     if (waiting) {
       const absent = voters.filter((one) => !one.isThere && one.address !== self).map(({ address }) => address)
       const unreached = absent.length === 0 ? '' : `\nIt has no connection to the voters at ${absent.join(', ')}.`

@@ -30,6 +30,7 @@ export class DrillTable {
       AND database = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database())`
   }
 
+  /** SQL that writes row number `seq`, and returns the ID of the server that has taken it. */
   insert(seq: number, sentAt: number): string {
     return `INSERT INTO ${this.name} VALUES (${seq}, ${Math.floor(sentAt)}, ${SERVER_ID}) RETURNING server`
   }
@@ -76,6 +77,7 @@ export class DrillTable {
   async drop(primary: Keywords): Promise<SqlFailure | null> {
     const drop = `SET LOCAL synchronous_commit = local; SET LOCAL lock_timeout = '2s'; DROP TABLE IF EXISTS ${this.name}`
     let answer = await askServer(this.#link, primary, drop)
+    // 55P03 is lock_not_available, which means that `lock_timeout` has ended the DROP.
     if ('kind' in answer && answer.sqlState === '55P03')
       answer = await askServer(
         this.#link,

@@ -58,6 +58,7 @@ export function clusterRemovalLoss(view: ClusterView): string | null {
   const lack = bestMember && missingCommitsText(view, bestMember)
   if (lack)
     return `${lack}. Without the keys ${bestMember.name} may take over, which gives up those commits. To keep them, ${keep} instead`
+  // Of the members that run, only the last leader has data.
   if (view.members.length > 0 && withData.every(({ name }) => name === last)) return null
   const known = last === null || wasEmptied ? 'It is unknown which member has the newest commits' : `${last} led last`
   return `${known}. Without the keys any member may take over, and the commits that it lacks are given up. To keep them, ${keep} first`
@@ -95,6 +96,7 @@ function whyMayBeAhead(view: ClusterView, own: ReportedEnd, leader: ReportedEnd,
   if (own.timeline === null || leader.timeline === null) return streams ? null : 'a timeline is not reported'
   if (own.timeline === leader.timeline)
     return streams || own.lsn <= (leader.lsn ?? 0) ? null : 'it reports a later WAL position than the leader'
+  // An earlier timeline that the `history` key covers needs no warning here, because the caller has measured its WAL past the fork.
   const isInHistory = own.timeline < leader.timeline && own.timeline < clusterTimeline(view.history)
   return isInHistory ? null : `it is on timeline ${own.timeline}, and the leader on timeline ${leader.timeline}`
 }
@@ -114,6 +116,7 @@ function missingCommitsText(view: ClusterView, member: Member): string | null {
   const last = lastLeaderOf(view)
   if (lockOwner(view) !== null || last === null || last === member.name || hasEveryCommit(view, member)) return null
   if (memberNamed(view, last)?.data.role === 'uninitialized') return null
+  // `provenLack` is the number of bytes by which the member's WAL ends before the last leader's published position, or 0 if nothing proves that.
   return `By the positions in the DCS, ${lackWords(last, member.name, provenLack(view, reportedWalEnd(member)))}`
 }
 

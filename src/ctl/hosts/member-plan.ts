@@ -76,6 +76,7 @@ export function planMembers(
   const refusal = (leaving && whyNotLeave(leaving, facts)) ?? (joining && whyNotJoin(joining, leaving, facts))
   if (refusal) return refusal
   const joiningServer = isWitness ? null : joining
+  // The rules of the leaving host are removed, unless a new server takes over its address.
   const kept = rules.filter((rule) => leaving === null || leaving === joiningServer?.address || !isFor(rule, leaving))
   const changed =
     joiningServer && !isRepeated ? kept.flatMap((rule) => withRuleCopy(rule, own.address, joiningServer.address)) : kept
@@ -102,6 +103,7 @@ export function planMembers(
 export function withHosts(dynamic: JsonObject, addresses: readonly string[]): JsonObject {
   const rules = rulesIn(dynamic)
   const hosts = hostsIn(rules)
+  // The rules of the first present host are copied for each new address.
   const [model] = hosts
   const added = addresses.filter((address) => isIP(address) !== 0 && !hosts.includes(address))
   if (model === undefined || added.length === 0) return dynamic
@@ -130,6 +132,7 @@ function statusSettings(
   }
 }
 
+/** The addresses in `joining_hosts`: hosts that `member add` has admitted, and that had not joined the Raft group when the list was written. */
 const awaitedHosts = (dynamic: JsonObject): readonly string[] => clusterSettings(dynamic, DEFAULT_TIMING).joiningHosts
 
 /**
@@ -162,6 +165,7 @@ function forecastNotes(
 }
 
 const voterHost = ({ address }: RaftMember): string => splitHostPort(address, null).host
+/** Whether a pg_hba.conf rule is for exactly this host, by its fourth field, the address. */
 const isFor = (rule: string, address: string): boolean => fields(rule)[3] === hostNetwork(address)
 
 function withRuleCopy(rule: string, own: string, joining: string): readonly string[] {
@@ -194,6 +198,7 @@ function whyNotJoin({ name, address }: Host, leaving: string | null, { running, 
     (one) => one.address !== leaving && group.some((voter) => voterHost(voter) === one.address),
   )
   const namesake = others.find((one) => slotName(one.name) === slotName(name))
+  // Two names conflict if they give the same name for a replication slot.
   if (namesake) return `the name ${name} is in use: ${namesake.name} at ${namesake.address} has its replication slot`
   if (address === leaving) return null
   const owner = others.find((one) => one.address === address)?.name
@@ -210,6 +215,7 @@ interface Change {
 
 /** Turns strict mode off below three servers, and on again at three. A cluster that never had the setting does not get it. */
 function strictChange({ dynamic, synchronous, running }: MemberFacts, before: number, after: number): Change {
+  // The configured value counts here, so a temporary suspension of strict mode is ignored.
   const settings = clusterSettings(mergePatch(dynamic, { strict_mode_suspended: null }), DEFAULT_TIMING)
   const wanted = suitsStrictMode(after)
   const isInUse = settings.synchronousMode !== 'off' && dynamic['synchronous_mode_strict'] !== undefined
@@ -266,6 +272,7 @@ function joiningFile(
   const withNewAddress = (section: string, key: string): JsonObject => {
     const { host: old, port } = splitHostPort(textAt(file, [section, key]), null)
     if (old === own.address) return { [key]: joinHostPort(host.address, port) }
+    // 0.0.0.0 covers only IPv4, so a host with an IPv6 address listens on `*` instead.
     return old === '0.0.0.0' && host.address.includes(':') ? { [key]: `*:${port}` } : {}
   }
   const self = joinHostPort(host.address, splitHostPort(textAt(file, ['raft', 'self_addr']), null).port)

@@ -40,6 +40,7 @@ export async function selectMembers(
   }
   if (names.length > 0 && selected.length === 0)
     throw new CtlError(noMatchText(names, snapshot.cluster, { action, role }))
+  // If the command line named no member, an unknown name can only be the user's answer to the prompt of `reinit`.
   const unknownName = wanted.find((name) => !candidates.some((one) => one.name === name))
   if (names.length === 0 && unknownName !== undefined) throw new CtlError(`${unknownName} is not a member of cluster`)
   return selected

@@ -47,6 +47,11 @@ A lost host that returns stays out once it reaches this one. docs/disaster-recov
 `)
 }
 
+/**
+ * Asks the other hosts until a recovery is safe, and waits in between if the verdict says so. `isFounded` means that this host has the new group
+ * already.
+ * @throws {CtlError} if the recovery is refused
+ */
 async function awaitVerdict(session: Session, cluster: string): Promise<{ facts: RecoveryFacts; isFounded: boolean }> {
   const { terminal, clock, signal } = session
   for (let waits = 0; waits <= WAITS_MAX; waits += 1) {
@@ -70,6 +75,7 @@ async function foundRaftGroup(session: Session, cluster: string, facts: Recovery
   // `instead` names the group to be replaced. The member refuses if it no longer belongs to that group.
   const request = { do: 'refound', instead: facts.own.survey.group, refounding } as const
   const answer = await withBudget(clock, QUICK_MS, signal, (budget) => raft.ask(selfAddress, request, budget))
+  // A string says why no answer came. The request may have been carried out all the same, so the hosts are asked again.
   if (typeof answer === 'string' && !(await awaitVerdict(session, cluster)).isFounded)
     throw new CtlError(`It is unknown whether the new Raft group was founded (${answer}). Run this command again`)
   if (typeof answer !== 'string' && typeof answer['failed'] === 'string')

@@ -32,6 +32,7 @@ export function pgClient(env: NodeJS.ProcessEnv, clock: Clock): SqlClient {
   }
 }
 
+/** Reads the connection parameters of the service that PGSERVICE names, if that variable is set. */
 async function serviceOf(env: NodeJS.ProcessEnv): Promise<Keywords> {
   const name = env['PGSERVICE']
   if (!name) return {}
@@ -94,6 +95,7 @@ async function open(
   }
 }
 
+/** Wraps an open connection. An answer with rows also carries the last warning that the server sent during that statement. */
 function sessionOn(client: pg.Client, socket: Socket): SqlSession {
   // Statements are queued here, because the driver prints a warning when it has to queue them itself.
   let last: Promise<unknown> = Promise.resolve()

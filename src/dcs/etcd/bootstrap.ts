@@ -1,3 +1,6 @@
+/*
+ * Finds the first etcd servers to talk to, from the configured URLs, a host name or DNS SRV records. It also cleans the URLs that etcd lists.
+ */
 import type { SrvRecord } from 'node:dns'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
@@ -44,7 +47,7 @@ export async function bootstrapEndpoints(
   return []
 }
 
-/** @throws the resolver's error */
+/** Returns the client URLs to which one place of the search leads. @throws the resolver's error */
 async function serversOf(candidate: Candidate, deps: BootstrapDeps, budget: Budget): Promise<readonly string[]> {
   if (candidate.kind === 'urls') return candidate.urls
   if (candidate.kind === 'addresses') {
@@ -55,6 +58,7 @@ async function serversOf(candidate: Candidate, deps: BootstrapDeps, budget: Budg
   const targets = records.map(({ name, port }) =>
     urlOf({ protocol: candidate.protocol, name: name.replace(/\.$/, ''), port }),
   )
+  // An SRV record names either etcd's client ports, or its peer ports, which have to be asked for the client URLs.
   return candidate.kind === 'client record' ? targets : askPeers(targets, deps, budget)
 }
 
@@ -90,7 +94,10 @@ export function clientUrls(value: unknown): string[] {
     .map((url) => url.replace(/(?<!\/)\/+$/, ''))
 }
 
-/** If etcd's member list was fetched over TLS, only its https URLs are used, whatever else the servers advertise. */
+/**
+ * If etcd's member list was fetched over TLS, only its https URLs are used, whatever else the servers advertise. If it has none, `listedBy` is used,
+ * the URL from which the list came.
+ */
 export function withoutDowngrade(urls: readonly string[], listedBy: string): string[] {
   if (urls.length === 0 || !listedBy.startsWith('https:')) return [...urls]
   const secure = urls.filter((url) => url.startsWith('https:'))

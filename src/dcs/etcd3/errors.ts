@@ -98,7 +98,7 @@ export function isLeaseNotFound(error: ServerError): boolean {
   return error.message.includes(ETCD_MESSAGES.leaseNotFound)
 }
 
-/** Reads the body of an answer whose status is 400 or more. A body that cannot be read is `Unknown`. */
+/** Reads the body of an answer whose status is 400 or more. If the body has no etcd error, the code follows from the HTTP status. */
 export function readServerError(status: number, body: string): ServerError {
   const document = firstDocument(body)
   const error = document ? errorFrom(document) : null
@@ -129,9 +129,13 @@ export function errorFrom(document: Json | undefined): ServerError | null {
   return serverError(typeof text === 'string' ? text : '', typeof number === 'number' ? number : CODE.unknown)
 }
 
-/** This also reads the `cancel_reason` of a watch, such as `rpc error: code = Unauthenticated desc = ...`. */
+/**
+ * Builds the error from its text, with the corrected code for a known text. This also reads the `cancel_reason` of a watch, such as `rpc error: code
+ * = Unauthenticated desc = ...`.
+ */
 export function serverError(text: string, code: number = CODE.unknown): ServerError {
   const message = text.trim()
+  // Only etcd's leader manages leases. This server has lost that role, so another one may be able to answer.
   if (message.includes('not a primary lessor')) return { code: CODE.unavailable, message }
   const known = Object.entries(CODE_OF_TEXT).find(([one]) => message === one || message.endsWith(`desc = ${one}`))
   return { code: known ? known[1] : code, message }

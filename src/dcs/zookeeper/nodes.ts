@@ -46,6 +46,7 @@ export function asKeys({ found }: Nodes): Keys {
   )
 }
 
+/** Converts the znodes for the agent's mirror, in which `to` is a key's value. A blank `sync` key is left out. */
 export function asListing({ zxid, found }: Nodes): Listing {
   const keys = [...found].map(([key, node]) => ({
     key,
@@ -85,7 +86,7 @@ export class NodeReader {
     void this.#ask(REQUEST.sync, pathOnly(this.#base), () => undefined)
   }
 
-  /** Reads these keys, and leaves out those that are missing. @throws {Unread} */
+  /** Reads these keys, and leaves out those that are missing. @throws {ZnodeReadError} */
   async some(keys: Iterable<string>, watch = false): Promise<Nodes> {
     const read = await Promise.all(
       [...new Set(keys)].map(async (key) => {
@@ -104,11 +105,12 @@ export class NodeReader {
    * All keys of the cluster.
    * @param watch the server reports the next change of each of them, and a new key
    * @param groups also reads the Citus groups, whose folders have a number
-   * @throws {Unread}
+   * @throws {ZnodeReadError}
    */
   async all({ watch = false, groups = false } = {}): Promise<Nodes> {
     const { zxid, value: names } = await this.#children('', watch)
     if (names === null) {
+      // A missing znode cannot be watched by `getChildren`, so `exists` sets the watch for its creation.
       if (watch) nullIfMissing(await this.#ask(REQUEST.exists, pathAndWatch(this.#base, true), readStat))
       return { zxid, found: new Map() }
     }
@@ -159,7 +161,7 @@ export class NodeReader {
 /** The folders that contain keys. */
 const FOLDERS = [KEYS.members, KEYS.legacyOptime].map((key) => key.replace(/\/.*/, ''))
 
-/** @throws {Unread} for any failure other than a missing znode */
+/** @throws {ZnodeReadError} for any failure other than a missing znode */
 function nullIfMissing<T>(asked: ZooKeeperReply<T>): { readonly zxid: bigint; readonly value: T | null } {
   if (asked.kind === 'answer') return asked
   if (asked.kind === 'lost') throw new ZnodeReadError(asked.reason, null)

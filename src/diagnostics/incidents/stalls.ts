@@ -8,7 +8,7 @@ import type { Incident, IncidentKind } from './story.ts'
 /**
  * In a stall a server runs but makes no progress, as on a hung disk. For `matriarchctl why`, this file decides from the journal whether a stall
  * caused a failover, only accompanied one, or is an incident (`Incident`) of its own. An incident's `subject` is the member that it is about, and its
- * `anchor` is its central event.
+ * `anchor` is its central event. Incidents are also called stories. A DCS outage that cost no primary its role is reported as a stall too.
  */
 
 /** Stalls that begin within this time are one incident, as when a standby's disk hangs and commits wait for that standby. */
@@ -33,6 +33,10 @@ interface StallEpisode {
   readonly sentence: string
 }
 
+/**
+ * Finds the stalls in the journal. A stall lasts until its member journals its end or starts a new agent. A stalled synchronous standby is a single
+ * event, which counts as both the beginning and the end.
+ */
 function episodesIn(events: readonly JournalEvent[]): readonly StallEpisode[] {
   return events.flatMap((began, i): StallEpisode[] => {
     const { member, at } = began
@@ -69,6 +73,7 @@ export function withStalls(stories: readonly Incident[], events: readonly Journa
 
 /** Returns the DCS outages that no other incident reports, because the primary outlasted them. */
 function dcsStalls(stories: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
+  // A run is a series of unanswered DCS requests, each within `SAME_INCIDENT_MS` of the one before.
   const runs: [JournalEvent, ...JournalEvent[]][] = []
   for (const event of events.filter(isStoreSilent)) {
     const run = runs.at(-1)
@@ -101,10 +106,12 @@ function isCauseOf({ began, ended, isDisabling }: StallEpisode, story: Incident)
   )
 }
 
+/** Whether a stall belongs to an incident without being its cause: it began close to another stall, or during a change of leader. */
 function accompanies({ from, began }: StallEpisode, story: Incident): boolean {
   if (story.kind === 'stall') return Math.abs(from - story.from) <= SAME_INCIDENT_MS
   if (story.kind === 'bootstrap' || !story.leaders || began.at < story.from) return false
-  // A stall of the new primary is another incident.
+  // A stall of the former leader counts until the incident ends. That of any other member counts only if it began by the time of the anchor, so that
+  // a stall of the new primary is another incident.
   return from <= (began.member === story.leaders.before ? story.until : story.anchor.at)
 }
 

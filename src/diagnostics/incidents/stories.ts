@@ -23,6 +23,7 @@ const SAME_INCIDENT_MS = 30_000
 
 /** Finds the incidents in the merged journals, oldest first. */
 export function findIncidents(events: readonly JournalEvent[]): readonly Incident[] {
+  // A rejoin and a promotion of a whole site are incidents of their own, and the events between two rejoins are examined separately.
   const all = withPromotions(acrossRejoins(events, incidentsIn), events)
   const stories = all.map((story) => withLateStartFlag(story, events)).sort((one, other) => one.from - other.from)
   return withDivergedCommits(withStandingProblems(stories, events), events)
@@ -143,7 +144,9 @@ const KIND_PRECEDENCE: readonly IncidentKind[] = [
 /** Returns `null` if the event is no incident. */
 function minorKind(event: JournalEvent): IncidentKind | null {
   if (isLockLoss(event)) return 'leaderless'
+  // A request that was dismissed without a reason has merely expired, which is no incident.
   if (isStep(event, 'did', 'dismiss request') && event.detail.because === null) return null
+  // Of the cycles' result lines only `demote-fence` counts, the demotion of a primary whose watchdog could not be activated.
   if (event.kind === 'result') return event.what === 'demote-fence' ? 'demotion' : null
   if (event.kind === 'considered' || event.kind === 'asked') return null
   const kinds: Readonly<Record<string, IncidentKind>> = MINOR_INCIDENTS[event.kind]
@@ -176,6 +179,7 @@ function minorStories(
         // Events before and after a change of leader are separate incidents.
         !changes.some(({ from }) => from > (one.anchors.at(-1)?.at ?? 0) && from < anchor.at),
     )
+    // An `expected` event, a stopped server that is no crash, can join a group but begins none.
     if (group) group.anchors.push(anchor)
     else if (!expected.has(anchor)) groups.push({ subject: loserOf(anchor) ?? anchor.member, anchors: [anchor] })
   }
@@ -231,7 +235,7 @@ function precedenceOf(event: JournalEvent): number {
   return KIND_PRECEDENCE.indexOf(minorKind(event) ?? 'refusal')
 }
 
-function isRequest(event: JournalEvent): boolean {
+function isRefusedRequest(event: JournalEvent): boolean {
   return isStep(event, 'decided', 'refuse request') || isStep(event, 'did', 'dismiss request')
 }
 
@@ -242,7 +246,8 @@ function isRequest(event: JournalEvent): boolean {
 function belongsTo(anchor: JournalEvent, { subject, anchors }: Group): boolean {
   const last = anchors.at(-1)
   if (!last || anchor.at - last.at > SAME_INCIDENT_MS) return false
-  if (isRequest(anchor) || isRequest(last)) return isRequest(anchor) && isRequest(last)
+  if (isRefusedRequest(anchor) || isRefusedRequest(last)) return isRefusedRequest(anchor) && isRefusedRequest(last)
   if (isStep(anchor, 'decided', 'stand back') && anchors.some(isLockLoss)) return true
+  // An event that reports the loss of the leader key concerns the member that lost it (`loserOf`), whichever member journalled it.
   return (loserOf(anchor) ?? anchor.member) === subject
 }

@@ -47,26 +47,33 @@ export interface RivalFacts {
   readonly holdsLock: boolean
   /** The system identifier of the new data; `null` until they are ready. */
   readonly system: string | null
-  /** Whether another member may have the data of an earlier cluster. */
+  /** A hint at the data of an earlier cluster, or `null`. Its `kind` is `data` if a member shows a sign of them, and `absent` if that is unknown. */
   readonly earlierData: BootstrapObstacle | null
 }
 
 /** @returns why the new cluster must be abandoned in favour of another; `null`: there is no sign of another cluster */
 export function whyAbandonBootstrap({ view, holdsLock, system, earlierData }: RivalFacts): string | null {
-  const isNamed = isSystemIdentifier(view.initialize)
-  if ((isLocked(view) && !holdsLock) || (isNamed && view.initialize !== system))
+  const hasSystemIdentifier = isSystemIdentifier(view.initialize)
+  if ((isLocked(view) && !holdsLock) || (hasSystemIdentifier && view.initialize !== system))
     return 'Another member has initialized the cluster meanwhile'
-  return !isNamed && !holdsLock && earlierData?.kind === 'data' ? `Cancelling bootstrap: ${earlierData.text}` : null
+  // Another member's earlier data end the attempt only as long as this member has neither taken the lock nor published its system identifier.
+  return !hasSystemIdentifier && !holdsLock && earlierData?.kind === 'data'
+    ? `Cancelling bootstrap: ${earlierData.text}`
+    : null
 }
 
 export interface AttemptFacts {
+  /** Why the attempt must be abandoned (`whyAbandonBootstrap`); `null`: it may go on. */
   readonly rival: string | null
   readonly server: 'down' | 'up' | 'recovering'
   /** The progress of creating the roles and running the user's script. It is also `failed` if the data could not be created. */
   readonly setup: 'due' | 'done' | 'failed'
 }
 
-/** The next step of an attempt to create a cluster. */
+/**
+ * The next step of an attempt to create a cluster. `set up` creates the roles and runs the user's script, and `publish` takes the lock and records
+ * the new cluster in the DCS.
+ */
 export type AttemptStep = 'give up' | 'await recovery' | 'set up' | 'publish'
 
 const STEPS: Readonly<Record<AttemptFacts['setup'], Readonly<Record<AttemptFacts['server'], AttemptStep>>>> = {

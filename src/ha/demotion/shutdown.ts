@@ -53,6 +53,7 @@ function awaitsSuccessor(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
   return settings.failsafeMode && wasLast && !hasGivenFailsafeConsent(ha)
 }
 
+/** Whether this member's lease still runs, or the last read of the DCS named it as the lock holder. */
 function isOrSeemsLeader(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
   const { view } = ha.memory.store
   return isLeader(ha) || (view !== null && lockOwner(view) === ha.name)
@@ -67,9 +68,11 @@ export async function shutdown(ha: ShutdownScope, signal: AbortSignal): Promise<
     await fence.disable()
     return
   }
+  // This replica was not allowed to join the cluster, so its PostgreSQL is left as it is.
   if (memory.bootstrap.joinAborted) return
   const leader = isOrSeemsLeader(ha)
   const staysForSuccessor = leader ? memory.settings.failsafeMode : awaitsSuccessor(ha)
+  // A synchronous standby announces its stop, and waits a while for the leader to take it out of the `sync` key, so that no commit waits for it.
   if (!leader && postgres.isAlive()) recordAgentStopping(memory)
   await awaitSyncStandbyRelease(ha, signal)
   // Even if no server runs, the agent must disable the watchdog, release the lock and publish its last member key.
@@ -105,6 +108,7 @@ async function renewUntil(ha: StoreReader & Pick<Ha, 'fence'>, end: AbortSignal,
   }
 }
 
+/** Stops PostgreSQL. A leader releases its lock early if a successor has the shutdown checkpoint, and otherwise once the server has stopped. */
 async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSignal): Promise<void> {
   const { memory, lifecycle, postgres, fence, log } = ha
   const view = memory.store.view ?? EMPTY_VIEW
@@ -121,6 +125,8 @@ async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSigna
   // The farewell (farewell.ts) runs concurrently with the release of the lock, so that neither a silent DCS nor a
   // silent member delays the other.
   let farewell: Promise<void> | undefined
+  // The stop calls this once the shutdown checkpoint is written, and again for as long as it returns `false`. `previous` is the position that the
+  // `status` key publishes as the end of this primary's WAL.
   const onCheckpointWritten = async ({ checkpoint, previous }: ShutdownPositions): Promise<boolean> => {
     if (released) return true
     // The archiver may keep the postmaster running for a long time. The role `demoted` tells the other members that the server takes no more
@@ -143,6 +149,7 @@ async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSigna
       mode: 'fast',
       checkpoint: false,
       limitMs: primaryStopLimitMs(memory.settings),
+      // The server counts as stopped once none of its processes can run again. `onSafePoint` is called as soon as no client can write.
       untilFenced: true,
       callbackRole: role,
       stallLimitMs,
@@ -164,6 +171,7 @@ async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSigna
     return farewell
   }
   if ((leader || hasFailsafeConsent) && !released) {
+    // If killed processes still hang in I/O, the data directory is not read, and the lock is released without a shutdown position.
     const positions = postgres.hasKilledProcesses ? null : await endOfShutdown(ha, signal)
     if (positions) farewell ??= sayFarewell(ha, positions.checkpoint, signal)
     if (leader) await deleteLock(ha, signal, positions?.previous ?? null)

@@ -51,6 +51,7 @@ export async function giveUpIfNeverPromoted(c: Cycle): Promise<CycleResult | nul
  * before the agent has seen the promotion end.
  */
 function isUnpromoted({ postgres, memory }: Pick<Cycle, 'postgres' | 'memory'>): boolean {
+  // `promoted`: the promotion was requested, and its end was not seen. `slotsFull` is set while all connection slots are taken.
   if (postgres.role === 'promoted') return memory.progress.signals.slotsFull === null
   return postgres.role !== 'primary'
 }

@@ -20,6 +20,7 @@ import type { Consent } from '../state/consent.ts'
 import { type Cycle, type Ha, journalAction, withDcsBudget } from '../world.ts'
 import { extendLease, guardLease, isLeader } from './lease.ts'
 
+/** The state of an agent that has neither given nor asked for consent. state/consent.ts describes the fields. */
 export function noConsent(agentStartedAt: Instant): Consent {
   const outages = { promisedFor: null, outage: null, endedOutage: null, asked: null, farewell: null }
   return { agentStartedAt, at: LONG_AGO, leader: null, slots: null, written: null, ...outages }
@@ -60,6 +61,7 @@ export async function allMembersConsent(
   // The members go by the failsafe record in the DCS, which may be the one last read or the one last written. So the members of both are asked.
   const read = memory.store.lockedView && failsafeMembers(memory.store.lockedView)
   const known = { ...read, ...memory.failsafe.written }
+  // A primary that is in neither record cannot count on failsafe mode.
   if (!(c.name in known)) return false
   const askedAt = clock.now()
   const others: PeerAddress[] = Object.entries(known)
@@ -72,6 +74,7 @@ export async function allMembersConsent(
     const { connUrl, apiUrl } = identity()
     const outage =
       memory.failsafe.outage ?? Math.max(Math.floor(clock.wallMs()), (memory.failsafe.endedOutage ?? 0) + 1)
+    // A new outage is numbered by the wall clock, so that a restarted agent reuses no number, and always above the last one.
     change(memory, { outage, asked: { members: others, at: askedAt } })
     const body = {
       name: c.name,
@@ -84,6 +87,7 @@ export async function allMembersConsent(
     const accepted = answers.filter((answer) => answer.accepted).map(({ name }) => name)
     journalAction(c, 'ask failsafe', { asked: others.map(({ name }) => name), accepted })
     if (!others.every((one) => answers.some((answer) => answer.name === one.name && answer.accepted))) return false
+    // The members' WAL positions stand in for the slot positions in the DCS. Below, `guardLease` tells the fence of the longer lease.
     for (const answer of answers) if (answer.lsn !== null) slots[answer.name] = answer.lsn
   }
   extendLease(memory, later(askedAt, memory.settings.ttlMs), memory.settings.ttlMs)
@@ -125,6 +129,7 @@ export function openFailsafeConsents(
 ): { readonly members: readonly PeerAddress[]; readonly outage: number } | null {
   const { failsafe, settings } = ha.memory
   const { asked } = failsafe
+  // A promise for an outage that has ended may still hold, if its member has not learned of that end.
   const outage = failsafe.outage ?? failsafe.endedOutage
   if (asked === null || outage === null) return null
   return elapsedMs(asked.at, ha.clock.now()) < CONSENT_MS + settings.ttlMs ? { members: asked.members, outage } : null
@@ -164,6 +169,7 @@ export function receiveFailsafe(
     return { status: 409, body: 'The outage has ended', lsn: null }
   // If promises for several primaries or outages overlap, none is recorded in `promisedFor`, so that the end of one outage cannot end them all.
   const isOnlyPromise = !isFailsafeActive(ha) || (leader?.name === name && promisedFor === outage)
+  // `since` keeps the time of the first request for as long as the same primary goes on asking.
   const isRepeated = isFailsafeActive(ha) && leader?.name === name && leader.apiUrl === apiUrl
   const at = clock.now()
   change(memory, {

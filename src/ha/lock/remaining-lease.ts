@@ -26,7 +26,8 @@ type RenewalScope = StoreReader & Pick<Cycle, 'signal' | 'fence' | 'log'>
 
 /**
  * How much longer a primary may wait for the DCS before it begins to shut down.
- * @param firesAt `null`: no fence would end a shutdown that hangs, so the shutdown gets all the time that is left
+ * @param firesAt when the fence, which is the lease guard or the watchdog, would stop the server. `null`: no fence would end a shutdown that hangs,
+ * so the shutdown gets all the time that is left
  */
 export function timeToRetryMs({ until, termMs }: OwnLease, firesAt: Instant | null, now: Instant): number {
   if (firesAt === null) return 0
@@ -49,12 +50,14 @@ function lastAttemptMs({ until }: OwnLease, firesAt: Instant | null, now: Instan
 export async function renewWithinLease(c: RenewalScope): Promise<boolean> {
   const { clock, memory, fence } = c
   if (await renewFor(c, timeToRetryMs(memory.lease, fence.firesAt ?? null, clock.now()))) return true
-  // A refusal by the DCS has ended the lease, so no attempt follows it.
+  // The lease is read again. If the DCS has refused the renewal, the lease has ended, and `lastAttemptMs` gives 0.
   const { lease } = memory
+  // This is for how long the agent was starved since the lease was last renewed.
   const starvedMs = clock.starvedMs?.(later(lease.until, -lease.termMs)) ?? 0
   return renewFor(c, lastAttemptMs(lease, fence.firesAt ?? null, clock.now(), starvedMs))
 }
 
+/** Reads the DCS and tries the renewal until it is done or refused, the lock is no longer this member's, or `limitMs` has passed. */
 async function renewFor(c: RenewalScope, limitMs: number): Promise<boolean> {
   const { clock, log } = c
   if (limitMs === 0) return false

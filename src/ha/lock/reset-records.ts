@@ -11,7 +11,9 @@ import { resetNames } from '../sync/names.ts'
 import { type Cycle, holdsLock, withDcsBudget } from '../world.ts'
 import { acquireLock, renewLock } from './lock.ts'
 
-/** Borrows the lock to replace `status` and empty `history`. It gives the lock back, because the election has still to decide who leads. */
+/**
+ * For a rejoin: borrows the lock to replace `status` and empty `history`. It gives the lock back, because the election has still to decide who leads.
+ */
 export async function resetRecords(
   c: Pick<Cycle, 'view' | 'dcs' | 'clock' | 'memory' | 'signal'>,
   status: Status,
@@ -29,7 +31,8 @@ export async function resetRecords(
 /**
  * Takes the lock for an in-place upgrade, and removes what describes the PostgreSQL version that is being replaced: positions, timelines and
  * synchronous standbys.
- * @returns false if another member still has the lock
+ * @param system the system identifier that the `initialize` key is to have
+ * @returns false if the lock could not be taken or renewed, or if the member key could not be published
  * @throws {Error} if a write to the DCS fails
  */
 export async function takeLockForUpgrade(c: Cycle, system: string): Promise<boolean> {
@@ -43,6 +46,7 @@ export async function takeLockForUpgrade(c: Cycle, system: string): Promise<bool
   await write((budget) => dcs.writeStatus(NO_STATUS, budget))
   restartRetention({ ...c, view: { ...view, status: NO_STATUS } })
   await write((budget) => dcs.writeHistory([], budget))
+  // With synchronous replication, the `sync` key loses its standbys and `synchronous_standby_names` is cleared, so that commits do not wait for them.
   if (view.sync.leader !== null) {
     await write((budget) => dcs.writeSync({ leader: name, voters: [], quorum: 0 }, view.sync.version, budget))
     await resetNames({ ...c, signal }, 'release commits')

@@ -13,7 +13,8 @@ const CHECK_MS = 1000
 
 /**
  * Runs a step of the loop that touches files in the data directory, and waits for it unless the disk hangs.
- * @param step its signal aborts when that action is cancelled, so that the step changes nothing in the DCS once the disk is back
+ * @param step the work. If it was left behind as a long action, its signal aborts when that action is cancelled, so that the step changes nothing in
+ * the DCS once the disk is back
  * @returns `null`: the step still waits for the disk, and its result will be dropped
  */
 export async function unlessDiskHangs<T>(

@@ -46,7 +46,8 @@ export async function watchDisk(
     })
     return Promise.race([pendingQuery, pause(SUSPECT_MS).then(() => null)])
   }
-  // WAL stands still if the query gets no answer, or if two queries show work that waits for the disk at the same WAL position.
+  // WAL stands still if the query gets no answer, or if two queries show work that waits for the disk at the same WAL position. The result has that
+  // position as its `mark`, or an empty text if it is unknown.
   const standstill = async (): Promise<Standstill | null> => {
     const first = await observe()
     const since = clock.now()
@@ -57,6 +58,8 @@ export async function watchDisk(
     return standsStill ? { mark: String(first.primaryLsn), since } : null
   }
   while ((await pause(QUICK_LOOK_MS)) && quickStallLimitMs(ha) !== null) {
+    // A test write is begun only if WAL stands still. The loop is woken if that write takes longer than `SUSPECT_MS`, or an earlier one is still
+    // pending.
     if (!probes.isDiskTestPending()) {
       const still = await standstill()
       if (still === null) continue

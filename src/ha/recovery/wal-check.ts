@@ -33,8 +33,9 @@ export async function checkWalBeforeStart(
   signal: AbortSignal,
 ): Promise<{ readonly mayRecover: boolean; readonly wal: MeasuredWal | null }> {
   const { view, settings, name, memory, recovery, clock, log } = c
-  // A `backup_label` marks a backup that was restored by hand, or a copy whose agent was killed before it wrote the marker that the copy may
-  // lack WAL. pg_rewind leaves a `backup_label` too.
+  // A `backup_label` marks a backup that was restored by hand, or a copy whose agent was killed before it wrote the marker that the copy may lack
+  // WAL. pg_rewind leaves a `backup_label` too, so rewound data are exempt. A copy matters only if the `sync` key counts on this member to have
+  // acknowledged commits.
   const isCopy =
     memory.divergence.lastRepair !== 'rewound' &&
     isCountedBySyncKey(c, name) &&
@@ -56,6 +57,7 @@ export async function checkWalBeforeStart(
   const addresses = asksMembers ? others.flatMap(({ address }) => address ?? []) : []
   const answers = await askMembers({ ...c, signal }, addresses)
   const crashed = wal.damage !== null && hasCrashed(await c.dataDirectory.controlData(signal))
+  // `objection` says why the server must not recover as a primary. `doubt` is the marker to write if this member has lost WAL, or cannot read it.
   const { objection, doubt } = checkWal({ view, settings, name, wal, start, hasCrashed: crashed, answers })
   const markerKind = memory.wal.doubt?.kind
   // A marker for a crashed primary's unreadable WAL always stays, because its tables may hold changes from beyond the damage. One for other

@@ -43,6 +43,7 @@ export async function checkSuccessors(
   const possible = view.members.filter((one) => (candidate === null ? mayWin(one) : one.name === candidate))
   const reasons = await Promise.all(possible.map(({ name }) => whyNoStandby(c, name)))
   if (reasons.every((reason) => reason === null)) return { kind: 'go' }
+  // `currentSite` is the site of the present primary. A successor there is preferred, and then the higher `failover_priority`.
   const isLocal = ({ data }: Member): number => Number(data.site === view.status.currentSite)
   const [best] = possible
     .filter((_, at) => reasons[at] === null)
@@ -52,7 +53,11 @@ export async function checkSuccessors(
   return best ? { kind: 'name', candidate: best.name, because } : { kind: 'refused', because }
 }
 
+/**
+ * Returns the reason if `successor` refuses the replication login of every possible standby. `null`: at least one is not refused, or there is none.
+ */
 async function whyNoStandby(c: CheckScope, successor: string): Promise<string | null> {
+  // The empty name means that no member is assumed to be lost, so the present primary counts as a future standby.
   const names = previewStandbys(c, successor, '')
   const standbys = c.view.members.filter(({ name, data }) => names.includes(name) && data.state !== 'stopped')
   const isOwn = ({ name }: Member): boolean => name === c.name
@@ -75,6 +80,7 @@ async function tryReplicationLogin(
   successor: string,
 ): Promise<RehearsedLogin | null> {
   if (apiUrl === null) return null
+  // The limit grows by the network's round trips for the login, and for the request that asks the standby's agent to try it.
   const limitMs = withDistance(withDistance(LOGIN_LIMIT_MS, 'login', peers), 'request', peers)
   return withBudget(clock, limitMs, signal, (budget) => peers.rehearse({ name, apiUrl }, successor, budget))
 }

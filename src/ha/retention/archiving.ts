@@ -19,7 +19,10 @@ function archiveDelayLimitMs({ segmentBytes }: ArchiverFacts): number {
   return 30_000 * Math.min(10, Math.max(1, segmentBytes / 2 ** 24))
 }
 
-/** Reports a server whose WAL does not reach the archive. That would otherwise go unnoticed until the disk is full, or a restore is needed. */
+/**
+ * Reports a server whose WAL does not reach the archive. That would otherwise go unnoticed until the disk is full, or a restore is needed.
+ * @returns what the agent has to remember until the next cycle, with the present state in `now`; `null`: the server does not archive
+ */
 export function reportArchiving(
   ha: Pick<Ha, 'memory' | 'clock' | 'log' | 'problems' | 'probes'>,
   seen: Observation,
@@ -29,6 +32,7 @@ export function reportArchiving(
   const failedFile = archive?.now.file
   const error = (failedFile && ha.probes.archiveError?.(failedFile)) || null
   const text = archivingProblem(archive?.now ?? null, error)
+  // If the agent has not found the command's error text, the problem tells the DBA to look in the server log.
   const isCauseInLog = error === null && archive?.now.state === 'failing'
   if (problems.report('archive_fails', text !== null && isCauseInLog ? { text, reasons: ['cause_in_log'] } : text))
     log.error(String(text))
@@ -48,6 +52,7 @@ function archiveMemory(
   const position = maxLsn(seen.primaryLsn, seen.receivedLsn, seen.replayedLsn)
   const isInSegmentOf = (other: number): boolean =>
     Math.floor(other / facts.segmentBytes) === Math.floor(position / facts.segmentBytes)
+  // The archiver keeps up if it has archived another file, or if the WAL is still in the same segment as at its last progress.
   const isKeepingUp = !before || before.count !== facts.archivedCount || isInSegmentOf(before.position)
   const waitsSince = isKeepingUp ? null : (before.waitsSince ?? clock.now())
   const stillMs = waitsSince === null ? 0 : elapsedMs(waitsSince, clock.now())

@@ -36,6 +36,7 @@ interface Candidate extends SitedStandby, SlottedStandby {
 
 type SyncReader = Pick<Cycle, 'name' | 'view' | 'settings' | 'sql' | 'memory'>
 
+/** Gathers the planner's facts from the local server, and chooses the standbys. Returns `null` if the server does not answer. */
 export async function observeSync(
   c: SyncReader & ServerScope & Pick<Cycle, 'identity'>,
 ): Promise<SyncObservation | null> {
@@ -44,6 +45,7 @@ export async function observeSync(
   if (!seen) return null
   const text = seen.synchronousStandbyNames
   const setting = readNames(c, text)
+  // A `removed` standby has stalled for so long that it counts as disconnected.
   const usable = eligibleStandbys(c, seen).filter(({ condition }) => condition.kind !== 'removed')
   const { synchronousCrossSite: mode, siteZones: zones } = c.settings
   const policy = { mode, zones, primarySite: c.identity().site ?? null }
@@ -55,10 +57,12 @@ export async function observeSync(
     : candidates.slice(0, wanted)
   const goal = new NameSet(wanted > 0 ? chosen.map(({ member }) => member.name) : [])
   const { names, requested, changedAtLsn } = c.memory.sync
+  // `requested` is the setting that this agent wrote last. `names` is the one that the server showed at the WAL position `changedAtLsn`.
   const isLoaded = (requested ?? text) === text
   // `syncDoubt` is set until the checkpointer is known to have read the setting. Before that, commits may not wait for any standby.
   const isEnforced = isLoaded && !seen.inRecovery && !seen.syncDoubt && names === text
-  // A WAL sender reloads the setting by itself, and its `sync_state` shows that it has done so.
+  // A standby has caught up once it has confirmed the WAL up to the last change of the setting, and its WAL sender has loaded that setting. Each
+  // sender reloads by itself, and its `sync_state` shows that it has done so.
   const caughtUp = usable.filter((one) => one.isSynchronous && one.lsn >= (changedAtLsn ?? walPosition(seen)))
   return {
     text,
@@ -84,6 +88,7 @@ function confirmedLsn(seen: Observation, sender: WalSender): Lsn | null {
   return seen.synchronousCommit === 'remote_write' ? sender.writeLsn : sender.flushLsn
 }
 
+/** The confirmed position of each eligible standby, and whether the setting lists it. standby-progress.ts finds the stalled standbys from these. */
 export function standbySamples(c: SyncReader, seen: Observation): readonly StandbySample[] {
   const listed = readNames(c, seen.synchronousStandbyNames).names
   return eligibleStandbys(c, seen).map(({ member: { name }, lsn }) => ({ name, lsn, isListed: listed.has(name) }))
@@ -116,6 +121,7 @@ function eligibleStandbys(c: SyncReader, seen: Observation): readonly Candidate[
     if (sender.state === 'streaming' && member && lsn !== null && senderCountsAsMember(c, member.name, sender))
       found.set(member.name, candidate(member, sender, lsn, conditionOf(c.memory.sync.progress, member.name)))
   }
+  // `streaming` has the name of every WAL sender, whatever its state.
   const streaming = new NameSet(senders.map(({ name }) => name))
   const slots = requiredSlots(c.view.status.logicalSlots)
   return [...found.values()]
@@ -140,8 +146,9 @@ function shouldCascade(member: Member, members: ReadonlyMap<string, Member>, str
 }
 
 /**
- * Compares two candidates for the synchronous standby, by the first criterion in which they differ. A standby that is synchronous already wins a
- * tie, so that the choice does not flap with the load.
+ * Compares two candidates for the synchronous standby, by the first criterion in which they differ. The result is negative if `a` is better. A
+ * standby on `probation` has only just recovered from a stall, and `compareBySlots` prefers one that has copies of the logical slots. A standby that
+ * is synchronous already wins a tie, so that the choice does not flap with the load.
  */
 function compareCandidates(a: Candidate, b: Candidate, slots: readonly string[]): number {
   const sortsLast = (is: (one: Candidate) => boolean): number => Number(is(a)) - Number(is(b))

@@ -72,12 +72,14 @@ export const NO_VOTERS: Key = { voters: new NameSet(), quorum: 0 }
 
 export const NO_STANDBYS: Setting = { names: new NameSet(), count: 0 }
 
+/** Returns the next write that brings the key and the setting closer to the goal, or says that there is none to make now. */
 export function nextStep(facts: SyncFacts): SyncStep {
   const { key, setting } = facts
   if (!protects(setting, key)) return { kind: 'revoke', key: NO_VOTERS }
   if (!isUsable(facts, key)) return { kind: 'write key', key: NO_VOTERS }
   // A write with an unknown outcome could still arrive after the setting has changed. Repeating it rules that out.
   if (!facts.isKeyStored) return { kind: 'write key', key }
+  // If no standby is wanted and all voters are barred by their site, the key is emptied first, so that the setting can then drop those names.
   if (facts.goal.count === 0 && key.voters.size > 0 && facts.barred.includes(key.voters))
     return { kind: 'write key', key: NO_VOTERS }
 
@@ -88,6 +90,7 @@ export function nextStep(facts: SyncFacts): SyncStep {
   if (!isSet && protects(goal, key)) return { kind: 'write setting', setting: goal }
   const best = bestKey(facts, goal)
   if (!isSameKey(best, key)) return { kind: 'write key', key: best }
+  // Nothing can be written now. If the key does not match the goal yet, it can be narrowed only after standbys have caught up.
   const isComplete = key.voters.equals(goal.names) && key.quorum === mayMiss(goal, goal.names)
   return { kind: isComplete ? 'done' : 'await catch-up' }
 }
@@ -128,10 +131,12 @@ export function isSameKey(a: Key, b: Key): boolean {
  * acknowledge it first.
  */
 function mayMiss({ names, count }: Setting, voters: NameSet): number {
+  // Such a setting, like the placeholder, acknowledges no commit at all.
   if (count > names.size) return 0
   return voters.size - Math.max(0, count - names.without(voters).size)
 }
 
+/** Whether the commits under this setting keep the invariant for this key: fewer voters may lack one than an election needs (`quorum` + 1). */
 function protects(setting: Setting, { voters, quorum }: Key): boolean {
   return mayMiss(setting, voters) < electionSize(quorum)
 }
@@ -150,6 +155,8 @@ function isUsable({ isQuorum }: Pick<Policy, 'isQuorum'>, { voters, quorum }: Ke
  * @returns `null` if the key and the setting stay as they are
  */
 function goalWithoutStandbys({ key, setting, barred, isStrict, awaitsStandbys }: SyncFacts): Setting | null {
+  // While the key has voters, commits go on waiting for the listed standbys in strict mode, and while a new primary awaits its standbys. Without
+  // voters they do so only in the second case, and strict mode uses the placeholder instead.
   const keepsWaiting =
     key.voters.size > 0 ? isStrict || awaitsStandbys : !isStrict && awaitsStandbys && setting.names.size > 0
   const names = keepsWaiting ? setting.names.without(barred) : new NameSet()
@@ -172,6 +179,8 @@ function mayLack({ key, setting, caughtUp }: SyncFacts, voters: NameSet): number
  */
 function bestKey(facts: SyncFacts, goal: Setting): Key {
   const { key, caughtUp } = facts
+  // Three sets of voters are tried: the goal's standbys, those of them that are voters or have caught up (`proven`), and the goal's standbys together
+  // with the present voters.
   const proven = goal.names.and(key.voters.or(caughtUp ?? key.voters))
   const keys = [goal.names, proven, goal.names.or(key.voters)]
     .map((voters) => ({ voters, quorum: Math.max(mayLack(facts, voters), mayMiss(goal, voters)) }))

@@ -51,6 +51,8 @@ export class KubernetesRedaction extends Redaction {
   protected override whole(object: JsonObject): Json {
     if (object['kind'] !== 'Secret') return super.whole(object)
     const data = Object.entries(mapAt(object, 'data'))
+    // In the first walk, each value of a Secret is learned as a secret, except for a few harmless keys. The value of an open variable is only
+    // searched for secrets inside it.
     for (const [key, value] of this.isWriting ? [] : data) {
       const text = Buffer.from(textAt(value), 'base64').toString()
       if (OPEN_VARIABLE.test(key)) this.value(key, text)
@@ -68,6 +70,9 @@ export class KubernetesRedaction extends Redaction {
     return Object.fromEntries(Object.entries(super.map(key, map)).filter(([name]) => !DROPPED.includes(name)))
   }
 
+  /**
+   * `key` is the name of the map, and `name` that of the entry. A variable in `env` is judged by its own name, which is another entry of that map.
+   */
   protected override entry(key: string, map: JsonObject, name: string, value: Json): Json {
     if (key === 'env' && name === 'value') return this.#variable(textAt(map, 'name'), value)
     if (/annotations$/i.test(key) && !OPEN_ANNOTATION.test(name)) return this.hide(name, value)

@@ -58,6 +58,7 @@ export async function reconcileBackups(
   const { cluster, backups, schedules } = objects
   const waitsMs: number[] = []
   for (const schedule of schedules) {
+    // `backup` is a Backup object that is due now, and `obsolete` lists the schedule's expired and older failed Backups.
     const { backup, status, obsolete, nextMs } = judgeSchedule(schedule, backups, nowMs, cluster)
     if (backup) expectDone(await scope.api.create(backup, scope.budget))
     await writeStatus(scope, schedule, cluster ? status : { ...status, reason: NO_CLUSTER })
@@ -72,18 +73,23 @@ export async function reconcileBackups(
   if (cluster) await writeStatus(scope, cluster, { backup: backupSummary(report) })
   if (backups.length > 0) await advanceOneBackup(scope, backups, { leader, report }, nowMs)
   if (backups.some(isBackupUnfinished)) waitsMs.push(leader ? RUNNING_POLL_MS : UNSETTLED_POLL_MS)
+  // `refused` means that the cluster makes no backups, so there is no report to poll.
   if (leader && report.kind !== 'refused') waitsMs.push(nextReportMs(report))
   return waitsMs.length === 0 ? null : Math.min(...waitsMs)
 }
 
 function nextReportMs(report: ReportOutcome): number {
   if (report.kind !== 'report' || report.isBusy || report.backups.length === 0) return UNSETTLED_POLL_MS
+  // The recovery window ends before the present if it has no interval, or if its last one no longer grows with the archive (`isOpen`).
   return report.window?.intervals.at(-1)?.isOpen === false || report.window?.intervals.length === 0
     ? WINDOW_GAP_POLL_MS
     : REPORT_EVERY_MS
 }
 
-/** Advances only one of the Backups that have neither completed nor failed, because the leader makes one backup at a time. */
+/**
+ * Advances only one of the Backups that have neither completed nor failed, because the leader makes one backup at a time. The other unfinished ones
+ * are marked as waiting, and those that the repository no longer keeps as `Expired`.
+ */
 async function advanceOneBackup(
   scope: Scope,
   backups: readonly JsonObject[],
@@ -130,6 +136,7 @@ async function writeStatus({ api, budget }: Scope, object: JsonObject, changes: 
     expectDone(await api.merge(referenceOf(object), { status: changes }, budget, 'status'))
 }
 
+/** Whether the merge patch `change` would leave `value` as it is. */
 function isAlreadyApplied(change: Json, value: Json | undefined): boolean {
   return isObject(change)
     ? Object.entries(change).every(([key, part]) => isAlreadyApplied(part, valueAt(value, key)))

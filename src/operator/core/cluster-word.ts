@@ -21,10 +21,11 @@ export interface WordFacts {
   /** The current status. */
   readonly previous: JsonObject
   readonly generation: number
+  /** This reconcile has run into a failure. */
   readonly hasFailed: boolean
   /**
-   * `step` means that the operator acts now, and `null` that the cluster matches its manifest. A `Wait` says what the
-   * operator waits for, such as a pod, and for how long at most (`limitMs`).
+   * `step` means that the operator acts now, and `null` that the cluster matches its manifest. A `Wait` says what the operator waits for, such as a
+   * pod, and for how long at most (`patienceMs`).
    */
   readonly activity: Wait | 'step' | null
   /** Clients do not get what the manifest describes, and no major upgrade explains that. */
@@ -37,7 +38,7 @@ export interface WordFacts {
   readonly isDisrupted: boolean
   /** A switchover that a user has requested is under way, or has just ended. */
   readonly isHandingOver: boolean
-  /** The setting `report_sync_failed`. */
+  /** The setting `report_sync_failed`: `never`, `immediately`, or else after the grace periods of `disruptionWord`. */
   readonly reportsSyncFailed: string
 }
 
@@ -65,13 +66,14 @@ export function judgeWord(facts: WordFacts, nowIso: string): JudgedWord {
   const { previous, hasFailed, activity, isDown } = facts
   const wait = activity === 'step' ? null : activity
   if (hasNeverRun(previous)) return creationWord(facts, nowIso)
-  // The timer of an outage has run since the old server stopped. So an outage gets the limit `START_MS`, even if what the operator now waits
-  // for has a shorter limit, unless the new pod has crashed.
+  // The timer of an outage has run since the old server stopped. So an outage gets the limit `START_MS`, the time in which a pod has to start, even
+  // if what the operator now waits for has a shorter limit, unless the new pod has crashed.
   const limitMs = isDown && !wait?.hasCrashed ? START_MS : (wait?.patienceMs ?? null)
   // Each step, such as the replacement of a pod after a revert, restarts the timer.
   const stalledSince = limitMs === null || activity === 'step' ? null : textAt(previous, 'stalledSince') || nowIso
   const msSince = (iso: string | null): number => Date.parse(nowIso) - Date.parse(iso ?? nowIso)
   const isOverdue = msSince(stalledSince) >= (limitMs ?? Number.POSITIVE_INFINITY)
+  // `isForPods` means that the operator waits because a pod or its member does not work.
   const lacksMembers = activity !== 'step' && (isDown || wait?.isForPods === true)
   if (!lacksMembers || followsChange(facts)) {
     const word = hasFailed || isOverdue ? 'UpdateFailed' : activity === null && !isDown ? 'Running' : 'Updating'
@@ -102,6 +104,8 @@ function disruptionWord(facts: WordFacts, lastedMs: number, keepsCrashing: boole
   if (reportsSyncFailed === 'never') return hasFailed ? 'UpdateFailed' : 'Updating'
   const word = textAt(previous, 'PostgresClusterStatus')
   if (reportsSyncFailed === 'immediately' || word === 'SyncFailed' || hasFailed || keepsCrashing) return 'SyncFailed'
+  // An outage is routine only for a short time, with a leader and while the word is already `Updating`, as after the switchover of a drain. A missing
+  // pod without an outage is routine until `POD_RETURN_MS`.
   const isRoutine = isDown
     ? hasLeader && word === 'Updating' && lastedMs < SWITCHOVER_SETTLE_MS
     : lastedMs < POD_RETURN_MS
@@ -123,6 +127,7 @@ function followsChange({ previous, generation, isDisrupted, isHandingOver }: Wor
 /** Tells whether the cluster has not been `Running` yet. */
 export function hasNeverRun(previous: JsonObject): boolean {
   const word = textAt(previous, 'PostgresClusterStatus')
+  // `Invalid` can befall a new cluster or a running one, which `majorVersion` in the status tells apart.
   return ['', 'Creating', 'CreateFailed'].includes(word) || (word === 'Invalid' && !previous['majorVersion'])
 }
 

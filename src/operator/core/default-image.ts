@@ -33,6 +33,7 @@ export class ImageTurns {
 
   /** @returns 0 if the cluster has a turn, or else the milliseconds until it should ask again */
   take(uid: string, nowMs: number): number {
+    // A turn that is older than `TURN_MS` stays valid, but no longer keeps other clusters waiting.
     const taken = [...this.#turns.values()].filter((at) => nowMs - at < TURN_MS).length
     if (!this.#turns.has(uid) && taken < (this.#hasOneSucceeded ? this.#maxConcurrent : 1)) this.#turns.set(uid, nowMs)
     for (const [one, at] of this.#waiting) if (one === uid || nowMs - at > TURN_MS) this.#waiting.delete(one)
@@ -104,6 +105,7 @@ function presentImage({ manifest, set }: ImageFacts): string {
  */
 function isUrgent({ manifest: { spec }, settings, status }: ImageFacts): boolean {
   const clusterStatus = textAt(status, 'PostgresClusterStatus')
+  // No pod uses the default image if the cluster is stopped, or if it has an image of its own and no pooler.
   if (spec.instances === 0 || (spec.image !== null && spec.pooler === null)) return true
   // With this setting, a pod that is deleted by hand has to get the new image.
   if (settings.enable_lazy_spilo_upgrade) return true
@@ -113,5 +115,6 @@ function isUrgent({ manifest: { spec }, settings, status }: ImageFacts): boolean
     textAt(status, 'majorVersion') !== spec.version
   )
     return true
+  // If the members have an image of their own, the new default image replaces only the poolers.
   return clusterStatus === 'UpdateFailed' && (lacksMembers(status) || spec.image !== null)
 }

@@ -32,7 +32,10 @@ export function stepEvent(step: RolloutStep): ClusterEvent | null {
   return { type: 'Normal', reason: STEP_REASONS[step.kind], message: stepText(step) }
 }
 
-/** Lists the Events that a change of the status deserves. */
+/**
+ * Lists the Events for the change of the cluster's status from `before` to `now`.
+ * @param step the Event of the rollout step that this reconcile has taken, such as a restart, or `null` if there is none
+ */
 export function statusEvents(before: JsonObject, now: JsonObject, step: ClusterEvent | null): readonly ClusterEvent[] {
   const isNew = (key: string): boolean => textAt(before, key) !== textAt(now, key)
   const clusterStatus = textAt(now, 'PostgresClusterStatus') as ClusterWord
@@ -44,7 +47,8 @@ export function statusEvents(before: JsonObject, now: JsonObject, step: ClusterE
       primary !== '' && { type: 'Normal', reason: 'Primary', message: `${primary} is the leader` },
     (isNew('reason') || isNew('PostgresClusterStatus')) &&
       FAILURE_STATUSES.includes(clusterStatus) && { type: 'Warning', reason: clusterStatus, message },
-    // The reason changes many times in one outage. So there is an Event only when the outage begins, and when `Reconciled` stops being true.
+    // `SyncFailed` is an outage or a missing member that no change of the manifest explains. Its `reason` changes many times. So there is an Event
+    // only when it begins, and when the condition `Reconciled` stops being true.
     clusterStatus === 'SyncFailed' &&
       (isNew('PostgresClusterStatus') || (isReconciled(before) && !isReconciled(now))) && {
         type: 'Warning',
@@ -72,6 +76,7 @@ function isReconciled(status: JsonObject): boolean {
   )
 }
 
+/** Returns a Warning if the condition `type` has just got one of these `reasons`, and `false` otherwise. */
 function conditionWarning(
   before: JsonObject,
   now: JsonObject,

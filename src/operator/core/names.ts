@@ -33,6 +33,7 @@ export function secretOf({ name }: Pick<Manifest, 'name'>, user: string, setting
   const values: Readonly<Record<string, string>> = {
     username: user.replaceAll('_', '-'),
     cluster: name,
+    // `secret_name_template` may use the kind and the API group of the cluster's resource, under these old names.
     tprkind: 'postgresql',
     tprgroup: 'acid.zalan.do',
   }
@@ -42,6 +43,7 @@ export function secretOf({ name }: Pick<Manifest, 'name'>, user: string, setting
 /** With `enable_cross_namespace_secret`, the Secret of a user named `shop.app` is in the namespace `shop`. */
 export function secretNamespaceOf({ namespace, spec }: Manifest, user: string, settings: Settings): string {
   if (!settings.enable_cross_namespace_secret) return namespace
+  // A user in `spec.grants` keeps the cluster's namespace. A role of a prepared database gets that database's `secretNamespace`.
   if (spec.users.has(user)) return (!spec.grants.has(user) && /^([-a-z0-9]+)\./.exec(user)?.[1]) || namespace
   const database = spec.prepared.find((one) => preparedRoles(one).some(({ name }) => name === user))
   return database?.secretNamespace ?? namespace
@@ -66,6 +68,7 @@ export const accountOf = (name: string, settings: Settings): string =>
 /** The operator logs in to the agents' REST API as this user. `agentsSecret` holds its password and that of the routers. */
 export const AGENT_USER = 'operator'
 export const agentsSecret = (name: string): string => `${name}.agents`
+/** These three Secrets hold the cluster's own CA, the certificate for PostgreSQL, and the certificate for the agents' REST API. */
 export const authoritySecret = (name: string): string => `${name}.ca`
 export const certificateSecret = (name: string): string => `${name}.tls`
 export const restSecret = (name: string): string => `${name}.rest`

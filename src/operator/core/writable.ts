@@ -19,6 +19,7 @@ export interface WriteFacts {
   /** An agent's answer to `GET /dashboard/state`, or `null` if there is none. */
   readonly state: Json
   readonly leader: Pick<Member, 'name' | 'isHealthy' | 'isStandbyLeader'> | undefined
+  /** The content of the leader's member key. */
   readonly leaderKey: Json | undefined
   readonly leaderIp: string
   /** The Endpoints of the primary's Service, or `null` if they could not be read. */
@@ -40,6 +41,7 @@ export function writeVerdict(facts: WriteFacts): WriteVerdict | null {
   const { state, leader, leaderIp, endpoints } = facts
   const verdict = textAt(state, 'verdict', 'code') === '' ? fromMemberKey(facts) : fromAgentsVerdict(facts)
   if (verdict?.writes !== 'yes' || endpoints === null) return verdict
+  // The agents say that clients can write. The rest checks that the Service leads to the leader, and to no other pod.
   const addresses = listAt(endpoints, 'subsets').flatMap((one) => listAt(one, 'addresses'))
   const name = textAt(endpoints, 'metadata', 'name')
   // In a pause a primary can run without the leader lock, and so without the label that the Service selects.

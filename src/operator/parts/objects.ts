@@ -23,6 +23,7 @@ export async function applyObjects(scope: Scope, objects: readonly JsonObject[])
   const { api, recent, budget } = scope
   const failures: string[] = []
   for (const bare of objects) {
+    // An object with the cluster's label also gets the labels and annotations that it inherits from the manifest.
     const object = isOwn(scope, bare) ? withInheritance(bare, scope.manifest, scope.settings) : bare
     const reference = referenceOf(object)
     const failure = await recent.unlessDone(keyOf(scope, reference), object, async () => {
@@ -61,6 +62,7 @@ export async function deleteObjects(scope: Scope, references: readonly Reference
 export function findNameConflict(scope: Scope): Promise<string | null> {
   const { recent, manifest, settings } = scope
   const { namespace, name, spec } = manifest
+  // `keys` names the objects that hold the agents' DCS keys, and `members` the pods.
   const { keys, members } = changeableNames(name, settings, spec.instances)
   const references = [
     { apiVersion: 'apps/v1', kind: 'StatefulSet', name },
@@ -74,6 +76,9 @@ export function findNameConflict(scope: Scope): Promise<string | null> {
   })
 }
 
+/**
+ * Returns a reason if an object of this name exists without the cluster's label, or cannot be read. `null`: the name is free or the cluster's own.
+ */
 export async function whyObjectIsUnusable(scope: Scope, reference: Reference): Promise<string | null> {
   const found = await scope.api.get(reference, scope.budget)
   if ('reason' in found) return apiFailureText(reference, found)

@@ -206,6 +206,7 @@ export class ConfigurationFiles implements ServerFiles {
     return writeScope(reason, { isPaused: this.#parts.settings().paused, isManualRecovery })
   }
 
+  /** Returns `takeover` for the first write after the agent has chosen new recovery settings, and `otherwise` for any other. */
   #consumeWriteReason(otherwise: WriteReason): WriteReason {
     const reason = this.#hasNewRecoverySettings ? 'takeover' : otherwise
     this.#hasNewRecoverySettings = false
@@ -259,6 +260,7 @@ export class ConfigurationFiles implements ServerFiles {
     return { options, ...listeningOf(planned) }
   }
 
+  /** Whether the parameters in force differ from those with which the server last ran, and so could explain a failed start. */
   async hasChangedParameters(): Promise<boolean> {
     return !this.state.customBootstrap && this.lastGood.differFrom(this.inForce.parameters)
   }
@@ -325,11 +327,12 @@ export class ConfigurationFiles implements ServerFiles {
   ): Promise<readonly SettingVerdict[]> {
     const version = await this.exactVersion(signal)
     // A custom bootstrap's temporary access rules must apply even if the user's `hba_file` names another file.
+    // `forcedForSlots` has the values that logical slots need, such as `hot_standby_feedback`.
     const forced = { ...this.state.forcedForSlots, ...(this.state.customBootstrap && { hba_file: null }) }
     const wanted = [...new Map([...withParameters(parameters, forced), ...(this.state.recovery ?? [])]).values()]
     const configured = parametersFrom(this.config(role).postgresql.parameters)
-    // Two settings get no trial by the `postgres` program: the standby names, because that would delay a failover, and data_directory, because
-    // the program would read the files there.
+    // Two settings get no trial by the `postgres` program: the standby names that the agent has chosen itself, because that would delay a failover,
+    // and data_directory, because the program would read the files there.
     const isTried = ({ name, value }: Setting): boolean =>
       [SYNC_NAMES, STANDBY_SLOTS].includes(name) ? value === valueOf(configured, name) : !/^data_directory$/i.test(name)
     const waitMs = this.#parts.server.isAlive() ? ANSWER_MS : TRIAL_BEFORE_START_MS
@@ -342,6 +345,7 @@ export class ConfigurationFiles implements ServerFiles {
     return verdicts
   }
 
+  /** Writes postgresql.conf, as far as a pause or a manual recovery permits that for this `reason`. */
   async writeServerConfiguration(
     signal: AbortSignal,
     role = this.#parts.server.role,
@@ -353,6 +357,7 @@ export class ConfigurationFiles implements ServerFiles {
     await this.managed.write(path, async () => {
       const [state, names] = [await this.managed.stateOf(path), valueOf(this.state.written, SYNC_NAMES) ?? '']
       const { server, sql } = this.#parts
+      // `changed`: another program has edited the file. `touched`: it has the agent's text, but may have had another one in between.
       const mayHaveOtherSyncNames =
         (state === 'touched' || state === 'changed') &&
         server.state === 'running' &&
@@ -384,8 +389,11 @@ export class ConfigurationFiles implements ServerFiles {
     const { isReadElsewhere } = this.state
     const version = this.majorVersion
     const settings = valuesOf(await this.plan(signal, role))
+    // The agent controls `synchronous_standby_names` in a synchronous mode, and afterwards until its own value has left postgresql.auto.conf.
     const ownsSyncNames = syncMode(this.#parts.settings()) !== 'off' || this.#hasSyncNamesInAutoConf
-    // A server that reads another postgresql.conf gets the agent's settings through postgresql.auto.conf alone.
+    // postgresql.auto.conf is left alone if the agent may write only its `own files`, or if a custom bootstrap keeps the existing recovery settings.
+    // The first does not apply to a server that reads another postgresql.conf (`isReadElsewhere`), which gets the agent's settings only through that
+    // file.
     const leavesAutoConf =
       (scope === 'own files' && !isReadElsewhere) || this.state.customBootstrap?.keepExistingRecoveryConf === true
     const file = { config: this.config(role), settings, version, originalUmask }
@@ -400,6 +408,7 @@ export class ConfigurationFiles implements ServerFiles {
   // -- pg_hba.conf, pg_ident.conf and pg_hosts.conf
 
   /**
+   * Writes the access files that have configured rules. During a custom bootstrap, pg_hba.conf gets temporary `trust` rules instead.
    * @param keepsEdits an edited file stays, unless its configured rules have changed
    * @returns whether the text of any access file has changed
    */
@@ -480,6 +489,9 @@ export class ConfigurationFiles implements ServerFiles {
     return recoverySettingsFor(upstream, { config: this.config(), recoveryConf, useSlots, version: this.majorVersion })
   }
 
+  /**
+   * Prepares the server to follow `upstream`: it writes the password file and standby.signal, and chooses the settings for the next postgresql.conf.
+   */
   async putRecoverySettings(upstream: Upstream | null): Promise<void> {
     const { passwordFile, server, sql } = this.#parts
     // A standby drops the synchronous standby names from its time as the leader. A primary that still runs needs them until it has stopped.
@@ -490,7 +502,8 @@ export class ConfigurationFiles implements ServerFiles {
     const wanted = this.following(upstream)
     if (wanted.connection) await passwordFile.write(wanted.connection)
     this.state.chooseRecovery(wanted.settings(passwordFile.path))
-    // In a pause standby.signal may be gone because the DBA is promoting the server.
+    // In a pause standby.signal may be gone because the DBA is promoting the server. So a running server then gets that file only in place of a
+    // recovery.signal.
     const mayBePromoted = this.#parts.settings().paused && server.isAlive()
     if (!mayBePromoted || (await exists(join(this.dataDir, 'recovery.signal'))))
       await signalRecovery(this.dataDir, 'standby.signal')
@@ -512,6 +525,7 @@ export class ConfigurationFiles implements ServerFiles {
 
   // -- copies and bootstrap
 
+  /** Describes the files to back up and restore. An access file is "foreign" if `hba_file` or `ident_file` names another place than the agent's. */
   get #fileSet(): ConfigurationFileSet {
     const { parameters } = this.inForce
     const config = this.config()

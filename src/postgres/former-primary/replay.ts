@@ -27,6 +27,7 @@ export interface ReplayParts extends Pick<Context, 'commands' | 'config' | 'cloc
 export interface PlannedLaunch {
   readonly argv: readonly string[]
   readonly env: Readonly<Record<string, string>>
+  /** Whether the start was cancelled or has run out of time. */
   readonly isGivenUp: () => boolean
 }
 
@@ -34,6 +35,7 @@ export interface PlannedLaunch {
 export class ReplayFailure extends Error {}
 
 const POLL_MS = 200
+/** These settings make the server replay only `pg_wal`, without an upstream, the archive or the user's recovery target, and log to stderr. */
 const ONLY_OWN_WAL = [
   ...['', '_lsn', '_name', '_time', '_xid'].map((kind) => `recovery_target${kind}=`),
   'primary_conninfo=',
@@ -58,8 +60,8 @@ const STOP_AT_ARCHIVE =
 /** @throws unless the minimum recovery point is at the end of the WAL afterwards, or that end cannot be known */
 export async function replayOwnWal(parts: ReplayParts, launch: PlannedLaunch, signal: AbortSignal): Promise<void> {
   const { dataDirectory, log } = parts
-  const point = async (): Promise<number> => (await dataDirectory.controlData(signal))?.minRecoveryLsn ?? 0
-  const hasPoint = (await point()) > 0
+  const minRecoveryPoint = async (): Promise<number> => (await dataDirectory.controlData(signal))?.minRecoveryLsn ?? 0
+  const hasPoint = (await minRecoveryPoint()) > 0
   const last = hasPoint ? await lastWalRecord(parts, signal) : null
   signal.throwIfAborted()
   if (hasPoint && !last)
@@ -69,7 +71,7 @@ export async function replayOwnWal(parts: ReplayParts, launch: PlannedLaunch, si
     : [STOP_AT_ARCHIVE]
   // A shutdown that makes a restartpoint advances the minimum recovery point only for the pages that it writes. A second run makes no
   // restartpoint, and so reaches the end.
-  for (let runs = 0; (await point()) < (last?.end ?? 1); runs++) {
+  for (let runs = 0; (await minRecoveryPoint()) < (last?.end ?? 1); runs++) {
     if (runs === 2) throw new Error('the replay of its own WAL has not moved the minimum recovery point to the end')
     log.info('The crashed primary opens for reads when it has replayed its own WAL, in a separate start')
     await runWithoutClients(parts, launch, [...ONLY_OWN_WAL, ...stop], signal)
@@ -94,6 +96,10 @@ async function runWithoutClients(
   }
 }
 
+/**
+ * Runs `postgres` with these settings until it shuts down by itself. It is killed if the start is given up, or after `pg_ctl_timeout` without
+ * progress.
+ */
 async function run(
   { commands, config, clock }: ReplayParts,
   { argv, env, isGivenUp }: PlannedLaunch,

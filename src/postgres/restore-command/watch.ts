@@ -80,7 +80,7 @@ interface FetchProgress {
 export class RestoreWatch {
   readonly #parts: RestoreWatchParts
   #clusterNeed: () => ArchiveNeed = () => 'only source'
-  #recovery: StartupState | null = null
+  #startup: StartupState | null = null
   #checkQueue: Promise<void> = Promise.resolve()
   #reportedAt: Instant = LONG_AGO
   #failure: string | null = null
@@ -94,8 +94,9 @@ export class RestoreWatch {
     this.#clusterNeed = need
     while (!signal.aborted) {
       await this.check(signal)
-      const { waitedMs, skip } = this.#recovery?.patience ?? INITIAL_SKIP_STATE
-      const idleMs = this.#recovery === null && this.#parts.server.role === 'primary' ? PRIMARY_MS : IDLE_MS
+      const { waitedMs, skip } = this.#startup?.patience ?? INITIAL_SKIP_STATE
+      const idleMs = this.#startup === null && this.#parts.server.role === 'primary' ? PRIMARY_MS : IDLE_MS
+      // The samples come more often while calls have delivered nothing, or the archive is skipped.
       await (waitedMs > 0 || skip ? clock.sleep(BUSY_MS, signal) : nextTick(clock, idleMs, signal))
     }
     await this.#forget().catch(() => undefined)
@@ -118,7 +119,8 @@ export class RestoreWatch {
     if (elapsedMs(this.#reportedAt, clock.now()) >= REPORT_FOR_MS) problems.report('restore_hangs', null)
     const recovery = await this.#currentStartup()
     if (!recovery) return
-    // This is the state of a standby that streams, in which a sample would change nothing.
+    // No call was seen, none counts against the archive (`isFull`), and the startup process has no child. This is the state of a standby that
+    // streams, in which a sample would change nothing.
     if (recovery.last === null && isFull(recovery.patience) && !recovery.watched.mayHaveChildren()) {
       recovery.at = clock.now()
       return
@@ -139,9 +141,12 @@ export class RestoreWatch {
     if (call && after.skip) killRestoreCommand(call)
   }
 
+  /**
+   * Returns the state of the running startup process, and begins anew if that is another process than before. `null`: the server is not in recovery.
+   */
   async #currentStartup(): Promise<StartupState | null> {
     const { server, dataDirectory, clock } = this.#parts
-    if (this.#recovery?.watched.isAlive()) return this.#recovery
+    if (this.#startup?.watched.isAlive()) return this.#startup
     await this.#forget()
     const postmaster = server.role === 'primary' ? null : server.current()
     const startup = postmaster && startupProcess(postmaster)
@@ -152,13 +157,13 @@ export class RestoreWatch {
     const skipFile = join(dataDirectory.path, `${SKIP_FILE}${startup.pid}`)
     const unseen = { segment: null, failingPid: null, last: null }
     const watched = new WatchedProcess(startup)
-    this.#recovery = { startup, watched, skipFile, patience: INITIAL_SKIP_STATE, at: clock.now(), ...unseen }
-    return this.#recovery
+    this.#startup = { startup, watched, skipFile, patience: INITIAL_SKIP_STATE, at: clock.now(), ...unseen }
+    return this.#startup
   }
 
   async #forget(): Promise<void> {
-    const recovery = this.#recovery
-    this.#recovery = null
+    const recovery = this.#startup
+    this.#startup = null
     recovery?.watched.close()
     if (recovery?.patience.skip) await rm(recovery.skipFile, { force: true })
   }
@@ -189,6 +194,7 @@ export class RestoreWatch {
     const { server, dataDirectory } = this.#parts
     // Outside standby mode, "no such file" would end the recovery early.
     const isStandby = server.role === 'promoted' || (await exists(join(dataDirectory.path, 'standby.signal')))
+    // A call without a `file` runs without the agent's wrapper, and so cannot be ended.
     const need = call?.file === null || !isStandby ? 'only source' : this.#clusterNeed()
     // A restored backup gets the longer time limit of `missing WAL`, because it learns from the archive which timeline to follow.
     return need !== 'only source' && (await dataDirectory.hasBackupLabel()) ? 'missing WAL' : need
@@ -217,7 +223,10 @@ export class RestoreWatch {
     return seen.kind === 'observed' && seen.observation.walReceiver?.status === 'streaming'
   }
 
-  /** Only a single long call is a problem. A healthy but distant archive shows several calls that each fail after a moment. */
+  /**
+   * Only a single long call is a problem. A healthy but distant archive shows several calls that each fail after a moment. So when a skip begins, a
+   * call is reported only if it has used up 80% of the time limit by itself.
+   */
   #reportSlowCall(recovery: StartupState, call: RestoreCall, sample: RestoreSample, after: ArchiveSkipState): void {
     const { last, at, patience, failingPid } = recovery
     const callMs = elapsedMs(last?.since ?? at, at)

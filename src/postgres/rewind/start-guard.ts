@@ -74,6 +74,8 @@ export class StartGuard implements UnfinishedData {
     const isInUse = orphanedTools(this.#dataDir).length > 0
     const { step, because } = isInUse ? IN_USE : await this.#applyVerdict(marker, replacements, false)
     const work = markedWork(marker)
+    // The cycle goes on if the data were dealt with, or are to be rewound again. It also goes on if a server already runs on them, unless that server
+    // still lacks the setup of its bootstrap.
     if (step !== 'leave' || (this.#server.isAlive() && work !== 'setup')) return null
     await this.#report(marker, because)
     return work
@@ -133,6 +135,7 @@ export class StartGuard implements UnfinishedData {
    */
   async startForbidden(following: boolean): Promise<string | null> {
     const marker = await this.#marker()
+    // This agent's own bootstrap may start its server while the marker is still there.
     if (!marker || this.bootstrap.isSettingUp) return null
     await this.#killOrphans()
     const { step, because } = await this.#applyVerdict(marker, following ? 'leader' : 'hands off', true)
@@ -175,6 +178,7 @@ export class StartGuard implements UnfinishedData {
       // A server may have run on these data for a long time without an agent. So they get a `.kept` suffix, and no later failure replaces them.
       else if (isSetup) await moveDataDirectoryAside(this.#dataDir, log, oldDataSuffix('kept', marker.writtenMs))
       else await this.#moveAside(work.kind === 'copy' ? 'an unfinished copy' : 'half rewound')
+      // `places` are the directories for WAL and tablespaces outside the data directory, in which the unfinished copy may have left files.
       if (work.kind === 'copy' && replacements === 'leader') await emptyOutsideDirectories(work.places ?? [], log)
     }
     await note().remove()
@@ -192,6 +196,7 @@ export class StartGuard implements UnfinishedData {
     return kept && replacements !== 'leader' ? `${basename(kept.path)} has earlier data` : null
   }
 
+  /** Reports why the data are not started, with the `rm` command by which a DBA can remove the marker. */
   async #report(marker: Marker, because: string): Promise<void> {
     const { log, problems } = this.#context
     const quotedPaths = marker.paths.map((path) =>

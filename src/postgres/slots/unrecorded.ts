@@ -36,6 +36,7 @@ export function withPresumedSlots(
 ): SlotRecords {
   const { view, settings, name: self } = situation
   const { leader, slots: positions, lastLsn, shutdownLsn } = view.status
+  // `leader` is the last primary that wrote `status`, and `positions` has the LSN that it published for each slot.
   if (settings.standbyCluster || leader?.name === self) return known
   // A primary that shut down cleanly has recorded all its slots, so a configured slot then counts only with evidence that it existed. `shutdownLsn`
   // alone does not prove that: it also comes from older releases, and outlasts the promotion of the next leader.
@@ -44,6 +45,7 @@ export function withPresumedSlots(
     entryForSlot(positions, name) !== undefined ||
     view.members.some(({ data }) => entryForSlot(data.logicalSlots, name) === 'ready')
   const permanent = permanentSlots(situation).filter(({ name }) => !hasRecordedAll || hasEvidence(name))
+  // These are the failover slots of which a standby has a copy. A slot is left out if the DBA has listed it in `acknowledged_slot_gaps`.
   const copies = view.members
     .flatMap(({ data }) => Object.keys(data.logicalSlots ?? {}))
     .filter((name) => entryForSlot(settings.permanentSlots, name) === undefined)

@@ -50,7 +50,10 @@ export interface LoadOptions {
   /** This is asked before each batch of reads, and false ends the round. */
   readonly shouldContinue: () => boolean
   readonly signal: AbortSignal
-  /** Runs when the new blocks are read. @returns the paths of the files that need not be read again */
+  /**
+   * Runs after the new blocks have been read, and before the others are read again.
+   * @returns the paths of the files that need not be read again
+   */
   readonly prewarm?: (files: readonly HotFile[]) => Promise<ReadonlySet<string>>
 }
 
@@ -59,13 +62,14 @@ interface Plan {
   readonly bytes: number
   /** The number of hot blocks, without those that are known not to exist on this standby. */
   readonly blocks: number
+  /** Why not all hot blocks can be cached; `null`: nothing worth a report is missing. */
   readonly obstacle: string | null
 }
 
 export class PageCache {
   readonly #clock: Clock
   readonly #diskBytes: () => number
-  /** What has been read, by path. */
+  /** The runs that have been read, by the path of their file. */
   #loaded = new Map<string, Buffer>()
   #plan: Omit<Plan, 'files'> | null = null
   #warmBlocks = 0
@@ -73,8 +77,8 @@ export class PageCache {
   #owedMs = 0
   #spentMs = 0
   #activeBytes = 0
-  /** The bytes of the last complete round. */
-  #refreshedBytes = 0
+  /** The size of the plan of the last complete round. */
+  #lastRoundBytes = 0
 
   /** @param diskBytes how much this process has read from disks so far */
   constructor(clock: Clock, diskBytes = (): number => process.resourceUsage().fsRead * 512) {
@@ -107,6 +111,7 @@ export class PageCache {
   async load(hot: HotBlocks, loading: LoadOptions): Promise<void> {
     const before = this.#loaded
     const { files, ...plan } = await planFor(hot, loading)
+    // `warmBlocks` counts the hot blocks that earlier rounds have read. `subtractBlocks(a, b)` returns the blocks of `a` that are not in `b`.
     let warmBlocks = 0
     for (const { path, entries } of files) {
       warmBlocks += countBlocks(entries, 'hot') - countBlocks(subtractBlocks(entries, before.get(path)), 'hot')
@@ -119,6 +124,7 @@ export class PageCache {
     this.#plan = plan
     this.#warmBlocks = warmBlocks
     this.#spentMs = 0
+    // The buffer holds the longest possible run, which has `STRETCH_BLOCKS` blocks.
     const buffer = Buffer.allocUnsafe(STRETCH_BLOCKS * hot.blockBytes)
     for (const { path, entries } of files) {
       for await (const { blocks } of this.#read(path, subtractBlocks(entries, before.get(path)), buffer, loading))
@@ -140,8 +146,8 @@ export class PageCache {
       }
       if (!loading.shouldContinue()) return
     }
-    this.#activeBytes = Math.min(this.#refreshedBytes, plan.bytes)
-    this.#refreshedBytes = plan.bytes
+    this.#activeBytes = Math.min(this.#lastRoundBytes, plan.bytes)
+    this.#lastRoundBytes = plan.bytes
   }
 
   /** Yields the number of hot blocks in each batch, and how many of them were not cached. */
@@ -163,6 +169,7 @@ export class PageCache {
       yield { blocks, fromDisk }
       if (bytes === 0) this.#spentMs += tookMs
       const reads = Math.min(batch.length, fromDisk)
+      // The batch and its sleep together must last `dueMs` to keep the limits in bytes and reads, and long enough to keep `duty`.
       const dueMs = Math.max((1000 * bytes) / pace.bytesPerSecond, (1000 * reads) / pace.readsPerSecond)
       this.#owedMs += Math.max(dueMs, tookMs / pace.duty) - tookMs
       if (this.#owedMs < PAUSE_LEAST_MS) continue

@@ -119,6 +119,8 @@ export class RaftNode implements KeyAccess {
       group: () => this.#group,
       onMessage: (message, group) => this.#onMessage(message, group),
       onRequest: (body, answer, group) => {
+        // A witness answers fast-failover messages itself, and `Succession` answers the requests about the replacement of a group by `matriarchctl
+        // recover`.
         const own = deps.asWitness?.(body) ?? this.#succession.answer(body)
         void (own ?? service.answer(body, this.#isOtherGroup(group))).then(answer)
       },
@@ -218,7 +220,8 @@ export class RaftNode implements KeyAccess {
       else leader = raft.leader ?? leader
       if (leader !== null) {
         const called = await this.#mesh.call(addressOf(leader), printRequest(remove), budget)
-        // Once the removal is done, the leader answers a repeated request by saying that there is no such member.
+        // Once the removal is done, the leader answers a repeated request by saying that there is no such member. So a refusal counts as success,
+        // unless it has the field `again`, which asks for a retry.
         if (called.kind === 'answer' && 'failed' in called.body && !('again' in called.body)) return null
         reason = called.kind === 'answer' ? 'not yet carried out' : called.reason
       }
@@ -295,6 +298,7 @@ export class RaftNode implements KeyAccess {
     })
   }
 
+  /** Waits until this member has applied the entry at `index`. The wait also ends with the budget, or when a write to the local log is late. */
   async #untilApplied(index: number, budget: Budget): Promise<void> {
     await new Promise<void>((resolve) => {
       const ends = [budget.signal, this.#driver.late]
@@ -373,6 +377,7 @@ export class RaftNode implements KeyAccess {
     )
   }
 
+  /** One attempt of `whenCurrent`. Resolves to `false` if the leader does not confirm the read within the budget. */
   #confirmCurrent(budget: Budget): Promise<boolean> {
     return new Promise((resolve) => {
       let forget = (): void => {}
@@ -472,7 +477,10 @@ export class RaftNode implements KeyAccess {
     time.done()
   }
 
-  /** The group ID that this member sends with its messages, and expects in those of others. */
+  /**
+   * The group ID that this member sends with its messages, and expects in those of others. If `matriarchctl recover` has replaced its group with one
+   * that it belongs to, this is the new group's ID.
+   */
   get #group(): string | null {
     return (
       this.#succession.nextGroup ??
@@ -543,6 +551,7 @@ export class RaftNode implements KeyAccess {
         await this.#joining.diagnoseMissingLeader(signal)
       const { voters, learners } = this.replica.raft.log.membership
       const members = [...voters, ...learners].map(addressOf)
+      // Until this member has joined, it also keeps connections to the configured partners, through which it finds the group.
       const known =
         members.length === 0 || !this.#joining.hasEverJoined ? [...members, ...this.#options.partners] : members
       this.#mesh.keepConnectionsTo([...new Set(known)].filter((address) => address !== this.#options.selfAddress))

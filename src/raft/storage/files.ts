@@ -82,7 +82,7 @@ export async function removeFiles(folder: string, names: readonly string[]): Pro
     try {
       await unlink(join(folder, name))
     } catch (error) {
-      // A file that cannot be deleted is superfluous, but harmless.
+      // A file that cannot be deleted is superfluous, but harmless. The files after it in the list stay too.
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') return
     }
   }

@@ -13,7 +13,10 @@ export interface Table {
   /** The name for messages. */
   readonly name: string
   readonly bytes: number
-  /** The name, the columns and the key for SQL. All are quoted, because each version has its own keywords. */
+  /**
+   * The name, the columns and the key for SQL. The key is the columns of the primary key and the replica identity, or `ctid` if there is neither. All
+   * are quoted, because each version has its own keywords.
+   */
   readonly quoted: string
   readonly columns: string
   readonly key: string
@@ -106,6 +109,9 @@ function hashOf({ columns }: Table): string {
   return `hashtextextended(ROW(${columns})::text COLLATE "C", 0)`
 }
 
+/**
+ * Reads the table on one server, and returns the row count and the sum of the row hashes for each bucket. The low bits of a hash choose its bucket.
+ */
 async function checksumOf(
   server: Server,
   { database, signal }: Pick<DatabasePair, 'database' | 'signal'>,
@@ -120,6 +126,7 @@ async function checksumOf(
   for (let part = 0; part < parts; part += 1) {
     signal.throwIfAborted()
     const range = `WHERE ctid >= '(${part * PAGES_AT_ONCE},0)' AND ctid < '(${(part + 1) * PAGES_AT_ONCE},0)'`
+    // `OFFSET 0` keeps PostgreSQL from flattening the subquery, which would compute each hash twice.
     const sql = `SELECT hash & ${BUCKETS - 1}, count(*), sum(hash)
       FROM (SELECT ${hashOf(table)} AS hash FROM ONLY ${table.quoted} ${parts > 1 ? range : ''} OFFSET 0) AS hashes GROUP BY 1`
     for (const [bucket, rows, sum] of await server.rows(database, sql))
@@ -136,6 +143,7 @@ async function describeDifference(
   table: Table,
   [own, other]: readonly [Checksum, Checksum],
 ): Promise<string> {
+  // If a bucket has exactly one row more than in the other cluster, the difference of the sums is likely to be that row's hash.
   const hashes = extraHashes(own, other)
   const sql = `SELECT left(ROW(${table.key})::text, 100) FROM ONLY ${table.quoted} WHERE ${hashOf(table)} = ANY ('{${hashes.join()}}')
     LIMIT ${Math.min(hashes.length, EXAMPLES_MAX)}`

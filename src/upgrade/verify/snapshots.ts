@@ -10,7 +10,7 @@ import { COMPARISON_SETTINGS, type Server, ServerRefused } from '../server.ts'
 /** One database in both clusters of the upgrade. Each server stands for one session that stays open. */
 export interface DatabasePair {
   readonly database: string
-  /** It is `null` for a template database, which is not replicated. */
+  /** The logical replication slot on the source. It is `null` for a template database, which is not replicated. */
   readonly slot: string | null
   /** The publisher, which is the cluster that serves the clients. */
   readonly source: Server
@@ -68,6 +68,7 @@ export async function beginConsistentSnapshots(pair: DatabasePair, table: string
 
 async function beginSnapshotsUnderLock(pair: DatabasePair, table: string): Promise<void> {
   const { database, locker, limitMs } = pair
+  // Writers queue behind the lock from the moment it is requested. So half of `limitMs` is for getting it, and half for holding it.
   const halfMs = Math.ceil(limitMs / 2)
   try {
     // The server limits both the wait for the lock and how long it is held, even if this program freezes. deadlock_timeout is short, because an
@@ -87,7 +88,7 @@ async function beginSnapshotsUnderLock(pair: DatabasePair, table: string): Promi
   }
 }
 
-/** Waits until the subscriber has all that is committed now. @throws {ServerRefused} */
+/** Waits until the subscriber has all that the publisher has committed so far. @throws {ServerRefused} */
 export async function awaitFollower(
   { database, slot, source, clock, signal }: DatabasePair,
   limitMs = CATCH_UP_MS,

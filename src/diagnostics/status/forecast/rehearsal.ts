@@ -44,6 +44,7 @@ function neededLogins(facts: ClusterFacts): readonly LoginPair[] {
   )
 }
 
+/** Whether the standby's last login to `primary` was refused, and it does not stream from that server already. */
 export function cannotFollow(facts: ClusterFacts, standby: string, primary: string): boolean {
   return preventsStreaming(loginOf(facts, standby, primary))
 }
@@ -58,6 +59,7 @@ function standbysOf(facts: ClusterFacts, primary: string, lost: string): readonl
  * empty text.
  */
 function whyLockedOut(facts: ClusterFacts, primary: string, lost: string): string | null {
+  // `minimumSync` is 0 without strict mode, where a primary commits even without a standby.
   if (syncMode(facts.settings) === 'off' || minimumSync(facts.settings) === 0) return null
   const standbys = standbysOf(facts, primary, lost)
   const isLocked = standbys.length > 0 && standbys.every((name) => cannotFollow(facts, name, primary))
@@ -106,6 +108,7 @@ export function refusedLogins(facts: ClusterFacts): readonly FoundProblem[] {
   return [...new Set(refused.map(({ login }) => login?.error ?? ''))].map((error): FoundProblem => {
     const links = refused.filter(({ login }) => login?.error === error)
     const names = (end: 'from' | 'to'): string => namesText([...new Set(links.map((link) => link[end]))].sort())
+    // The general remedy speaks of "this member" and "that server", so the members' names are put in.
     const remedy = remedyForError(error)
       ?.replace(/this (member|host)/, names('from'))
       .replace('its agent', 'the agent there')
@@ -140,7 +143,10 @@ export function otherAccessRules(facts: ClusterFacts): FoundProblem | null {
   }
 }
 
-/** Returns `null` if there is nothing to rehearse, or no member rehearses. */
+/**
+ * Sums up the needed logins: `failed` if one was refused, `passed` if all have passed recently, and otherwise `unknown`. Returns `null` if there is
+ * no leader, nothing to rehearse, or no member that rehearses.
+ */
 export function rehearsalOf(facts: ClusterFacts): RehearsalState | null {
   const links = neededLogins(facts)
   if (links.length === 0 || !leaderOf(facts) || !facts.members.some(({ report }) => report?.logins)) return null

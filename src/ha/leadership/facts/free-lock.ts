@@ -71,15 +71,18 @@ export function noteRequest(memory: FreeLockMemory, request: FreeLock['request']
 }
 
 /**
- * Records when this member began to leave the lock to a better one. That time starts again after a wait for the old primary, which has held up the
- * better member too.
+ * Records when this member began to leave the lock to a better one. That time starts again after a wait for the old primary (`living primary` or `old
+ * lease`), which has held up the better member too.
  */
 export function recordWaitForBetterMember(memory: FreeLockMemory, wait: Wait | null, now: Instant): void {
   if (wait?.name === 'better member') change(memory, { gaveWayAt: memory.freeLock.gaveWayAt ?? now })
   if (wait?.name === 'living primary' || wait?.name === 'old lease') change(memory, { gaveWayAt: null })
 }
 
-/** Records how this member has won the lock: by a request that skips the comparison of WAL (`order`), or by the usual rules (`votes`). */
+/**
+ * Records how this member has won the lock: by a request that skips the comparison of WAL (`order`), or by the usual rules (`votes`). `raced` lists
+ * the other members that took part in the election.
+ */
 export function noteWin(memory: FreeLockMemory, win: Win, raced: readonly PeerAddress[]): void {
   change(memory, { win, raced, isOldPrimaryEnded: false, promisesAskedAt: null })
 }
@@ -111,6 +114,7 @@ export function recordElectionWaits(
 ): Pick<FreeLock, 'primarySeen' | 'startSeenAt' | 'aheadSeenAt' | 'outdatedSeenAt'> {
   const before = memory.freeLock
   const alive = primaryAmong(answers)
+  // `startsFrom` is set for a member whose agent is about to start its server, which may then take over.
   const isStartSeen = answers.some((peer) => peer.kind === 'unreachable' && peer.startsFrom !== undefined)
   const seen = {
     primarySeen: alive ? { name: alive.name, at: now } : before.primarySeen,
@@ -141,9 +145,13 @@ export function livingPrimary(c: Pick<Cycle, 'memory' | 'settings' | 'clock'>): 
   return c.settings.paused ? null : seenPrimary(c)
 }
 
-/** Like `livingPrimary`, but also in a pause, where the DBA decides which server a standby follows. */
+/**
+ * Like `livingPrimary`, but it also returns the primary in a pause. `livingPrimary` does not, because the DBA then decides which server a standby
+ * follows.
+ */
 export function seenPrimary({ memory, settings, clock }: Pick<Cycle, 'memory' | 'settings' | 'clock'>): Suspect | null {
   const { suspect } = memory.freeLock
+  // The suspect counts if it has shown that it is a primary since the lock became free, or has just sent WAL to this standby.
   if (!(suspect?.isPrimary || suspect?.hasSentWal)) return null
   const isOver = elapsedMs(suspect.heardAt, clock.now()) >= waitLimitMs('old lease', settings)
   return isOver ? null : suspect

@@ -55,17 +55,18 @@ export function compareCandidate(own: CandidateFacts, answers: readonly PeerStat
   const peers = answers.filter((peer) => peer.kind === 'reachable')
   const notes = peers.flatMap((peer) => disregard(peer, own)).map(info)
   const { quorum: sync } = own
+  // An elector is a member of the `sync` key whose answer proves that this member has all its commits. `missing` counts the electors still needed.
   const electors = peers
     .filter((peer) => sync && isSyncMember(sync, peer.name) && !isAhead(peer, own) && isConfirming(peer, own))
     .map(({ name }) => name)
   const missing = sync ? missingElectors(sync, [own.name, ...electors]) : 0
   // Without enough votes only the leader of the `sync` key can win. If it gave way in a tie, no member would lead.
   const isOnlyCandidate = sync !== null && missing > 0 && isSyncLeader(sync, own.name)
-  const ballot = isOnlyCandidate ? { ...own, barred: peers.map(({ name }) => name) } : own
+  const ownInTies = isOnlyCandidate ? { ...own, barred: peers.map(({ name }) => name) } : own
   for (const peer of peers) {
-    const objection = objectionOf(peer, ballot)
+    const objection = objectionOf(peer, ownInTies)
     if (!objection) continue
-    const lostTo = peerVerdict(peer, ballot)
+    const lostTo = peerVerdict(peer, ownInTies)
     return { won: false, because: objection.text, lostTo, hasElectingSet: false, notes: [...notes, objection] }
   }
   if (!sync) return { won: true, hasElectingSet: false, notes }
@@ -82,13 +83,16 @@ export function compareCandidate(own: CandidateFacts, answers: readonly PeerStat
   return { won: false, because, hasElectingSet: false, notes }
 }
 
-/** How a peer compares with this member, in the terms of the journal. */
+/**
+ * How a peer compares with this member, in the terms of the journal. `passed-over` means that the peer is on an abandoned timeline (`isPassedOver`).
+ */
 export function peerVerdict(peer: PeerStatus, own: CandidateFacts): MemberVerdict {
   if (peer.kind === 'unreachable') return 'unreachable'
   // A second primary would be split-brain, whatever the tags of the first one say.
   if (!peer.inRecovery) return 'primary'
   if (isPassedOver(peer, own)) return 'passed-over'
-  // A member that may not lead is no rival, but it still votes. Its WAL is fetched by `catchUpFirst`.
+  // A member that may not lead is no rival, but it still votes. If it has more WAL, another rule (`catchUpFirst`) has this member stream that WAL
+  // first.
   const unable = whyCannotTakeOver(peer)
   if (unable) return unable.rule
   if (isAhead(peer, own)) return 'ahead'
@@ -96,6 +100,7 @@ export function peerVerdict(peer: PeerStatus, own: CandidateFacts): MemberVerdic
   return tieBreak(peer, own)
 }
 
+/** Decides between equal positions, by the preferred site and then by `failover_priority`. `equal` means that the peer has no advantage. */
 function tieBreak(peer: Reachable, own: CandidateFacts): MemberVerdict {
   const advantage = siteAdvantage(own.siteRanks, peer.name, own.name)
   if (advantage !== 0) return advantage > 0 && !isAhead(own, peer) ? 'equal-in-preferred-site' : 'equal'
@@ -113,6 +118,7 @@ function objectionOf(peer: Reachable, own: CandidateFacts): LogLine | null {
   const isCandidate =
     name !== own.formerLeader && !own.barred?.includes(name) && (!own.quorum || isSyncMember(own.quorum, name))
   const tie = tieBreak(peer, own)
+  // An LSN of 0 means that the peer reports no position.
   if (!isCandidate || peer.lsn === 0 || peer.lsn !== own.lsn || tie === 'equal') return null
   return info(
     tie === 'equal-in-preferred-site'

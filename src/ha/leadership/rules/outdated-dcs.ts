@@ -39,6 +39,7 @@ export type OutdatedDcsFacts = Pick<RaceFacts, 'view' | 'settings' | 'name' | 't
 export function whyDcsIsOutdated(facts: OutdatedDcsFacts): string | null {
   const { view, settings, name, trust, position, answers } = facts
   if (trust.isConfirmed || settings.standbyCluster) return null
+  // `trust.syncVersion` and `trust.timeline` are the newest version of the `sync` key and the highest timeline that this agent has seen.
   if (isOlder(view.sync.version, trust.syncVersion)) return 'its sync key was rolled back'
   const dcsTimeline = timelineOfPitr(facts) ?? lastTimeline(facts)
   if (dcsTimeline === null) return null
@@ -77,6 +78,7 @@ export function memberAhead(facts: OutdatedDcsFacts): { readonly peer: PeerStatu
     const how = best.wal.lsn > position.lsn ? 'has more WAL' : 'is on a newer timeline'
     return { peer: best.peer, because: `${best.peer.name} ${how} (${where})` }
   }
+  // `startsFrom` is `null` for a member that is about to start its server, and has not read its WAL position yet.
   const unread = answers.find((peer) => peer.kind === 'unreachable' && peer.startsFrom === null)
   return unread ? { peer: unread, because: `${unread.name} is about to start and may have more WAL` } : null
 }
@@ -161,13 +163,14 @@ export const outdatedDcs: Rule<RaceFacts> = {
     const outdated = `the DCS is older than the data (${evidence})`
     const knownLoss = possibleLoss(facts)
     const loss = knownLoss ?? unlistedTimeline(facts)
-    // Asynchronous mode prefers availability, as in any failover.
+    // Asynchronous mode prefers availability, as in any failover. The wait also has a limit if the only doubt is a timeline that no member is on.
     const hasTimeLimit = syncMode(settings) === 'off' || knownLoss === null
     const alive = primaryAlive(facts)
     const because = `${outdated}, and ${alive ?? loss}. ${adviceFor(facts, hasTimeLimit)}`
     const waitForMissingWal = hasTimeLimit
       ? waitAtMost('doubtful DCS', waitBegin(facts), facts, because)
       : waitWithoutEnd('acknowledged commits', because)
+    // The member waits for as long as a primary runs. Otherwise it waits only if WAL may be lost, and until the time limit if there is one.
     const waiting = alive === null ? loss !== null && waitForMissingWal : waitWithoutEnd('living primary', because)
     if (waiting) return { ...waiting, ...waitAndCatchUp(facts) }
     const text = `Racing for the lock although ${outdated}: ${loss ?? 'no member has more WAL'}`
@@ -196,7 +199,8 @@ export const outdatedRequest: Rule<RaceFacts> = {
   judge(facts) {
     const { request, trust } = facts
     const evidence = whyDcsIsOutdated(facts)
-    // An operator ends the wait for a lost member by requesting a manual failover after the DCS was restored.
+    // An operator ends the wait for a lost member by requesting a manual failover after the DCS was restored. Such a request names no leader, and is
+    // not the `failover` key that was already there at the restore (`staleRequestVersion`).
     const isNewOrder = request?.leader === null && request.version !== trust.staleRequestVersion
     if (evidence === null || isNewOrder) return null
     const because = `the DCS is older than the data (${evidence}), and its failover key may come from a snapshot`

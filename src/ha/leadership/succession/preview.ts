@@ -52,6 +52,7 @@ export function previewSuccession(
   )
   const answers = currentAnswers.map((peer) => answerAfterCatchUp(cluster, peer, currentAnswers))
   const rivals = answers.filter(({ name }) => name !== leader)
+  // The winners are the members that could take the lock at once. If there are none, they are those that could once their waits have run out.
   const immediateWinners = rivals.filter(
     (peer) => simulateCandidacy(cluster, peer, answers, FREE_SINCE).objection === null,
   )
@@ -60,13 +61,16 @@ export function previewSuccession(
       ? immediateWinners
       : rivals.filter((peer) => verdictAfterWaits(cluster, peer, answers).objection === null)
   return rivals.map((peer): ElectionProspect => {
+    // Only newer agents report `follows`, the leader that a standby follows. `unknown` says why the forecast for an older one is uncertain.
     const isOlderAgent = peer.kind === 'reachable' && peer.inRecovery && peer.follows === undefined
     const uncertainty = isOlderAgent ? { unknown: 'runs Patroni or a release before 5.1' } : {}
+    // `consideredAs` without an objection gives the verdict `fit`.
     if (winners.includes(peer)) return { ...consideredAs(peer, null), ...uncertainty }
     const verdict = verdictAfterWaits(cluster, peer, leader === null ? answers : withOthersBehind(peer, answers))
     // `yields`: the member is fit, but with the present WAL positions another member wins.
     if (verdict.objection === null) return { ...consideredAs(peer, null), yields: true, ...uncertainty }
     const prospect = prospectOfLoser(cluster, peer, verdict)
+    // A member that is not allowed to lead is certain to lose, whichever agent it runs.
     return prospect.verdict === 'not-allowed' ? prospect : { ...prospect, ...uncertainty }
   })
 }
@@ -161,6 +165,7 @@ function simulateCandidacy(
     unattended: null,
     primarySeen: null,
   }
+  // `OWN_RULES` judge the member by itself, before any comparison. `ordered-to-me` below is a manual failover that names this member.
   const early = decide(OWN_RULES, facts)
   if (early.verdict !== 'undecided') return early
   const verdict = elect(facts)
@@ -206,15 +211,18 @@ function prospectOfLoser(
   if (rule === knownPosition.name) return withVerdict('unreachable')
   if (peer.kind === 'unreachable')
     return withVerdict(OWN_RULES.some(({ name }) => name === rule) ? 'not-allowed' : 'unreachable')
+  // `own` is an objection that needs no rival: the member reports that it cannot take over, or its WAL is too old.
   const own = whyCannotTakeOver(peer) ?? dataObjection({ ...cluster, position: positionOf(peer) })
   const onOldTimeline = { ...withVerdict('old-timeline'), detail: { timeline: peer.timeline } }
   // The member lacks more than the positions show, because its WAL past the fork does not count.
   if (own?.rule === 'too-far-behind' && own.lostBytes > own.neededLsn - peer.lsn) return onOldTimeline
   if (own) return consideredAs(peer, own)
   const rival = considered.find(({ verdict }) => verdict === 'primary' || verdict === 'ahead')
+  // Here `passed-over` stands for any loss that the comparison of WAL does not explain, and comes with the rule's own reason.
   if (!WAL_COMPARISON_RULES.includes(rule ?? '') || rival?.verdict === 'primary')
     return { ...withVerdict('passed-over'), because: objection?.because ?? '' }
   if (rival?.detail && rival.detail.timeline !== peer.timeline) return onOldTimeline
   if (rival?.detail) return { ...withVerdict('behind'), detail: rival.detail }
+  // No rival has more WAL. So the member has lost a tie by its site or priority (`equal-…`), or lacks votes.
   return withVerdict(considered.some(({ verdict }) => verdict.startsWith('equal-')) ? 'equal' : 'too-few-votes')
 }

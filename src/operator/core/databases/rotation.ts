@@ -14,7 +14,10 @@ const DAY_MS = 86_400_000
 /** Rotation names a new login role by adding six digits to the user's name, and a role's name has at most 63 characters. */
 export const ROTATED_NAME_MAX = 57
 
-/** Members, poolers and exporters read their passwords only when they start, so their users are never rotated on a schedule. */
+/**
+ * Chooses the user's rotation method: the manifest's, or else the operator's default. Members, poolers and exporters read their passwords only when
+ * they start, so their users are never rotated on a schedule.
+ */
 export function rotationWay(user: string, spec: ClusterSpec, settings: Settings): RotationWay {
   if ([settings.super_username, settings.replication_username, spec.pooler?.user].includes(user)) return 'never'
   if (spec.monitoring.exporter && user === EXPORTER_USER) return 'never'
@@ -42,6 +45,7 @@ export function rotationOf(
   if (way === 'never') return null
   const nextRotation = new Date(nowMs + intervalDays(settings) * DAY_MS).toISOString()
   const dueMs = Date.parse(secret['nextRotation'] ?? '')
+  // A Secret without a valid date only gets its first one, and keeps its password.
   if (Number.isNaN(dueMs)) return { nextRotation }
   return dueMs > nowMs ? null : { nextRotation, username: way === 'in place' ? user : user + dayOf(nowMs) }
 }
@@ -51,6 +55,7 @@ export function rotationOf(
  * older than the retention period they are disabled, and the password of `user` itself is removed.
  */
 export function loginProvisions(user: string, login: string, settings: Settings, nowMs: number): readonly Provision[] {
+  // A login is kept for at least two intervals, because clients may still use it during the interval after its own.
   const keptDays = Math.max(settings.password_rotation_user_retention, 2 * intervalDays(settings))
   const expired = `SELECT rolname FROM pg_roles r JOIN pg_auth_members ON member = r.oid
     WHERE roleid = ${roleOid(user)} AND rolcanlogin AND rolname <> ${quoteLiteral(login)} AND left(rolname, -6) = ${quoteLiteral(user)}

@@ -77,6 +77,8 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
     const runsWithoutSecurityContext = running.some(
       (one) => textAt(one, 'name') === container['name'] && !mapAt(one)['securityContext'],
     )
+    // With the first defaults, a container that already runs without a security context gets none. With the newer ones, each container gets a
+    // security context and default resources.
     if (!hasNewDefaults) return withSecurity(container, runsWithoutSecurityContext)
     const resources = withDefaultResources(mapAt(container, 'resources'), settings, 'default')
     return withSecurity({ ...container, resources }, false)
@@ -129,6 +131,7 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
         ...settings.custom_pod_annotations,
         ...cloudIdentity(settings).podAnnotations,
         ...pod.annotations,
+        // `SECOND_DEFAULTS` is the annotation by which later reconciles see that this template has the newer defaults.
         ...(hasNewDefaults ? SECOND_DEFAULTS : {}),
         ...memberRestTls(manifest).annotations,
         ...passwordAnnotation(facts.passwordChanges ?? 0),
@@ -165,6 +168,7 @@ function withSelector(constraint: Json, labels: JsonObject): Json {
   return isObject(constraint) ? { labelSelector: { matchLabels: labels }, ...constraint } : constraint
 }
 
+/** Lists the `envFrom` of a member: the operator's ConfigMap and Secret for all pods, the Secret about the source of a clone, and the user's own. */
 export function environmentSources({ name, spec }: Manifest, settings: Settings): readonly Json[] {
   const { pod_environment_configmap: map, pod_environment_secret: secret } = settings
   return [
@@ -214,6 +218,7 @@ function sidecarsAndVolumes(manifest: Manifest, settings: Settings): SidecarsAnd
     data,
     ...wal,
     ...(pod.sharedMemory ? [{ name: 'dshm', mountPath: '/dev/shm' }] : []),
+    // `SCRATCH` has the empty volumes for /run and /tmp. A user's own volume at such a path takes precedence.
     ...SCRATCH.mounts.filter(
       ({ mountPath }) => !mountsFor('postgres').some((own) => textAt(own, 'mountPath') === mountPath),
     ),
@@ -254,6 +259,7 @@ function withOwnMounts(given: readonly Json[], container: JsonObject): readonly 
   return [...new Map(mounts.map((mount) => [textAt(mount, 'mountPath'), mount])).values()]
 }
 
+/** The variables that every sidecar gets, unless it sets them itself. They include the superuser's login. */
 function sidecarEnvironment(manifest: Manifest, settings: Settings): readonly JsonObject[] {
   const user = settings.super_username
   const from = (name: string, fieldPath: string): JsonObject => ({ name, valueFrom: { fieldRef: { fieldPath } } })

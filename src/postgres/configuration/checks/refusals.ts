@@ -71,7 +71,10 @@ export class RefusedConfigCheck {
     for (const name of PRELOAD_PARAMETERS) await this.#leaveOutMissing(name, signal)
   }
 
-  /** Asks the running server what it has refused, each time after it has read its files. */
+  /**
+   * Asks the running server what it has refused, each time after it has read its files. A custom bootstrap, which uses temporary rules, is not
+   * checked.
+   */
   async check(signal: AbortSignal): Promise<void> {
     const { customBootstrap, refusedAccess } = this.#files.state
     const { log, problems } = this.#parts
@@ -90,6 +93,9 @@ export class RefusedConfigCheck {
     if (hasChanged && broken !== null) log.error(broken)
   }
 
+  /**
+   * Checks an access file that the agent writes. If the server accepts its rules, they are saved as the last good ones. Otherwise those are restored.
+   */
   async #checkAccessFile(file: AccessFile, signal: AbortSignal): Promise<void> {
     const view = VIEWS[file]
     if (!view) return
@@ -119,16 +125,19 @@ export class RefusedConfigCheck {
     await replaceFile(path, text, await this.#files.modeFor(path))
   }
 
+  /** Runs a query on pg_file_settings, with the agent's postgresql.conf as `$1`, and keeps only the errors that would make a start fail. */
   async #errors(sql: string, signal: AbortSignal): Promise<readonly SqlRow[]> {
     const rows = await this.#parts.sql.rows(sql, [mainFilePath(this.#files.config())], signal)
     return confirmedErrors(rows ?? [], this.#files.dataDir, this.#parts, signal)
   }
 
+  /** Replaces each refused value in the agent's postgresql.conf, unless another program has changed that file. */
   async #checkSettings(signal: AbortSignal): Promise<void> {
     if ((await this.#files.managed.stateOf(mainFilePath(this.#files.config()))) === 'changed') return
     const refused = await this.#errors(REFUSED_SETTINGS, signal)
     for (const row of refused) {
       const [name, value, current] = [textColumn(row, 'name'), textColumn(row, 'setting'), textColumn(row, 'current')]
+      // The value in force is written instead if it came from a configuration file. Otherwise the parameter is left out (`null`).
       const accepted = row['configured'] === true ? current : null
       this.#files.state.refuseValue(name.toLowerCase(), { value, accepted })
       this.#parts.log.error(
@@ -181,6 +190,8 @@ export class RefusedConfigCheck {
     const refused = leftOut('refused value')
     const shown = (list: readonly Setting[]): string => list.map(({ name, value }) => `${name} = '${value}'`).join(', ')
     const reverted = Array.from(refusedValues, ([name, { value }]) => ({ name, value }))
+    // `reverted` are the values that the running server has refused, and `refused` those that the settings plan has left out. `kept` is the value
+    // that the file has instead, or `null` for none.
     const values = shown([...reverted, ...refused.filter(({ kept }) => kept !== null)])
     const unset = shown(refused.filter(({ kept }) => kept === null))
     const names = (...reasons: readonly LeftOut[]): string =>

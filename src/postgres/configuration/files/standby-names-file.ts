@@ -38,6 +38,7 @@ interface Include {
 
 interface Parts {
   readonly dataDirectory: { readonly path: string }
+  /** `onSyncNamesEmptied` discards the earlier evidence that commits wait for a standby. */
   readonly sql: { onSyncNamesEmptied(): void }
   readonly server: { current(): { readonly pid: number } | null }
 }
@@ -76,8 +77,11 @@ export class StandbyNamesFile {
    * @returns whether the file has changed
    */
   async update(facts: SyncNamesFacts): Promise<boolean> {
+    // `usesStandbyNames` is true for a standby that gets its value from this file. In a pause every standby's file is updated, which empties the
+    // value.
     if (!usesStandbyNames(facts) && !(facts.settings.paused && facts.role === 'replica')) return false
     const include = await this.#standbyInclude(facts)
+    // The file is written only if postgresql.conf may include it. For an earlier agent's postgresql.conf, the existence of the file is the only sign.
     const mayBeRead =
       this.#includedPath === undefined
         ? await exists(join(this.#parts.dataDirectory.path, include.file))
