@@ -1,3 +1,6 @@
+/*
+ * Finds the PostgreSQL binaries that are installed on this host, and checks that they and the data directory have a supported major version.
+ */
 import { spawnSync } from 'node:child_process'
 import { accessSync, constants, readdirSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
@@ -13,7 +16,10 @@ const PLACES = [
   { folder: '/usr', version: /^pgsql-(\d+)$/ },
 ] as const
 
-/** Finds PostgreSQL's binaries when the configuration does not name them. Returns '' if PATH has them, and `null` if none are installed. */
+/**
+ * Finds PostgreSQL's binaries when the configuration does not name them. Returns '' if `path`, the value of PATH, has them. Otherwise it returns the
+ * directory of the newest version, or `null` if none is installed.
+ */
 export function findPostgres(
   path: string,
   places: readonly { folder: string; version: RegExp }[] = PLACES,

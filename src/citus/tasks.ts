@@ -56,6 +56,7 @@ export type NextStep =
  * only slow.
  */
 export function nextStep(queue: readonly Task[], held: GroupHold | null, now: Instant): NextStep {
+  // Without an open transaction, the task of the coordinator's own group (0) goes first.
   const task = held
     ? queue.find(({ group }) => group === held.group)
     : (queue.find(({ group }) => group === 0) ?? queue[0])
@@ -75,7 +76,9 @@ export function stepsOf(
 ): readonly NodeStep[] {
   const leavesOpen = type !== 'after_promote'
   const own = rows.filter((row) => row.group === group)
+  // While queries wait, only the addresses of rows are changed (`movesOnly`), because adding or removing a row takes longer and may fail.
   const changes = nodeChanges(group, own, nodes, { movesOnly: leavesOpen || held !== null })
+  // A transaction is needed to make queries wait, or to make several changes atomic.
   const begins = !held && (leavesOpen ? changes.length > 0 : changes.length > 1)
   return [
     ...(begins ? ['begin' as const] : []),

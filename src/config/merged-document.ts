@@ -12,6 +12,7 @@ import {
 import { keysBelow } from './keys/all.ts'
 import { memoryParameters } from './memory-parameters.ts'
 
+/** These keys are ignored in the local configuration. */
 const DYNAMIC_ONLY = ['ttl', 'loop_wait', 'retry_timeout', 'standby_cluster']
 
 /** Keys that libpq is given for a user; others in `authentication` are dropped (spec configuration.md 14.1). */
@@ -32,17 +33,23 @@ export function mergedDocument(local: JsonObject, dynamic: DynamicConfiguration,
   const overlay = Object.entries(local).flatMap(([key, value]): [string, Json][] => {
     if (DYNAMIC_ONLY.includes(key) || key === 'postgresql') return []
     if (key === 'citus') return validCitus(value) ? [[key, value]] : []
+    // An empty or false value counts as an empty section.
     return [[key, isTruthy(value) ? value : {}]]
   })
   const merged: JsonObject = { ...base, ...Object.fromEntries(overlay) }
   const withCitus = validCitus(merged['citus']) ? quorumByDefault(merged) : merged
   const section = isObject(local['postgresql']) ? local['postgresql'] : {}
+  // With `postgresql.size_memory`, the defaults of the memory parameters are derived from `memoryBytes`, the memory of this host.
   const sizesMemory =
     parseBool(section['size_memory'] ?? dynamic.postgresql['size_memory']) && memoryBytes !== undefined
   const defaults = { ...DEFAULT_PARAMETERS, ...(sizesMemory ? memoryParameters(memoryBytes) : {}) }
   return { ...withCitus, postgresql: postgresqlSection(section, dynamic.postgresql, defaults, withCitus) }
 }
 
+/**
+ * Merges the section `postgresql`. Local values override dynamic ones, except `use_slots` and the enforced parameters. The section also gets a copy
+ * of four top-level keys of `document`.
+ */
 function postgresqlSection(
   local: JsonObject,
   dynamic: JsonObject,

@@ -56,7 +56,7 @@ export async function readSecrets(
       findings.push({ severity: 'fatal', path, message: NO_PATH })
       continue
     }
-    // The other files are probably on the same file system.
+    // After one file has hung, no other is read, because they are probably on the same file system.
     if (hung !== null) {
       findings.push({ severity: 'fatal', path, message: `${file}: was not read, because ${hung} hangs` })
       continue

@@ -50,6 +50,7 @@ export interface LogConfig {
   readonly staticFields: JsonObject
   readonly maxQueueSize: number
   readonly dir: string | null
+  /** The permissions of the log files. */
   readonly mode: number | null
   readonly fileNum: number
   readonly fileSize: number
@@ -202,6 +203,7 @@ export interface DivergedWalConfig {
 export interface WatchdogConfig {
   readonly mode: 'off' | 'automatic' | 'required'
   readonly device: string
+  /** The watchdog resets the host this many seconds before the lease ends. With -1, it does so after half of `ttl`. */
   readonly safetyMargin: number
   readonly driver: 'default' | 'testing'
 }

@@ -67,6 +67,7 @@ export function HostAndSessions({
   )
 }
 
+/** @param isOpen the member's REST API has no authentication, so the member has left out the query texts */
 function ActivityDetails({
   activity: { host, devices, sessions, processes, unreadable },
   isOpen,
@@ -74,6 +75,8 @@ function ActivityDetails({
   readonly activity: Activity
   readonly isOpen: boolean
 }) {
+  // Each blocking session comes before those that wait for it. In a row, `depth` is its level in that tree, and `below` counts the sessions it
+  // blocks.
   const rows = waitingOrder(sessions?.sessions ?? [])
   const background = busiestFirst(sessions?.background.toSorted((a, b) => a.pid - b.pid) ?? [])
   return (

@@ -1,3 +1,7 @@
+/*
+ * Gives the remedy for a member's problem, as `status` prints it. If the problem quotes a well-known error of PostgreSQL, a specific remedy replaces
+ * the general one. In each table the first matching pattern wins.
+ */
 import { PROBLEMS, type ProblemCode } from '../cluster/reports/member-problem.ts'
 
 type Remedies = readonly (readonly [error: RegExp, remedy: string])[]
@@ -98,7 +102,10 @@ const STREAM_ERRORS: Remedies = [
   [/due to timeout/, 'Check the network to its upstream, and whether wal_receiver_timeout is too short for it.'],
 ]
 
-/** Whether the WAL receiver fails on its library. A postmaster loads it only when it needs it, and then gets that of a later minor release. */
+/**
+ * Whether the error says that the WAL receiver cannot load its library, which a restart cures. The library is loaded only when needed, so after a
+ * package update a running server gets that of a later minor release.
+ */
 export function needsRestart(text: string): boolean {
   return /(could not (load library|access file)|incompatible library) "[^"]*libpqwalreceiver/.test(text)
 }
@@ -127,6 +134,7 @@ export function knownRemedy(code: ProblemCode, text: string): string | null {
 export function remedyText(code: ProblemCode, text = ''): string {
   const known = knownRemedy(code, text)
   if (known) return known
+  // The general remedy is Markdown. Its links become paths in parentheses, and its backticks are dropped.
   return PROBLEMS[code].remedy
     .replaceAll(/\[([^\]]*)\]\((#[^)]*)\)/g, '$1 (docs/problems.md$2)')
     .replaceAll(/\[([^\]]*)\]\(([^)]*)\)/g, '$1 (docs/$2)')

@@ -20,6 +20,7 @@ export interface LeaseRecord {
   readonly writtenMs: number
 }
 
+/** The first four bytes of a lease record, "MTRG" in ASCII. */
 const MAGIC = 0x4752544d
 /** The size of the lease record. The guard writes its record of a kill after it. */
 export const RECORD_BYTES = 56

@@ -20,13 +20,14 @@ import { resumeStrictMode } from './sync/suspension.ts'
 import { loadView, newCycle } from './view-loading.ts'
 import type { Cycle, Ha } from './world.ts'
 
-/** Runs under the mutex, and never throws. */
+/** Runs one cycle and journals its result. It holds the agent's mutex meanwhile, so that no two cycles overlap. It never throws. */
 export function runCycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   return ha.mutex.run(async () => {
     const { journal, clock } = ha
     const startedAt = clock.now()
     const { wait } = ha.memory
     const outcome = await guarded(ha, () => cycle(ha, signal))
+    // `status` shows what the member waits for only as long as each cycle reports that wait anew.
     dropStaleWait(ha, wait)
     const text = ha.memory.settings.paused ? `PAUSE: ${outcome.text}` : outcome.text
     try {
@@ -55,6 +56,7 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   beginProgressWatch(ha)
   const view = await loadView(ha, signal)
   const c = newCycle(ha, view ?? EMPTY_VIEW, signal)
+  // The DCS does not answer, or this member's Raft log fails and it must behave as if so.
   if (!view || mustLetLockExpire(ha)) {
     const outcome = await doDuty(c, await surveyOutage(c))
     await watchProgress({ ...ha, signal })
@@ -66,13 +68,16 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
     if (ha.actions.running?.kind !== 'promote') ha.configuration.expectStandbys(expectsStandbys(c))
     const facts = await survey(c)
     const done = await doDuty(c, facts)
+    // A request to the DCS has failed in this cycle, which therefore sends it no other.
     if (c.storeFailed) return done
     return (await upkeep(c, facts)) ?? done
   })
+  // If the server is still down and its WAL unmeasured, the other members must no longer wait for that measurement.
   clearUnreadWalEnd(memory)
   // The member key is left as it is while fast failover has suspended the server. That server cannot report its timeline, and fast failover needs the
   // one in the key to recognize a successor.
   if (c.storeFailed || ha.fastFailover?.awaitedBeforeResuming()) return outcome
+  // A restore or an upgrade suspends `synchronous_mode_strict`. The leader resumes it once it has a synchronous standby.
   await resumeStrictMode(c)
   await publishMember(c, signal)
   await watchProgress(c)

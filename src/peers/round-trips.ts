@@ -66,6 +66,7 @@ export class RoundTrips {
   async #measureOne(server: Server, signal: AbortSignal): Promise<void> {
     const knownMs = this.#known.get(server.name)?.ms ?? 0
     const samples: number[] = []
+    // This is also true before the first sample, because the minimum of an empty list is infinite.
     const mayHaveRisen = (): boolean => samples.length < SAMPLES && Math.min(...samples) > knownMs + noiseMs(knownMs)
     for (let attempts = 0; mayHaveRisen(); attempts++) {
       if (attempts === 2 * SAMPLES) return
@@ -81,12 +82,12 @@ export class RoundTrips {
   }
 }
 
-/** A difference of this size is ignored, so that the forecast for an unchanged network stays the same. */
+/** A difference up to this size is ignored, so that the failover time that `status` forecasts for an unchanged network stays the same. */
 const noiseMs = (ms: number): number => Math.max(2, ms / 10)
 
 /**
- * A refusal takes one round trip too. Nothing is sent, so PostgreSQL logs no error.
- * @returns the time without the lookup of the name, and for how much of it this agent could not run; `null`: the host did not answer
+ * Times one TCP handshake. A refused connection counts too, because it also takes one round trip. Nothing is sent, so PostgreSQL logs no error.
+ * @returns the time without the DNS lookup, and for how much of it this agent could not run; `null`: the host did not answer
  */
 export function timeHandshake(
   { host, port }: Pick<Server, 'host' | 'port'>,

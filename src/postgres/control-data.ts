@@ -1,3 +1,6 @@
+/*
+ * Reads PostgreSQL's control file: in full through pg_controldata, and a few fields straight from `global/pg_control`.
+ */
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Lsn, parseLsn } from '../cluster/wal/lsn.ts'
@@ -24,6 +27,7 @@ export function parseControlData(text: string): ControlData | null {
   const items: Record<string, string> = {}
   for (const line of text.split('\n')) {
     const colon = line.indexOf(':')
+    // Older versions of pg_controldata begin the names of settings with "Current".
     if (colon > 0) items[line.slice(0, colon).replace('Current ', '')] = line.slice(colon + 1).trim()
   }
   const clusterState = items['Database cluster state']
@@ -77,6 +81,7 @@ export async function peekSystemIdentifier(dataDir: string): Promise<string | nu
 
 /** When PostgreSQL last updated the control file, in seconds since 1970. Unlike the file's own time, it survives a copy. */
 export async function peekUpdateTime(dataDir: string): Promise<number | null> {
+  // The time is the 8 bytes at offset 24, which end with the eighth 4-byte word.
   const words = await peekControlFile(dataDir, 8)
   return words ? Number(new BigInt64Array(words.buffer, 24, 1)[0]) : null
 }

@@ -92,6 +92,7 @@ export class UnfinishedWorkMarker {
     return (await this.#readAll())[0]?.work ?? null
   }
 
+  /** Like `read`, but also says where the copies of the marker are, and when it was written. */
   async marker(): Promise<Marker | null> {
     const found = await this.#readAll()
     const [first] = found
@@ -153,12 +154,14 @@ export class UnfinishedWorkMarker {
     }
   }
 
+  /** Finds all copies of the marker that can be trusted. The one inside the data directory comes last. */
   async #readAll(): Promise<readonly FoundMarker[]> {
     const places = await Promise.all(this.#outsideDirectories.map((place) => markerLocationIn(place, this.#dataDir)))
     const found: FoundMarker[] = []
     for (const { path, ownFolder: folder } of [...places, { path: this.#insidePath, ownFolder: null }]) {
       if (folder !== null && !(await checkOwnFolder(folder).catch(() => null))) continue
       const text = await readOwn(path, BYTES_MAX).catch(async (error: unknown) => {
+        // These errors do not show that the file is missing or foreign. A marker that exists must not be overlooked because of them.
         if (['EIO', 'EMFILE', 'ENFILE', 'ENOMEM'].includes(errorCode(error)) && (await exists(path))) throw error
         return null
       })
@@ -220,6 +223,7 @@ export async function dataFingerprint(dataDir: string): Promise<string> {
   return hash.digest('hex')
 }
 
+/** Builds the marker for a pg_rewind that is about to begin, against a source on `timeline`. */
 export async function rewindWork(dataDir: string, timeline: number): Promise<RewindWork> {
   return { kind: 'rewind', fingerprint: await dataFingerprint(dataDir), timeline, boot: await bootId() }
 }
@@ -251,6 +255,7 @@ export function orphanedTools(dataDir: string): readonly number[] {
   return processIds().filter((pid) => pid !== process.pid && isOrphan(pid))
 }
 
+/** Whether this command line is that of pg_rewind, initdb or a copying tool that works on the data directory. */
 function isToolOn(argv: readonly string[], dataDir: string): boolean {
   const tool = basename(argv[0] ?? '')
   if (tool.includes('pg_rewind')) return argv.some((word, i) => word === '-D' && argv[i + 1] === dataDir)

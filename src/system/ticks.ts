@@ -1,11 +1,9 @@
 /*
  * An idle agent spends most of its CPU time on waking up, because its code has left the processor's caches by then. So the loops that repeat at a
- * fixed period share one timer, and those whose periods divide each other run in the same wake-up.
- *
- * Ticks lie on a grid of their own time, which stands still while the timer is late.
- *
- * Invariant: no wait is longer than a sleep of its period, apart from the delay of one timer. The ticks of the shortest period are a whole period
- * apart, so they never catch up after a stall. Raft relies on that, because it counts ticks to time its elections.
+ * fixed period share one timer, and those whose periods divide each other run in the same wake-up. A tick is a multiple of a loop's period on a clock
+ * of its own, the grid. That clock runs with real time, but stands still while the timer is late. Invariant: no wait is longer than a sleep of its
+ * period, apart from the delay of one timer. The ticks of the shortest period are a whole period apart, so they never catch up after a stall. Raft
+ * relies on that, because it counts ticks to time its elections.
  */
 import { performance } from 'node:perf_hooks'
 
@@ -23,6 +21,7 @@ export class Ticks {
   #waiters: Waiter[] = []
   /** The signals of loops live long, so each gets one listener, rather than one for each tick. */
   readonly #signals = new WeakSet<AbortSignal>()
+  /** The tick that fired last, and the real time at which it did. The grid's time is counted from there. */
   #last: { readonly tick: number; readonly at: number }
   #timer: { readonly tick: number; readonly handle: NodeJS.Timeout } | null = null
 
@@ -31,6 +30,7 @@ export class Ticks {
     this.#last = { tick: 0, at: now() }
   }
 
+  /** Resolves at the next multiple of `periodMs` on the grid, or when the signal aborts. */
   next(periodMs: number, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return Promise.resolve()
     if (!this.#signals.has(signal)) {
@@ -57,6 +57,7 @@ export class Ticks {
     return tick
   }
 
+  /** Sets the one timer for the earliest tick that a loop waits for. */
   #arm(now: number): void {
     const tick = this.#earliestTick()
     if (tick === this.#timer?.tick) return

@@ -1,3 +1,6 @@
+/*
+ * The command line of `matriarch adopt`, which puts a running PostgreSQL under an agent without a restart.
+ */
 import { parseArgs } from 'node:util'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { UNREACHABLE_FROM_ELSEWHERE } from '../../config/validation/network.ts'
@@ -6,6 +9,7 @@ export interface AdoptOptions {
   readonly cluster: string | null
   readonly name: string | null
   readonly address: string | null
+  /** Where the other hosts are: a CIDR, or the `pg_hba.conf` keyword `samenet` for the networks of this host. */
   readonly network: string
   /** The configuration file of a member whose cluster this host joins. */
   readonly join: string | null

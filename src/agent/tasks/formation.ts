@@ -59,6 +59,7 @@ export function formationOf(parts: Parts): Formation {
 }
 
 function asCoordinator({ config, clock, open, server, log, ha }: Parts, database: string): Formation {
+  // `group: null` opens the keys of all groups.
   const store = connectedOnFirstUse(open({ group: null, prefix: storePrefix(config.namespace, config.scope, null) }))
   const keeper = new NodeKeeper({
     clock,

@@ -31,6 +31,7 @@ export interface WalArchive {
 /** Without compression, WAL-G before 3.0.9 ends its names in a dot. */
 const SEGMENT_FILE = /^[0-9A-F]{24}(?:-[0-9a-f]{40})?(?:\.([a-z0-9]{2,4})?)?$/
 const HISTORY_FILE = /^[0-9A-F]{8}\.history(?:\.(?:[a-z0-9]{2,4})?)?$/
+/** The possible values of `wal_segment_size`. The default comes first, so that it wins if several fit. */
 const SEGMENT_SIZES = [16, 1, 2, 4, 8, 32, 64, 128, 256, 512, 1024].map((megabytes) => megabytes * 2 ** 20)
 
 /**
@@ -72,6 +73,7 @@ export function mergeRuns(runs: readonly ArchivedRun[]): readonly ArchivedRun[] 
   return all
 }
 
+/** Extends the last run with `run` if that begins within it or right after it, and otherwise adds `run` as a new one. */
 function append(runs: ArchivedRun[], run: ArchivedRun): void {
   const before = runs.at(-1)
   if (!before || run.first < before.first || run.first > before.last + 1) runs.push(run)

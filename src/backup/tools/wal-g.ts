@@ -76,7 +76,10 @@ export class WalG implements BackupTool {
     return repository ? { kind: 'read', repository } : { kind: 'unknown', reason: 'its answer cannot be understood' }
   }
 
-  /** Fetches the history files by name, because a listing would include every WAL segment. */
+  /**
+   * Fetches the history files by name, because a listing would include every WAL segment. `live` is the running cluster's timeline, if known. A
+   * returned text says why the files could not be read.
+   */
   async histories({ backups }: Repository, live: Timeline | null, signal: AbortSignal): Promise<Histories | string> {
     const restore = strictRestoreCommand(this.name, this.#command, this.stanza)
     const used = backups.map(({ timeline }) => timeline ?? 1)
@@ -126,6 +129,7 @@ export class WalG implements BackupTool {
   }
 
   async restore({ into, backup, until, timeline }: RestoreRequest, signal: AbortSignal): Promise<RestoreOutcome> {
+    // The sentinel is WAL-G's description of a finished backup.
     const sentinel = await this.#ask(['st', 'cat', `basebackups_005/${backup.label}_backup_stop_sentinel.json`], signal)
     if (sentinel.kind === 'failed') return sentinel
     const usesTablespaces = hasTablespaces(sentinel.output)
@@ -219,6 +223,7 @@ function login({ port, socketDir, user, password }: BackupSource): Readonly<Reco
   }
 }
 
+/** The recovery target settings. `newest` replays the whole archive, and `consistent` only as much as the backup needs. */
 function target(until: RecoveryEnd): Readonly<Record<string, string>> {
   if (until.kind === 'newest') return {}
   if (until.kind === 'position') return { recovery_target_lsn: printLsn(until.lsn), recovery_target_action: 'promote' }

@@ -1,7 +1,7 @@
 /*
  * Open replication connections outlive a wrong password, an expired certificate and a missing access rule, but a change of leader needs new logins.
  * So each member rehearses them: it regularly tries a new replication login to each possible leader. This file says which logins those are, and how
- * their results are published. No election reads them.
+ * their results are published. No election reads them. The file also finds the members whose `pg_hba.conf` differs from the leader's.
  */
 import { type Member, mayBePromoted, mayStream } from '../keys/member.ts'
 import { replicatefrom } from '../keys/tags.ts'
@@ -36,6 +36,7 @@ const FRESH_MS = 150_000
 /** The running members from which `name` streams, or may have to after a change of leader. */
 export function possibleUpstreams(view: ClusterView, name: string): readonly Member[] {
   const [own, leader] = [memberNamed(view, name), lockOwner(view)]
+  // `mayStream` and `mayBePromoted` are false for a member with the tag `nostream` and `nofailover`, respectively.
   if (!own || !mayStream(own)) return []
   const others = view.members.filter((one) => one.name !== name && one.data.state === 'running')
   // A cascading replica keeps its upstream through a change of leader, so the other members need not admit it.
@@ -43,7 +44,7 @@ export function possibleUpstreams(view: ClusterView, name: string): readonly Mem
   return (upstream ? [upstream] : others).filter((one) => one.name === leader || mayBePromoted(one))
 }
 
-/** Whether the login shows that its member could not become a standby of the other one. */
+/** Whether the member that has tried this login could not be a standby of `login.member`: it was refused, and has no open stream from there. */
 export function preventsStreaming(login: RehearsedLogin | undefined): boolean {
   return login?.outcome === 'refused' && !login.isStreaming
 }
@@ -70,6 +71,7 @@ export function withOtherAccessRules(view: ClusterView): readonly string[] {
   }
   const wanted = digestOf(leaderMember(view))
   if (wanted === null) return []
+  // The two digests are joined by `/`. A member whose rules are unknown does not count as different.
   const differs = (one: Member): boolean =>
     (digestOf(one) ?? wanted).split('/').every((digest, at) => digest !== wanted.split('/')[at])
   return view.members.filter((one) => mayBePromoted(one) && differs(one)).map(({ name }) => name)

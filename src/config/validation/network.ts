@@ -28,6 +28,7 @@ export const UNREACHABLE_FROM_ELSEWHERE = ['127.0.0.1', '0.0.0.0', '*', '::1', '
 /** Checks an address that is published to other members, and so must be reachable from other hosts. */
 export const address: Check = withSchema((value: Json) => {
   if (typeof value !== 'string') return NOT_A_STRING(value)
+  // The port may be left out. The default of 1 only lets such an address pass, and is not used.
   const parsed = addressOf(value, 1)
   if (!parsed) return wrong(value, WRONG)
   if (!isOneHost(value)) return wrong(value, ONE_HOST)
@@ -97,6 +98,7 @@ export function listen({
   }, TEXT)
 }
 
+/** Reports a port that accepts connections. Those in `ownPorts` are exempt. */
 async function portInUse(
   value: string,
   { hosts, port }: Address,

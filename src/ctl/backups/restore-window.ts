@@ -70,6 +70,7 @@ export async function checkRecoveryWindow(session: Session, wanted: RestoreReque
   const commitMs = await reader.lastCommit(files, repository, span, host, signal)
   const untilMs = commitMs === null ? null : lastRestorableMs(commitMs)
   const why = `${whyItEnds(span)}${untilMs === null ? '' : `, so replay stops at ${printUtcSeconds(untilMs)}`}`
+  // `gapAt` is the first missing segment. The restore is told that the archive ends there, because PostgreSQL reads ahead and would fail at it.
   const gapAt = /^[0-9A-F]{24}/.exec(span.missing ?? '')?.[0]
   const backups = span.backups.map((one) => (gapAt === undefined ? one : { ...one, gapAt }))
   if (atMs === null) return { backups, shortfall: why }
@@ -84,6 +85,7 @@ function whyItEnds({ end, missing }: Span): string {
 }
 
 function whyNoBackup(all: readonly Backup[], atMs: number | null): string {
+  // A backup counts as complete only a second after `stopMs`, because tools report that time in whole seconds.
   const newest = all.findLast(({ stopMs }) => atMs === null || stopMs + 1000 <= atMs)
   if (!newest) return 'no backup was complete by then'
   if (newest.hasErrors) return `the backup ${newest.label} has checksum errors`

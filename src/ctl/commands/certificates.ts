@@ -67,7 +67,7 @@ function show({ terminal }: Session, holders: readonly CertificateHost[]): void 
       lastDay(certificate),
       one.subject.replace('CN=', '').replaceAll('\n', ', '),
       lastDay(one.toString()),
-      certificatesIn(certificate).some((localHost) => isSignedBy(localHost, one)) ? 'yes' : 'no',
+      certificatesIn(certificate).some((signed) => isSignedBy(signed, one)) ? 'yes' : 'no',
     ]),
   )
   terminal.write(prettyTable(columns, rows, ' Certificates '))
@@ -145,6 +145,7 @@ async function rotate(
   const [signer] = certificatesIn(certificate)
   const hasNewCertificate = (holder: CertificateHost): boolean =>
     certificatesIn(holder.certificate).some((one) => signer && isSignedBy(one, signer))
+  // A rotation to this CA has already finished: it has signed every certificate, and is the only one that the hosts trust.
   if (present.every((holder) => hasNewCertificate(holder) && holder.authorities === certificate))
     return terminal.write(
       `The CA in ${directory} is in use already. For a new one, name a directory that does not exist\n`,

@@ -47,6 +47,7 @@ export default defineCommand({
       ignored.includes(code) || ignored.includes(formerCode)
     // If no agent could be asked, the one finding that says so cannot be ignored.
     const findings = all.filter((one) => members.length === 0 || !isIgnored(one))
+    // The findings are sorted by severity, so the first one decides the exit code.
     session.exitWith(EXIT[findings[0]?.severity ?? 'note'])
     session.terminal.write(
       options.json
@@ -99,6 +100,7 @@ async function slotsOfMembers(session: Session, place: KeyTreeId): Promise<reado
   return read.value.members.some(({ data }) => raftAddressOf(data) !== undefined) ? [] : read.value.status.retainSlots
 }
 
+/** Asks one agent for its checkup. A returned text says why there is none. */
 async function checkupOf(session: Session, { name, apiUrl, answers }: MemberState): Promise<Checkup | string> {
   if (!answers || apiUrl === null) return 'its agent does not answer'
   const answer = await callAt(session, apiUrl, {

@@ -22,7 +22,7 @@ interface ChangeOptions {
   readonly replace: string | null
 }
 
-/** Spec ctl.md 8.8. */
+/** `matriarchctl edit-config` takes a change from its options or from an editor, checks it, shows a diff, and stores it (spec ctl.md 8.8). */
 export default defineCommand({
   description: 'Change the dynamic configuration of a cluster in the DCS.',
   arguments: { cluster: optional('CLUSTER_NAME') },
@@ -43,6 +43,7 @@ export default defineCommand({
     const { config, members } = read.view
     if (!config) throw new SetupError(`The config key does not exist in the cluster ${cluster}`)
     const before = await yamlText(config.document)
+    // Only the faults that the change introduces are found. The leader is asked whether the added parameters exist.
     const findingsOf = (value: JsonObject): Promise<readonly Finding[]> =>
       newFindings(config.document, value, (names) => parametersOfLeader(session, cluster, read, names))
     const after =
@@ -94,6 +95,7 @@ async function mayApply(
   { force, apply, replace }: ChangeOptions & { readonly force: boolean },
 ): Promise<boolean> {
   if (force) return true
+  // The document has used up standard input, so the user cannot be asked.
   if (apply === '-' || replace === '-') {
     terminal.write('Use --force option to apply changes\n')
     return false

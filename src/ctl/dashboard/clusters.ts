@@ -50,6 +50,7 @@ export class Clusters {
     const endpoint = rest.join('/')
     if (endpoint === 'dashboard/state') {
       const { state, failed } = await this.#state(scope)
+      // `guarded` makes the page treat the members like a REST API with authentication.
       return state
         ? { status: 200, body: JSON.stringify({ ...state, access: 'guarded' }) }
         : { status: 502, body: failed.join('; ') }

@@ -35,6 +35,7 @@ export function verdictSentence(report: Report): string {
       : first && last && first !== last
         ? `${last} took over from ${first}, `
         : ''
+  // `wasDisturbed`: the clients noticed an outage, an error, a standby without recent rows or another primary.
   const pause = report.wasDisturbed
     ? `${applicationOutage ? "the application's " : ''}commits stopped for ${isOver ? '' : 'at least '}${seconds(ms)}`
     : 'the clients noticed no fault'
@@ -93,6 +94,7 @@ function takeoverWords({ takeover, forecast, primaries, outage, fault }: Report)
   const isPlanned = takeover?.wasRequested ?? fault === 'switchover'
   const caveat = forecast?.text && isPlanned ? ['The forecast is for a lost host, and does not apply here.'] : []
   if (!takeover) {
+    // The primary has changed, and the journals do not show how. That is left unsaid without a forecast, which needs the same agents as the journals.
     const isMissed = forecast !== null && primaries.length > 1
     return [...caveat, ...(isMissed ? ['No single change of leader in the journals explains the outage.'] : [])].join(
       ' ',
@@ -122,6 +124,7 @@ function lossWords({ lost, acknowledged, losses, finalRows }: Report): string {
   return `${lost} of ${acknowledged} acknowledged, counted on ${finalRows.member}${where.join('')}`
 }
 
+/** Says how long after the fault one standby, and then every member, replayed new commits again. */
 function redundancyWords({ redundancy: { oneStandbyMs, allMembersMs }, wasDisturbed }: Report): string {
   if (!wasDisturbed) return 'never lost'
   if (oneStandbyMs === null) return 'not back: no standby replayed new commits at the end'

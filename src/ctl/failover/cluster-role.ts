@@ -93,6 +93,7 @@ async function patchStandbySection(
   const failed = `Failed to ${action} ${cluster} cluster`
   const member = memberNamed(group.view, leader)
   if (!member) throw new CtlError(`${failed}: the leader ${leader} has no member key`)
+  // A promotion of a site with a partner also sets `partner_site.expect_backups`, unless it is set, so that `status` reports missing backups.
   const mark = action === 'promote' ? promotionMark(group.view.config?.document ?? {}) : {}
   const body = { standby_cluster: standbyCluster, ...mark }
   const call = { method: 'PATCH', endpoint: 'config', body, limitMs: QUICK_MS } as const
@@ -115,18 +116,19 @@ async function awaitNewRole(
     session.signal.throwIfAborted()
     const snapshot = await readClusterSnapshot(session, cluster)
     const { view } = snapshot.groups[0]
-    const now = leaderMember(view)
+    const currentLeader = leaderMember(view)
     const former = memberNamed(view, leader)
-    const settled = action === 'promote' || former?.data.state === 'running'
+    // A demotion stops the former primary, so it is complete only when that server runs again.
+    const isFormerLeaderBack = action === 'promote' || former?.data.state === 'running'
     const at = printSeconds(clock.wallMs())
-    if (now?.data.role === target && now.data.state === 'running' && settled) {
+    if (currentLeader?.data.role === target && currentLeader.data.state === 'running' && isFormerLeaderBack) {
       terminal.write(`${at} cluster is successfully ${action}d\n${await memberTable(snapshot)}`)
       return
     }
     const unlocked = lockOwner(view) === null
     const moved = action === 'demote' && !unlocked && lockOwner(view) !== leader
     const formerState = moved && former?.data.state ? `, previous leader state: '${former.data.state}'` : ''
-    const states = `leader role: ${now?.data.role ?? 'None'}, leader state: ${now?.data.state ?? 'None'}`
+    const states = `leader role: ${currentLeader?.data.role ?? 'None'}, leader state: ${currentLeader?.data.state ?? 'None'}`
     terminal.write(`${at} cluster is unlocked: ${textForm(unlocked)}, ${states}${formerState}\n`)
   }
   throw new CtlError(`The cluster is not ${action}d after ${LIMIT_MS / 60_000} minutes; it goes on by itself`)

@@ -84,6 +84,7 @@ export async function clusterCertificates(session: Session): Promise<Certificate
   const targets = listed.filter((target) => group?.some(({ address }) => isAt(target, address)) ?? true)
   const found: (CertificateHost | string)[] = []
   for (const target of targets) found.push(await memberCertificates(session, target))
+  // A Raft member without a member key is a witness, or a member whose agent is down.
   const unlisted = (group ?? []).filter(({ address }) => !targets.some((target) => isAt(target, address)))
   for (const { address } of unlisted) found.push(await witnessCertificates(session, address))
   return {
@@ -92,6 +93,7 @@ export async function clusterCertificates(session: Session): Promise<Certificate
   }
 }
 
+/** Asks the witness at this Raft address for its certificates. A returned text says why it cannot take part. */
 async function witnessCertificates({ raft, clock, signal }: Session, at: string): Promise<CertificateHost | string> {
   const ask = (change?: CertificateChange): Promise<JsonObject | string> =>
     withBudget(clock, CHANGE_MS, signal, (budget) => raft.ask(at, { do: 'certificates', ...change }, budget))
@@ -118,6 +120,7 @@ export function memberHost({ member }: Pick<Target, 'member'>): string {
   return hostOf(member.data.apiUrl ?? '') ?? ''
 }
 
+/** Asks a member's agent for its certificates. A returned text says why it cannot take part. */
 async function memberCertificates(session: Session, target: Target): Promise<CertificateHost | string> {
   const { name } = target
   const endpoint = 'certificates'

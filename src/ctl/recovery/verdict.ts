@@ -115,13 +115,14 @@ function whyOtherGroupMayLive({ own, peers }: RecoveryFacts): string | null {
   return null
 }
 
+/** Whether this host knows of an earlier `recover` that has replaced `group`. */
 function hasReplacedGroup({ successor }: Survey, group: string | null): boolean {
   return group !== null && successor !== null && successor.replaces.includes(group)
 }
 
 /**
- * The peers that join the new Raft group. A peer that an earlier `matriarchctl recover` left out does not join. It may have timelines of its own, so
- * it can come back only through `raft add`, which checks for them.
+ * The peers that join the new Raft group. A peer that an earlier `matriarchctl recover` left out does not join: it is still in a replaced group, and
+ * is not among the `members` of the successor. It may have timelines of its own, so it can come back only through `raft add`, which checks for them.
  */
 export function peersJoiningNewGroup({ own, peers }: Pick<RecoveryFacts, 'own' | 'peers'>): readonly Peer[] {
   const { group, successor } = own.survey
@@ -218,6 +219,7 @@ export function isStrict(settings: ClusterSettings): boolean {
   return syncMode(settings) !== 'off' && settings.synchronousModeStrict
 }
 
+/** Lists what may be lost. `host.doubt` says why this host may lack WAL that it once had. */
 function losses({ own: { host, survey }, view, settings }: RecoveryFacts): readonly string[] {
   const last = view.status.leader?.name ?? lockOwner(view) ?? view.sync.leader
   const missing = view.status.lastLsn - (host.walEnd?.lsn ?? view.status.lastLsn)

@@ -60,6 +60,7 @@ export async function membersWithoutOwnCommits(
   { lastCheckpoint }: InPlaceRecord,
 ): Promise<readonly string[]> {
   if (!settings.standbyCluster) return []
+  // After an earlier `--rejoin`, the configuration lists the members whose data are a copy of the partner's.
   const known = knownCopies(view.config?.document ?? {})
   if (known !== null) return view.members.map(({ name }) => name).filter((name) => known.includes(name))
   if (lastCheckpoint === undefined) return []
@@ -91,6 +92,7 @@ export async function hostBlockers(
 ): Promise<readonly string[]> {
   const size = await firstRow(session, primary, SIZE)
   if (typeof size === 'string') return [`${primary.host}:${primary.port} does not tell its size: ${size}`]
+  // This is the PostgreSQL version that the partner runs according to its upgrade record.
   const { major, binDir } = generationInForce(record)
   const body = { major, bin_dir: binDir, bytes: Number(size[0]) }
   const call = { method: 'POST', endpoint: 'rejoin-check', body, limitMs: CHECK_MS } as const

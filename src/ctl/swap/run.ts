@@ -45,6 +45,7 @@ class Swapper {
   readonly #session: Session
   #runState: Run
   #isConfirmed: boolean
+  /** A cluster's configuration records a swap, or this command may have written one. */
   #isUnderWay = false
   #gaveUpBecause = 'another run, or a change by hand, ended it'
   /** The wait that is under way for each time limit. All are forgotten when the configuration of either cluster changes. */
@@ -63,6 +64,8 @@ class Swapper {
     for (;;) {
       const sides = await this.#readClusters()
       if (!sides) continue
+      // `versions` identifies both clusters' configurations at the previous read. It is `null` in the first round, so the warnings are shown only
+      // once.
       const { versions } = this.#runState
       if (versions === null && sides.wanted.settings.standbyCluster && !this.#isUnderWay)
         for (const text of swapWarnings(sides.other, sides.wanted)) this.#session.log.warning(text)
@@ -150,6 +153,7 @@ class Swapper {
     signal.throwIfAborted()
   }
 
+  /** Ends a wait that has timed out. With `abortsId` the next steps roll that swap back. Without it, or with `--check`, the command fails. */
   #giveUp(reason: string, abortsId: string | null): void {
     if (abortsId === null || this.#options.check)
       throw new CtlError(

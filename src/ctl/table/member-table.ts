@@ -102,6 +102,7 @@ async function prettyMembers(
   columns: readonly ColumnName[],
   tree: boolean,
 ): Promise<string> {
+  // The title already names the cluster, and the group if only one is shown.
   const shown = columns.filter((column) => column !== 'Cluster' && !(column === 'Group' && snapshot.extent === 'group'))
   const lines = tree ? asTree(records) : records.map((record) => ({ record, label: record.row.name }))
   const texts = async (record: MemberRecord, label: string, column: ColumnName): Promise<string> => {

@@ -51,6 +51,7 @@ export async function finish(session: Session, scope: string, acceptsDifferences
 export async function abort(session: Session, scope: string): Promise<void> {
   const record = await markFinished(session, scope, 'old', async (current) => {
     const { view } = (await readSnapshot(session, current.peer, null)).groups[0]
+    // A new cluster that was never initialized has no writes to check.
     if (view.initialize)
       for (const text of await abandonedWrites(session, current.peer, current)) session.log.warning(text)
   })
@@ -92,6 +93,7 @@ async function markFinished(
         ? `Clients are still on ${scope}: matriarchctl upgrade switch ${scope}, or upgrade abort ${scope}`
         : `Clients are on ${record.peer}: matriarchctl upgrade back ${scope}, or upgrade finish ${scope}`,
     )
+  // An earlier run has got this far, and this one repeats the cleanup.
   if (record.isFinished) return record
   await review(record)
   const last = { ...record, step: record.step + 1, isFinished: true }

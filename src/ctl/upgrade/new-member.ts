@@ -48,9 +48,11 @@ export async function writeMemberFile(session: Session, scope: string, options: 
   const stored = await readUpgradeRecordOf(session, scope)
   if (!stored) throw new CtlError(`${scope} is not prepared: matriarchctl upgrade prepare ${scope} --to ${to}`)
   const target = await findInstallation(to, options.binDir, signal)
+  // If no installation is found, `target` lists the folders that were searched.
   if (!('binDir' in target)) throw new CtlError(`PostgreSQL ${to} is not installed on this host: ${target.join(', ')}`)
   const group = (await readSnapshot(session, scope, null)).groups[0]
   const server = leaderServer(session, scope, group)
+  // The first characters of the superuser's password hash show whether the old cluster uses MD5.
   const sql = `SELECT current_setting('server_version_num'), left(rolpassword, 3) FROM pg_catalog.pg_authid WHERE rolname = current_user`
   const [[[version, hash] = []], shared, libraries] = await Promise.all([
     server.rows(MAINTENANCE_DATABASE, sql),

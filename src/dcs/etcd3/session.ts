@@ -70,6 +70,7 @@ export class Session {
     const body = { name: this.#credentials.username, password: this.#credentials.password }
     let reason = 'no time left'
     let behind = false
+    // The remaining time is divided among as many endpoints as can each get `#leastMs`. With `null`, it does not suffice for one attempt.
     const division = splitTimeIntoAttempts(timeLeftMs(this.#clock, budget), candidates.length, this.#leastMs())
     for (const endpoint of division ? candidates.slice(0, division.endpoints) : []) {
       const limits = {
@@ -85,7 +86,7 @@ export class Session {
       if (attempt.kind === 'error') {
         if (attempt.error.message === ETCD_MESSAGES.authenticationOff) return { kind: 'ready' }
         const errorClass = classifyEtcdError(attempt.error)
-        // etcd has refused the request or its credentials, so another endpoint would do the same.
+        // etcd has refused the request (`no`) or its credentials (`token`), so another endpoint would do the same.
         if (errorClass === 'no' || errorClass === 'token') {
           return { kind: 'wrong', text: `Etcd3 authentication failed: ${attempt.error.message}` }
         }

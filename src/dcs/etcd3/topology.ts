@@ -66,6 +66,7 @@ export class Topology {
     return this.#refreshedAt
   }
 
+  /** Makes this the endpoint to which requests go. */
   use(endpoint: string): void {
     if (endpoint === this.#current) return
     this.#current = endpoint
@@ -130,7 +131,7 @@ export class Topology {
   }
 
   async #askMembers(candidates: readonly string[], budget: Budget): Promise<DiscoveryOutcome> {
-    const first = await firstGood(candidates.map((endpoint) => this.#askOne(endpoint, budget)))
+    const first = await firstGood(candidates.map((endpoint) => this.#askForMemberList(endpoint, budget)))
     if (first.kind !== 'members') return first
     this.#useDialect(first.dialect)
     this.#voters = first.voters
@@ -139,7 +140,7 @@ export class Topology {
     return { kind: 'found' }
   }
 
-  async #askOne(endpoint: string, budget: Budget): Promise<MemberList | Failed> {
+  async #askForMemberList(endpoint: string, budget: Budget): Promise<MemberList | Failed> {
     const version = await this.#askVersion(endpoint, budget)
     if (version.kind !== 'dialect') return version
     this.#connection.apiPrefix = version.dialect.apiPrefix
@@ -148,12 +149,14 @@ export class Topology {
       case 'lost':
         return { kind: 'nothing', reason: `${endpoint}: ${attempt.reason}` }
       case 'error':
+        // The agent has logged in, but its user may not list the members.
         if (attempt.error.message.includes(ETCD_MESSAGES.permissionDenied) && this.#connection.token !== null)
           return this.#withoutList(version.dialect, attempt.error)
         if (needsToken(attempt.error)) return { kind: 'token-wanted', error: attempt.error }
         return { kind: 'nothing', reason: `${endpoint}: ${attempt.error.message}` }
       case 'answer': {
         const members = attempt.answer['members']
+        // Learners are left out. `withoutDowngrade` keeps only the https URLs of a list that was itself fetched over TLS.
         const urls = Array.isArray(members)
           ? members.flatMap((member) =>
               isObject(member) && !member['isLearner'] ? clientUrls(member['clientURLs']) : [],
@@ -222,15 +225,15 @@ type Failed = Exclude<DiscoveryOutcome, { readonly kind: 'found' }>
 function firstGood<T extends { readonly kind: string }>(asked: readonly Promise<T | Failed>[]): Promise<T | Failed> {
   const rank = (failure: Failed): number => ['nothing', 'unsupported', 'token-wanted'].indexOf(failure.kind)
   return new Promise((resolve) => {
-    let open = asked.length
+    let pending = asked.length
     let mostTelling: Failed = { kind: 'nothing', reason: 'no endpoint is known' }
-    if (open === 0) resolve(mostTelling)
+    if (pending === 0) resolve(mostTelling)
     for (const one of asked) {
       void one.then((outcome) => {
-        open -= 1
+        pending -= 1
         if (isFailed(outcome)) {
           if (rank(outcome) >= rank(mostTelling)) mostTelling = outcome
-          if (open === 0) resolve(mostTelling)
+          if (pending === 0) resolve(mostTelling)
         } else {
           resolve(outcome)
         }

@@ -150,6 +150,7 @@ function annotationText(value: Json | undefined): string | null {
   return typeof value === 'string' ? value : printJson(value)
 }
 
+/** Builds the JSON of the `status` key, each of whose fields is an annotation. Without `optime`, the leader's LSN, there is no such key. */
 function statusText(annotations: Annotations): string | undefined {
   const {
     optime,
@@ -181,6 +182,7 @@ function statusText(annotations: Annotations): string | undefined {
   return printJson(parts)
 }
 
+/** Builds a key's JSON from these annotations. Two flags become booleans and `quorum` a number; the rest stay text. */
 function document(annotations: Annotations, names: readonly string[]): string {
   return printJson(
     Object.fromEntries(

@@ -75,6 +75,7 @@ export class LeaderKey {
     // A denied permission or an error of the DCS does not say which member has the lock.
     if (kept.kind === 'forbidden' || kept.kind === 'unknown') return { kind: 'unknown', reason: kept.reason }
     if (kept.kind === 'kept') return { kind: 'done', value: kept.lease }
+    // The key is gone, has another value or is bound to another session, so it has to be written again.
     const ours: Condition = { kind: 'text', key: LEADER, text }
     const outcome = await this.#write(mayCreate ? [[ours], [ABSENT]] : [[ours]], budget)
     if (outcome.kind === 'not-applied') {
@@ -151,6 +152,7 @@ export class LeaderKey {
     const { copy } = this.#tree
     const known = copy?.get(LEADER)
     const refused: StoreOutcome = { kind: 'refused', reason: 'the leader key is not ours' }
+    // Without a cache the version is unknown, and the deletion depends only on the member's name.
     if (copy && known?.text !== this.#name) return refused
     const conditions: Condition[] = [{ kind: 'text', key: LEADER, text: this.#name }]
     if (known) conditions.push({ kind: 'version', key: LEADER, version: known.version })
@@ -185,6 +187,7 @@ export class LeaderKey {
       this.#uncheckedConditions = null
       return DONE
     }
+    // The election was decided on outdated keys, so the cache must be read anew.
     this.#tree.contradict?.('what decided the election has changed')
     const text = this.#name
     const when: Write['when'] = [[{ kind: 'text', key: LEADER, text }]]
@@ -215,6 +218,7 @@ function ownerText(owner: string | undefined): string {
   return owner === undefined ? 'the leader key is gone' : `${owner} has the leader key`
 }
 
+/** Turns a write of the leader key into its lease. `whenForbidden` is the outcome to report if the DCS has denied the permission. */
 function asLease(
   outcome: Exclude<WriteOutcome, { readonly kind: 'not-applied' }>,
   whenForbidden: 'refused' | 'unknown',

@@ -50,6 +50,7 @@ export class Exhibitor {
     return `no Exhibitor on ${this.#options.hosts.join(', ')} lists the servers (${failures.join('; ')})`
   }
 
+  /** Polls for the list at the configured interval, until the signal aborts. */
   async follow(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await this.#deps.clock.sleep(this.#options.pollMs, signal)
@@ -70,6 +71,7 @@ export class Exhibitor {
     await Promise.all(
       [...new Set([...this.#options.hosts, ...this.#named])].map(async (host) => {
         const answer = await this.#listOn(host, budget)
+        // The first valid answer starts the time limit for the others.
         if (typeof answer === 'string') failures.push(`${host}: ${answer}`)
         else if (lists.push(answer) === 1) void clock.sleep(STRAGGLER_MS, over.signal).then(() => over.abort())
       }),

@@ -49,6 +49,7 @@ export class Session {
   #session: SessionState | null = null
   #connection: Connection | null = null
   #connecting: Promise<Connection | string> | null = null
+  /** The time of the last call of `keepAlive`. */
   #neededAt: Instant = LONG_AGO
   #lastAnswerAt: Instant = LONG_AGO
   /** The newest zxid that any server has reported. A server that is behind it refuses the session, so reads never go back in time. */
@@ -164,6 +165,7 @@ export class Session {
       let opened = await withBudget(clock, limitMs, this.#closing.signal, (budget) =>
         this.#openConnection(server, budget),
       )
+      // ZooKeeper answers a request for an expired session with a timeout of 0.
       if (opened.kind === 'open' && opened.welcome.timeoutMs <= 0) {
         log.info('The session has ended in ZooKeeper, asking for a new one')
         opened.connection.close('the session has ended')
@@ -253,6 +255,7 @@ export class Session {
       const answerLimitMs = retryTimeoutMs / 3
       const pingIntervalMs = Math.min(loopWaitMs / 2, lifetime.timeoutMs / 4)
       const isDue = elapsedMs(pingedAt, now) >= pingIntervalMs || (pingedAt < finalPingAt && finalPingAt <= now)
+      // A due ping is sent only within about one `loop_wait` of the last `keepAlive`, so that the session of a hung agent expires.
       if (unansweredSince !== null && elapsedMs(unansweredSince, now) > answerLimitMs) {
         connection.close(`no answer for ${(answerLimitMs / 1000).toFixed(1)} s`)
       } else if (isDue && elapsedMs(this.#neededAt, now) < loopWaitMs + pauseMs) {

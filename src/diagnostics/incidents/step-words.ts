@@ -161,6 +161,7 @@ const STEP_TEXTS: StepWords = {
 /** Returns the text of one step, or `null` if the step is not shown. */
 export function stepWords(event: JournalEvent): string | null {
   if (!isNotable(event)) return null
+  // A `result` is the outcome of a cycle, and `what` is its rule. `considered` is an election's verdict on the member `what`.
   if (event.kind === 'result') return `${textOf(event.detail.text) ?? event.what} [rule ${event.what}]`
   if (event.kind === 'considered') return `considered ${event.what}: ${candidateVerdictText(event.detail)}`
   const { kind, what } = event
@@ -241,6 +242,7 @@ function lsnText(lsn: number | null): string {
 
 const list = (value: Json | undefined): string => (Array.isArray(value) ? value.map(valueText).join(', ') : '')
 
+/** The text for each verdict on a member. `bytes` is the distance between its WAL position and that of the member that has judged it. */
 const VERDICTS: Readonly<Record<Verdict, (bytes: number | null, timeline: number | null) => string>> = {
   fit: () => 'could take over',
   unreachable: () => 'does not answer',

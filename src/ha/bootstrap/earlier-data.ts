@@ -18,7 +18,7 @@ export interface EarlierDataFacts {
 }
 
 export interface BootstrapObstacle {
-  /** `data`: a member shows a sign of an earlier cluster. `absent`: there may be data or not, so the operator may overrule the obstacle. */
+  /** `data`: a member shows a sign of an earlier cluster. `absent`: there may be data or not, so the administrator may overrule the obstacle. */
   readonly kind: 'data' | 'absent'
   readonly member: string | null
   readonly text: string
@@ -28,6 +28,7 @@ export interface BootstrapObstacle {
 /** Why no new cluster may be created; `null`: it may. */
 export function bootstrapObstacle({ name, members, listed, ownProblems }: EarlierDataFacts): BootstrapObstacle | null {
   const others = members.filter((member) => member.name !== name)
+  // An agent publishes the role `uninitialized` if its data directory is empty.
   const holder = others.find(({ data }) => data.role !== null && data.role !== 'uninitialized')
   if (holder) return { kind: 'data', member: holder.name, text: `${holder.name} has data` }
   const problems = [...ownProblems, ...members.flatMap(({ data }) => data.problems)]

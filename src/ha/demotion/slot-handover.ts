@@ -39,6 +39,7 @@ export async function handOverSlots(
   for (let round = 0; ; round++) {
     const verdict = judgeSlots({ view: { ...view, failover: request }, settings }, name, required)
     if (verdict.kind === 'ready') return verdict
+    // `choose`: the verdict has picked a member that has the slots. Otherwise a slot is missing, or its copy is still being verified.
     if (verdict.kind === 'choose') return reassign(c, request, verdict.candidate)
     const limitMs = verdict.isVerifying ? VERIFYING_LIMIT_MS : MISSING_LIMIT_MS
     if (signal.aborted || elapsedMs(since, clock.now()) >= limitMs)

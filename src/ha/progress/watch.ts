@@ -109,6 +109,7 @@ export function mustLetLockExpire(ha: Pick<Ha, 'problems' | 'postgres'>): boolea
   return hasFailingRaftLog(ha) && !(ha.postgres.role === 'primary' && WATCHED_STATES.includes(ha.postgres.state))
 }
 
+/** Whether PostgreSQL is in a crash loop that a full or failing disk of this host explains. */
 export function crashesOnItsDisk({ progress }: Pick<Memory, 'progress'>): boolean {
   return progress.stalls.some(({ isLocal }) => isLocal)
 }
@@ -142,6 +143,7 @@ export function beginProgressWatch(ha: Watcher): void {
   change(memory, { sampleDueSince: readings?.at ?? null, ...(postgres.role !== 'primary' && { plan: null }) })
   if (readings === null) return
   const { at, process, connection } = readings
+  // The postmaster is stopped by a signal or blocked in the kernel, or the server has left the status query unanswered.
   const isSuspect = process === 'stopped' || process === 'blocked' || memory.progress.signals.silence !== null
   const hasFailedProbe = connection.last !== null && connection.last.kind !== 'passed'
   const isDue = postgres.role === 'primary' && elapsedMs(connection.settledAt, at) >= CONNECTION_PAUSE_MS
@@ -154,6 +156,7 @@ export function beginProgressWatch(ha: Watcher): void {
 function isLoginDue({ loginAt, signals }: Progress, { at, login }: ProbeReadings): boolean {
   // While no member reaches this primary, the session of a test login would count as a sign of clients, and would prevent the failover.
   if (signals.replies?.peers === 'fail') return false
+  // `login` is the current series of failed logins. If the server itself is at fault (its shared memory or files), every short cycle tries again.
   const pauseMs = login && login.fault !== 'other' ? STALL_CYCLE_MS / 2 : LOGIN_PAUSE_MS
   return loginAt === null || elapsedMs(loginAt, at) >= pauseMs
 }
@@ -183,6 +186,7 @@ export async function watchProgress(
   let signals = nextSignals(memory.progress.signals, sample)
   if (needsDiskProbe(signals, sample)) probes.testDisk()
   let peersFail: boolean | null = null
+  // Without a current view, the last one that had a leader names the successors.
   const known = view ?? memory.store.lockedView
   const others = addressesOf(view?.members.filter(({ name }) => name !== c.name) ?? [])
   // The other members are asked whether this primary answers them, and whether its possible successors are slow too, so that a failover would not
@@ -193,6 +197,7 @@ export async function watchProgress(
   ])
   if (areSuccessorsSlowToo) signals = withSlowSuccessors(signals, sample.at)
   if (answers) {
+    // One member that reaches this primary clears it. If none has passed or failed, the result is unknown (`null`).
     peersFail = answers.includes('passed') ? false : answers.includes('failed') || null
     signals = withPeerProbeResult(signals, peersFail, sample.at)
   }
@@ -203,6 +208,7 @@ export async function watchProgress(
   updateStalls(c, discountStarvation(findings, memory.settings, starvedSince, sample.at), sample.at)
   // The hung disk explains why the server has not answered so far. That silence must not count as a second stall when the disk is back.
   if (isDiskStalled(memory)) change(memory, { signals: { ...signals, silence: null } })
+  // These signs may lead to a failover, so the next cycle comes early.
   const isFlushStanding = signals.flush !== null && signals.flush.since < sample.at
   const refusesLogins = sample.login !== undefined && sample.login.fault !== 'other'
   if (isPrimary && (isFlushStanding || refusesLogins || sample.process === 'stopped'))
@@ -221,6 +227,7 @@ export async function testDiskDuringOutage(c: Reporter & Pick<Cycle, 'signal'>):
   probes.testDisk()
   await clock.sleep(DISK_HUNG_AFTER_MS, signal)
   const after = probes.read()
+  // `settledAt` is when a test write last passed or could not run. The disk hangs only if that time is unchanged, and a test is still pending.
   if (signal.aborted || after?.disk.settledAt !== before.disk.settledAt || !probes.isDiskTestPending()) return
   const since = before.disk.openSince ?? before.at
   // A starved agent is late to run the test write, and to see its end.
@@ -239,6 +246,7 @@ function watchedReadings(ha: Watcher): ProbeReadings | null {
   if (sampledAt === null && !starting) return null
   const now = clock.now()
   const shouldRun = postgres.state === 'running' || postgres.state === 'crashed' || isStarting(postgres.state)
+  // The server's absence is no crash if it is meant to be down, if a long action works on it, or in a pause.
   const isPlanned = !shouldRun || actions.running !== null || memory.settings.paused
   change(memory, {
     signals: NO_SIGNALS,
@@ -252,9 +260,11 @@ function watchedReadings(ha: Watcher): ProbeReadings | null {
   return null
 }
 
+/** Replaces the recorded stalls by these findings and a crash loop, if there is one, and journals each stall that has begun or ended. */
 function updateStalls(ha: Reporter, findings: readonly StallSign[], now: Instant): void {
   const { memory, log, probes } = ha
   const { stalls: before, sampledAt, crashes, plan } = memory.progress
+  // The time since the last sample, beyond a late cycle, in which the agent must have been frozen and saw nothing.
   const unobservedMs = Math.max(0, elapsedMs(sampledAt ?? now, now) - memory.settings.loopWaitMs - LATE_CYCLE_MS)
   const loop = before.find(({ cause }) => cause === 'crash_loop')
   const fault = loop ? diskFault(memory.report.problems, probes.read()?.disk.last ?? null, loop.isLocal === true) : null

@@ -33,6 +33,7 @@ export async function waitOrHandOverLock(
   since: Instant,
   because: string,
 ): Promise<CycleResult | null> {
+  // This is `null` once the time limit has passed.
   const wait = boundedWait(name, since, { settings: c.settings, now: c.clock.now() }, because)
   // The `pre_promote` script may be slow on every member. So each member cancels it only once, or it would never finish anywhere.
   const hasFailedBefore = name === 'script' && c.memory.freeLock.promotionFailedAt !== null
@@ -51,6 +52,7 @@ async function release(c: Cycle): Promise<void> {
   // a request that hangs may still arrive. The server must then be stopped first.
   if (!c.fence.isRunning && !c.actions.running && !(await isPrimaryOrPromoting(c))) return stepAside(c, 'promotion')
   recordLockGivenUp(c.memory, 'promotion', c.clock.now())
+  // The server is stopped as on a hung disk, whatever the obstacle was.
   await stepDown(c, 'disk hangs')
 }
 
@@ -71,7 +73,9 @@ export async function canHandOverLock(c: Cycle): Promise<boolean> {
   const requiredLsn = position?.lsn ?? (lsn === null ? null : maxLsn(lsn, proof?.end))
   // In a pause no other member would take the lock.
   if (requiredLsn === null || c.settings.paused) return false
+  // With synchronous replication only a standby in the `sync` key may take over. So the standbys that have all of this WAL are written there first.
   if (position && isSyncActive(c) && isSyncLeader(c.view.sync, c.name)) await nameCaughtUpStandbys(c, position.lsn)
+  // What this member's server will be after the release. One that shows no position counts as stopped.
   const becomes = position === null ? 'stopped' : 'standby'
   return hasUntriedSuccessor(c, { requiredLsn, requiredTimeline: position?.timeline ?? null, becomes })
 }

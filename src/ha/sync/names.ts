@@ -79,6 +79,7 @@ export async function assignNames(c: SyncScope, setting: Setting): Promise<void>
   await pollUntil(clock, { everyMs: POLL_MS, limitMs: RELOAD_MS, signal: c.signal }, async () => {
     sql.forgetObservation()
     const seen = await observeServer(c)
+    // The wait also ends if the server does not answer or is a standby.
     return !seen || seen.inRecovery || seen.synchronousStandbyNames === (text ?? '')
   })
 }
@@ -89,8 +90,8 @@ export async function assignNames(c: SyncScope, setting: Setting): Promise<void>
  */
 export function willCommitsWait({ memory }: Pick<Cycle, 'memory'>, seen: Observation | null): boolean {
   if (!seen?.synchronousStandbyNames) return false
-  // A server that does not show its checkpointer's activity cannot prove that the setting is in force, so a setting from before the election is
-  // accepted.
+  // `unproven`: this agent has never seen the server with an empty setting. If the server does not show its checkpointer's activity either, no proof
+  // is possible. The setting is then accepted if this agent has taken the lock itself (`lease.taken`), and has not merely found its name in the DCS.
   const isUnprovable = seen.syncDoubt === 'unproven' && !seen.activity?.checkpointerPid
   return seen.syncDoubt === undefined || (isUnprovable && memory.lease.taken)
 }
@@ -112,6 +113,7 @@ function hurryCheckpoint({ sql, signal }: ServerScope, seen: Observation | null)
 /**
  * Waits for the proof that a standby which has run with an empty `synchronous_standby_names` now enforces the new value.
  * @param isRequired false: the promotion goes ahead without the proof, so a busy checkpointer is not waited for
+ * @returns whether commits will wait after the promotion
  */
 export async function awaitEnforcement(c: ServerScope & Pick<Cycle, 'clock'>, isRequired: boolean): Promise<boolean> {
   const polling = { everyMs: PROOF_POLL_MS, limitMs: cappedCycleWaitMs(c, RELOAD_MS), signal: c.signal }

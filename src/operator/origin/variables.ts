@@ -33,6 +33,7 @@ export async function readObject(
  * @throws as `readObject`
  */
 export async function readData(scope: Scope, kind: 'Secret' | 'ConfigMap', name: string): Promise<Variables> {
+  // The name is empty if an `envFrom` entry refers to the other kind of object.
   const data = name === '' ? {} : mapAt(await readObject(scope, { apiVersion: 'v1', kind }, name), 'data')
   const encoding = kind === 'Secret' ? 'base64' : 'utf8'
   return Object.fromEntries(Object.keys(data).map((key) => [key, Buffer.from(textAt(data, key), encoding).toString()]))
@@ -61,7 +62,7 @@ export async function writeSecret(
 }
 
 /**
- * Finds a pod's backup repository in its environment.
+ * Returns those variables of a pod's environment that locate its backup repository or give access to it.
  * @param pod a pod or a pod template
  * @throws as `readObject`
  */
@@ -70,7 +71,8 @@ export async function readRepositoryVariables(scope: Scope, pod: Json): Promise<
 }
 
 /**
- * Computes the environment that a kubelet gives to a pod's first container, without its `PGPASSWORD_` entries.
+ * Computes the environment that a kubelet gives to a pod's first container, without the entries of `env` that begin with `PGPASSWORD_`. Of the
+ * references to the pod's own fields, only that to its namespace is resolved.
  * @throws as `readObject`
  */
 export async function readEnvironment(scope: Scope, pod: Json): Promise<Variables> {

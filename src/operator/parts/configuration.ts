@@ -24,6 +24,7 @@ const CHANGED_ANNOTATION = 'matriarch/configuration-changed-ms'
 /** This annotation lists the problems that the members had before the last change of the configuration, which may have corrected them. */
 const EARLIER_PROBLEMS_ANNOTATION = 'matriarch/earlier-problems'
 
+/** The default of `loop_wait`. */
 const LOOP_WAIT_S = 10
 /** An agent needs this long to reload PostgreSQL and to publish the result. */
 const PUBLISH_MS = 3000
@@ -44,6 +45,7 @@ export async function reconcileDynamicConfig(
   { api, clock, log, manifest, settings, budget }: Omit<ReconcileScope, 'recent'>,
   { agent, configuration, problems, pods }: Pick<Observation, 'agent' | 'configuration' | 'problems' | 'pods'>,
 ): Promise<Outcome<Configured>> {
+  // Without an agent to ask there is nothing to do. If the agent has shown no configuration, its state counts as not settled yet.
   if (!agent || !configuration) return done({ isConfigPropagating: agent !== null, problems: [] })
   if (manifest.spec.standby && takesWrites(configuration)) return failed(NO_DEMOTION)
   const { namespace, name } = manifest
@@ -59,6 +61,7 @@ export async function reconcileDynamicConfig(
   }
   const wanted = dynamicConfiguration(manifest, settings)
   const paths = managedPaths(wanted)
+  // The patch sets the manifest's values, and removes those that the manifest has set earlier (`managed`) and no longer has.
   const patch = configurationPatch(configuration, wanted, managed)
   if (patch !== null) {
     // The annotation is written before the configuration, so that an operator which is killed in between still knows that these values are its own.

@@ -90,17 +90,20 @@ export async function applySystemPasswords(
   // A Secret has been edited at some time, now or earlier.
   const isEdited = changes > 0
   const isLeaderHealthy = leader !== null && members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true
+  // A new password has to reach the server before the record, so nothing changes until there is a healthy leader.
   if (managesRoles(scope) && isEdited && !isLeaderHealthy) return done({ isChanged: false, lockout: null })
-  const isReachable = managesRoles(scope) && isLeaderHealthy
+  const canSetPasswords = managesRoles(scope) && isLeaderHealthy
   const areRefused = areReplicasRefused(members ?? [], pods)
   // The server's passwords are in doubt if the record was never checked against the data, or if the primary refuses its replicas.
-  const mayDifferOnServer = isReachable && !isPaused && (before?.isUnchecked === true || areRefused)
+  const mayDifferOnServer = canSetPasswords && !isPaused && (before?.isUnchecked === true || areRefused)
   const mayRepair = mayDifferOnServer && !(await hasOwnPasswords(scope))
   const task = { before, wanted, isEdited, mayRepair, areRefused }
+  // `isChecked`: the operator has logged in and compared the passwords, or need not because the members take theirs from elsewhere.
   const { failure, isChecked } =
-    isReachable && (isEdited || mayRepair)
+    canSetPasswords && (isEdited || mayRepair)
       ? await ensureServerPasswords(scope, { ...task, leader, agent: agents.get(leader.name) }, report)
       : { failure: null, isChecked: mayDifferOnServer }
+  // If only the repair has failed, the reconciliation goes on, and reports that as `lockout`.
   if (failure !== null && (isNewEdit || !mayRepair)) return failed(failure)
   const name = appliedSecret(manifest.name)
   const uncheckedMark = before?.isUnchecked && !isChecked ? { isUnchecked: before.isUnchecked } : {}

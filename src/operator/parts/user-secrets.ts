@@ -84,6 +84,7 @@ export async function reconcileUserSecrets(
     }
     const { username = '', password } = secretData(secret)
     if (!password) return failed(`Secret ${reference.name} has no password`)
+    // A Secret that the operator owns in the cluster's namespace also gets the labels and annotations that it inherits from the manifest.
     const trouble =
       namespace === manifest.namespace && isOwn(scope, secret)
         ? await applyInheritedMetadata(scope, reference, secret)
@@ -137,6 +138,7 @@ export async function updateUserSecret(
 
 type Owner = Pick<Scope, 'manifest' | 'settings'>
 
+/** The labels that mark a Secret as this cluster's. They differ for a Secret outside the cluster's namespace. */
 function labelsAt({ manifest, settings }: Owner, { namespace }: Reference): Readonly<Record<string, string>> {
   return namespace === manifest.namespace ? labelsOf(manifest, settings) : foreignSecretLabels(manifest)
 }
@@ -146,6 +148,7 @@ function hasLabels(owner: Owner, reference: Reference, secret: JsonObject): bool
   return Object.entries(labelsAt(owner, reference)).every(([key, value]) => labels[key] === value)
 }
 
+/** The user for whom the operator has created a Secret under a custom name; empty for any other Secret. */
 const userOf = (secret: JsonObject): string => textAt(secret, 'metadata', 'annotations', USER_ANNOTATION)
 /** Names the Database that this Secret belongs to, if any. Its users' Secrets have names of the same form as the manifest's. */
 const databaseOf = (secret: JsonObject): string => textAt(secret, 'metadata', 'labels', DATABASE_LABEL)
@@ -177,6 +180,7 @@ async function findOrCreate(scope: Scope, wanted: WantedSecret): Promise<FoundSe
   const before = hasCustomName || wanted.mayHaveMoved ? await findEarlier(scope, wanted) : null
   if (typeof before === 'string') return before
   if (found.kind === 'absent') return create(scope, wanted, reference, before)
+  // The custom name is taken by an unrelated Secret.
   const kept = before ?? (await create(scope, wanted, usual, null))
   if (typeof kept === 'string') return kept
   const failure = `spec.userSecrets.${user}.name is ${reference.name}, and that Secret is in use: choose another name. Until then ${user} has the Secret ${kept.reference.name}`
@@ -210,7 +214,10 @@ async function findEarlier(scope: Scope, { user, usual }: WantedSecret): Promise
   return found.kind === 'done' && databaseOf(found.object) === '' ? { reference: usual, secret: found.object } : null
 }
 
-/** @param before the earlier Secret, whose entries move into the new one; it is deleted only if it has the cluster's labels */
+/**
+ * Creates the user's Secret at `reference`. A returned text says what went wrong.
+ * @param before the earlier Secret, whose entries move into the new one; it is deleted only if it has the cluster's labels
+ */
 async function create(
   scope: Scope,
   wanted: WantedSecret,
@@ -222,6 +229,7 @@ async function create(
   const { apiVersion, kind, namespace, name } = reference
   const data = before ? secretData(before.secret) : wanted.make()
   if (typeof data === 'string') return data
+  // The host, port, database and URIs are dropped from the entries, and derived anew.
   const bare = { ...withoutConnection(data), username: loginOf(scope, user, data['username']) }
   const connection = connectionEntriesPatch(manifest, user, bare, {}, data['database'])
   const hasCustomName = name !== usual.name

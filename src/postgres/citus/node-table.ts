@@ -43,6 +43,7 @@ export class CitusNodeTable implements NodeTable {
     })
   }
 
+  /** Runs the steps in order; `begin` may leave a transaction open for a later call. @returns why a step has failed, or `null` */
   async run(steps: readonly NodeStep[], cooldownMs: number, signal: AbortSignal): Promise<string | null> {
     for (const step of steps) {
       // Without this check the query would silently reconnect, and then run outside the transaction.
@@ -74,6 +75,7 @@ function statement(step: NodeStep, cooldownMs: number): readonly [sql: string, p
   switch (step.kind) {
     case 'move': {
       const { id, host, port } = step
+      // With `true`, Citus terminates the backends that still block the update after the cooldown.
       return ['SELECT pg_catalog.citus_update_node($1, $2, $3, true, $4)', [id, host, port, Math.round(cooldownMs)]]
     }
     case 'add': {

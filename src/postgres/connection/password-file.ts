@@ -50,7 +50,7 @@ export class PasswordFile {
       this.#standIn = null
     } catch (error) {
       const isFull = ['ENOSPC', 'EDQUOT'].includes(errorCode(error))
-      // A change of the path would make the standby reconnect.
+      // The disk is full, but the file already has these lines. It stays in use, because a change of the path would make the standby reconnect.
       if (isFull && (await this.read()) === text(lines)) return
       // A substitute is used on a full disk, for another user's file, and for a file that is a mount point (EBUSY): that cannot be replaced, and
       // passwords are never written into an existing file.
@@ -106,6 +106,7 @@ export function passwordPlaces({ postgresql }: Config): readonly string[] {
 export async function passwordFileProblem(path: string): Promise<string | null> {
   const found = await lstat(path).catch(() => null)
   const isAdministrators = found !== null && (isOurs(found) || found.uid === 0)
+  // A link counts as regular unless its target exists and is something else.
   const isRegular = found?.isSymbolicLink() ? (await stat(path).catch(() => null))?.isFile() !== false : found?.isFile()
   return isAdministrators && !isRegular ? `${path} is there and is not a regular file` : null
 }

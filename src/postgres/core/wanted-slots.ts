@@ -76,6 +76,7 @@ export function awaitsPromotion({ view, name, role, settings }: SlotSituation): 
 function shouldStreamFromHere(member: Member, situation: SlotSituation): boolean {
   const { view, name, role } = situation
   const from = replicatefrom(member.data.tags)
+  // A standby feeds only the members whose `replicatefrom` names it. The leader also feeds those that name no member, or an absent one.
   if (!actsAsLeader(role) && !awaitsPromotion(situation)) return from === name && member.name !== lockOwner(view)
   return from === null || from === name || !view.members.some((one) => one.name === from)
 }
@@ -88,6 +89,7 @@ function keepsAllSlots({ settings }: SlotSituation): boolean {
 function memberSlots(situation: SlotSituation, errors: string[]): WantedSlot[] {
   const { view, name, tags } = situation
   const others = view.members.filter((member) => member.name !== name && mayStream(member))
+  // A member with `nofailover` never leads, so it needs slots only for the members that cascade from it.
   const candidates = keepsAllSlots(situation)
     ? others.filter((member) => !isNofailover(tags) || replicatefrom(member.data.tags) === name)
     : others.filter((member) => shouldStreamFromHere(member, situation))
@@ -168,6 +170,7 @@ function addPermanent(slots: Map<string, WantedSlot>, situation: SlotSituation, 
   const isStandbyCluster = settings.standbyCluster !== null
   const onlyPhysical = isStandbyCluster || !hasStreamingChain(situation)
   for (const permanent of permanentSlots(settings.permanentSlots, errors)) {
+    // `cluster_type` restricts a slot to a primary cluster or to a standby cluster. This skips a slot that is for the other kind.
     if (permanent.clusterType === (isStandbyCluster ? 'primary' : 'standby')) continue
     if (permanent.kind === 'physical') {
       if (permanent.name === slotName(name) || slots.has(permanent.name)) continue
@@ -186,6 +189,7 @@ function addPermanent(slots: Map<string, WantedSlot>, situation: SlotSituation, 
   }
 }
 
+/** A configured physical slot is expected to be in use on the leader, unless it has the name of a cascading replica, which streams from elsewhere. */
 function permanentPhysical(name: string, { view, role }: SlotSituation): WantedSlot {
   const cascading = view.members.filter((one) => slotName(one.name) === name && replicatefrom(one.data.tags) !== null)
   const lsn = maxLsn(view.status.slots?.[name], ...cascading.map((member) => member.data.xlogLocation)) || null

@@ -22,6 +22,7 @@ export class CommitTally {
   readonly relations = new Map<RelationFile, number>()
   /** These relations were created after the fork point, so on the leader the same number may be another table. */
   readonly created = new Set<RelationFile>()
+  /** The IDs of the transactions that were prepared after the fork point, and have neither committed nor rolled back. */
   readonly prepared = new Set<number>()
   /** The last record that was read after the fork point. */
   last: WalRecord | null = null
@@ -41,6 +42,7 @@ export class CommitTally {
     const { resourceManager: manager, lsn, previous, xid, description } = record
     const isDiverged = lsn >= this.#fork
     if (isDiverged) {
+      // Each record names its predecessor. The first one must be at the fork point, or just behind the header of a segment that begins there.
       const follows = this.last ? previous === this.last.lsn : lsn <= this.#fork + SEGMENT_HEADER_BYTES
       if (!follows) this.gap ??= { from: this.last?.lsn ?? this.#fork, to: lsn }
       this.last = record
@@ -52,6 +54,7 @@ export class CommitTally {
       for (const file of filesIn(description)) this.created.add(file)
   }
 
+  /** Notes the relation of a row change for its transaction, until that ends. */
   #change(xid: number, description: string): void {
     const found = /blkref #0: rel (\d+)\/(\d+)\/(\d+)/.exec(description)
     if (!found || this.#openChanges >= OPEN_CHANGES_MAX) return
@@ -65,6 +68,7 @@ export class CommitTally {
     const { xid: ownXid, description } = record
     if (kind === 'PREPARE' && isDiverged) this.prepared.add(ownXid)
     if (!/^(?:COMMIT|ABORT)(?:_PREPARED)?$/.test(kind)) return
+    // COMMIT PREPARED and ROLLBACK PREPARED have the ID of the transaction that they end in their description.
     const xid = kind.endsWith('_PREPARED') ? Number.parseInt(description.slice(kind.length), 10) : ownXid
     this.prepared.delete(xid)
     const subtransactions = /; subxacts: ([\d ]+)/.exec(description)?.[1]?.split(' ').map(Number) ?? []
@@ -83,6 +87,7 @@ export class CommitTally {
     this.lastCommitAt = Math.max(at, this.lastCommitAt ?? at)
   }
 
+  /** Forgets an ended transaction or subtransaction, and returns the relations that it has changed. */
   #close(xid: number): readonly RelationFile[] {
     const files = [...(this.#open.get(xid) ?? [])]
     this.#open.delete(xid)

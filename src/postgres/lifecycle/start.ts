@@ -118,7 +118,9 @@ export async function launchWithFallback(
     return waitUntilRunning(parts, request.timeoutMs, launch, signal)
   }
   files.endFallback()
+  // If the previous start has failed (`cannot_start`), this attempt already counts as the second.
   let outcome = await attempt(problems.list.some(({ code }) => code === 'cannot_start'))
+  // A second attempt is made only if the caller asks for it, or if a fallback to other parameters could follow.
   if (outcome === 'exited' && !launch.isRetry && (request.triesTwice || (await files.hasChangedParameters())))
     outcome = await attempt(true)
   if (outcome !== 'exited') return outcome
@@ -155,6 +157,8 @@ async function prepareData(
   await server.endOrphans()
   // This moves `pg_wal` to `postgresql.wal_dir` if it is not there yet.
   if (plan) await moveWalToWalDir(parts, signal)
+  // A former primary that starts as a standby is checked first, and may have to replay its own WAL. A start as a primary, or after a custom
+  // bootstrap, drops the marker for that check.
   if (role === 'primary' || customBootstrap) await forgetFormerPrimary(dataDir)
   else if (plan && (await exists(join(dataDir, 'standby.signal')))) {
     // A restart names no upstream, and keeps the one in the recovery settings.
@@ -230,6 +234,7 @@ function spawnDetached(
 ): Promise<ChildProcess | string> {
   return new Promise((resolve) => {
     try {
+      // The server inherits the agent's lock on the data directory, and `withDataDirectory` adds a descriptor of that directory.
       const inherited = ['ignore', 'inherit', stderr, ...dataLockDescriptors(dataDir)] as const
       const child = withDataDirectory(dataDir, inherited, (stdio) =>
         spawnBelowAgent(program, argv, { env, detached: true, stdio }),
@@ -258,6 +263,7 @@ async function waitUntilRunning(
       log.error('PostgreSQL exited during its start. Look for the cause in the PostgreSQL log')
       return 'exited'
     }
+    // PostgreSQL writes its status, such as `starting` or `ready`, into postmaster.pid.
     const status = server.pidFile()?.status ?? ''
     // The wait can end before the server is ready, because a server that recovers without hot standby never gets ready by itself.
     if (status === 'ready') launch.end('running')
@@ -267,6 +273,7 @@ async function waitUntilRunning(
       if (waitedMs > limitMs) {
         if (status === '')
           log.error(`PostgreSQL has written no status to postmaster.pid within ${limitMs / 1000} s of its start`)
+        // Recovery may take any time. So the start fails only if the caller has set the limit or there is no status, and otherwise goes on.
         return overdueStart(timeoutMs, status !== '')
       }
       await clock.sleep(waitedMs < FAST_POLLING_MS ? POLL_MS : POLL_LATER_MS, signal)

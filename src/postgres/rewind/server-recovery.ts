@@ -95,6 +95,7 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     return this.#parts.config().postgresql.removeOnDivergedTimelines
   }
 
+  /** Why pg_rewind cannot be used on this server; `null`: it can. */
   async rewindObstacle(signal: AbortSignal): Promise<string | null> {
     const { commands, config, dataDirectory } = this.#parts
     if (!config().postgresql.useRewind) return 'use_pg_rewind is off'
@@ -188,12 +189,15 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     const source = upstreamKeywords(upstream, rewindUser(config()), config())
     if (!source) return { kind: 'postponed', reason: 'it has no address' }
     const answer = await this.rewindSource(upstream, signal)
+    // The rewind is postponed unless the source is a reachable primary with the same system identifier.
     const found = judgeSource(answer, await this.#parts.dataDirectory.systemIdentifier(signal))
     if (found.kind === 'postponed') return found
+    // pg_rewind may take the source's timeline from its last checkpoint, so a remote source needs one after its promotion.
     const checkpointFailure =
       upstream.kind === 'remote' ? await this.ensureCheckpointOn(upstream, found.timeline, signal) : null
     if (checkpointFailure) return { kind: 'postponed', reason: checkpointFailure }
     // A half-rewound directory has the source's `archive_status` files.
+    // pg_rewind destroys unarchived WAL, so that is archived or copied first, and `unsaved` says why this has failed.
     const unsaved = (await this.#parts.note().read()) ? null : await this.#parts.backlog.beforeRewind(signal)
     if (unsaved !== null) return { kind: 'postponed', reason: unsaved }
     if ((await this.#needsCrashRecovery(signal)) && (await this.recoverSingleUser(signal)) === 'failed') {
@@ -205,7 +209,8 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     if (suspect !== null) return { kind: 'postponed', reason: `${suspect} may be left over from a crash` }
     // The configuration is rewritten first, because a former primary's configuration has no restore_command.
     await files.configureAsStandby(upstream, signal)
-    // The source may have been restored since the histories were compared.
+    // After a PITR, the history files can make pg_rewind assume a wrong fork point and leave changes behind. This is checked again here, because the
+    // source may have been restored since the histories were compared.
     if (misleadsRewind(await this.#ancestry(signal), found))
       return { kind: 'failed', reason: MISLED_REWIND, sourceHealthy: true }
     await this.#parts.dataDirectory.beforeSlotsAreLost()
@@ -248,6 +253,7 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     const { dataDirectory, files } = this.#parts
     const note = this.#parts.note()
     const earlier = await note.read()
+    // An interrupted pg_rewind is run again only if its files can still be completed, and the source is still on the same timeline.
     if (earlier?.kind === 'rewind') {
       const isLost = (await rewindState(dataDirectory.path, earlier)) === 'lost'
       const verdict = judgeResumption({ timeline: earlier.timeline, isLost }, timeline, this)
@@ -262,6 +268,7 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     )
     if (result.code === 0) {
       const hasBackupLabel = await dataDirectory.hasBackupLabel()
+      // A second pg_rewind can find nothing to do although the data are half rewound. It then leaves no `backup_label`.
       const unfinished = judgeCompletion({ wasHalfDone: earlier !== null, hasBackupLabel }, this)
       if (unfinished) return this.#applyVerdict(unfinished)
       // pg_rewind has deleted the marker inside the data directory. Until the sync has succeeded, the data are marked as beyond repair: a failed
@@ -279,8 +286,10 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     const changed = (await dataFingerprint(dataDirectory.path)) !== before.fingerprint
     // A change of the files proves a partial rewind only after a clean shutdown. Otherwise pg_rewind may merely have run the crash recovery itself.
     const isHalfDone = earlier !== null || hasBegunToWrite(result) || (changed && wasClean)
-    // pg_rewind may have run the crash recovery itself, which changes files but is no damage.
+    // The data are whole, so the server may start on them again.
     if (!isHalfDone) await note.remove()
+    // `outage` says that the network or the WAL archive has caused the failure. Otherwise the source is asked again, to learn whether it was the
+    // cause.
     const { outage } = result
     const now = outage ? ({ kind: 'outage', reason: outage } as const) : await this.rewindSource(upstream, signal)
     const isRewindable = (await this.rewindObstacle(signal)) === null
@@ -329,6 +338,7 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     return (await archiveCommand(this.#parts, signal)) !== null
   }
 
+  /** Archives the unfinished segment with the stopped server's last checkpoint. @returns whether that has succeeded */
   async archiveLatestCheckpoint(signal: AbortSignal): Promise<boolean> {
     const { dataDirectory, log } = this.#parts
     const segment = (await dataDirectory.controlData(signal))?.items["Latest checkpoint's REDO WAL file"]

@@ -44,6 +44,7 @@ export interface SlotParts extends Context {
   readonly sql: SqlSessions
   readonly lifecycle: Lifecycle
   readonly configuration: Configuration
+  /** Remembers the slots that the DCS has no record of yet, and notices a permanent slot that was dropped and created again. */
   readonly slotWitness: UnrecordedSlotTracker
   /** The slots that are sacrificed to keep WAL from filling the disk. */
   readonly givenUp: GivenUpSlots
@@ -75,6 +76,7 @@ export class ServerSlots implements ReplicationSlots {
   readonly #unmanaged = new UnmanagedSlots()
   /** Permanent logical slots that were dropped and created again under the same name since the previous cycle. */
   #recreated: readonly string[] = []
+  /** Identifies the postmaster of the last `sync`, so that a restart is noticed. */
   #postmasterIdentity: string | null = null
   #lastWanted: ReadonlyMap<string, WantedSlot> = new Map()
   #states: SlotStates | null = null
@@ -191,6 +193,7 @@ export class ServerSlots implements ReplicationSlots {
       ? this.#withGaps(view.status.logicalSlots ?? {}, situation, observation)
       : await this.#recordsOnPrimary(situation, observation, signal)
     for (const slot of Object.keys(records)) this.#recorded.add(slot)
+    // These are the copies whose WAL turned out to be gone when they were advanced. They must be copied again.
     const broken = this.#copies.advance.takeBroken()
     const unmanaged = this.#unmanaged
     const input: PlanInput = {
@@ -203,16 +206,17 @@ export class ServerSlots implements ReplicationSlots {
       unmanaged,
       keepsAll,
     }
+    // These parameters override the user's. The feedback makes the primary keep the catalog rows that copies of logical slots need.
     const forced = {
       ...(needsFeedback(situation) ? { hot_standby_feedback: 'on' } : {}),
       ...(mustDisableSlotSync(input) ? { sync_replication_slots: 'off' } : {}),
     }
     await configuration.forceForSlots(forced, signal)
     const steps = planSlots(input)
-    const kept = steps.flatMap((step) => (step.kind === 'leave-unmanaged' ? [step.name] : []))
+    const unmanagedNames = steps.flatMap((step) => (step.kind === 'leave-unmanaged' ? [step.name] : []))
     // With `keepsAll` the plan considers no drops, so it does not say which of a primary's slots are unmanaged.
     if (!awaitsPromotion(situation) && (observation.inRecovery || !keepsAll))
-      unmanaged.trackUse(kept, situation, observation)
+      unmanaged.trackUse(unmanagedNames, situation, observation)
     const failures = await this.#steps.performAll(steps, signal)
     this.#reports.report(input, steps, errors, failures)
     const dropped = steps.flatMap((step) => (step.kind === 'drop' ? [step.name] : []))
@@ -259,15 +263,18 @@ export class ServerSlots implements ReplicationSlots {
     const { situation, wanted, observation, records } = input
     const isUsable = ({ name, type, walStatus, failover, confirmedFlushLsn }: SlotFact): boolean => {
       const record = entryForSlot(records, name)
+      // A slot that has moved past a recorded gap has skipped changes that its consumer never got.
       const isAfterGap = record?.gap && hasSlotGap(record) && (confirmedFlushLsn ?? ZERO_LSN) > record.gap.at
       const isKept = failover || wanted.has(name) || record !== undefined
       return type === 'logical' && isKept && walStatus !== 'lost' && !isAfterGap && !dropped.includes(name)
     }
     const usable = observation.slots.filter(isUsable)
+    // Only the agent's own copies have to be verified. `synced` slots are kept by PostgreSQL's slot synchronization.
     const copies = observation.inRecovery ? usable.filter(({ synced }) => !synced) : []
     const verified = await this.#copies.verify(situation, copies, signal)
     const states: SlotStates = { ...Object.fromEntries(usable.map(({ name }) => [name, 'ready'])), ...verified }
     const isDecoding = textForm(this.#parts.config().postgresql.parameters['wal_level']).toLowerCase() === 'logical'
+    // A cluster that makes no use of logical slots publishes no states.
     this.#states = isDecoding || usable.length > 0 || Object.keys(records).length > 0 ? states : null
     if (observation.inRecovery) this.#statesAsStandby = states
     const isCandidate = observation.inRecovery && !isNofailover(situation.tags) && !situation.settings.standbyCluster

@@ -53,7 +53,10 @@ export async function measureWal(
   }
 }
 
-/** The OID counter where the recovery of a crashed primary will end. @returns `null`: the WAL is unreadable or damaged */
+/**
+ * The value that the OID counter will have after the recovery of a crashed primary. `atCheckpoint` is its value at the last checkpoint. @returns
+ * `null`: the WAL is unreadable or damaged
+ */
 export async function nextOidInWal(parts: WalParts, atCheckpoint: number, signal: AbortSignal): Promise<number | null> {
   let nextOid = atCheckpoint
   const onRecord = ({ description }: WalRecord): void => {
@@ -87,6 +90,7 @@ async function readToEnd(
   signal: AbortSignal,
 ): Promise<ReadWal | null> {
   const control = await dataDirectory.controlData(signal)
+  // With a `backup_label`, recovery begins elsewhere than the control file says, and needs WAL that `pg_wal` may lack.
   if (!control?.redoLsn || (await dataDirectory.hasBackupLabel())) return null
   const wal = await readLocalWal(dataDirectory, control).catch(() => null)
   if (!wal) return null
@@ -121,6 +125,7 @@ class WalReader {
     for (const [i, run] of runs.entries()) {
       if (run.from > end) break
       const { code, stderr } = await this.#read(run, { from: run.from, ...filter })
+      // pg_waldump reports the end of the WAL as an error. `lastValid` is the start of the last valid record, or `null` if the run has none.
       const stop = parseEndOfWal(stderr)
       // A run of segments without a valid record need not be the end of the WAL: the last part of a timeline may hold only the tail of a record.
       if (code === 0 || (stop?.lastValid === null && runs[i + 1]?.from === run.to)) {

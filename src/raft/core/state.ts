@@ -27,6 +27,7 @@ export interface Ballot {
 export interface State {
   readonly options: RaftOptions
   readonly log: RaftLog
+  /** The current term and the vote in it, which must survive a restart. */
   hardState: HardState
   /** The hard state as it is on the disk. */
   savedHardState: HardState
@@ -34,6 +35,7 @@ export interface State {
   leader: NodeId | null
   /** Ticks since this member started. */
   now: number
+  /** The tick at which each timed duty, such as a campaign, is due. */
   deadlines: Deadlines
   /** Until this tick a follower assumes that its leader is alive, and helps no candidate. */
   refusesVotesUntil: number
@@ -136,6 +138,7 @@ function giveUpReads(state: State): void {
   state.pendingReads = []
 }
 
+/** Tells the reader up to which `index` it must apply the log before it reads; `null`: the read could not be confirmed. */
 export function answerRead(state: State, to: NodeId, read: number, index: number | null): void {
   if (to === state.options.id) state.reads.push({ read, index })
   else send(state, to, { kind: 'read-index-answer', read, index })

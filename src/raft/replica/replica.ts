@@ -73,6 +73,7 @@ export class Replica {
   readonly #listeners = new Set<ChangeListener>()
   #kvs: KeyValues
   #nextRead: number
+  /** The index of the last entry in the latest snapshot, and whether that snapshot has the group ID. */
   #snapshotAt: number
   #snapshotHasGroup: boolean
   /** The expiry of these leases has been proposed in this term. Each maps to the index of the renewal that has run out. */
@@ -155,6 +156,7 @@ export class Replica {
       const proposed = raft.propose(printCommand({ kind: 'expire', lease, renewal }))
       if (proposed.kind === 'accepted') this.#expiring.set(lease, renewal)
     }
+    // This bounds the map. At worst an expiry is proposed twice.
     if (this.#expiring.size > 1000) this.#expiring.clear()
   }
 
@@ -162,6 +164,7 @@ export class Replica {
     const { learners } = this.raft.log.membership
     if (learners.length === 0) return
     const { followers, committed } = this.raft.status
+    // `match` is the last entry that a follower is known to have, and `active` says that it has answered recently.
     const ready = followers.find(
       ({ id, match, active }) => learners.includes(id) && active && match > 0 && match + PROMOTE_WITHIN >= committed,
     )
@@ -211,6 +214,7 @@ export class Replica {
     const waiting = this.#submitted.get(index)
     if (!waiting) return
     this.#submitted.delete(index)
+    // An entry of another term at this index is another leader's, which has replaced the submitted command.
     waiting.done(waiting.term === term && result ? { kind: 'applied', index, result } : { kind: 'lost' })
   }
 

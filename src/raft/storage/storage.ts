@@ -34,6 +34,7 @@ export class Storage {
   readonly id: NodeId
   readonly #folder: string
   #file: FileHandle
+  /** The number in the name of the current log file. */
   #number: number
   /** The file is valid up to this size. */
   #size: number
@@ -87,6 +88,7 @@ export class Storage {
       const content = await readWhole(folder, logName(number))
       const { texts, end, rest } = decodeRecords(content)
       const isLast = number === numbers.at(-1)
+      // `rest` says what follows the last valid record. A crash can leave a partly written (`torn`) record only at the end of the newest file.
       if (rest === 'damaged' || (rest === 'torn' && !isLast)) {
         return damaged(folder, `${logName(number)} is damaged at byte ${end} of ${content.length}`)
       }

@@ -42,8 +42,12 @@ export class Caller {
    */
   #unansweredSince: Instant | null = null
   #pauseMs = FIRST_PAUSE_MS
-  /** Ends the running pause early. The first pause is always kept, so that two peers whose connections break at once cannot drive each other. */
+  /**
+   * Aborting this ends the running pause early. It is `null` in the first pause, which is always kept, so that two peers whose connections break at
+   * once cannot make each other reconnect in a tight loop.
+   */
   #longPause: AbortController | null = null
+  /** The callers of `whenReady`, which are woken when an attempt succeeds or fails. */
   #waiting: (() => void)[] = []
 
   constructor(options: CallerOptions) {

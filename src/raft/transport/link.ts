@@ -27,6 +27,7 @@ const CONFIRMATION = Buffer.from('ready')
  */
 export class Link {
   readonly #options: LinkOptions
+  /** A key pair and a nonce for this connection alone. */
   readonly #ephemeralKey = newEphemeral()
   readonly #ownHello: Buffer
   readonly #frames = new FrameReader()
@@ -192,6 +193,7 @@ export class Link {
 
   #onBody(body: Buffer): void {
     const text = this.#texts.push(body)
+    // `null`: the frame is malformed. `undefined`: more parts of a long message are to come.
     if (text === null) this.close('it sent something that is no message')
     else if (text !== undefined) this.#options.onText(this, text)
   }

@@ -149,6 +149,7 @@ function parseSnapshot(json: Json | undefined): Snapshot | null {
   return membership && { index: json['index'] as number, term: json['term'] as number, membership, data: json['data'] }
 }
 
+/** Whether the entries follow `prevIndex` without a gap. */
 function areInOrder(entries: readonly Entry[], prevIndex: number): boolean {
   return entries.every(({ index }, i) => index === prevIndex + 1 + i)
 }

@@ -74,6 +74,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
   }
   await rm(workDir, { recursive: true, force: true })
   await makeFolder(workDir)
+  // The copy can trust every local client, because it listens on no TCP port, only on a socket in a temporary folder.
   const accessFile = join(workDir, 'pg_hba.conf')
   await writeFile(accessFile, 'local all all trust\n')
   return withSocketFolder(async (socketDir) => {

@@ -33,6 +33,7 @@ export interface ObservedSideState extends SideState {
 export const CURRENT_TIMELINE_SQL = `pg_catalog.pg_wal_lsn_diff(
   pg_catalog.format('0/%s', pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn()), 8))::pg_lsn, '0/0')::int`
 
+/** SQL that selects the comment of `UPGRADE_ROLE`, a JSON object with the state of this side. */
 export const SIDE_COMMENT = `(SELECT pg_catalog.shobj_description(oid, 'pg_authid') FROM pg_catalog.pg_roles WHERE rolname = '${UPGRADE_ROLE}')`
 /** A transaction takes this lock if it changes the cluster's `SideState` or relies on it. Each database has its own lock. */
 export const SIDE_LOCK = 'pg_catalog.pg_advisory_xact_lock(5527, 1)'
@@ -106,6 +107,7 @@ export async function setSide(server: Server, { step, isOpen }: SideState): Prom
 
 /** A role that may read any file is taken for the agents' pg_rewind user, which standbys need even while the cluster is closed to clients. */
 const READS_FILES = `pg_catalog.has_function_privilege(oid, 'pg_catalog.pg_read_binary_file(text, bigint, bigint, boolean)', 'EXECUTE')`
+/** The ACL of a closed database: CONNECT for those roles alone, granted by the bootstrap superuser (OID 10). */
 const AGENTS_ACL = `SELECT pg_catalog.array_agg(pg_catalog.makeaclitem(oid, 10, 'CONNECT', false)) FROM pg_catalog.pg_roles
   WHERE NOT rolsuper AND ${READS_FILES}`
 

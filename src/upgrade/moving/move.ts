@@ -74,7 +74,8 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
   const prepareProblem = await applyRecordOnBoth(from, to)
   if (prepareProblem !== null) return { kind: 'called off', reason: prepareProblem }
   await copySequences(from.primary, to.primary, record)
-  // The second round skips the WAL that has arrived during the first.
+  // The slots on the cluster that clients move to are advanced past its WAL so far, so that what it has received is not sent back later. The second
+  // round skips the WAL that has arrived during the first.
   for (let round = 0; round < 2; round += 1) await to.primary.skipOwnWal(record)
 
   let heldSince = clock.now()
@@ -85,6 +86,7 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
     steps.push({ name, tookMs: elapsedMs(began, clock.now()) })
     return result
   }
+  // `patience` tells the agent how long to wait for open transactions, and whether to terminate them then. `step` numbers the versions of the record.
   const begun = { ...moveBegun(record), patience: { waitMs: Math.ceil(limitMs / 2), endsThem: move.endsTransactions } }
   try {
     const written = await step(
@@ -224,6 +226,7 @@ async function resolveOutcome(move: Move, begun: UpgradeRecord): Promise<'moved'
     if (found.kind === 'done' && found.value) {
       const current = found.value
       const { record } = current
+      // The write that was to begin the move has not taken effect.
       if (record.step < begun.step) return 'called off'
       if (!record.isMoving) return record.clients === begun.clients ? 'called off' : 'moved'
       // Only one write can succeed: either this one, which calls the cutover or rollback off, or an earlier one that completes it and whose

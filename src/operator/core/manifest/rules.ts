@@ -29,9 +29,11 @@ const holdsForSpecOrStatus = (path: string, status: string, holds: (now: string,
   `${holds(`self.${path}`, `oldSelf.${path}`)} || ` +
   `(has(oldSelf.status) && has(oldSelf.status.${status}) && ${holds(`self.${path}`, `oldSelf.status.${status}`)})`
 
+/** CEL for "`size` is at least `least`". It holds if `least` is no valid quantity, so that such a value can be corrected. */
 const isAtLeast = (size: string, least: string): string =>
   `(!isQuantity(${least}) || (isQuantity(${size}) && !quantity(${size}).isLessThan(quantity(${least}))))`
 
+/** The rule that a volume's size is not lowered. `unless` is CEL that ends in `||`, for the cases that are exempt. */
 const neverShrinks = (field: string, unless = ''): JsonObject =>
   rule(unless + holdsForSpecOrStatus(`spec.${field}.size`, `${field}Size`, isAtLeast), 'a volume cannot shrink', {
     fieldPath: `.spec.${field}.size`,
@@ -55,6 +57,7 @@ export const OBJECT_RULES: readonly JsonObject[] = [
       `oldSelf.hasValue() || self.metadata.name.size() <= ${NAME_MAX}`,
       `metadata.name: expected at most ${NAME_MAX} characters`,
     ),
+    // With this, the rule also runs when the object is created, and so has no `oldSelf`.
     optionalOldSelf: true,
   },
   neverShrinks('volume'),
@@ -79,6 +82,7 @@ export const OBJECT_RULES: readonly JsonObject[] = [
   ),
 ]
 
+/** The rules on synchronous replication do not apply to a cluster that is scaled to zero, or that has no `spec.patroni`. */
 const NO_MEMBERS_OR_PATRONI_SECTION = 'self.numberOfInstances == 0 || !has(self.patroni)'
 
 /** These rules are attached to `spec`, so they do not keep the operator from writing the status of an older object that breaks them. */

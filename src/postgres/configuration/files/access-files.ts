@@ -15,6 +15,7 @@ const FILES = {
   'pg_hosts.conf': { parameter: 'hosts_file', key: 'pgHosts', since: 190000 },
 } as const
 export type AccessFile = keyof typeof FILES
+/** The port of the UDP socket in `sourceAddress`. Its value does not matter, because nothing is sent. */
 const ANY_PORT = 9
 
 /** The access files that this major version reads. */

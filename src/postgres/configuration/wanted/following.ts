@@ -41,6 +41,7 @@ export function recoverySettingsFor(
 ): RecoverySettings {
   const remote = upstream?.kind === 'remote' ? upstream.standbyCluster : null
   const member = upstream?.kind === 'member' ? upstream : null
+  // On a remote primary the slot is the configured `primary_slot_name`. On a member it is named after this standby, unless that member keeps none.
   const slot = useSlots ? (remote ? remote.primarySlotName : !member?.withoutSlot && config.name) : null
   const login = upstreamKeywords(upstream, config.postgresql.replication, config)
   const connection = login && {
@@ -81,6 +82,7 @@ export function connectsAlike(
   if (present === '' || wanted === '') return present === wanted
   const keywords: ConnectionKeywords = { ...LIBPQ_DEFAULTS, port: '5432', ...parseConninfo(present) }
   return Object.entries(parseConninfo(wanted) ?? {}).every(([keyword, value]) => {
+    // A password in the string itself is as good as the password file, if it is the right one.
     if (keyword === 'passfile' && 'password' in keywords) return keywords['password'] === password
     // Only slot synchronization (from 17 on) uses `dbname`.
     return keywords[keyword] === value || (keyword === 'dbname' && version < 170000)
