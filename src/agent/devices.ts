@@ -17,6 +17,7 @@ export interface DeviceLocation {
   readonly source: string | null
 }
 
+/** One line of /proc/diskstats. `fields` begins with a dummy entry, so that its indexes are the kernel's field numbers, which count from 1. */
 interface Counters {
   readonly number: string
   readonly name: string
@@ -57,6 +58,7 @@ export class DeviceMeter {
     return this.#lookup
   }
 
+  /** Returns the device of each directory, with its rates since the previous sample. There are no rates if that sample is missing or too old. */
   sample(now: Instant): readonly DeviceActivity[] {
     const devices = this.#counters()
     const last = this.#last && elapsedMs(this.#last.at, now) <= MAX_SAMPLE_AGE_MS ? this.#last : null
@@ -75,6 +77,7 @@ export class DeviceMeter {
     })
   }
 
+  /** Reads the counters of all block devices. A string is the reason why they cannot be read. */
   #counters(): readonly Counters[] | string {
     try {
       const lines = this.#read('/proc/diskstats').matchAll(/^ *(\d+) +(\d+) (\S+)((?: \d+){11,})$/gm)
@@ -108,7 +111,10 @@ function ratesOf(before: Counters, after: Counters, passedMs: number): DeviceRat
 export async function findDeviceLocation(path: string, read: StrictRead): Promise<DeviceLocation> {
   const real = await realpath(path)
   const { dev } = await stat(real, { bigint: true })
+  // This is how Linux packs the major and the minor number into `st_dev`.
   const number = `${(dev >> 8n) & 0xfffn}:${(dev & 0xffn) | ((dev >> 12n) & 0xfff00n)}`
+  // The pattern takes the mount point, the type of the file system and the mounted device from each line. The longest mount point above the path
+  // counts.
   const mounts = [...read('/proc/self/mountinfo').matchAll(/^(?:\S+ ){4}(\S+) .*? - (\S+) (\S+)/gm)]
   const [mount] = mounts
     .map(([, point = '', fileSystem = '', source = '']) => ({ point: unescaped(point), fileSystem, source }))
@@ -121,6 +127,7 @@ export async function findDeviceLocation(path: string, read: StrictRead): Promis
   return { number, fileSystem: mount?.fileSystem ?? null, source: source && basename(source) }
 }
 
+/** /proc/self/mountinfo writes blanks and some other characters of a path as octal escapes. */
 function unescaped(text: string): string {
   return text.replaceAll(/\\([0-7]{3})/g, (_, octal: string) => String.fromCodePoint(Number.parseInt(octal, 8)))
 }

@@ -94,7 +94,8 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
   failsafe: {
     GET: openRoute(failsafe),
     POST: { handler: grantFailsafe, guard: 'members-of-failsafe', readsBody: true },
-    // Consent can only delay a failover, but its end allows one, so `allowlist_include_members` alone already limits the callers here.
+    // A failsafe consent (POST) can only delay a failover, but its end (DELETE) allows one. So here `allowlist_include_members` limits the callers
+    // even without `restapi.allowlist`.
     DELETE: { handler: endFailsafe, guard: 'only-members-of-failsafe', readsBody: true },
   },
   // The heartbeats of fast failover have to get through while the DCS does not answer, and are too frequent to be journalled.

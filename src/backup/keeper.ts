@@ -88,7 +88,7 @@ export interface KeeperParts {
   ) => Promise<TestOutcome>
 }
 
-/** The maximum age of the cached backup list in a report, unless listing takes longer than `REPORT_WAIT_MS`. */
+/** A report lists the repository again if the cached backup list is older than `FRESH_MS`, and waits at most `REPORT_WAIT_MS` for that. */
 const FRESH_MS = 10_000
 const REPORT_WAIT_MS = 3000
 /** The pauses after a restore test that could not read the archive, and after one that could not be run. */
@@ -139,11 +139,13 @@ export class BackupScheduler implements BackupApi {
   #repository: Repository | null = null
   /** When the repository was last listed. */
   #listedMs: number | null = null
+  /** The last failure, for the report. `#hasRunFailed` says whether the current run has failed, and so is followed by a backoff. */
   #failure: { readonly work: BackupWork | 'look'; readonly atMs: number; readonly reason: string } | null = null
   #hasRunFailed = false
   /** When this cluster may take the repository over from its former writer. It is set only if the current run found that it has to wait. */
   #takeOverDueMs: number | undefined
   #testTrouble: TestTrouble | null = null
+  /** Why old backups could not be deleted at the last attempt. */
   #expiryTrouble: string | null = null
   /** The host of the repository makes the backups; this member only monitors them. */
   #isMadeElsewhere = false
@@ -151,6 +153,7 @@ export class BackupScheduler implements BackupApi {
   #expiredFor: string | null = null
   /** The newest backup at the time when missing history files were last archived. */
   #historiesArchivedFor: string | undefined
+  /** The number of failures since the agent started, for the metrics. */
   #failures = 0
 
   constructor(parts: KeeperParts) {
@@ -183,6 +186,7 @@ export class BackupScheduler implements BackupApi {
     this.#hadDuty = hasDuty
     if (!leads && this.#windowWatch.window) this.#forgetWindow(null)
     const work = this.#task?.work
+    // A backup is cancelled when this member gains or loses the lead. A restore test or a listing goes on while the member has any duty.
     if (!hasDuty || (leads !== this.#task?.leads && work !== 'test' && work !== 'look')) this.#task?.abort.abort()
     // A new key starts a run at once. So a corrected `backup` section, a promotion or the restart that turns archiving on does not wait for the
     // backoff.
@@ -194,6 +198,7 @@ export class BackupScheduler implements BackupApi {
     this.#task?.abort.abort()
   }
 
+  /** Accepts a user's request for a backup or a restore test, and starts a run for it. */
   begin(work: BackupWork): RequestAnswer {
     const { plan, leads } = this.#parts.facts()
     if (!plan) return { ok: false, text: 'the dynamic configuration has no section backup' }
@@ -207,6 +212,7 @@ export class BackupScheduler implements BackupApi {
     return { ok: true, text: `${WORK_NAMES[work]} has begun` }
   }
 
+  /** Waits until the WAL written so far is in the archive. */
   async archive({ signal }: Budget): Promise<RequestAnswer> {
     if (!this.#parts.facts().leads) return { ok: false, text: 'only the leader can do that' }
     const obstacle = await this.#parts.archiveWal(signal)
@@ -239,6 +245,7 @@ export class BackupScheduler implements BackupApi {
     })
   }
 
+  /** The figures for the metrics, which only the leader reports. A backup that has failed a restore test does not count (`soundBackups`). */
   figures(): BackupFigures | null {
     const { plan, leads } = this.#parts.facts()
     if (!plan || !leads || !this.#repository) return null
@@ -299,6 +306,7 @@ export class BackupScheduler implements BackupApi {
       this.#task = null
       this.#meter.end()
     }
+    // Requested work has failed if it was cancelled, if this run has counted a failure, or if the restore test has found the backup bad.
     if (requestedWork !== null) {
       const failure = this.#failures > failures ? (this.#failure?.reason ?? null) : null
       const reason = abort.signal.aborted
@@ -320,10 +328,13 @@ export class BackupScheduler implements BackupApi {
     if (failed) return { failed }
     const due = this.#repository ? dueBackup(plan, this.#repository, nowMs, this.#windowWatch.verdict) : null
     const isMadeByOthers = this.#isExternal(plan) || plan.isFromStandby === true
+    // If nothing is due, the wait lasts until the next backup. A backup that is due already begins at once, unless another host makes it.
     const waitMs = due?.kind === 'nothing' ? due.next.atMs - nowMs : isMadeByOthers ? everyMs : 0
+    // While the recovery window does not reach the present (`isUnsettled`), the archive is checked again sooner.
     return { nextMs: Math.min(waitMs, this.#windowWatch.isUnsettled ? GAP_PATIENCE_MS : everyMs) }
   }
 
+  /** Why the newest backup has not passed its restore test, or `null` if no fault is stored with it. */
   #testFailure(): string | null {
     const newest = this.#repository?.backups.at(-1)
     return newest ? (newest.test?.problem ?? null) : 'there is no backup to test'
@@ -341,6 +352,7 @@ export class BackupScheduler implements BackupApi {
     const tool = this.#parts.tool(plan, facts.scope)
     const repository = await this.#list(tool, facts, signal, requestedWork === null)
     if (!repository || signal.aborted) return
+    // The `verdict` of the last check of the WAL archive says which backups can be restored. A gap in the archive can make a new backup due.
     const due = dueBackup(plan, repository, clock.wallMs(), this.#windowWatch.verdict)
     const type: BackupType | null =
       requestedWork === 'full' || requestedWork === 'incremental'
@@ -348,9 +360,10 @@ export class BackupScheduler implements BackupApi {
         : due.kind === 'backup'
           ? due.type
           : null
-    // A leader that runs the restore tests has no replica, so it also makes the backups that are left to a standby.
+    // With `from_standby`, a scheduled backup is left to the member that runs the restore tests. That is the leader if there is no replica.
     const isForStandby = requestedWork === null && isLeftToStandby(plan, repository, clock.wallMs())
-    // A replica that is stuck would back up the same state again and again, and each backup would look fresh.
+    // A replica that has replayed nothing since the newest backup is stuck. It would back up the same state again and again, and each backup would
+    // look fresh.
     const isStuck = facts.replayedLsn !== null && facts.replayedLsn <= (repository.backups.at(-1)?.stopLsn ?? 0)
     const isThisMembersJob = isForStandby ? facts.tests && !isStuck : facts.leads
     if (
@@ -394,6 +407,7 @@ export class BackupScheduler implements BackupApi {
       await this.#expire(tool, plan, signal)
       if (this.#expiryTrouble === null) this.#expiredFor = label
     }
+    // If the repository's host makes the backups, this member only reports one that is late by more than a grace period.
     const overdue = this.#isExternal(plan) ? dueBackup(plan, repository, clock.wallMs() - OTHER_HOST_GRACE_MS) : null
     if (overdue?.kind === 'backup')
       return this.#reportFailure(
@@ -461,7 +475,8 @@ export class BackupScheduler implements BackupApi {
   }
 
   /**
-   * @param withWal false for requested work, which should not wait for the listing of a large archive
+   * Lists the repository. The leader also checks the WAL archive, and reports a gap in it.
+   * @param withWal false skips that check, for requested work, which should not wait for the listing of a large archive
    * @returns `null` if the repository is unreadable or another cluster's. The reason has then been reported, and the recovery window is unknown
    */
   async #list(tool: BackupTool, facts: BackupFacts, signal: AbortSignal, withWal = true): Promise<Repository | null> {
@@ -475,6 +490,7 @@ export class BackupScheduler implements BackupApi {
       const present = { timeline, isArchiving: archiving?.state === 'working', binDir, dataDir: source.dataDir }
       await this.#windowWatch.refresh(tool, found, present, signal)
       const text = this.#windowWatch.problem
+      // `unknown` is the reason why the recovery window could not be found. Only a known window raises or clears the problem.
       if (this.#windowWatch.window?.unknown === null && problems.report('archive_gap', text)) log.error(String(text))
     }
     if (signal.aborted) return null
@@ -522,6 +538,7 @@ export class BackupScheduler implements BackupApi {
     const refuseForeign = (repository: Repository, reason: string): null => refuse(withoutBackups(repository), reason)
     let found = await read()
     const claimant = await this.#parts.claimant()
+    // Only a cluster that began as a copy has a `mark`. `isUnlisted` says that the repository's list of writers lacks the ID in that mark.
     const mark = claimant?.mark
     let isUnlisted = false
     if (found && found.problem === null && claimant && mark) {
@@ -547,6 +564,7 @@ export class BackupScheduler implements BackupApi {
         if (typeof writers === 'string' || !writers.includes(mark.id)) found = withoutBackups(found)
       }
     }
+    // The stanza still describes the database from before an upgrade in place or its rollback. A repository without a `database` has no stanza yet.
     const isUpgraded = found?.database && found.database.systemIdentifier === facts.formerSystemIdentifier
     if (
       found &&
@@ -582,9 +600,14 @@ export class BackupScheduler implements BackupApi {
       // lifecycle rule of the bucket.
       if ((await tool.writers.add(mark.id, signal)).kind === 'done') this.#writerEntryRenewedMs = clock.wallMs()
     }
+    // The backups that the repository's former writer has made are marked as inherited. They can be restored, but do not protect this cluster.
     return mark ? withInherited(found, mark) : found
   }
 
+  /**
+   * Ends a run that has not failed. The problem `backup_fails` remains if the last tested backup is bad, a test or the expiry had trouble, another
+   * repository of pgBackRest is broken, or the recovery window is unknown.
+   */
   #reportSuccess(): void {
     if (this.#testTrouble === null) this.#failure = null
     const { log, problems } = this.#parts
@@ -606,11 +629,15 @@ export class BackupScheduler implements BackupApi {
   }
 }
 
+/** The repository without its backups, including those from before a major upgrade (`earlier`). */
 function withoutBackups({ earlier: _earlier, ...repository }: Repository): Repository {
   return { ...repository, backups: [] }
 }
 
-/** Names the broken repository, because pgBackRest only says that WAL was not archived in time. */
+/**
+ * Adds the error of another pgBackRest repository (`otherProblem`) to the reason for a failed backup, because pgBackRest only says that WAL was not
+ * archived in time.
+ */
 function withBrokenRepository(reason: string, { otherProblem }: Repository): string {
   if (otherProblem === undefined) return reason
   return `${otherProblem}. WAL archiving stops for all repositories until you repair it or remove it from pgbackrest.conf. ${reason}`

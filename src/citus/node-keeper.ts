@@ -37,7 +37,7 @@ export class NodeKeeper implements CoordinatorApi {
   #reads = 0
   /** Maps each group to the number of the DCS read that was made for its latest notification. Earlier reads are out of date for that group. */
   readonly #notifiedAtRead = new Map<number, number>()
-  /** These address faults have been logged already. */
+  /** The faults of unusable member addresses in the last read of the DCS, which have been logged already. */
   #faults: readonly string[] = []
 
   constructor(parts: KeeperParts) {
@@ -53,6 +53,7 @@ export class NodeKeeper implements CoordinatorApi {
   /** Handles an event of a worker's leader. For `before_demote` it returns only once queries to that group are paused, or the attempt has ended. */
   async receive(event: WorkerEvent, budget: Budget): Promise<void> {
     const { log } = this.#parts
+    // Group 0 is the coordinator itself.
     if (event.group === 0 || !this.#workIfLeading()) return
     const { type, group, leader } = event
     const readNumber = ++this.#reads
@@ -60,13 +61,15 @@ export class NodeKeeper implements CoordinatorApi {
     if (this.#isOutdated(group, readNumber)) return
     const view = read.kind === 'done' ? read.value.get(group) : undefined
     const isLeader = view !== undefined && lockOwner(view) === leader
+    // The rows that `pg_dist_node` should have for this group. With `leaves`, its primary is about to be demoted.
     const nodes = isLeader ? wantedNodes(view, { leaves: type === 'before_demote' }) : null
     if (!nodes) {
       const because = read.kind === 'done' ? 'the DCS does not show it as the leader' : read.reason
       return log.info(`Discarding event ${type} of ${leader} in group ${group}: ${because}`)
     }
     this.#notifiedAtRead.set(group, readNumber)
-    // A worker normally sends its group's `ttl` as the timeout and its `retry_timeout` as the cooldown. Larger values are reduced to those, so that
+    // A worker normally sends its group's `ttl` as the timeout and its `retry_timeout` as the cooldown. The timeout limits how long queries to the
+    // group are paused, and after the cooldown the transactions that block the update are terminated. Larger values are reduced to those two, so that
     // no request can pause queries for longer.
     const { timing } = adjustedTiming(view?.config?.document ?? {})
     const timeoutMs = Math.min(event.timeoutMs, timing.ttl * 1000)
@@ -91,6 +94,7 @@ export class NodeKeeper implements CoordinatorApi {
     return this.#work
   }
 
+  /** Whether this read of the DCS began before the one for the group's latest notification. */
   #isOutdated(group: number, readNumber: number): boolean {
     return readNumber < (this.#notifiedAtRead.get(group) ?? 0)
   }

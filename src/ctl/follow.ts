@@ -117,6 +117,7 @@ export async function statusOf(session: Session, target: Target): Promise<JsonOb
 
 /** During a copy this gives text such as `creating replica, 1.2 GB of 4.8 GB (25%), 80 MB/s, 45 s left`. */
 function describe(status: JsonObject, meter: ProgressMeter): string {
+  // `clone` has the bytes that a running copy has done, and its total. The meter derives the rate and the remaining time from them.
   const amount = parseAmount(status['clone'])
   if (amount) meter.report('copy', amount)
   else meter.end()

@@ -1,6 +1,6 @@
 /* The page's requests to its server. The header `X-Matriarch` keeps a refusal from opening the browser's own password dialog. */
 
-/** The page is served at `/` by a member, or below a path of `matriarchctl dashboard`. */
+/** The prefix of every request: the page's own path without its last component. It is `/` on a member, and longer under `matriarchctl dashboard`. */
 export const BASE = location.pathname.replace(/[^/]+\/?$/, '')
 
 /** Only this tab keeps the credentials, and only while it is open. */
@@ -17,7 +17,7 @@ export interface Answer {
 }
 
 /**
- * Reads lines as they come, until nothing has come for `silenceMs` or the signal aborts.
+ * Passes each line of the answer to `take` as it comes, until the answer ends, nothing has come for `silenceMs` or the signal aborts.
  * @returns the status, or `null` if there was no answer or it broke off
  */
 export async function streamLines(

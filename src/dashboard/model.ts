@@ -39,10 +39,12 @@ export type Zoom = { readonly lastMs: number } | Span
 
 export interface ShownActivity {
   readonly member: string
+  /** What that member's host and sessions are busy with. It is `null` until the member has answered, and after a failed request. */
   readonly found: Activity | null
   /** The API has no authentication, so the members show no query texts. */
   readonly isOpen: boolean
   readonly needsPassword: boolean
+  /** Why the last request for the activity has failed, or an empty text. */
   readonly trouble: string
 }
 
@@ -50,6 +52,7 @@ export interface ShownActivity {
 export interface ActionDialog {
   readonly action: Action
   readonly step: 'asked' | 'password' | 'running' | 'done' | 'refused'
+  /** The dialog's message: the outcome of the action, or what the user has to enter or correct. */
   readonly answer: string
 }
 

@@ -21,6 +21,7 @@ import { PARTNER_NOT_ASKED } from './site/inquiry.ts'
 import { NO_READINESS } from './sync/readiness.ts'
 import { initialLastRead } from './view-loading.ts'
 
+/** The state between cycles with which an agent starts. Most parts begin with the empty value that the file which writes them defines. */
 export function newMemory(
   dynamicConfig: JsonObject,
   timing: Timing = DEFAULT_TIMING,
@@ -40,6 +41,7 @@ export function newMemory(
     bootstrap: NO_BOOTSTRAP,
     start: NO_START,
     promotion: NO_PROMOTION,
+    // Until this member has seen otherwise, it assumes that the DCS has no record of the last primary.
     primaryRecord: { wasMissing: true },
     checkpoint: null,
     divergence: NO_DIVERGENCE,

@@ -38,7 +38,9 @@ export async function awaitInDcs(
     await awaitDcsEvent(ha, Math.min(limitMs / 10, elapsedMs(ha.clock.now(), deadline)), signal, events)
 }
 
-/** Waits for one of these DCS events, for at most `limitMs`. */
+/**
+ * Waits for one of these DCS events, for at most `limitMs`. `hasHappened` is asked once, after the subscription, and skips the wait if it is true.
+ */
 export async function awaitDcsEvent(
   ha: Pick<Ha, 'clock' | 'dcs'>,
   limitMs: number,

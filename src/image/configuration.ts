@@ -48,6 +48,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const yamlVariable = variables.mapping('SPILO_CONFIGURATION') ?? variables.mapping('PATRONI_CONFIGURATION') ?? {}
   const patroniVariables = readEnvironment(env)
   variables.problems.push(...patroniVariables.warnings)
+  // The `conditional` variables only add to a section that other `PATRONI_*` variables have created.
   const userConfig = merged(yamlVariable, addConditional(patroniVariables.document, patroniVariables.conditional))
 
   const users = readUsers(variables, userConfig)
@@ -57,13 +58,14 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const backups = backupSettings(variables, { facts, places, major }, scope)
   // The origin is where the first data come from, if not from initdb: a clone, or the source of a standby cluster.
   const origin = readOrigin(variables, { facts, places, major }, { scope, archive: backups })
+  // The login of people, as opposed to that of the system users: their role, its files, and what is wrong with its variables.
   const login = readHumanLogin(variables, { facts, places, major })
   const hasCron = facts.libraries[major]?.includes('pg_cron') ?? false
   const statements = `${places.run}/first-database.sql`
   const apiPort = variables.integer('APIPORT', [1, 65535]) ?? 8008
   const store = storeSection(variables, facts, places)
-  const isUnlabelled = variables.text('KUBERNETES_SERVICE_HOST') !== null && !('kubernetes' in store)
-  const callback = variables.text('CALLBACK_SCRIPT') ?? (isUnlabelled ? LABEL_POD : null)
+  const needsPodLabel = variables.text('KUBERNETES_SERVICE_HOST') !== null && !('kubernetes' in store)
+  const callback = variables.text('CALLBACK_SCRIPT') ?? (needsPodLabel ? LABEL_POD : null)
   const routerPassword = passwordKeys(variables, 'RESTAPI_ROUTER_PASSWORD')
   const namespace = variables.text('NAMESPACE')
   const address = facts.address.includes(':') ? `[${facts.address}]` : facts.address
@@ -100,9 +102,13 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
       ...(callback ? { callbacks: { on_start: callback, on_stop: callback, on_role_change: callback } } : {}),
     },
   }
-  const completed = withImageDefaults(userConfig, variables, { major, defaults: initdbOptions(variables) })
-  const { document: whole, note: aboutLibraries } = withoutSpiloLibraries(merged(document, completed), facts, major)
-  variables.problems.push(...missingPrograms(whole, facts.hasWalG ? MISSING_PROGRAMS : MISSING_WITHOUT_WALG))
+  const userConfigWithDefaults = withImageDefaults(userConfig, variables, { major, defaults: initdbOptions(variables) })
+  const { document: finalConfig, note: aboutLibraries } = withoutSpiloLibraries(
+    merged(document, userConfigWithDefaults),
+    facts,
+    major,
+  )
+  variables.problems.push(...missingPrograms(finalConfig, facts.hasWalG ? MISSING_PROGRAMS : MISSING_WITHOUT_WALG))
   const pooler = readPooler(variables, places)
   // CRONTAB runs only with ENABLE_CRONTAB, because earlier images ignored it. A manifest may still list jobs that run elsewhere by now, or must not
   // run.
@@ -111,7 +117,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const cron = parseCrontab(crontab)
   if (variables.problems.length > 0) return { kind: 'refused', problems: variables.problems }
   const files: readonly WrittenFile[] = [
-    { path: `${places.run}/postgres.yml`, text: printYaml(whole, { sortKeys: false }) },
+    { path: `${places.run}/postgres.yml`, text: printYaml(finalConfig, { sortKeys: false }) },
     { path: statements, text: firstStatements(users, login.role, hasCron) },
     ...certificates.files,
     ...restCertificates.files,
@@ -125,7 +131,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   ]
   return {
     kind: 'files',
-    document: whole,
+    document: finalConfig,
     files,
     backupFiles: backups?.files ?? [],
     certificates: certificates.isOwn ? [certificates] : [],
@@ -171,12 +177,14 @@ export function merged(base: JsonObject, over: JsonObject): JsonObject {
 }
 
 /**
- * Matches the programs of Spilo that this image lacks. A setting that calls one is refused, because an `archive_command` that always fails would fill
- * the volume with WAL.
+ * Matches the programs of Spilo that this image lacks: WAL-E, and the files in /scripts other than restore_command.sh. An image without WAL-G lacks
+ * that script and `wal-g` too. The directory `wal-e.d` does not count. A setting that calls such a program is refused, because an `archive_command`
+ * that always fails would fill the volume with WAL.
  */
 const MISSING_PROGRAMS = /(\bwal-e(?!\.d)|(?<![\w.-])\/scripts\/(?!restore_command\.sh)\w[\w.-]*)/
 const MISSING_WITHOUT_WALG = /(\bwal-[eg](?!\.d)|(?<![\w.-])\/scripts\/\w[\w.-]*)/
 
+/** Returns one error for each command or callback in the configuration that matches `missing`. `key` is the dotted path of `value`. */
 function missingPrograms(value: Json, missing: RegExp, key = ''): readonly string[] {
   if (isObject(value) || Array.isArray(value))
     return Object.entries(value).flatMap(([name, inner]) =>

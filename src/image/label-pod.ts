@@ -20,6 +20,7 @@ export interface Callback {
 export interface Labelling {
   /** `null` removes the role label. */
   readonly label: string | null
+  /** This pod writes its address into the cluster's Endpoints. */
   readonly takesEndpoints: boolean
 }
 
@@ -111,6 +112,7 @@ async function patch({ server, http, clock, budget }: Api, path: string, body: J
       return false
     }
     last = { status: answer.status, text: `status ${answer.status}` }
+    // Every status except 429 and 5xx is final, and ends the polling.
     return usualMeaning(answer) === 'settled'
   })
   return last

@@ -40,6 +40,7 @@ function observerLines({ observers, missing_observers: missing }: Report): reado
   ]
 }
 
+/** A silence is a gap between the heartbeats that the observers exchange. The longest ones show how short `fast_failover_timeout` could be. */
 function silenceLines({ heartbeat_silences: silences, fast_failover: { obstacles } }: Report): readonly string[] {
   const { longest, observed_seconds: observed, smallest_safe_timeout: safe } = silences
   return [
@@ -55,6 +56,7 @@ function silenceLines({ heartbeat_silences: silences, fast_failover: { obstacles
   ]
 }
 
+/** One change of leader under Patroni, and how much sooner Matriarch would have detected its cause. */
 function changeLines(change: Report['leader_changes'][number], { fast_failover }: Report): readonly string[] {
   const { cause, detected_sooner_seconds: sooner } = change
   const how = cause === 'silent' ? `With fast_failover and a timeout of ${fast_failover.assumed_timeout} s, ` : ''

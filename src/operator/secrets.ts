@@ -73,6 +73,7 @@ export async function ensureSecret(
     if (outcome.kind === 'absent') return `Secret ${name}: the namespace ${namespace} does not exist`
   }
   if (outcome.kind !== 'done') return apiFailureText(reference, outcome)
+  // Only a Secret with this cluster's label gets the inherited metadata. One that the user has created without it is only read.
   const trouble = isOwn(scope, outcome.object) ? await applyInheritedMetadata(scope, reference, outcome.object) : null
   return trouble ?? secretData(outcome.object)
 }
@@ -87,12 +88,14 @@ export function applyInheritedMetadata(
   secret: JsonObject,
 ): Promise<string | null> {
   const { labels, ...added } = inheritedMetadata(manifest, settings, 'Secret')
+  // If the operator has applied metadata before, it applies them even when none are left, which removes the old ones.
   const hadSome = listAt(secret, 'metadata', 'managedFields').some((one) => textAt(one, 'manager') === METADATA_MANAGER)
   if (!hadSome && !labels && Object.keys(added).length === 0) return Promise.resolve(null)
   const { apiVersion, kind, namespace, name } = reference
   // The UID keeps the apply from recreating, without data, a Secret that was just deleted.
   const uid = textAt(secret, 'metadata', 'uid')
   const metadata = { ...added, namespace, name, uid, labels: { ...mapAt(labels), ...labelsOf(manifest, settings) } }
+  // The apply is skipped if the same metadata were applied within the last minute.
   return recent.unlessDone(`${manifest.uid} metadata ${name}`, metadata, async () => {
     const outcome = await api.apply({ apiVersion, kind, metadata }, budget, METADATA_MANAGER)
     return 'reason' in outcome ? apiFailureText(reference, outcome) : null

@@ -27,6 +27,7 @@ export interface DeviceRates {
   readonly waitMs: number | null
   /** The share of the time in which a request was under way. */
   readonly utilization: number
+  /** The number of requests that are under way at the moment of the sample. */
   readonly inFlight: number
 }
 
@@ -48,7 +49,7 @@ export const UNMEASURED: BackendUse = {
   writtenBytesPerSecond: null,
 }
 
-/** A process without a database. */
+/** A process of PostgreSQL that is connected to no database. */
 export interface BackgroundProcess extends BackendUse {
   readonly pid: number
   /** `checkpointer`, `walsender`, … */
@@ -58,7 +59,10 @@ export interface BackgroundProcess extends BackendUse {
 /** The host's load and memory. A share is a fraction (0 to 1) of all processors together, and sizes are in bytes. */
 export interface HostActivity {
   readonly processors: number
-  /** The shares cover the time since the previous sample. `null` if there was no sample in the last seconds. */
+  /**
+   * The shares of time spent working, waiting for the disk (iowait) and taken by the hypervisor (steal), since the previous sample. `null` if there
+   * was no sample in the last seconds.
+   */
   readonly busy: { readonly work: number; readonly disk: number; readonly stolen: number } | null
   /** The load averages over 1, 5 and 15 minutes. */
   readonly load: readonly number[]

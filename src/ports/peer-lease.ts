@@ -48,7 +48,7 @@ export interface PeerGuard {
   /**
    * Binds the running postmaster to the guard, which suspends it at `until` unless the lease is extended.
    * @param killAfterMs how long it may stay suspended
-   * @param terms are kept for `inherit`
+   * @param terms describe the lease and its voters, and are kept for `inherit`
    * @returns the reason for a failure, or `null` once the postmaster is bound
    */
   bind(until: Instant, killAfterMs: number, terms: LeaseTerms): Promise<string | null>
@@ -147,6 +147,9 @@ export interface FastFailoverHooks {
   awaitFenceCheck(signal: AbortSignal): Promise<void>
   /** Runs `write`, which creates the leader key, once no peer lease binds this member's server. */
   gateCreation(budget: Budget, write: () => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>>
-  /** Runs `renew`, the renewal of the leader key, and reports its success only if the leader key cannot have been revoked. */
+  /**
+   * Runs `renew`, the renewal of the leader key, and reports its success only if the leader key cannot have been revoked. `mayCreate` tells `renew`
+   * whether it may create a key that is missing.
+   */
   gateRenewal(budget: Budget, renew: (mayCreate: boolean) => Promise<StoreOutcome<Lease>>): Promise<StoreOutcome<Lease>>
 }

@@ -1,3 +1,6 @@
+/*
+ * File helpers for the data directory and PostgreSQL's configuration: permissions, atomic replacement, and whether a directory holds a cluster.
+ */
 import { lstat, mkdir, open, readdir, realpath, stat } from 'node:fs/promises'
 import { dirname, join, relative, sep } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
@@ -67,7 +70,10 @@ export async function replaceFile(path: string, text: string | Uint8Array, mode:
   }
 }
 
-/** As `replaceFile`, but leaves a file alone that already has this text and mode: its time of change tells readers that nothing is new. */
+/**
+ * As `replaceFile`, but leaves a file alone that already has this text and mode: its time of change tells readers that nothing is new. Returns
+ * whether the file was written.
+ */
 export async function updateFile(path: string, text: string, mode: number): Promise<boolean> {
   const [present, found] = await Promise.all([readText(path), stat(path).catch(() => null)])
   if (present === text && found && (found.mode & 0o777) === mode) return false

@@ -60,7 +60,8 @@ export function peerLeasePorts(
         : peers.ask(apiUrl, { method: 'POST', endpoint: 'peer-lease', body }, budget))
       if (reply.kind === 'silent') return { kind: 'refused', reason: reply.reason }
       // The answer must contain the ticket (the random ID of the voter's enrollment), because a proxy that answers 200 to everything has promised
-      // nothing.
+      // nothing. A voter adds "watching" to its ticket if it also watches the lease guard's echo session. An enrollment has no ticket yet, so any
+      // well-formed one counts.
       if (request.kind === 'heartbeat' && reply.status === 200 && reply.body === watchingAnswer(request.ticket))
         return { kind: 'granted', ticket: request.ticket, watchesEcho: true }
       const isTicket = request.kind === 'enroll' ? TICKET.test(reply.body) : reply.body === request.ticket
@@ -100,6 +101,7 @@ function withVirtualIp(guard: PeerGuard, virtualIp: VirtualAddress): PeerGuard {
   }
 }
 
+/** Why this member's own configuration rules out fast failover, or `null` if it does not. */
 function localObstacle({ watchdog, citus }: Config, isGuarded: boolean): string | null {
   if (!isGuarded)
     return 'the primary has no lease guard (fence.mode is off, or the platform has none); set fence.mode to on, and restart its agent'

@@ -52,10 +52,12 @@ export function upgradeKeeper(parts: Parts): UpgradeKeeper {
       if (isOpen !== undefined && wasOpen === !isOpen && isLeader(ha)) journalAction(ha, 'admit clients', { isOpen })
       wasOpen = isOpen
     },
+    // Gives the keeper the DCS keys of either cluster, by its scope.
     tree: dcsClientFor,
     server: sideServer(ownServer(parts)),
     facts: () => ({
       scope: config().scope,
+      // The section `upgrade` of the dynamic configuration.
       section: memory.store.dynamicConfig['upgrade'],
       leads: isLeader(ha) && postgres.role === 'primary' && postgres.state === 'running',
     }),

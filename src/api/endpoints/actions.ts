@@ -96,12 +96,13 @@ export const grantFailsafe: Handler = (request: ApiRequest, call: Call): ApiResp
   )
   if (missing.length > 0) return text(400, `missing in the body: ${missing.join(', ')}`)
   const answer = control.receiveFailsafe(body.object)
+  // The header `lsn` tells the primary this member's WAL position.
   return text(answer.status, answer.body, answer.lsn === null ? [] : [['lsn', String(answer.lsn)]])
 }
 
 /**
- * With `DELETE /failsafe`, that primary says that it has shut down. This member has promised it not to take over, and need then not wait for
- * that promise to expire.
+ * With `DELETE /failsafe`, that primary says that it has shut down. This member has promised it not to take over, and need then not wait for that
+ * promise to expire. `outage` identifies the outage of the DCS for which the promise was given.
  */
 export const endFailsafe: Handler = (request: ApiRequest, call: Call): ApiResponse => {
   const body = parseBody(request.body, 'required')

@@ -27,11 +27,12 @@ const DETAILS_WAIT_MS = 200
 export const healthCheck: ReadingHandler = (request, call) => {
   const { status, observer } = call
   const isByLock = isDecidedByLock(request, status)
-  // Only a GET gets a body, so any other check that the lock decides is answered without querying PostgreSQL.
+  // Only a GET gets a body, so any other check that the lock decides is answered without querying PostgreSQL. A failed query stands in for the
+  // result.
   if (isByLock && request.method !== 'GET') return healthAnswer(request, call, { kind: 'failed' })
   const sample = observer.recent(status, isByLock ? DETAILS_WAIT_MS : QUERY_WAIT_MS)
   if (!(sample instanceof Promise)) return healthAnswer(request, call, sample)
-  // The lease may have ended during the wait.
+  // The agent's status is read again, because the lease may have ended during the wait.
   return sample.then((seen) =>
     healthAnswer(request, { statusText: call.statusText, status: call.control.status() }, seen),
   )
@@ -95,6 +96,7 @@ export const metrics: ReadingHandler = async (_request, call) => {
 
 export const liveness: ReadingHandler = (_request, { status, clock }) => bare(isLive(status, clock.now()) ? 200 : 503)
 
+/** `GET /readiness`. PostgreSQL is queried only on a member without the lock whose server runs or is starting. */
 export const ready: ReadingHandler = (request, { status, observer, log }) => {
   const needsQuery = !status.holdsLock && isWorthAsking(status.state)
   const sample = needsQuery ? observer.recent(status, QUERY_WAIT_MS) : ({ kind: 'not-asked' } as const)

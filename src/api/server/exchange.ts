@@ -50,10 +50,12 @@ export function serve(
   service: AnyService,
   mayKeepAlive: () => boolean,
 ): void {
+  // An agent that is ending answers only `GET /patroni`, so that it is gone for load balancers and routers.
   if (service.isStatusOnly && !(request.method === 'GET' && request.url === '/patroni')) {
     request.socket.destroy()
     return
   }
+  // The request is timed only if it will be logged.
   const started = service.log.isDebug === false ? null : service.clock.now()
   const { remoteAddress } = request.socket
   const finish = (answer: ApiResponse): void => {
@@ -103,13 +105,15 @@ function callHandler<Control extends ReadingControl>(
   target: Target,
 ): ApiResponse | Promise<ApiResponse> {
   const { method = '' } = message
-  // The heartbeats of fast failover come several times a second, and neither their access control nor their handler needs the status.
+  // Only the route of fast failover has the guard `last-known-members`. Its heartbeats come several times a second, and neither their access control
+  // nor their handler needs the agent's status.
   const status = route.guard === 'last-known-members' ? null : service.control.status()
   const call = new LiveCall(service, status, response)
   if (route.guard === null) return route.handler({ method, ...target, body: NO_BODY }, call)
   return accessRefusal(message, route, () => call.status, service).then(async (refusal) => {
     if (refusal) return refusal
-    // The journal records who has asked for a change. Requests of routers, and routes with another guard such as the failsafe calls, are left out.
+    // The journal records who has asked for a change. Requests of routers are left out, and so are the failsafe calls and the heartbeats, which have
+    // other guards than `members-of-view`.
     if (method !== 'GET' && route.guard === 'members-of-view' && !route.isForRouters)
       service.control.noteRequest?.({
         request: `${method} /${target.segment}${forwardedActionText(target)}`,
@@ -129,11 +133,13 @@ function forwardedActionText({ segment, query }: Target): string {
   return inOneLine(`: ${query.get('action') ?? ''} ${query.get('member') ?? ''}`, 100)
 }
 
+/** The purpose that a client gives for a restart, in `?for=`, for the journal. */
 function purposeOf({ segment, query }: Target): { readonly for?: RestartPurpose } {
   const purpose = RESTART_PURPOSES.find((known) => known === query.get('for'))
   return segment === 'restart' && purpose ? { for: purpose } : {}
 }
 
+/** Returns the answer that refuses this request, or nothing if the client may use the route. */
 async function accessRefusal(
   message: IncomingMessage,
   route: Omit<Route, 'handler'>,
@@ -253,11 +259,13 @@ function send(request: IncomingMessage, response: ServerResponse, answer: ApiRes
   const headers = headerList(shown, service.headers, dateHeader(service.clock.wallMs()))
   if (answer.reason) response.writeHead(answer.status, answer.reason, headers)
   else response.writeHead(answer.status, headers)
+  // `more` is the source of an answer that is streamed, piece by piece.
   if (shown.more) {
     void streamAnswer(shown.more, response, service.clock)
     return
   }
   response.end(shown.body)
+  // The server keeps track of answers that their clients have not read yet.
   service.unread.watch(request.socket, response)
 }
 

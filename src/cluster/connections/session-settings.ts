@@ -1,9 +1,8 @@
 /*
  * The settings of every session that Matriarch or one of its tools opens for its own work. A site's default, such as a short `statement_timeout` or
  * another `search_path`, must not break those sessions. The settings are sent with the login, so they take precedence over the defaults of the
- * server, the database and the role, and already apply to a login trigger.
- *
- * They also hide the server's values from that session: read those with `SERVER_SETTINGS`, not from pg_settings.
+ * server, the database and the role, and already apply to a login trigger. They also hide the server's values from that session: read those with
+ * `SERVER_SETTINGS` (src/postgres/monitoring/server-settings.ts), not from pg_settings.
  */
 
 export interface SessionTarget {
@@ -16,6 +15,7 @@ export interface SessionTarget {
 
 type Settings = Readonly<Record<string, string>>
 
+/** The settings that every session gets, even one with `SURVEY_OPTIONS`. */
 const ESSENTIAL: Settings = {
   // A standby refuses every serializable query.
   default_transaction_isolation: 'read committed',

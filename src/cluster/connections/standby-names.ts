@@ -1,6 +1,6 @@
 import { quoteIdentifier } from '../text/sql.ts'
 import { applicationName } from './application-name.ts'
-/** Parses and prints the value of PostgreSQL's parameter synchronous_standby_names (spec postgres.md 8.2 and 8.4). */
+/** This file parses and prints the value of PostgreSQL's parameter synchronous_standby_names (spec postgres.md 8.2 and 8.4). */
 
 /** No standby has this name, so commits wait until a real standby is listed instead. */
 export const STRICT_PLACEHOLDER = '__patroni_strict_sync_replica_placeholder__'
@@ -25,7 +25,10 @@ type Token =
   | { readonly kind: 'number'; readonly value: number }
   | { readonly kind: '(' | ')' | ',' | '*' }
 
-/** @returns `null` where PostgreSQL would not understand the text: treat it as off, with a warning */
+/**
+ * Parses `ANY n (list)`, `FIRST n (list)`, `n (list)` or a bare list, of which one standby must confirm.
+ * @returns `null` if PostgreSQL would not understand the text. The caller treats that as off, with a warning
+ */
 export function parseStandbyNames(text: string): StandbyNames | null {
   const tokens = tokenize(text)
   if (!tokens) return null
@@ -34,16 +37,21 @@ export function parseStandbyNames(text: string): StandbyNames | null {
   const isWord = (token: Token | undefined, word: string): boolean =>
     token?.kind === 'name' && !token.quoted && token.text.toLowerCase() === word
   if ((isWord(first, 'any') || isWord(first, 'first')) && second?.kind === 'number' && third?.kind === '(')
-    return withList(isWord(first, 'any') ? 'quorum' : 'priority', second.value, tokens.slice(2))
-  if (first?.kind === 'number' && second?.kind === '(') return withList('priority', first.value, tokens.slice(1))
-  return named('priority', 1, tokens)
+    return parseBracketedNames(isWord(first, 'any') ? 'quorum' : 'priority', second.value, tokens.slice(2))
+  if (first?.kind === 'number' && second?.kind === '(')
+    return parseBracketedNames('priority', first.value, tokens.slice(1))
+  return parseNames('priority', 1, tokens)
 }
 
-function withList(kind: 'priority' | 'quorum', count: number, tokens: readonly Token[]): StandbyNames | null {
-  return tokens.at(-1)?.kind === ')' ? named(kind, count, tokens.slice(1, -1)) : null
+function parseBracketedNames(
+  kind: 'priority' | 'quorum',
+  count: number,
+  tokens: readonly Token[],
+): StandbyNames | null {
+  return tokens.at(-1)?.kind === ')' ? parseNames(kind, count, tokens.slice(1, -1)) : null
 }
 
-function named(kind: 'priority' | 'quorum', count: number, tokens: readonly Token[]): StandbyNames | null {
+function parseNames(kind: 'priority' | 'quorum', count: number, tokens: readonly Token[]): StandbyNames | null {
   const members: string[] = []
   let hasStar = false
   for (const [i, token] of tokens.entries()) {
@@ -55,6 +63,7 @@ function named(kind: 'priority' | 'quorum', count: number, tokens: readonly Toke
     else if (token.kind === 'number') members.push(String(token.value))
     else return null
   }
+  // Names and commas alternate, so an even number of tokens means an empty list or a trailing comma.
   if (tokens.length % 2 === 0 || count < 1) return null
   if (hasStar) return { kind, count, members: [STRICT_PLACEHOLDER], hasStar }
   const isPlaceholder = members.length === 1 && members[0] === STRICT_PLACEHOLDER
@@ -91,6 +100,7 @@ export interface WantedStandbyNames {
  */
 export function printStandbyNames(wanted: WantedStandbyNames, version: number): string | null {
   const names = [...wanted.members].toSorted((a, b) => (a < b ? -1 : a > b ? 1 : 0))
+  // Commits must wait although no real standby is named, so the placeholder is printed.
   if (names.includes('*') || (names.length === 0 && (wanted.count ?? 0) >= 1)) {
     return wanted.kind === 'quorum' ? `ANY 1 (${STRICT_PLACEHOLDER})` : STRICT_PLACEHOLDER
   }

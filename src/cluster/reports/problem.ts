@@ -15,6 +15,7 @@ export interface Loss {
 
 /** One possible remedy for a problem. */
 export interface Remedy {
+  /** The kind of remedy as a code for scripts, such as `inspect` or `drop_slot`. */
   readonly action: Action
   /** The member to act on. It is `null` if the remedy concerns the whole cluster, or if `text` says which member is meant. */
   readonly member: string | null
@@ -28,7 +29,7 @@ export interface Remedy {
 /** Something that an operator has to fix or should know. Every report on a running cluster uses this type or a part of it. */
 export interface Problem<Code extends string = string, Level extends string = Severity> {
   readonly code: Code
-  /** One of `STATUS_REASONS`, or else the code. */
+  /** A code that tells apart the problems which share one `code`. It is one of `STATUS_REASONS` (advice-codes.ts), or else equals `code`. */
   readonly reason: string
   readonly severity: Level
   /** `null` if the problem concerns the whole cluster. */

@@ -95,6 +95,7 @@ export interface Ancestry {
  * Invariant: no switchpoint of the result is beyond a later one. A timeline that was undone keeps its line, and has no WAL.
  */
 export function withRealEnds(lines: readonly TimelineSwitch[]): TimelineSwitch[] {
+  // The lowest switchpoint among the lines that come later in the file.
   let least: Lsn | null = null
   const newestFirst = lines.toReversed().map((line) => {
     if (least !== null && least < line.switchpoint) return { ...line, switchpoint: least, written: line.switchpoint }

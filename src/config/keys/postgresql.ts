@@ -1,7 +1,8 @@
 /*
  * The sections `postgresql` and `bootstrap` of the settings table (key.ts), from which defaults, validation and the reference page derive. A row is
  * `name: [description, options]`. The second argument of `section`, or a row's `change`, says what makes a new value take effect: a reload, or a
- * restart of PostgreSQL or of the agent. `otherwise` describes a default that is not a constant.
+ * restart of PostgreSQL or of the agent. `otherwise` describes a default that is not a constant. `env` gives the key an environment variable, and
+ * `always` runs its check even if the key is missing.
  */
 import { isObject } from '../../cluster/text/json.ts'
 import { dictionary, either, integerInRange, list, schemaOf, string, strings, withSchema } from '../validation/check.ts'

@@ -112,6 +112,7 @@ export function text(accepts: (value: string) => string | null): Check {
   )
 }
 
+/** Accepts anything that parses as a boolean, such as `on`, and also the further `words`. */
 export const booleanLike = (complaint: string, ...words: readonly string[]): Check =>
   withSchema(
     (value) =>
@@ -119,6 +120,7 @@ export const booleanLike = (complaint: string, ...words: readonly string[]): Che
     { type: ['boolean', 'string', 'integer'], examples: ['on', 'off', ...words] },
   )
 
+/** Accepts a list whose items pass `item`. An empty list is an issue, unless `emptyIsFine` is set. */
 export function list(item: Check, typeName = 'a list', emptyIsFine = false): Check {
   const schema = { type: 'array', items: schemaOf(item), ...(emptyIsFine ? {} : { minItems: 1 }) }
   return withSchema(async (value, context) => {
@@ -201,7 +203,8 @@ export function mapping(keys: Readonly<Record<string, Rule>>, anyOf: readonly st
 function mappingSchema(keys: Readonly<Record<string, Rule>>, anyOf: readonly string[]): JsonObject {
   const entries = Object.entries(keys)
   const mandatory = entries.filter(([, key]) => key.mandatory).map(([name]) => name)
-  // An editor sees the document before a secret has replaced its file, so either key will do.
+  // A secret can be given as `NAME` or `NAME_file`. The checks run after that file was read, but an editor sees the document as written, so its
+  // schema accepts either key.
   const secret = mandatory.find((name) => `${name}_file` in keys)
   const required = mandatory.filter((name) => name !== secret)
   const choices = secret === undefined ? anyOf : [secret, `${secret}_file`]

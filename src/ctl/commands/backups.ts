@@ -62,6 +62,7 @@ export default defineCommand({
   },
 })
 
+/** Asks the leader for a backup. A restore test goes to the first running replica by name, or to the leader if there is none. */
 async function requestWork(session: Session, group: Group, work: string, wait: boolean): Promise<void> {
   const members = leaderFirst(group)
   const leader = members.find(({ name }) => name === lockOwner(group.view))
@@ -97,6 +98,7 @@ export async function readReport(session: Session, group: Group): Promise<JsonOb
   throw new CtlError(`No member reports backups (${refusal})`)
 }
 
+/** Returns the member's backup report, or the reason why it gives none. */
 async function ask(session: Session, target: Target): Promise<JsonObject | string> {
   const answer = await callMember(session, target, {
     method: 'GET',
@@ -150,6 +152,10 @@ function reportText(report: JsonObject, nowMs: number, cluster: string): string 
   )
 }
 
+/**
+ * The cell "Test restore". A test's `problem` is `null` if it has passed. `is_restorable` is false if the backup cannot be restored now, whatever the
+ * test found.
+ */
 function testText(backup: JsonObject): string {
   const { test } = backup
   if (backup['has_errors'] === true) return 'has errors'

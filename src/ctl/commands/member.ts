@@ -45,6 +45,7 @@ export default defineCommand({
     if (witness && action === 'remove') throw new UsageError('--witness describes a new host; remove has none.')
     if (isWitness(session.config.document))
       throw new CtlError('This host is a witness: run the command on a host with PostgreSQL')
+    // This host's name, its certificate files and the CAs that it trusts.
     const thisHost = await localCertificates(session)
     const joining = request.joining && {
       host: request.joining,
@@ -67,6 +68,8 @@ export default defineCommand({
       // `isThere` says that a Raft member is reachable, which this host always is.
       group: status.members.map((one) => ({ ...one, isThere: one.isThere || one.address === status.self })),
     }
+    // The plan has the new dynamic configuration (`dynamic`), the new host's configuration (`file`), and the address of the host that leaves
+    // (`leaving`) with its entries in the Raft group (`leavingVoters`). A string is the reason for a refusal.
     const plan = planMembers(facts, request)
     if (typeof plan === 'string') throw new CtlError(`Nothing was changed: ${plan}`)
     if (joining && existsSync(joining.directory))
@@ -74,6 +77,7 @@ export default defineCommand({
         `Nothing was changed: ${joining.directory} exists. Install its files, or pass --out with a new directory`,
       )
     for (const note of plan.notes) terminal.write(`${note}\n`)
+    // While no member leads, the host that leaves may have commits that no other has. That is only a warning.
     const loss = plan.leaving === null ? null : removalLoss(view, plan.leaving)
     if (loss !== null) session.log.warning(loss)
     const question = `Remove the host ${plan.leaving} from cluster ${cluster}? Its data are not touched`
@@ -109,7 +113,10 @@ interface Joining {
   readonly copied: Readonly<Record<string, string>>
 }
 
-/** A new server gets this host's `other-site.yml` as it is, even if the addresses in it are outdated. */
+/**
+ * A new server gets this host's `other-site.yml`, with which `matriarchctl` reaches the partner site, as it is, even if the addresses in it are
+ * outdated.
+ */
 function otherSiteFile({ files }: LocalCertificateHost): Joining['copied'] {
   const path = join(dirname(files.certificate), OTHER_SITE_FILE)
   try {
@@ -119,6 +126,7 @@ function otherSiteFile({ files }: LocalCertificateHost): Joining['copied'] {
   }
 }
 
+/** Gets the new host's certificate from the directory of `--ca`: a ready one, or one that is issued with the CA's key. */
 function certificateFor(
   { clock }: Session,
   { authorities, name }: LocalCertificateHost,

@@ -52,6 +52,7 @@ export default defineCommand({
     const snapshot = await readSnapshot(session, args.cluster, group)
     const request = { action: 'reinitialize', names: args.members, role: 'replica', force } as const
     const selected = await selectMembers(session, snapshot, request)
+    // `newCopyLoss` warns about a member whose WAL is not known to be a part of the leader's, because the copy would discard the rest.
     const losses = selected.flatMap(({ group: { view }, member }) => newCopyLoss(view, member) ?? [])
     for (const warning of [...losses, ...damagedSources(selected)]) session.log.warning(warning)
     if (!force) await confirmMembers(session, 'reinitialize', selected)
@@ -74,6 +75,7 @@ function damagedSources(selected: readonly Target[]): readonly string[] {
   )
 }
 
+/** Asks one member for a new copy. Returns whether it has begun. */
 async function reinitialize(
   session: Session,
   target: Target,
@@ -108,6 +110,7 @@ async function reinitialize(
   return false
 }
 
+/** Whether the agent has refused because another long action runs. */
 function isBusy(answer: MemberAnswer): boolean {
   return answer.kind === 'answered' && answer.status >= 400 && answer.body.trimEnd().endsWith(' already in progress')
 }

@@ -53,6 +53,7 @@ export default defineCommand({
       const of = `${reported.verdict.code} ${reported.lockOwner} ${reported.problems.length}`
       if (incidents?.of !== of) incidents = { of, stories: await readIncidents(session, reported) }
       const ofWorkers = coversWorkers ? await workerProblems(session, name) : []
+      // A warning about diverged commits becomes a note if the journals show that they were never acknowledged, or that a restore undid them.
       const state = { ...reported, problems: [...withHarmlessLossesAsNotes(reported, incidents.stories), ...ofWorkers] }
       const recent = incidents.stories.filter(({ until }) => until >= state.at - INCIDENT_WINDOW_MS)
       // While the cluster works as intended, incidents in which a member merely stayed out of an election are not shown.

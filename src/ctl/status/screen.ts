@@ -21,7 +21,7 @@ const SCREEN = { lines: 24, columns: 100 }
 
 /**
  * Each field is true if that part of the screen is left out. `last` is the last incident, `cause` its reason, and `otherLosses` the forecasts for the
- * loss of hosts other than the leader's.
+ * loss of hosts other than the leader's. The inherited fields shorten the list under TO DO (todo.ts).
  */
 interface Omissions extends TodoOmissions {
   readonly database: boolean
@@ -80,6 +80,7 @@ function screenLines(state: ClusterState, last: Incident | null, width: number, 
   ]
   return [
     ...wrapped(`${scope}: ${VERDICTS[verdict.code].word}. ${verdict.sentence}`),
+    // The line about the database follows the verdict. In an outage it moves below the members, so that the remedies come first.
     ...(database === null || isOutage(state) ? [] : wrapped(database)),
     ...(urgent.length + later.length === 0 ? ['Nothing to do.'] : ['', 'TO DO']),
     ...todoLines(urgent, width, omitted),
@@ -101,7 +102,7 @@ function screenLines(state: ClusterState, last: Incident | null, width: number, 
   ]
 }
 
-/** An agent reads the DCS once per cycle, so the age of that reading matters only when its lease is about to end. */
+/** An agent reads the DCS once per cycle, so the age of that reading is shown only once it exceeds two thirds of `ttl`. */
 function dcsAgeText({ storeHeardMsAgo, settings }: ClusterState): string {
   return storeHeardMsAgo > Math.max(1000, (2 * settings.ttlMs) / 3)
     ? `, which last heard from the DCS ${spanText(storeHeardMsAgo)} ago`

@@ -36,7 +36,8 @@ export class Writes {
   }
 
   /**
-   * Binds the key to this member's lease if that is wanted. If etcd says that the lease has expired, the write is repeated once with a new one.
+   * Writes one key, or deletes it if `write.to` is `null`. With `onSession` the key is bound to this member's lease. If etcd says that the lease has
+   * expired, the write is repeated once with a new one.
    */
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
     const lease = write.to?.onSession ? this.#member?.lease : undefined
@@ -51,6 +52,7 @@ export class Writes {
     }
   }
 
+  /** Deletes all keys of the cluster. */
   async deleteAll(budget: Budget): Promise<WriteOutcome> {
     const mirror = this.#member?.mirror
     const keys = [...(mirror?.cache.keys.keys() ?? [])]
@@ -76,7 +78,7 @@ export class Writes {
     const key = this.#prefix + write.key
     const done = this.#member?.mirror.ownWrites.begin(write.key, to?.text ?? null)
     try {
-      // An alternative without conditions always holds, so a plain put or delete does, without a transaction.
+      // `when` lists alternative sets of conditions, of which one must hold. An empty set always holds, so no transaction is needed.
       if (write.when.some((conditions) => conditions.length === 0)) {
         const outcome = to
           ? await this.#gateway.call('/kv/put', put(key, to.text, id), budget, effort)
@@ -94,6 +96,8 @@ export class Writes {
       const lease = await this.#leaseAfter(write, held, outcome.header, budget)
       const verdict = readTransactionResult(outcome)
       if (verdict.kind === 'applied') return this.#applied(write, id, lease, verdict.revision)
+      // The conditions did not hold, and `present` is the key as it is now. With `doubtful`, an earlier attempt got no answer and may have written
+      // it.
       const { present } = verdict
       if (outcome.doubtful && (to ? present?.value === to.text && present.lease === id : present === null)) {
         return this.#applied(write, id, lease, present?.modRevision ?? verdict.revision)

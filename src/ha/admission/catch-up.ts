@@ -49,6 +49,7 @@ export async function letStandbysCatchUp(c: Scope, voterStatuses: readonly PeerS
   if (!isSyncLeader(view.sync, c.name))
     setCrashedLeader(memory, view.status.shutdownLsn === undefined ? view.sync.leader : null)
   const { since } = catchUpWaitOf(c)
+  // The verdict is `wait`, `replicated` if enough standbys have this leader's WAL, `give up`, or `null` if there was nothing to wait for.
   const verdict = mustCatchUp(c) ? await pollStandbys(c, voterStatuses) : await findOnlyDelayed(c)
   const waitedMs = Math.round(elapsedMs(since, clock.now()))
   if (verdict?.kind === 'wait') {
@@ -56,6 +57,7 @@ export async function letStandbysCatchUp(c: Scope, voterStatuses: readonly PeerS
     if (waitedMs >= REPORT_MS && c.problems.report('clients_not_admitted', text)) log.warning(text)
     // The next cycle begins at once. That is not needed during a long wait without any standby, because the key of a returning member wakes the loop.
     if (possibleStandbys(c).length > 0 || waitedMs < REPORT_MS) c.alarm.set(clock.now())
+    // `limit` is the time limit of this wait, if it has one.
     const { limit, because } = verdict
     return limit
       ? { name: limit.name, until: later(clock.now(), limit.leftMs), because }
@@ -84,7 +86,9 @@ function mustCatchUp(c: Scope): boolean {
   const { reserved, begun } = memory.promotion
   // The new timeline is reserved after the wait for standbys, so a reservation shows that the wait is over.
   const isOver = reserved !== null && !begun && view.status.timeline === reserved
+  // `mustAwaitStandbys` holds in a synchronous mode, outside a pause, if a failover could go to another member and lose what only this one has.
   if (isOver || !mustAwaitStandbys(c)) return false
+  // The `sync` key already names this member, so it names no old primary that could have the WAL.
   if (isSyncLeader(view.sync, name)) return true
   const old = memberNamed(view, view.sync.leader)?.data
   // The leader in the `sync` key may be an election winner that was never promoted, and not a former primary. Such a winner is a replica too, but it
@@ -101,6 +105,7 @@ function mustCatchUp(c: Scope): boolean {
  */
 async function findOnlyDelayed(c: Scope): Promise<CatchUpVerdict | null> {
   const verdictOn = (standbys: readonly Standby[]) => judgeDelayed(c, standbys, c.memory.sync.crashedLeader)
+  // A member key does not show a delay itself, only WAL that is received and not replayed.
   const possiblyDelayed = possibleStandbys(c)
     .filter(({ data }) => (data.replayLsn ?? 0) < (data.receiveLsn ?? 0))
     .map(({ name }): Standby => ({ name, lsn: null, timeline: null, state: 'delayed' }))
@@ -120,12 +125,14 @@ async function pollStandbys(c: Scope, voterStatuses: readonly PeerStatus[]): Pro
   const poll = async (answered: readonly Standby[]): Promise<CatchUpVerdict> =>
     recordAndJudge(c, end, [...answered, ...(await streamingStandbys(c, end?.timeline ?? null))])
   let verdict = await poll(standbysAmong(voterStatuses))
+  // The polling ends early if enough standbys have the WAL, or if the missing answers cannot change the verdict (`isFinal`).
   const isOver = (): boolean => verdict.kind === 'replicated' || verdict.isFinal === true
   if (isOver()) return verdict
   let answered: readonly Standby[] = []
   const limitMs = cappedCycleWaitMs(c, IN_CYCLE_MS)
   const until = later(clock.now(), limitMs)
   const done = new AbortController()
+  // The callback gets the answers so far. It returns false, so that the remaining ones are still awaited.
   const asking = askStandbys({ ...c, signal: done.signal }, limitMs, (standbys) => {
     answered = standbys
     return false

@@ -1,6 +1,7 @@
 /**
  * A member can lack WAL that it has confirmed, as after a new copy or damage to its files. The `sync` key may still name it, and its vote or its
- * promotion would then lose commits. So it keeps a marker with the evidence (a `IncompleteWalMarker`), and neither votes nor leads until that no longer applies.
+ * promotion would then lose commits. So it keeps a marker with the evidence (an `IncompleteWalMarker`), and neither votes nor leads until that no
+ * longer applies.
  */
 import { isLocked, leaderMember } from '../../cluster/keys/view.ts'
 import { later } from '../../cluster/time.ts'
@@ -57,11 +58,14 @@ export async function recheckIncompleteWalMarker(
   const seen = await observeServer(c)
   const leaderRole = leaderMember(view)?.data.role
   const hasRunningLeader = leaderRole === 'primary' || leaderRole === 'standby_leader'
+  // The member streams, and has reached the position that the leader last published.
   const hasCaughtUp = seen !== null && streamedTimeline(seen) !== null && walPosition(seen) >= view.status.lastLsn
-  // The marker is needless once the `sync` key does not name this member, because the primary names it again only after it has caught up.
+  // A member that merely lacks WAL, without damage, needs no marker once the `sync` key does not name it, because the primary names it again only
+  // after it has caught up.
   const isOnlyBehind = doubt.kind === 'copy' || doubt.kind === 'lost'
   const isNeedless = isOnlyBehind && !isCountedBySyncKey(c, name)
   const hasStreamedMissingWal = doubt.kind !== 'unreadable primary' && hasRunningLeader && hasCaughtUp
+  // The marker also ends if this server has become a primary.
   if (seen?.inRecovery === false || isNeedless || hasStreamedMissingWal) await setIncompleteWalMarker(c, null)
   else if (isOnlyBehind && c.postgres.isAlive()) c.alarm.set(later(c.clock.now(), POLL_MS))
 }

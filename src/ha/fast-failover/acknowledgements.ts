@@ -36,6 +36,7 @@ export class Acknowledgements {
     this.#noteSilence = noteSilence
   }
 
+  /** The newest heartbeat that enough voters have acknowledged, with the shortest timeout among those voters' promises. */
   get quorumHeartbeat(): SentHeartbeat {
     return this.#heardByEnough
   }
@@ -48,6 +49,7 @@ export class Acknowledgements {
   record(voter: string, heartbeat: SentHeartbeat, now: Instant): Instant | null {
     if (heartbeat.sentAt > (this.#heard.get(voter) ?? heartbeat).sentAt) this.#heard.set(voter, heartbeat)
     if (heartbeat.sentAt <= this.#heardByEnough.sentAt) return null
+    // These are the `needed` newest acknowledgements, one for each voter. The oldest of them is as far as all those voters have heard.
     const enough = [...this.#heard.values()].sort((a, b) => b.sentAt - a.sentAt).slice(0, this.needed)
     const oldest = enough.at(-1)
     if (oldest === undefined || oldest.sentAt <= this.#heardByEnough.sentAt) return null

@@ -23,9 +23,11 @@ const TRIAL_MS = 5000
  */
 export class TimeoutEvidence {
   #intervalMs = 0
+  /** When the heartbeat interval last changed. A silence that began earlier is not recorded. */
   #since: Instant = LONG_AGO
   #silencesOfDay = new Silences()
   #recentSilences = new Silences()
+  /** The round trips to each voter that were too slow. `Silences` serves here only to keep the longest recent ones. */
   readonly #roundTrips = new Map<string, Silences>()
   /** How long the guard takes to suspend a server, or why that is unknown. */
   guard: number | string = 'it has not run yet'
@@ -71,6 +73,7 @@ export class TimeoutEvidence {
     armedMs: number,
     now: Instant,
   ): string | null {
+    // These are the heartbeat interval of that timeout, and the longest round trip and silence that it allows.
     const { intervalMs, roundTripMs, silenceMs } = peerTiming(timeoutMs)
     const silence = this.#recentSilences.summary(now).longest[0]?.ms ?? 0
     const { guard } = this
@@ -86,6 +89,7 @@ export class TimeoutEvidence {
       const neededMs = Math.max(smallestSafeTimeoutMs(silence) ?? Number.POSITIVE_INFINITY, guardMs * GUARD_SHARE)
       return `${findings.join(', and ')}; ${timeoutAdvice(neededMs)}`
     }
+    // The trial period and the round trips matter only for a change to the short timeout, not for keeping it.
     const isChanging = epoch.announcedTimeoutMs !== timeoutMs
     if (isChanging && armedMs < TRIAL_MS)
       return `the silences between heartbeats are being measured, for ${TRIAL_MS / 1000} s`

@@ -46,6 +46,7 @@ export function crashesAfterDown(before: Crashes, now: Instant, isPlanned: boole
  * again before any cycle has seen it run would look like one long start.
  */
 export function crashesAfterStarting(before: Crashes, seen: StartingProcesses, now: Instant): Crashes {
+  // The processes of another postmaster are not compared. A process that is missing in this sample keeps its last known ID.
   const known = before.starting?.postmaster === seen.postmaster ? before.starting : seen
   const starting = {
     postmaster: seen.postmaster,
@@ -70,7 +71,9 @@ export function crashLoop(
   ongoing?: StallSign,
 ): readonly StallSign[] {
   const at = recent(crashes, now)
+  // This is the third-newest crash, and `undefined` if there are fewer than three.
   const loopedAt = at.at(-LOOP_CRASHES)
+  // A crash loop that this host's disk explains is local: it would not follow a failover to another host.
   const isLocal = diskFault !== null
   // A server that stays down on a faulty disk has no further crashes. The crash loop must still count, so that it leads to a failover.
   const staysDown = isLocal && crashes.last === null
@@ -80,7 +83,9 @@ export function crashLoop(
   return [{ cause: 'crash_loop', since, confirmed: true, detail, isLocal }]
 }
 
-/** A crash loop is over when the server has gone without a crash for twice the longest time between two of its crashes. */
+/**
+ * A crash loop is over when the server has gone without a crash for twice the longest time between two of its crashes, and for at least `QUIET_MS`.
+ */
 function isOver(at: readonly Instant[], now: Instant): boolean {
   const gapsMs = at.map((one, i) => elapsedMs(one, at[i + 1] ?? now))
   return (gapsMs.pop() ?? 0) > Math.max(QUIET_MS, 2 * Math.max(...gapsMs))

@@ -11,7 +11,10 @@ import type { PeerAddress, ProbeAnswer, ProbeQuestion } from '../../ports/peers.
 import { successorCandidates } from '../leadership/facts/known-members.ts'
 import type { Cycle, Ha } from '../world.ts'
 
-/** How long the primary waits for the other members on a LAN. */
+/**
+ * How long the primary waits for the other members on a LAN. `withDistance` adds the round trips that a new connection (`greeting`) or a request
+ * needs.
+ */
 const ASK_MS = 2000
 /**
  * The time limit of a probe on a LAN; `withDistance` adds the round trips to distant members. It fits into the shortest `retry_timeout`, which is the
@@ -37,8 +40,9 @@ export function askMembersToProbe(
 }
 
 /**
- * Whether no successor answers a new connection in time, although one accepts it. The primary tests that itself, so that it also works with
- * members that run Patroni or an older release. A port that it cannot reach proves nothing, because its own network may be at fault.
+ * Whether no possible successor's PostgreSQL answers a new connection in time, although at least one accepts the TCP connection. The primary tests
+ * that itself, so that it also works with members that run Patroni or an older release. A port that it cannot reach proves nothing, because its own
+ * network may be at fault.
  */
 export async function areSuccessorsSlow(
   {
@@ -73,7 +77,10 @@ export async function areSuccessorsSlow(
 
 type WitnessScope = Pick<Ha, 'clock' | 'memory' | 'probes' | 'dcs' | 'peers'>
 
-/** Answers the questions of a primary that suspects a stall. Callers at the same time share one probe. */
+/**
+ * Answers the questions of a primary that suspects a stall. Callers that ask the same question at the same time share one probe. The answer is
+ * `passed`, `failed`, `pending` if there is no result in time, or `unavailable` if this member cannot run the probe.
+ */
 export class Witness {
   readonly #ha: WitnessScope
   readonly #running = new Map<ProbeQuestion, Promise<ProbeAnswer>>()
@@ -104,7 +111,10 @@ async function reachLeader({ clock, memory, probes, peers }: WitnessScope, signa
   return isReached === null ? 'unavailable' : isReached ? 'passed' : 'failed'
 }
 
-/** A DCS that is out of space still answers reads, but no member can take the lock in it. So the last write of the member key counts too. */
+/**
+ * Tests whether this member can use the DCS. A DCS that is out of space still answers reads, but no member can take the lock in it. So the last write
+ * of the member key counts too.
+ */
 async function reachDcs({ clock, memory, dcs, peers }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
   if (memory.store.view === null || memory.report.failedWrites > 0) return 'failed'
   // An adapter sends nothing with less than a second left, so it gets the usual deadline, and the signal ends its read sooner.
@@ -121,6 +131,8 @@ async function testCandidate({ clock, memory, probes }: WitnessScope, signal: Ab
   const deadline = later(clock.now(), ANSWER_MS)
   for (let readings = probes.read(); readings !== null; readings = probes.read()) {
     const { at, disk } = readings
+    // `last` is the result of the last test write. `openSince` is when a series of failed or unfinished writes began, and `settledAt` is when a write
+    // last passed or could not be run.
     if (disk.last?.kind === 'failed' || elapsedMs(disk.openSince ?? at, at) >= DISK_MS) return 'failed'
     if (disk.last && elapsedMs(disk.settledAt, at) < DISK_MS) return disk.last.kind
     if (at >= deadline) return 'pending'

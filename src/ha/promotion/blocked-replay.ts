@@ -35,6 +35,7 @@ const RESTING = /^Recovery(?!Conflict)/
  */
 export async function freeReplayForCommits(c: Scope): Promise<void> {
   const { settings, clock, sql } = c
+  // Any long action other than the promotion counts as busy.
   const isBusy = (c.actions.running?.kind ?? 'promote') !== 'promote'
   if (settings.paused || settings.standbyCluster || isBusy || c.postgres.state !== 'running') return
   // Commits can wait for this replay in two cases: this member holds the lock and is not promoted yet (`leader` is `null`), or it could be a
@@ -43,12 +44,15 @@ export async function freeReplayForCommits(c: Scope): Promise<void> {
   const seen = holdsLock(c) || leader ? await observeServer(c) : null
   if (!seen?.inRecovery || (leader && streamsFrom(seen, leader))) return
   const wait = seen.activity?.startupWait ?? ''
+  // The standby has received WAL that it has not replayed, and is not resting on purpose.
   const hasBacklog = seen.receivedLsn > seen.replayedLsn && !RESTING.test(wait)
   // PostgreSQL 12 has no wait event for a conflict with a snapshot, nor for a pause.
   const isUnexplained = hasBacklog && wait === '' && !seen.replayPaused
   const mayConflict = CONFLICT.test(wait) || (isUnexplained && sql.serverVersion < 130000)
-  // From PostgreSQL 19 on the last step of a promotion can wait for a session too.
+  // Without a conflict or a backlog nothing is blocked. The exception is the holder of the lock from PostgreSQL 19 on, where the last step of a
+  // promotion can wait for a session too.
   if (!mayConflict && !hasBacklog && (leader || sql.serverVersion < 190000)) return
+  // Commits always wait for the holder of the lock. They wait for a standby only if its leader reports that it lacks one.
   const doCommitsWait = async (): Promise<boolean> => !leader || (await lacksStandby(c, leader))
   const didCommitsWait = await doCommitsWait()
   // The next conflict may lie further on in the backlog, and a leader that is not promoted yet may come to need this standby.
@@ -60,6 +64,7 @@ export async function freeReplayForCommits(c: Scope): Promise<void> {
   if (standsStill && (await doCommitsWait())) await terminateBlockers(c, 'unless the standby delay is raised')
 }
 
+/** Terminates the sessions that block replay now, and journals their process IDs. */
 export async function terminateBlockers(
   c: TerminationScope,
   when: 'always' | 'unless the standby delay is raised',

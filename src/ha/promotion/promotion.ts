@@ -48,8 +48,11 @@ type Clearance =
   | { readonly next: 'retry'; readonly obstacle: string; readonly because: CycleResult }
   | { readonly next: 'release' | 'step aside'; readonly because: CycleResult }
 
+/** The duty of a standby that holds the lock, in each cycle until it is promoted. `lock` is `won` if it has taken the lock in this cycle. */
 export async function seekPromotion(c: Cycle, { lock }: Facts): Promise<CycleResult> {
+  // The promotion overwrites the DCS's record of the last primary, so this member first remembers whether there was one.
   rememberPrimaryRecord(c, false)
+  // In a pause the lock is won only by a manual failover or switchover.
   if (lock === 'won' && c.settings.paused) noteRequestedInPause(c.memory)
   const wasFenced = c.fence.isRunning
   if (!(await armFence(c))) {

@@ -53,6 +53,7 @@ export function walSearchRequest(c: FactScope, seen: Observation | null): WalSea
     leader: { kind: 'member', member },
     upstream: upstreamName(followed) === member.name ? null : followed,
   } as const
+  // `end` is where the standby's WAL ends. A server that is not up cannot be asked for it.
   if (failsToStart || isStarting(postgres.state)) return { ...sources, end: null }
   if (!seen?.inRecovery || isReceivingWal(seen) || seen.replayDelayed || seen.replayPaused) return null
   const end = observedWalEnd(seen)
@@ -71,13 +72,17 @@ export async function proveDataReplaceable(
   const local = await c.recovery.localPosition(c.signal)
   const theirs = local && (await askLeaderHistory(c, leader))
   if (!local || theirs?.kind !== 'primary') return 'unproven'
+  // `verdict` says whether the local data may hold commits that the leader lacks, and `found` how the two timeline histories compare.
   const { verdict, found } = await examineData(c, leader, local, theirs)
   if (mayHoldRealData(verdict)) return verdict
+  // The standby's WAL ends at `end`. If that is unknown, `bound` is a position beyond which its pg_wal has nothing.
   const isWithin = bound.timeline <= theirs.timeline && (end ?? bound.lsn) <= theirs.lsn
   if (verdict === 'replaceable' && found.because === 'same-timeline' && isWithin) return 'replaceable'
+  // The histories have diverged, so that a rewind is needed.
   if (found.needed) return 'unproven'
   // A rewound member needs the WAL from the fork on, which a leader that was itself copied later lacks. Such a member may be rebuilt after further
-  // failovers too, as long as it has not diverged again.
+  // failovers too, as long as it has not diverged again. `inconsistent`: the removed WAL lies before the minimum recovery point (`blocksStart`), so
+  // these data can never be opened. `superseded`: the leader's history left the local timeline only after the local position.
   if (blocksStart) return 'inconsistent'
   return c.postgres.isAlive() && theirs.timeline > local.timeline ? 'superseded' : 'unproven'
 }
@@ -98,15 +103,20 @@ export function rebuildFacts(
     data,
     settings,
     backoff,
+    // The standby was already stuck at this position while its source still had the WAL.
     hadOtherCause: end !== null && end === otherCauseAt,
     slotLossText: lastSlotCopiesText(c, name, usableSlots(c)),
     damagedMember: damaged?.name ?? null,
     now: c.clock.now(),
+    // Members rebuild one at a time, and announce their turn by a `claim` in their member key.
     turn: turnOf(view.members, name, claim),
   }
 }
 
-/** These errors accompany every failover, switchover and restart of the upstream, so they are reported only if they last until the search. */
+/**
+ * These errors accompany every failover, switchover and restart of the upstream, so they are reported only if they last until the search for the
+ * standby's WAL has a result.
+ */
 const UPSTREAM_IS_AWAY =
   /Connection refused|closed the connection|closed unexpectedly|the database system is |terminating |no COPY in progress|EOF detected|reset by peer|slot "[^"]*" does not exist|forked off|highest timeline/
 
@@ -140,6 +150,7 @@ export function streamProblemAfterSearch(
   const isUnasked = wal.kind === 'unknown' && data === 'unproven'
   return {
     text: !isUnasked && mayHoldRealData(data) ? `${inOneLine(text, BEFORE_ADVICE_MAX)}. ${adviceOn(data, '')}` : text,
+    // `offered`: a source has the WAL, so the cause lies elsewhere. Otherwise the search had no result.
     reasons: [wal.kind === 'offered' ? 'cause_in_log' : 'wal_not_known_missing'],
   }
 }

@@ -52,7 +52,11 @@ interface Pass extends RepairProgress {
   readonly mayAddWal?: (signal: AbortSignal) => Promise<boolean>
 }
 
-/** @returns the result of the long action that it has begun; `null`: nothing to do, or nothing that can be done */
+/**
+ * Takes the plan's steps until one begins a long action, or the plan says `start`. The `source` of a pass is the server that a rewind or a copy would
+ * use: the leader, or in a standby cluster the remote primary.
+ * @returns the result of the long action that it has begun; `null`: nothing to do, or nothing that can be done
+ */
 export async function repairDivergence(
   c: RepairScope,
   seen: LocalServerState,
@@ -68,6 +72,7 @@ export async function repairDivergence(
   }
 }
 
+/** Asks the plan for the next step, and records it as done. In a pause most repairs are left to the DBA (`isLeftToDba`). */
 function takeNext(c: RepairScope, pass: Pass): RepairNeed {
   const facts = { ...c, ...pass, now: c.clock.now(), isRunning: c.postgres.isAlive() }
   const need = nextNeed({ ...facts, isLeftToDba: repairAwaitsResume(c) })
@@ -87,14 +92,19 @@ const IN_CYCLE: Record<CycleStep, Step<[pass: Pass, because: string], CycleResul
       await c.recovery.recoverSingleUser(signal)
     })
   },
+  // Compares the local timeline history with that of the source. "Reuse" means that one timeline number has two different histories.
   async compare(c, { source, server }) {
     if (server === 'stopped') await watchForReuse(c, null)
     await refreshComparisonState(c, source, server, removalSetting(c.recovery) !== null)
-    const isWaived = server === 'stopped' && c.memory.divergence.lastRepair === null && !mayNeedRepair(c.memory)
-    if (source && isWaived) await lookForReuse(c, source)
+    // A stopped server for which no comparison is due is still checked for reuse, the one divergence that PostgreSQL itself does not notice.
+    const isComparisonSkipped =
+      server === 'stopped' && c.memory.divergence.lastRepair === null && !mayNeedRepair(c.memory)
+    if (source && isComparisonSkipped) await lookForReuse(c, source)
     if (source) await refreshDataVerdict(c, source)
+    // A comparison is due, and the source has not answered one yet.
     if (source && c.memory.divergence.isUnanswered) await compareWithLeader(c, source)
   },
+  // Gathers the facts about the files that are too costly to read in every cycle.
   async inspect({ memory, postgres, recovery, dataDirectory, signal }, pass) {
     const [isStopped, isDiverged] = [!postgres.isAlive(), awaitsRepair(memory.divergence)]
     pass.files = {
@@ -112,7 +122,8 @@ const IN_CYCLE: Record<CycleStep, Step<[pass: Pass, because: string], CycleResul
     return beginOrBusy(c, longAction('reinitialize-diverged'), result('reinitialize-diverged'), async (signal) => {
       // The unarchived WAL may not be saved yet, because the server's crash recovery may have run before another member took the lock.
       if (!c.postgres.isAlive()) await archiveIfAnotherLeads(c, signal)
-      // After a PITR only pg_basebackup will do: the newest backup may be of the abandoned history, and need this repair again.
+      // The last argument demands pg_basebackup. After a PITR (`misleadsRewind`) only that will do: the newest backup may be of the abandoned
+      // history, and need this repair again.
       return reinitializeFrom(c, source, signal, c.memory.divergence.finding?.misleadsRewind)
     })
   },
@@ -121,8 +132,8 @@ const IN_CYCLE: Record<CycleStep, Step<[pass: Pass, because: string], CycleResul
 }
 
 /**
- * The steps that run inside the long action. A step that returns a result ends the action. After `false` the next cycle comes with a backoff,
- * because it would repeat the same step.
+ * The steps that run inside the long action. A step that returns a boolean ends the action, and after any other result the plan is asked for the next
+ * step. After `false` the next cycle comes with a backoff, because it would repeat the same step.
  */
 const IN_ACTION: Record<ActionStep, Step<[source: Upstream, because: string, signal: AbortSignal], boolean>> = {
   async stop(c, source, _, signal) {
@@ -147,6 +158,7 @@ const IN_ACTION: Record<ActionStep, Step<[source: Upstream, because: string, sig
       c.log.error(`pg_rewind failed although its source ${name} is a working primary: ${outcome.reason}`)
     else c.log.warning(`pg_rewind could not use ${name} as its source: ${outcome.reason}`)
     if (outcome.kind === 'postponed') recordRepairObstacle(c.memory, outcome.reason)
+    // A failure counts against the local data only if the source worked, or if a retry cannot help (`isFinal`).
     if (outcome.kind === 'failed' && (outcome.sourceHealthy || outcome.isFinal))
       recordFailedRepair(c.memory, outcome.reason, c.clock.now())
     return outcome.kind === 'done' || null
@@ -158,6 +170,7 @@ const IN_ACTION: Record<ActionStep, Step<[source: Upstream, because: string, sig
     return recordStandbyStart(c.memory, true, c.clock.now())
   },
   discard: (c, source, because, signal) => discardData(c, source, because, signal).then(() => true),
+  // The data stay as they are. `removalSetting` is the `remove_data_directory_*` setting that would permit their removal, or `null`.
   keep(c, _, because) {
     if (removalSetting(c.recovery) === null) recordRemovalForbidden(c.memory)
     else c.log.error(because)
@@ -179,6 +192,7 @@ function beginAction(c: RepairScope, pass: Pass, source: Upstream, first: Repair
       const outcome = await IN_ACTION[need.step](c, source, need.because, signal)
       if (typeof outcome === 'boolean') return outcome
     }
+    // No step has ended the action. The next attempt then gets a backoff, unless another primary has replaced the source.
     return isSourceReplaced(c, source)
   })
 }

@@ -14,7 +14,7 @@ import type { LastRead, ReadDoubt } from '../state/last-read.ts'
 
 export const NO_READ_DOUBT: ReadDoubt = { until: LONG_AGO, retainSlots: [] }
 
-/** Whether `read` lacks a key of the earlier view that a healthy DCS keeps, or has an older version of it. */
+/** Whether `read` has lost `status`, `config` or this member's own key since the earlier view, or has an older version of `status` or `config`. */
 export function hasLostKeys(read: ClusterView, earlier: ClusterView, self: string): boolean {
   return (
     isLostOrOlder(read.status.version, earlier.status.version) ||
@@ -23,13 +23,18 @@ export function hasLostKeys(read: ClusterView, earlier: ClusterView, self: strin
   )
 }
 
-/** On Kubernetes the version of `config` is a hash, which has no order. */
+/**
+ * Whether a key has vanished or gone back. Only numeric versions are compared, because on Kubernetes that of `config` is a hash, which has no order.
+ */
 function isLostOrOlder(now: Version | null, earlier: Version | null): boolean {
   if (earlier === null || now === null) return earlier !== null
   return /^\d+$/.test(now + earlier) && isOlder(now, earlier)
 }
 
-/** Begins `ttl` of distrust, and remembers the slots that the leader retained before it. */
+/**
+ * Begins `ttl` of distrust, and remembers the slots that the leader retained before it: those of a distrust that still lasts, and those in the last
+ * view that had a leader (`lockedView`).
+ */
 export function beginDcsDistrust(before: LastRead, now: Instant, ttlMs: number): ReadDoubt {
   const retainSlots = new Set([...retainedBeforeStaleRead(before), ...(before.lockedView?.status.retainSlots ?? [])])
   return { until: later(now, ttlMs), retainSlots: [...retainSlots] }
@@ -40,6 +45,7 @@ export function beginDcsDistrust(before: LastRead, now: Instant, ttlMs: number):
  * managed while the DCS does not answer. The distrust lasts for at least `ttl`.
  */
 function isDistrusted({ doubt, trust }: LastRead): boolean {
+  // `readAt` is the time of the last successful read of the DCS.
   return trust.readAt < doubt.until
 }
 

@@ -17,6 +17,7 @@ export type PartnerScope = Pick<
   'view' | 'settings' | 'clock' | 'signal' | 'log' | 'dataDirectory' | 'recovery' | 'probes'
 >
 
+/** How long the partner's servers have to answer. */
 export const [PARTNER_ANSWER_MS] = WAITS['silent partner'].limit
 
 export const addressOf = ({ host, port }: ServerAddress): string => `${host}:${port}`
@@ -51,10 +52,13 @@ async function readOwnSiteFacts(
     recorded: view.history,
     local: control && { timeline: last, switches },
     checkpointMs: localTimeMs(control?.items['Time of latest checkpoint'] ?? ''),
+    // `reserved` is the highest timeline that a leader of this site has reserved, and `followed` the last that this site has streamed from the
+    // partner.
     reserved: view.status.timeline ?? 0,
     // Until a swap (a planned exchange of the sites' roles) is finished, the partner may not have followed this site, and may have been promoted from
     // the same timeline.
     followed: settings.clusterSwap ? null : (view.status.followedTimeline ?? null),
+    // The other system identifiers that this cluster has had or gets through a major upgrade.
     otherSystems: upgradeSystems(view.config?.document ?? {}).filter((system) => system !== view.initialize),
   }
 }
@@ -74,6 +78,7 @@ async function askServer(
     (accepts) => (acceptsConnections = accepts),
     () => false,
   )
+  // `rewindSource` logs in to the server and asks for its role. The timeline history is fetched only if the answer makes it necessary.
   const [own, source] = await Promise.all([ownFacts, recovery.rewindSource(upstream, signal)])
   if (source.kind === 'unreachable') onFailure(address, source.reason)
   const historyAnswer = needsHistory({ source, acceptsConnections }) ? await recovery.historyOf(upstream, signal) : null

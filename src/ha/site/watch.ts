@@ -35,14 +35,18 @@ function changeWatch(memory: PartnerMemory, changes: Partial<PartnerWatch>): voi
   if (memory.partner.watch) setWatch(memory, { ...memory.partner.watch, ...changes })
 }
 
+/** The site's timeline according to the `history` key, and 1 if it has none. */
 export const siteTimeline = ({ history }: ClusterView): Timeline => timeline(Math.max(clusterTimeline(history), 1))
 
 /** Runs in each cycle in which this member is the primary, and has the lock. */
 export function watchPartner(c: Scope, servers: readonly ServerAddress[]): void {
   const { memory } = c
   const now = c.clock.now()
+  // `dueAt` is when the next round is due, `round` is set while one runs, and `outageAt` is the time of the last cycle without the DCS. `primaryAt`,
+  // set below, is the time of the last cycle as the primary.
   const watch = memory.partner.watch ?? { signs: null, dueAt: LONG_AGO, round: null, closure: null, outageAt: null }
-  // The first cycle after an outage may still find a primary that is about to be deposed, so the record is offered a while longer.
+  // The first cycle after an outage may still find a primary that is about to be deposed, so the record is offered for another `ttl` plus `loop_wait`
+  // (`ordinaryFailoverMs`).
   const isOutageOver = watch.outageAt === null || elapsedMs(watch.outageAt, now) > ordinaryFailoverMs(c.settings)
   // A new primary has reserved its timeline, but reads it in `history` only some cycles later.
   const ownTimeline = timeline(Math.max(siteTimeline(c.view), c.view.status.timeline ?? 0))
@@ -59,6 +63,7 @@ async function askRound(c: Scope, servers: readonly ServerAddress[], round: Inst
     return null
   })
   const watch = memory.partner.watch
+  // The watch was ended or begun anew while this round ran.
   if (watch?.round !== round) return
   changeWatch(memory, { round: null })
   // A promotion that was first seen after this site had stopped taking writes stays out of the record, so that it closes the site.

@@ -37,27 +37,30 @@ function otherStandbys(c: Leader): readonly string[] {
 }
 
 /**
- * Whether this member needs the placeholder as a standby. A member whose key has just vanished still counts, because after a lost DCS session
- * it writes the key again in its next cycle. Removing the placeholder for that moment would void the proof that the checkpointer has read it.
+ * Whether this member, as a standby, needs the placeholder, because it would have standbys of its own after a promotion. Another member whose key has
+ * just vanished still counts, because after a lost DCS session it writes the key again in its next cycle. Removing the placeholder for that moment
+ * would void the proof that the checkpointer has read it.
  */
 export function expectsStandbys(c: Leader & Pick<Cycle, 'memory' | 'clock'>): boolean {
   const { memory, settings, view } = c
   const [names, now] = [otherStandbys(c), c.clock.now()]
   if (names.length > 0) updateSyncMemory(memory, { otherStandbys: { names, seenAt: now } })
   const last = memory.sync.otherStandbys
-  // The last sight may be one cycle old when the key vanishes, and its member needs up to another cycle.
+  // This member may have last seen the key one cycle before it vanished, and the key's owner needs up to another cycle to write it again.
   const isRecent = last !== null && elapsedMs(last.seenAt, now) < 2 * settings.loopWaitMs + settings.retryTimeoutMs
   return names.length > 0 || (isRecent && last.names.some((name) => !memberNamed(view, name)))
 }
 
 /**
- * Whether this standby may be promoted only once it is proven that its commits will wait for standbys. Without strict mode, a placeholder that an
- * earlier agent has set needs no proof. It is nearly always in force, and the `sync` key names no standby until that is proven.
+ * Whether this standby may be promoted only once it is proven that its commits will wait for standbys. Strict mode (`minimumSync` above 0) always
+ * needs that proof. Otherwise it is needed if this member would have standbys, except for a placeholder that an earlier agent has set (`unproven`).
+ * Such a placeholder is nearly always in force, and the `sync` key names no standby until that is proven.
  */
 export function needsProofToPromote(c: Leader, seen: Observation | null): boolean {
   return minimumSync(c.settings) > 0 || (hasOtherStandbys(c) && seen?.syncDoubt !== 'unproven')
 }
 
+/** Reports the problem `sync_not_enforced` once its cause has lasted, and clears it when the cause is gone. */
 export async function reportUnenforcedWait(c: Scope): Promise<null> {
   const text = await whyUnenforced(c)
   const now = c.clock.now()
@@ -68,14 +71,17 @@ export async function reportUnenforcedWait(c: Scope): Promise<null> {
   return null
 }
 
+/** Says why a primary's commits may not wait for a standby, or why a standby's promotion would be delayed. `null`: there is nothing to report. */
 async function whyUnenforced(c: Scope): Promise<string | null> {
   const { postgres, settings } = c
   const seen = syncMode(settings) === 'off' || postgres.state !== 'running' ? null : await observeServer(c)
+  // Nothing is reported if the server does not show its checkpointer, or if the checkpointer is known to have read the setting.
   if (!seen?.activity?.checkpointerPid || willCommitsWait(c, seen)) return null
   const busy = "PostgreSQL's checkpointer has not been seen to read synchronous_standby_names"
   if (!seen.inRecovery) return seen.synchronousStandbyNames ? `commits may have only one copy: ${busy}` : null
   if (isNofailover(c.identity().tags) || !needsProofToPromote(c, seen)) return null
   const waits = 'a promotion would wait until the running restartpoint ends'
+  // In a pause only a busy checkpointer is reported, because an idle one would read the setting at once during a promotion.
   if (settings.paused) return isCheckpointerIdle(seen) ? null : `${waits}, because the cluster is paused`
   return seen.synchronousStandbyNames
     ? `${waits}: ${busy}`

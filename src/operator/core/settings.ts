@@ -21,6 +21,7 @@ export type Settings = {
 
 const NO_OBJECTS: readonly JsonObject[] = []
 
+/** Every setting with its default. A list of words is kept as a comma-separated text. */
 const DEFAULTS = {
   docker_image: '',
   docker_image_versions: '',
@@ -237,8 +238,10 @@ export function parseSettings(document: JsonObject, parse: TextParser = parseJso
   const read = Object.entries(DEFAULTS).map(([key, value]) => {
     const given = flat.get(key)
     flat.delete(key)
+    // An empty text means the default, except for `team_admin_role`, where it means that there is no such role.
     if (given === '' && key === 'team_admin_role') return [key, given] as const
     if (given === undefined || given === null || given === '') return [key, value] as const
+    // A ConfigMap has only texts. One that begins with a bracket or has several lines may be a list or a map, and is parsed as such.
     const structure = typeof given === 'string' && /^\s*[[{]|\n/.test(given) ? parse(given) : undefined
     const isStructured = Array.isArray(structure) || (isObject(structure) && typeof value === 'object')
     const parsed = parseAsTypeOf(value, isStructured ? (structure ?? given) : given, key)
@@ -248,6 +251,7 @@ export function parseSettings(document: JsonObject, parse: TextParser = parseJso
     }
     return [key, parsed] as const
   })
+  // Each known key was deleted from `flat` above.
   const unknown = [...flat.keys()]
   const refusals = [
     ...problems.filter(({ key }) => PROTECTIVE.test(key)).map(({ key, message }) => `${key} ${message}`),
@@ -289,6 +293,7 @@ function parseAsTypeOf(value: Value, given: Json, key: string): Value | InvalidV
   if (key === 'node_readiness_label_merge' && text !== 'AND' && text !== 'OR') return new InvalidValue('AND or OR')
   const [form, expected = ''] = FORMS.get(key) ?? []
   if (form && !form.test(text)) return new InvalidValue(expected)
+  // A setting is a duration if its default is one.
   const isDuration = durationMs(value) !== null && !key.includes('name')
   return isDuration && durationMs(text) === null ? new InvalidValue('a duration such as 5m') : text
 }
@@ -321,6 +326,7 @@ function retentionPolicy(given: Json): Value | InvalidValue {
     : new InvalidValue('when_deleted and when_scaled, each retain or delete')
 }
 
+/** Reads a map, or a text such as `application:spilo,team:a`. Returns `undefined` for anything else. */
 function mapOf(given: Json): Readonly<Record<string, string>> | undefined {
   if (isObject(given)) return Object.fromEntries(Object.entries(given).map(([key, value]) => [key, plainText(value)]))
   if (typeof given !== 'string') return undefined

@@ -23,8 +23,9 @@ import { provideDatabase } from './server.ts'
 
 export type Scope = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'settings' | 'budget'>
 
+/** The status names at most this many failures. */
 const FAILURES_MAX = 3
-/** The write has its own deadline, because the failure that it reports may have used up that of the reconcile. */
+/** The write of the status has its own deadline, because the failure that it reports may have used up that of the reconcile. */
 const WRITE_MS = 15_000
 const RECREATED: ClusterEvent = {
   type: 'Warning',
@@ -56,6 +57,7 @@ export async function reconcileDatabase(
   const { manifest } = parsed
   const refusal = whyRefused(request.value, manifest, settings)
   if (refusal !== null) return refused(refusal)
+  // A cluster whose deletion still waits for a condition, such as an annotation (`deletionAwaits`), keeps running and is served.
   if (manifest.isDeleted && manifest.deletionAwaits.length === 0) return pending(`${about} is being deleted`)
   // The cluster's own users and its bootstrap scripts come first, so that no Database takes a name which they need.
   if (['', 'Creating', 'CreateFailed'].includes(textAt(cluster, 'status', 'PostgresClusterStatus')))
@@ -66,6 +68,7 @@ export async function reconcileDatabase(
   )
 }
 
+/** Creates the database, its users and their Secrets. It logs in to the pod `primary` with the superuser's password that is in force (`applied`). */
 async function provideOnPrimary(
   scope: Omit<ReconcileScope, 'recent'>,
   request: DatabaseRequest,
@@ -92,7 +95,7 @@ async function provideOnPrimary(
     for (const secret of secrets) passwords.set(secret.user, await reconcileDatabaseSecret(scope, request, secret))
     return passwords
   }
-  // Warns if the database had to be created a second time. The status lists Secrets only once it has existed.
+  // Warns if the database had to be created a second time. The object's status lists Secrets only once the database has existed.
   const onCreation = async (): Promise<void> => {
     if (listAt(object, 'status', 'secrets').length === 0) return
     log.warning(`Database ${request.namespace}/${request.name}: ${RECREATED.message}`)

@@ -42,6 +42,7 @@ interface Members extends Pick<Observation, 'pods' | 'agents'> {
   readonly contents: () => Promise<string>
 }
 
+/** The outcome for all volumes of one kind. `size` is their largest request, and `disks` has measurements only if they grow automatically. */
 interface Resized {
   readonly size: string | null
   /** The members' claims, with what they request now. */
@@ -87,6 +88,7 @@ export async function growVolumes(
     .slice(0, WARNING_MAX)
   if (warning !== '' && warning !== textAt(report.status, 'volumeWarning'))
     await report.createEvent({ type: 'Warning', reason: 'VolumeFilling', message: warning }, scope.budget)
+  // The status shows the size of the WAL volumes only once one of them exists. A claim's `capacity` is `null` until it has a volume.
   const hasWal = claims.some(({ kind, capacity }) => kind === 'wal' && capacity !== null)
   const walVolumeSize = hasWal ? (byKind.get('wal')?.size ?? report.status['walVolumeSize'] ?? null) : null
   await report.writeStatus(() => ({ volumeWarning: warning || null, walVolumeSize }))
@@ -153,6 +155,7 @@ async function resize(scope: Scope, group: VolumeGroup, members: Members, report
     const failure = volume.maxSize && `${field}.maxSize has no effect: the setting storage_resize_mode is off`
     return { size: largest(claims.map(({ requested }) => requested)), claims, failure, warnings: [], disks: [] }
   }
+  // `cause` is the volume whose lack of space has raised `size` just now, or `null`.
   const { size, cause, warnings } = judgeGrowth(volume, group.claims, group.disks)
   const exceedsManifest = amountOf(size) > amountOf(volume.size)
   const resizeClaim = async (
@@ -162,10 +165,12 @@ async function resize(scope: Scope, group: VolumeGroup, members: Members, report
     const about = `${exceedsManifest ? `${field} is to grow to` : `${field}.size is`} ${size}, but volume ${name} has ${requested}`
     if (error !== '' && amountOf(requested) >= amountOf(size))
       return { requested, failure: `volume ${name} is not expanded to ${requested}: ${error}` }
+    // A claim above the manifest's size means that the user has asked to shrink it, unless automatic growth explains it (`isGrown`, `maxSize`).
     if (amountOf(requested) > amountOf(size) && !exceedsManifest && !claim.isGrown && volume.maxSize === null)
       return { requested, failure: `${about} and cannot shrink` }
     // Only a claim that has a volume can be changed.
     if (amountOf(requested) >= amountOf(size) || capacity === null) return { requested, failure: null }
+    // The annotation marks a claim that the operator has grown beyond the manifest's size.
     const metadata = exceedsManifest ? { annotations: { [GROWN_FROM]: requested } } : {}
     const changes = { metadata, spec: { resources: { requests: { storage: size } } } }
     const outcome = await api.merge(claimReference(scope, name), changes, budget)
@@ -177,6 +182,7 @@ async function resize(scope: Scope, group: VolumeGroup, members: Members, report
   if (cause && hasGrown) {
     const message = growthText(cause, size, kind === 'data' ? await members.contents() : '')
     await report.createEvent(
+      // Growth is a warning if a replication slot or the archiver retains the WAL that fills the volume.
       { type: cause.disk.retained ? 'Warning' : 'Normal', reason: 'VolumeGrows', message },
       budget,
     )
@@ -198,6 +204,7 @@ function whyNoGrowth(scope: Scope, { kind, volume: { maxSize }, claims }: Volume
   const { api, recent, manifest, budget } = scope
   if (maxSize === null) return Promise.resolve(null)
   const small = claims.filter(({ requested, capacity }) => capacity !== null && amountOf(requested) < amountOf(maxSize))
+  // The dry run asks for one byte more. It is skipped if it has succeeded for the same claims within the last minute.
   return recent.unlessDone(`${manifest.namespace}/${manifest.name} ${kind} grows`, small, async () => {
     for (const { name, requested, capacity } of small) {
       const storage = String(Math.ceil(Math.max(amountOf(requested), amountOf(capacity ?? ''))) + 1)

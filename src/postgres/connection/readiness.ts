@@ -62,6 +62,7 @@ export function askReadiness(
     const negotiate = (): void => {
       socket.write(SSL_REQUEST)
       socket.once('data', (reply: Buffer) => {
+        // PostgreSQL answers the request for TLS with `S` (yes), `N` (no, so the question is sent in plain text) or `E` (an error).
         const kind = reply.toString('latin1', 0, 1)
         if (kind === 'N') return ask(socket)
         if (kind !== 'S') return decide(kind === 'E' ? 'accepting' : 'no-response')
@@ -94,7 +95,10 @@ function startupMessage(user: string, database: string, options: string): Buffer
   return Buffer.concat([head, parameters])
 }
 
-/** @returns `null` while the message is not complete */
+/**
+ * Judges the server's first message, which is `R` (it asks for authentication) or `E` (an error, whose field `C` has the SQLSTATE).
+ * @returns `null` while the message is not complete
+ */
 export function readFirstMessage(bytes: Buffer): Readiness | null {
   if (bytes.length < 5) return null
   const kind = String.fromCharCode(bytes[0] as number)

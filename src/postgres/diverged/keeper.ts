@@ -51,6 +51,7 @@ export class DivergedWalKeeper {
   async saveDivergedWal(request: DivergedWalRequest, signal: AbortSignal): Promise<DivergedWal | null> {
     const job = { ...request, control: await this.#parts.dataDirectory.controlData(signal), signal }
     const found = await this.#examine(job).catch((error: unknown): Examined | null => {
+      // A data directory without a control file and without its WAL files has nothing to save. Any other error goes into the report.
       if (!job.control && errorCode(error) === 'ENOENT') return null
       const emptyReport = this.#emptyReport(job, job.control?.checkpointTimeline ?? UNKNOWN_TIMELINE, null)
       return this.#isNew(emptyReport)
@@ -64,20 +65,24 @@ export class DivergedWalKeeper {
     return report && abridged(report)
   }
 
+  /** Finds the fork point, and what was committed after it. Returns `null` if there is nothing to save. */
   async #examine(job: Job): Promise<Examined | null> {
     const { dataDirectory, note } = this.#parts
-    // In half-rewound or half-copied data pg_wal has the leader's files. The member's own were saved before that work began.
+    // `note` is the marker of an unfinished rewind or copy. In such data pg_wal has the leader's files. The member's own were saved before that work
+    // began.
     if (await note().read()) return null
     const wal = await readLocalWal(dataDirectory, job.control)
     if (!wal) return null
     const leader = await new UpstreamQueries(this.#parts).historyOf(job.leader, job.signal)
     const theirs = typeof leader === 'string' ? null : leader
-    // No divergence is known, but a standby may have received WAL beyond the leader's fork point without replaying it.
+    // No divergence is known, but a standby may have received WAL beyond the leader's fork point without replaying it. That WAL is examined only if
+    // the fork point is not before the position in the control file (`knownEnd`).
     if (job.isUnreplayed) {
       const ahead = theirs && (wal.timeline === 1 || wal.history.length > 0) ? forkPoint(wal, theirs) : null
       return ahead && ahead >= wal.knownEnd ? this.#afterFork(job, wal, ahead, theirs) : null
     }
-    // `numberUsedTwice`: this member and the leader have different histories under the same timeline ID.
+    // Without the local history file, the fork point is known only if the divergence check has found it (`knownFork`). Nothing is then saved if the
+    // leader is on the same timeline, unless the two have different histories under that timeline ID (`numberUsedTwice`).
     if (wal.timeline > 1 && wal.history.length === 0 && !job.knownFork)
       return wal.timeline === theirs?.timeline && !job.numberUsedTwice
         ? null
@@ -88,6 +93,9 @@ export class DivergedWalKeeper {
     return job.numberUsedTwice ? this.#withoutFork(job, wal, 'the leader has the same timeline history') : null
   }
 
+  /**
+   * Counts the commits and prepared transactions after the fork point. Returns `null` if there are none, or if this divergence was handled before.
+   */
   async #afterFork(job: Job, wal: LocalWal, fork: Lsn, leader: Ancestry | null): Promise<Examined | null> {
     const { log } = this.#parts
     const emptyReport = this.#emptyReport(job, wal.timeline, fork)
@@ -100,8 +108,8 @@ export class DivergedWalKeeper {
       return null
     }
     const { lastCommitAt } = tally
-    // The leader's history shows a PITR even to a standby cluster. It excuses the commits only if all were read, because an unread one may be
-    // later.
+    // Commits that a PITR has discarded on purpose are marked. The leader's timeline history shows such a PITR, even in a standby cluster. The mark
+    // needs the time of the last commit, so it is set only if all WAL could be read.
     const isUndone = leader && error === null && lastCommitAt !== null && isUndoneByPitr(leader, fork, lastCommitAt)
     const report: DivergedWal = {
       ...emptyReport,

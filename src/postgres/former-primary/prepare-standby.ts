@@ -24,15 +24,17 @@ interface Findings {
   readonly suspects: readonly string[]
 }
 
-/** The server must be stopped. This function changes nothing. */
+/** Finds which conditions the data have yet to meet. The server must be stopped. This function changes nothing. */
 export async function examineFormerPrimary(parts: ReplayParts, signal: AbortSignal): Promise<Findings> {
   const { dataDirectory } = parts
   // Data with a backup_label come from a copy or rewind. A marker file in them would describe their source.
   if (await dataDirectory.hasBackupLabel()) return { point: 'right', suspects: [] }
   const control = await dataDirectory.controlData(signal)
   const isStandby = ['in archive recovery', 'shut down in recovery'].includes(control?.clusterState ?? '')
+  // Once the data have run as a standby, only the marker knows what is left to do.
   if (!control || (isStandby && control.minRecoveryLsn)) return readMarker(dataDirectory.path)
   const suspects = await findLeftovers(parts, control, signal)
+  // A clean shutdown leaves no WAL to replay. Otherwise a minimum recovery point, if there is one, is from before the server became a primary.
   if (control.clusterState === 'shut down') return { point: 'right', suspects }
   return { point: control.minRecoveryLsn ? 'early' : 'missing', suspects }
 }
@@ -53,6 +55,7 @@ export async function prepareStandby(
     throw new Error(
       `${suspects[0]} may be left over from a crash, and would corrupt a table that gets its number. This member needs a new copy: see docs/data-safety.md`,
     )
+  // The marker is written before the replay, which changes the control file, so that an interrupted replay is repeated.
   if (point === 'early') await writeMarker(path, { point, suspects })
   if (point === 'early' || (point === 'missing' && launch.hasUpstream)) {
     await replayOwnWal(parts, launch, signal)

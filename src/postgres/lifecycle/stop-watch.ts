@@ -48,6 +48,7 @@ export async function watchStop(
 ): Promise<'skip-rest' | 'kill' | 'wait'> {
   const { clock, log, config } = parts
   const limits = { ...parts.settings(), stallMs: request.stallLimitMs ?? null, isSuspect }
+  // Each timer is given a value at every poll, and returns for how long that value has been unchanged.
   const [phaseAge, progressAge] = [unchangedTimer(clock.now()), unchangedTimer(clock.now())]
   const state = lastClusterState(config().postgresql.dataDir)
   const disconnected = new Set<number>()
@@ -58,6 +59,7 @@ export async function watchStop(
       ...sample,
       senders: sample.senders.filter(({ pid }) => !disconnected.has(pid)),
       phaseMs: phaseAge(sample.phase, clock.now()),
+      // Disconnecting a WAL sender counts as progress too.
       stalledMs: progressAge(`${disconnected.size} ${sample.progress}`, clock.now()),
       blocksWrites: blocksWritesNow(request),
     }
@@ -79,7 +81,7 @@ export async function watchStop(
   return 'wait'
 }
 
-/** Returns when the CHECKPOINT before a stop has made no progress for `stallMs`. */
+/** Returns when the CHECKPOINT before a stop has made no progress for `stallMs`, or when the signal aborts. With `null` there is no such limit. */
 export async function watchCheckpoint(
   parts: Parts,
   postmaster: Postmaster,
@@ -106,7 +108,10 @@ async function awaitNextPoll(clock: Clock, signal: AbortSignal): Promise<boolean
   return !signal.aborted
 }
 
-/** The control file is on a disk that may hang: one read at a time, and the caller never waits for it. */
+/**
+ * Returns a function that gives the state last read from the control file, and starts the next read. The disk may hang, so only one read runs at a
+ * time, and the caller never waits for it.
+ */
 function lastClusterState(dataDir: string): () => ClusterState | null {
   let state: ClusterState | null = null
   let isReading = false

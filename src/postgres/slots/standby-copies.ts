@@ -35,6 +35,7 @@ const NO_FEEDBACK =
  * in each cycle.
  */
 export class StandbyCopies {
+  /** Moves the copies forward, to follow their originals. */
   readonly advance: LogicalAdvance
   readonly #parts: CopiesParts
   readonly #backoffs = new SlotCopyBackoff()
@@ -58,6 +59,7 @@ export class StandbyCopies {
     return [...this.#readiness].flatMap(([name, state]) => (state === 'ready' ? [] : [name]))
   }
 
+  /** Drops the scheduled advances, and warns about the copies that are not ready. */
   beforePromotion(): void {
     const unsafe = this.#unverified
     this.advance.clear()
@@ -71,6 +73,7 @@ export class StandbyCopies {
    */
   async verify(situation: SlotSituation, copies: readonly SlotFact[], signal: AbortSignal): Promise<SlotStates> {
     const names = copies.map(({ name }) => name)
+    // A copy that is not ready has a `goal`, the `catalog_xmin` that it must reach. That of a new copy is not known yet.
     this.#readiness = new Map(names.map((name) => [name, this.#readiness.get(name) ?? { goal: null }]))
     const readiness = this.#readiness
     await this.#updateReadiness(situation, copies, signal)
@@ -147,7 +150,10 @@ export class StandbyCopies {
     })
   }
 
-  /** Fetches the WAL that the slots need, stops the server, writes the slots, and starts the server again. */
+  /**
+   * Fetches the WAL that the slots need, stops the server, writes the slots, and starts the server again. Returns whether it got through all these
+   * steps.
+   */
   async copy(wanted: readonly LogicalSlot[], leader: Member, signal: AbortSignal): Promise<boolean> {
     const { clock, log, sql } = this.#parts
     const wal = this.#olderWal()
@@ -155,6 +161,7 @@ export class StandbyCopies {
     let wasCostly = false
     try {
       let copies = await this.#readCopies(wanted, leader, signal)
+      // The copies need the WAL from `from` on, and this standby has it from `to` on. The WAL between the two is fetched from the leader.
       const from = Math.min(...copies.map(({ original }) => original.restartLsn ?? Number.POSITIVE_INFINITY))
       wasCostly = copies.length > 0
       // A restartpoint is forced, so that old WAL is removed now and not during the stop, after the missing range has been determined.
@@ -177,6 +184,7 @@ export class StandbyCopies {
     }
   }
 
+  /** Reads the slots from the leader. Returns none if this standby does not reach their positions in time. */
   async #readCopies(wanted: readonly LogicalSlot[], leader: Member, signal: AbortSignal): Promise<readonly SlotCopy[]> {
     const copies = await readSlots(this.#parts, leader, wanted, this.#parts.sql.serverVersion, signal)
     return copies.length > 0 && (await this.#hasReplayed(copies, signal)) ? copies : []
@@ -199,6 +207,7 @@ export class StandbyCopies {
     await wal.putInPlace()
     const oldest = await wal.oldest()
     const usable = copies.filter(({ name, original }) => {
+      // The 0 allows no missing WAL, because nothing can be fetched any more.
       const obstacle = copyObstacle(original, oldest, 0)
       if (obstacle !== null) log.warning(`Logical slot ${name} is not copied: ${obstacle}`)
       return obstacle === null

@@ -22,6 +22,7 @@ import {
 } from './state.ts'
 import type { Body, Message, NodeId } from './types.ts'
 
+/** Begins a pre-vote, and the real vote if that is won. `mayCampaign` is false for a member that is known not to be a voter. */
 export function preCampaign(state: State): void {
   if (!mayCampaign(state)) return
   const { lastIndex, lastTerm } = state.log
@@ -36,6 +37,7 @@ export function preCampaign(state: State): void {
 export function campaign(state: State, transfer: boolean): void {
   if (!mayCampaign(state)) return
   const { lastIndex, lastTerm } = state.log
+  // `termsToSkip` lets a candidate pass over terms that may have been won before.
   const term = state.hardState.term + 1 + (state.options.termsToSkip?.() ?? 0)
   becomeFollower(state, term)
   state.role = 'candidate'
@@ -43,6 +45,7 @@ export function campaign(state: State, transfer: boolean): void {
   openBallot(state, { kind: 'vote', lastIndex, lastTerm, transfer }, term, () => becomeLeader(state))
 }
 
+/** Asks the other voters, and counts this member's own yes. */
 function openBallot(state: State, question: Body & { kind: Ballot['kind'] }, term: number, onWon: () => void): void {
   const { log, options } = state
   state.ballots.push({ kind: question.kind, answers: new Map(), onWon })
@@ -95,8 +98,11 @@ export function onPreVoteAnswer(state: State, message: Message<'pre-vote-answer'
 
 export function onVote(state: State, message: Message<'vote'>): void {
   const { from, term, body } = message
+  // A candidate with a later term is ignored while a leader is alive, unless that leader has handed over to it. `acceptMessageTerm` adopts a later
+  // term, and is false for a message of an earlier one.
   const wouldDepose = term > state.hardState.term && hasLiveLeader(state) && !body.transfer
   if (wouldDepose || !acceptMessageTerm(state, message)) return
+  // A member that has voted in this term, or knows its leader, supports no other candidate.
   const choice = state.hardState.vote ?? state.leader ?? from
   const granted = choice === from && state.log.isUpToDate(body.lastIndex, body.lastTerm)
   if (granted) {

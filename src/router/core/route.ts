@@ -61,6 +61,7 @@ export interface Route {
   readonly isOtherSiteStandby?: boolean
 }
 
+/** What the router does with its pooler after a decision. */
 export type Action =
   | { readonly kind: 'none' }
   /** Makes the clients of this server wait. With a `handover`, the primary has announced a planned stop, and waits to hear that they are held. */
@@ -72,6 +73,7 @@ export type Action =
   /** Ends the hold although there is no primary, so clients see errors. */
   | { readonly kind: 'let go' }
 
+/** The input of a decision. `holdLimitMs` is the longest time for which clients are held. */
 export interface Facts {
   readonly members: readonly MemberSeen[]
   readonly route: Route

@@ -161,13 +161,17 @@ export class MemberListener {
     if (sent.kind === 'failed') log.warning(`${this.#url} did not hear that ${news}: ${sent.reason}`)
   }
 
-  /** With `since`, the member answers only when its state differs from that sequence number, or after `wait` seconds. */
+  /**
+   * Sends one `GET /routing`. With `since`, the member answers only when its state differs from that sequence number, or after `wait` seconds. It is
+   * left out, so that the answer comes at once, unless `waits` is set and the member has answered the last poll.
+   */
   #poll(signal: AbortSignal, waits = true): Promise<HttpResponse | HttpFailure> {
     const { clock, http, router, scope } = this.#parts
-    const { picture, isAnswering: isHeard } = this.#seen
-    const since = waits && picture && isHeard ? `&since=${encodeURIComponent(picture.seq)}` : ''
+    const { picture, isAnswering: isAnsweringNow } = this.#seen
+    const since = waits && picture && isAnsweringNow ? `&since=${encodeURIComponent(picture.seq)}` : ''
     const cluster = scope === null ? '' : `&scope=${encodeURIComponent(scope)}`
     const isFailing = this.#parts.isPoolerFailing()
+    // `reads` says that the member is a standby which may serve read-only clients.
     const usualS = this.#parts.hasReaders && picture?.reads ? READER_WAIT_S : WAIT_S
     const wait = isFailing ? `${Math.min(FAILING_WAIT_S, usualS)}&pooler=failing` : usualS
     const leaving = this.#parts.isLeaving?.() ? '&leaving=true' : ''
@@ -184,6 +188,7 @@ export class MemberListener {
     return authorization === undefined ? {} : { authorization }
   }
 
+  /** Returns the member's state, or `null` if the request has failed or the answer is not that of a member of this cluster. */
   #parseAnswer(answer: HttpResponse | HttpFailure): RoutingState | null {
     if (answer.kind !== 'response' || answer.status !== 200) return null
     const picture = parseRoutingPicture(parseJson(answer.body))
@@ -194,6 +199,7 @@ export class MemberListener {
   /** Probes PostgreSQL itself, because a lost agent may have left its server running, and then clients must not be disturbed. */
   async #probePostgres(signal: AbortSignal): Promise<void> {
     const { picture } = this.#seen
+    // Only a server that was last reported as a writable primary is probed.
     if (picture?.server !== 'writable') return
     this.#set({ ...this.#seen, refuses: await refusesConnections(picture, this.#parts.clock, signal) })
   }
@@ -207,6 +213,7 @@ export class MemberListener {
     this.#parts.onNews()
   }
 
+  /** Logs an error once, and later its end. An empty `error` means that the member answers. */
   #logChange(error: string): void {
     if (error === this.#lastError) return
     this.#lastError = error

@@ -62,9 +62,11 @@ export class Connection {
   readonly #frames = new Frames()
   readonly #end = new AbortController()
   #pendingRequests: PendingRequest[] = []
+  /** When each unanswered ping was sent, oldest first. */
   #pings: Instant[] = []
   #auth: PendingRequest | null = null
   #lastXid = 0
+  /** This is set until the first frame arrives, which is the answer to the handshake (the welcome). */
   #onWelcome: ((welcome: Welcome) => void) | null = null
 
   private constructor(socket: Socket, server: string, { clock, onAnswer }: Deps) {
@@ -124,7 +126,7 @@ export class Connection {
     return () => this.#watchers.delete(watcher)
   }
 
-  /** If the budget ends first, the answer counts as `lost`, and the connection stays open. */
+  /** Sends one request. If the budget ends first, the answer counts as `lost`, and the connection stays open. */
   call(type: number, body: Buffer, budget: Budget): Promise<Reply> {
     if (budget.signal.aborted) return Promise.resolve({ kind: 'lost', reason: 'no time is left', sent: false })
     this.#lastXid = (this.#lastXid % 0x7ffffff0) + 1
@@ -213,9 +215,11 @@ export class Connection {
     }
     const sentAt = xid === XID.ping ? this.#pings.shift() : this.#resolveRequest(xid, { fault, zxid, body })
     if (sentAt === undefined) throw new MalformedAnswerError(`an answer to nothing that was asked: ${xid}`)
+    // Any answer shows that the session was alive when the request was sent, except the one that says it has expired.
     if (fault !== ZK_ERROR.sessionExpired) this.#onAnswer?.(this, zxid, sentAt)
   }
 
+  /** Passes an answer to its request. Returns when that request was sent, or `undefined` if the answer belongs to none that is due. */
   #resolveRequest(
     xid: number,
     content: Pick<Extract<Reply, { kind: 'reply' }>, 'fault' | 'zxid' | 'body'>,

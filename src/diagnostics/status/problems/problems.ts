@@ -43,9 +43,9 @@ import { hasStall, stallProblems } from './stalls.ts'
 import { notWarmed } from './warmth.ts'
 
 /*
- * Runs the checks behind the list of problems in `matriarchctl status`: `CLUSTER_CHECKS` once, and `MEMBER_CHECKS` for each member that
- * answers. A check returns what it has `FoundProblem`, with its remedies (`ways`). The `teller` is the member that reports the status, and the store
- * is the DCS.
+ * Runs the checks behind the list of problems in `matriarchctl status`: `CLUSTER_CHECKS` once, and `MEMBER_CHECKS` for each member that answers. A
+ * check returns each finding as a `FoundProblem`, with its remedies (`ways`). The `teller` is the member that reports the status, and the store is
+ * the DCS.
  */
 
 /** Lists the cluster's problems, worst first, each cause with its consequences. */
@@ -65,6 +65,7 @@ export function problemsOf(facts: ClusterFacts): readonly Problem[] {
   return listed.toSpliced(outage.reason === 'last_leader_down' ? 1 : 0, 0, problemOf(null, outage))
 }
 
+/** A member with another cluster's data, or one that does not answer, gets only that problem. "Not ready" is reported only if no check finds more. */
 function problemsOfMember(member: SeenMember, facts: ClusterFacts): readonly FoundProblem[] {
   const foreign = foreignDataText(facts, member)
   if (foreign !== null) {
@@ -108,6 +109,7 @@ export function withVerdict(problems: readonly Problem[], verdict: Verdict): rea
 function notReady(member: SeenMember, facts: ClusterFacts): readonly FoundProblem[] {
   const { report } = member
   if (report === null || report.state === 'running') return []
+  // A member that waits for the bootstrap, or whose site is closed, reports that as a problem of its own.
   if (report.problems.some(({ code }) => code === 'bootstrap_waits' || closesSite({ code }))) return []
   const doing = report.action ?? (hasNoData(member) ? 'it has no data yet' : report.state)
   // A member without data is not worth waiting for if there is no leader to copy from.
@@ -122,6 +124,7 @@ const FAILED_STATES = ['start failed', 'restart failed', 'stop failed', 'initdb 
 function notRunning(member: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
   const { name, report } = member
   const { state, action, role, problems } = report
+  // The agent is not working on the server: no long action runs, and no copy is about to begin for a member without data.
   const isIdle = action === null && (role !== 'uninitialized' || facts.settings.paused)
   const isDown = FAILED_STATES.includes(state) || (['stopped', 'crashed'].includes(state) && isIdle)
   if (!isDown || problems.some(({ code }) => code === 'bootstrap_waits' || closesSite({ code }))) return null
@@ -133,6 +136,9 @@ function notRunning(member: AnsweringMember, facts: ClusterFacts): FoundProblem 
   return { ...found, ways: [readLogRemedy(facts, name, text)] }
 }
 
+/**
+ * Reports for the whole cluster that the reporting member does not reach the DCS. If its own disk may be the cause, `memberWithoutDcs` reports it.
+ */
 function dcsSilentForReporter(facts: ClusterFacts): FoundProblem | null {
   if (hasRecentDcsContact(facts) || hasReporterDiskFault(facts)) return null
   const effect = facts.settings.failsafeMode
@@ -194,6 +200,7 @@ const CLUSTER_CHECKS: readonly ClusterCheck[] = [
 
 const INACTIVE_SLOT_WARNING_BYTES = 10 ** 10
 
+/** Of the problems that an agent reports itself, these are warnings, and the others errors. */
 const ONLY_WARNINGS: readonly ProblemCode[] = [
   'slot_unmanaged',
   'wal_retained',
@@ -204,6 +211,7 @@ const ONLY_WARNINGS: readonly ProblemCode[] = [
 /** The problems that the member's agent reports itself, except those that are listed once for the whole cluster or by another check. */
 function reportedProblems({ name, report }: AnsweringMember, facts: ClusterFacts): readonly FoundProblem[] {
   const common = new Set([...SHARED_PROBLEMS, ...commonProblems(facts).map(({ code }) => code)])
+  // WAL that a slot or the archiver retains is reported with the disk that it fills.
   const isShownWithDisk = report.disks.some(({ retained }) => retained)
   return report.problems
     .filter(({ code }) => !common.has(code) && needsAction(code))
@@ -218,6 +226,7 @@ function reportedProblems({ name, report }: AnsweringMember, facts: ClusterFacts
         code,
         severity: ONLY_WARNINGS.includes(code) ? 'warning' : 'error',
         text,
+        // A defect, such as a missing library, is found by a checkup, so its remedies end with `doctor`, which checks again.
         ...(isDefect(problem) ? check : advice),
       }
     })
@@ -357,8 +366,8 @@ function isLeaderOutOfReach({ members, view }: ClusterFacts): boolean {
 
 function notStreaming({ name, report }: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
   const leader = leaderOf(facts)
-  const isStandby = report.inRecovery === true && report.state === 'running' && !report.isStreaming
-  if (!isStandby || leader === null || leader.name === name) return null
+  const isStandbyWithoutStream = report.inRecovery === true && report.state === 'running' && !report.isStreaming
+  if (!isStandbyWithoutStream || leader === null || leader.name === name) return null
   if (report.replayDelayed)
     return {
       reason: 'replay_delayed',
@@ -379,14 +388,17 @@ const WITHOUT_WAL_MS = 60_000
 /** Replaces `WITHOUT_WAL_MS` during a swap of sites. It is the default time limit of one step of `swap-clusters`. */
 const WITHOUT_WAL_IN_SWAP_MS = 300_000
 
+/** Reports a standby leader that gets no WAL from the primary cluster, whether by streaming or from the archive. */
 function standbyClusterWithoutWal({ name, report }: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
   const { settings, view } = facts
   const { standbyCluster: source, clusterSwap } = settings
   if (!source || lockOwner(view) !== name || report.state !== 'running' || report.inRecovery !== true) return null
   if (report.isStreaming || report.replayDelayed) return null
   const ms = report.withoutWalMs ?? null
+  // If the agent does not say for how long it has had no WAL, the problem is reported at once, except during a swap of sites.
   if (ms === null ? clusterSwap !== null : ms < (clusterSwap ? WITHOUT_WAL_IN_SWAP_MS : WITHOUT_WAL_MS)) return null
   const age = ms === null ? null : `for at least ${spanText(ms)}`
+  // Without a host and a port, the standby cluster only restores from the archive.
   if (source.host === null && source.port === null) {
     if (age === null) return null
     const todo =
@@ -414,12 +426,13 @@ function standbyClusterWithoutWal({ name, report }: AnsweringMember, facts: Clus
 
 function tooFarBehind({ name, report }: AnsweringMember, facts: ClusterFacts): FoundProblem | null {
   const leader = leaderOf(facts)
+  // A member whose position is unknown does not count as behind.
   const behind = (leader?.report.lsn ?? 0) - (report.lsn ?? Number.POSITIVE_INFINITY)
   const { settings, view } = facts
   if (leader === null || leader.name === name || behind <= settings.maximumLagOnFailover) return null
   if (isNofailover(memberNamed(view, name)?.data.tags ?? {}) || settings.standbyCluster) return null
   const isFit = facts.candidates.some(({ member, verdict }) => member === name && verdict === 'fit')
-  // Commits wait for such a standby, so the election does not count the WAL that it has not confirmed.
+  // Commits wait for a synchronous standby (a voter), so by default the election does not count the WAL that it has not confirmed.
   if (isFit && syncMode(settings) !== 'off' && isVoter(view.sync, name) && !settings.checkUnconfirmedLag) return null
   return {
     code: 'lagging',

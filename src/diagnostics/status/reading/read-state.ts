@@ -73,6 +73,7 @@ function readRehearsal(fields: Fields): ClusterState['rehearsal'] {
   }
 }
 
+/** Reads a problem together with the problems that it causes. */
 function readProblemTree(fields: Fields): Problem | null {
   const [cause, consequences] = [readProblem(fields), fields.list('consequences', readProblem)]
   return cause && consequences.length > 0 ? { ...cause, consequences } : cause

@@ -19,6 +19,7 @@ export interface LocalReplicationEnd {
   /** Only a primary knows these: the name of the standby leader, and the position that it last confirmed. */
   readonly standbyLeader: string | null
   readonly confirmedLsn: number | null
+  /** Whether the local server archives its WAL; `null`: unknown. It is only passed on to the report. */
   readonly archives: boolean | null
 }
 
@@ -31,6 +32,7 @@ export interface SiteRound {
   readonly isSwapping: boolean
   /** `null`: the local server does not answer in the role of its site. */
   readonly own: LocalReplicationEnd | null
+  /** What each server of the other site has answered, or why it has not. */
   readonly answers: readonly SiteAnswer[]
 }
 
@@ -60,7 +62,9 @@ export class OtherSiteWatch {
    * first.
    */
   #samples: readonly { readonly at: Instant; readonly lsn: number }[] = []
+  /** The last known WAL position of the standby site, whichever of the two sites that is. */
   #standbyLsn: number | null = null
+  /** The other site's cluster name, as one of its servers last gave it. */
   #name: string | null = null
   #last: { readonly round: SiteRound; readonly server: AnsweringServer | null; readonly lag: SiteLag | null } | null =
     null
@@ -92,6 +96,7 @@ export class OtherSiteWatch {
     if (!this.#last) return null
     const { round, server, lag } = this.#last
     const fault = this.#faultReport(now, round, server)
+    // A primary site knows the standby leader's name only from the stream. It reports that name unless a fault puts the stream in doubt.
     const isFollowed = fault === null || fault.cause === 'unasked'
     return {
       name: this.#name,
@@ -103,17 +108,23 @@ export class OtherSiteWatch {
     }
   }
 
+  /**
+   * `no_primary`: this is the standby site, and only standbys answer in the primary site. `other_data`: the other site has another system identifier.
+   * `two_primaries`: both sites have a primary.
+   */
   #roleOrDataFault(server: AnsweringServer, round: SiteRound): SiteFault | null {
     if (this.#isStandbySite && server.kind === 'standby') return 'no_primary'
     if (isForeign(server, round)) return 'other_data'
     return !this.#isStandbySite && server.kind === 'primary' && round.own ? 'two_primaries' : null
   }
 
+  /** Records this round's positions, and returns how far the standby site is behind, or `null` if that is unknown. */
   #measureLag(round: SiteRound, server: AnsweringServer | null, hasStreamTraffic: boolean): SiteLag | null {
     const { at, own } = round
     const remote = server?.kind === (this.#isStandbySite ? 'primary' : 'standby') ? server.lsn : null
     const primaryLsn = this.#isStandbySite ? remote : (own?.lsn ?? null)
     const confirmed = Math.max(this.#standbyLsn ?? 0, own?.confirmedLsn ?? 0) || null
+    // A standby site knows its own position. A primary site prefers the other site's answer, and otherwise takes the highest position known so far.
     const standbyLsn = this.#isStandbySite ? (own?.lsn ?? this.#standbyLsn) : (remote ?? confirmed)
     this.#standbyLsn = standbyLsn
     if (primaryLsn !== null) this.#addSample(at, primaryLsn)
@@ -123,6 +134,8 @@ export class OtherSiteWatch {
     if (standbyLsn > newest.lsn && own.stream !== 'connected' && remote !== null) return null
     const lastReceived = this.#samples.findLastIndex(({ lsn }) => lsn <= standbyLsn)
     this.#samples = this.#samples.slice(Math.max(0, lastReceived))
+    // The lag in time is the age of the oldest sample that the standby site lacks, which is now the second. It is unknown if that site lacks them
+    // all.
     const ms = lastReceived < 0 ? null : Math.round(elapsedMs(this.#samples[1]?.at ?? at, at))
     // Without an answer from the other site, the lag comes from older positions, and is only a bound unless the stream shows traffic.
     const bound = remote !== null ? null : this.#isStandbySite ? 'at_least' : hasStreamTraffic ? null : 'at_most'
@@ -130,8 +143,8 @@ export class OtherSiteWatch {
   }
 
   /**
-   * Records the primary's position. Samples beyond it are dropped, because a failover or a PITR can move it back. In a long outage, the newer
-   * samples are thinned out.
+   * Records the primary's position. Samples beyond it are dropped, because a failover or a PITR can move it back. In a long outage, every second
+   * sample is dropped whenever there are `SAMPLES_MAX`. The first two always stay, because the lag in time is computed from them.
    */
   #addSample(at: Instant, lsn: number): void {
     const kept = this.#samples.filter(
@@ -140,6 +153,10 @@ export class OtherSiteWatch {
     this.#samples = kept.at(-1)?.lsn === lsn ? kept : [...kept, { at, lsn }]
   }
 
+  /**
+   * Only a fault that `isLasting` becomes a problem in `status`. `major` is the other site's version, given only if it has other data of another
+   * version.
+   */
   #faultReport(now: Instant, round: SiteRound, server: AnsweringServer | null): OtherSiteReport['fault'] {
     if (!this.#fault) return null
     const { cause, since, unwellSince } = this.#fault
@@ -174,6 +191,7 @@ function representative(round: SiteRound): AnsweringServer | null {
 function isFed(own: LocalReplicationEnd | null, lag: SiteLag | null, hasAdvanced: boolean): boolean {
   if (!own) return true
   if (!lag) return false
+  // A standby site that stands still counts as fed if it lacks nothing that it could have: the archive is up to one segment behind, a stream is not.
   if (own.stream === 'optional') return hasAdvanced || lag.bytes <= SEGMENT_BYTES
   return hasAdvanced || (own.stream === 'connected' && lag.bytes === 0)
 }
@@ -190,13 +208,18 @@ interface RoundFindings {
   readonly isFed: boolean
 }
 
-/** `silent`: nothing is heard of the other site. `unasked`: it shows life, by the stream or by refusing a login, but gives no usable answer. */
+/**
+ * `silent`: nothing is heard of the other site. `unasked`: it shows life, by the stream or by refusing a login, but gives no usable answer. `no_wal`:
+ * it answers in the right role, but the standby site gets no WAL.
+ */
 function faultOf({ answers }: SiteRound, { server, mismatch, isAlive, isFed }: RoundFindings): SiteFault | null {
   if (!server) return isAlive || answers.some(({ kind }) => kind === 'refused') ? 'unasked' : 'silent'
+  // The other site still sends over the stream, so its primary may only be unable to answer.
   if (mismatch === 'no_primary' && isAlive) return 'unasked'
   return mismatch ?? (isFed ? null : 'no_wal')
 }
 
+/** The error of one server that gave no answer, with its address. A refused login is preferred, because it says more than a timeout. */
 function errorOf({ answers }: SiteRound): string | null {
   const failed = answers.filter((one) => 'reason' in one)
   const first = failed.find(({ kind }) => kind === 'refused') ?? failed[0]

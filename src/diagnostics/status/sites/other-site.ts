@@ -23,7 +23,10 @@ export function otherSiteOf(facts: ClusterFacts): OtherSiteState | null {
   return hasPartner ? otherSiteState(reportOf(facts), facts.settings.standbyCluster !== null) : null
 }
 
-/** Whether a problem about the other site already says why the standby leader gets no WAL. */
+/**
+ * Whether a problem about the other site already says why the standby leader gets no WAL. `unasked` does not: it means that the other site runs, but
+ * gives no usable answer.
+ */
 export function explainsMissingWal(facts: ClusterFacts): boolean {
   const fault = reportOf(facts)?.fault
   return fault?.isLasting === true && fault.cause !== 'unasked'
@@ -169,6 +172,7 @@ function foreignSystemProblem({ isStandbySite, scope, name, role, site, detail, 
   const found = { reason: 'other_site_foreign', severity: isStandbySite ? 'error' : 'warning' } as const
   const areBothPrimary = !isStandbySite && role === 'primary'
   const result = areBothPrimary ? 'and a primary of its own' : `so ${isStandbySite ? 'this site' : 'it'} gets no WAL`
+  // `major` is the other site's version, and is `null` if it equals this site's. `detail` is the other site's system identifier.
   if (major === null || areBothPrimary)
     return {
       ...found,
@@ -199,6 +203,7 @@ function foreignSystemProblem({ isStandbySite, scope, name, role, site, detail, 
  */
 export function missingSiteBackups(facts: ClusterFacts): FoundProblem | null {
   const { settings, view } = facts
+  // This is `partner_site.expect_backups`, and `null` if it is not set. With `false` the user has turned this report off.
   const expects = expectsBackups(view.config?.document ?? {})
   if (settings.standbyCluster || settings.backup || reportOf(facts)?.archives !== false || expects === false)
     return null

@@ -14,7 +14,7 @@ export function phaseOf(backup: JsonObject): Phase {
   return PHASES.find((phase) => phase === textAt(backup, 'status', 'phase')) ?? 'Pending'
 }
 
-/** An open Backup has neither completed nor failed. */
+/** Whether the Backup still waits or runs. */
 export function isBackupUnfinished(backup: JsonObject): boolean {
   return phaseOf(backup) === 'Pending' || phaseOf(backup) === 'Running'
 }
@@ -42,6 +42,7 @@ const LEADER_WAIT_MS = 3_600_000
  */
 export function nextBackupStep(backup: JsonObject, report: ReportOutcome, nowMs: number): BackupStep {
   const phase = phaseOf(backup)
+  // With `refused` the Backup fails at once. With `unknown` there is no report at present, and the Backup waits for one.
   if (report.kind === 'refused') return statusOnly('Failed', report.reason)
   if (report.kind === 'unknown') {
     const sinceMs = momentMs(textAt(backup, 'status', 'waitingSince')) ?? nowMs
@@ -71,6 +72,7 @@ function order(backup: JsonObject, report: Report, nowMs: number): BackupStep {
   const request = {
     at: printMoment(nowMs),
     attempts: attempts + 1,
+    // The backup must begin after the leader last read the repository, and must not be the one that was the newest then (`after`).
     notBefore: report.readAt,
     after: report.backups.at(-1)?.label ?? '',
   }
@@ -93,7 +95,7 @@ function statusOnly(phase: Phase, reason: string | null): BackupStep {
 }
 
 /**
- * Tells whether retention has removed the backup from its repository.
+ * Tells whether retention has removed the backup from its repository: it finished before `restorableFrom`, the earliest time that can be restored.
  * @param series identifies the repository and the major version that the report covers; a backup of another series never counts as expired
  */
 export function hasExpired(backup: JsonObject, { restorableFrom }: Report, series: string): boolean {

@@ -53,15 +53,18 @@ export function appliedAfter(
 ): AppliedPasswords {
   const noChangeUnderWay = { previousSuperuser: '', previousAgent: '', routerOfPoolers: wanted.router, nextRouters: [] }
   if (before === null) return { ...wanted, ...noChangeUnderWay, memberChanges: 0, poolerChanges: 0 }
+  // Adding or removing a user, whose password is empty before or after, is no change of a password.
   const hasChanged = (key: keyof SystemPasswords): boolean =>
     ![wanted[key], ''].includes(before[key]) && wanted[key] !== ''
   const usedByMembers = ['superuser', 'replication', 'exporter', 'agent', 'router'] as const
+  // Once all members have the recorded passwords, an earlier change of the router password or the agent password is over.
   const pendingRouters = areMembersCurrent ? [] : before.nextRouters
   const nextRouters = hasChanged('router') ? [...before.nextRouters, wanted.router] : pendingRouters
   const agentPasswordInUse = areMembersCurrent ? '' : before.previousAgent
   return {
     ...wanted,
     previousSuperuser: hasChanged('superuser') ? before.superuser : before.previousSuperuser,
+    // After two changes in a row the oldest password is kept, because pods that were not replaced still use it.
     previousAgent: agentPasswordInUse || (hasChanged('agent') ? before.agent : ''),
     routerOfPoolers: nextRouters.length > 0 ? before.routerOfPoolers : wanted.router,
     nextRouters,
@@ -71,6 +74,7 @@ export function appliedAfter(
   }
 }
 
+/** Reads the data of the Secret `NAME.applied`. Returns `null` if it lacks the password of the superuser or of the replication user. */
 export function parseApplied(data: Readonly<Record<string, string>>): AppliedPasswords | null {
   const { superuser, replication, pooler = '', exporter = '', agent = '', router = '', previousSuperuser = '' } = data
   if (!superuser || !replication) return null

@@ -35,8 +35,9 @@ export function readUserSecrets(spec: FieldReader, cluster: string): ClusterSpec
 }
 
 /**
- * Chooses the database that a user's Secret names: by default the first that the user owns, or its prepared database, or `postgres` until it has one.
- * After that, a new database in the manifest does not change it: an application must not move by accident.
+ * Chooses the database that a user's Secret names. One that `spec.userSecrets` sets always wins. Otherwise the Secret keeps its database, because an
+ * application must not move by accident. A Secret that has none yet, or only `postgres`, gets the first database that the user owns, or else the one
+ * in `spec.preparedDatabases` that has the user among its roles, or else `postgres`.
  */
 function databaseOf(
   { userSecrets, databases, prepared }: ClusterSpec,
@@ -72,7 +73,7 @@ export function connectionEntriesPatch(
   const owners = listAt(secret, 'metadata', 'ownerReferences')
   if (valueAt(secret, 'immutable') === true || owners.some((one) => textAt(one, 'kind') !== 'postgresql')) return null
   const listed = textAt(mapAt(secret, 'metadata', 'annotations'), KEYS_ANNOTATION)
-  const isOurs = (key: string): boolean => !(key in data) || listed.split(',').includes(key)
+  const mayWrite = (key: string): boolean => !(key in data) || listed.split(',').includes(key)
   const host = `${name}.${namespace}.svc`
   const database = databaseOf(spec, user, currentDatabase)
   const [login, password] = [escaped(data['username'] ?? user), escaped(data['password'] ?? '')]
@@ -84,7 +85,7 @@ export function connectionEntriesPatch(
     database,
     uri: `postgresql://${login}:${password}@${location}?${sslmode}`,
     'jdbc-uri': `jdbc:postgresql://${location}?user=${login}&password=${password}&${sslmode}`,
-  }).filter(([key]) => isOurs(key))
+  }).filter(([key]) => mayWrite(key))
   if (wanted.every(([key, value]) => data[key] === value)) return null
   return { annotations: { [KEYS_ANNOTATION]: wanted.map(([key]) => key).join() }, data: Object.fromEntries(wanted) }
 }

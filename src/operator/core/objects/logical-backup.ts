@@ -25,6 +25,7 @@ export function logicalBackupObjects(manifest: Manifest, settings: Settings): re
   const { name, namespace, spec } = manifest
   if (spec.logicalBackup === null || settings.logical_backup_docker_image === '') return []
   const labels = labelsOf(manifest, settings)
+  // The annotations and volumes with which a pod gets its cloud credentials.
   const identity = cloudIdentity(settings)
   const keys = Object.entries({
     AWS_ACCESS_KEY_ID: settings.logical_backup_s3_access_key_id,

@@ -41,12 +41,12 @@ export function dynamicParameters({ spec }: Manifest): JsonObject {
 /** The dynamic configuration as the manifest wants it. */
 export function dynamicConfiguration(manifest: Manifest, settings: Settings): JsonObject {
   const { patroni, standby } = manifest.spec
-  const own = isObject(patroni.dynamic['postgresql']) ? patroni.dynamic['postgresql'] : {}
-  const parameters = isObject(own['parameters']) ? own['parameters'] : {}
+  const userEntries = isObject(patroni.dynamic['postgresql']) ? patroni.dynamic['postgresql'] : {}
+  const parameters = isObject(userEntries['parameters']) ? userEntries['parameters'] : {}
   return {
     failsafe_mode: settings.enable_patroni_failsafe_mode,
     ...patroni.dynamic,
-    postgresql: { ...own, parameters: { ...parameters, ...dynamicParameters(manifest) } },
+    postgresql: { ...userEntries, parameters: { ...parameters, ...dynamicParameters(manifest) } },
     ...(standby ? { standby_cluster: standbySection(standby) } : {}),
   }
 }
@@ -82,6 +82,7 @@ function standbyVariables(standby: StandbySpec | null): readonly (readonly [stri
   if (!standby?.archive) return []
   return [
     ['STANDBY_BACKUP_TOOL', 'wal-g'],
+    // The archive's URL begins with its scheme, such as `s3` or `gs`, which becomes a part of the variable's name.
     [`STANDBY_WALG_${standby.archive.slice(0, 2).toUpperCase()}_PREFIX`, standby.archive],
   ]
 }
@@ -113,6 +114,7 @@ export function spiloConfiguration(manifest: Manifest, settings: Settings): Json
 
 /** The agent logs in through the Unix socket, which only its own container has. Without a `local` rule the cluster would never start. */
 function withAgentAccess(rules: readonly string[], settings: Settings): readonly string[] {
+  // The rules stay as they are if there are none, if one is a `local` rule, or if they include a file that may have one.
   if (rules.length === 0 || rules.some((rule) => /^\s*(local|include\w*)\s/m.test(rule))) return rules
   return [
     `local all ${settings.super_username} trust`,
@@ -162,16 +164,16 @@ export function podEnvironment(manifest: Manifest, settings: Settings, spiloJson
   ]
   const fixed = entries.map(([name, value]) => (isObject(value) ? { name, ...value } : { name, value }))
   const taken = new Set(entries.map(([name]) => name.toUpperCase()))
-  const own = spec.pod.env.filter((entry) => isObject(entry) && !taken.has(textAt(entry, 'name').toUpperCase()))
+  const userEntries = spec.pod.env.filter((entry) => isObject(entry) && !taken.has(textAt(entry, 'name').toUpperCase()))
   const credentials = Object.entries({
     GOOGLE_APPLICATION_CREDENTIALS: settings.gcp_credentials,
     AZURE_STORAGE_ACCOUNT: settings.wal_az_storage_account,
     ...Object.fromEntries(loginVariables(settings)),
   }).flatMap(([name, value]) => (value === '' ? [] : [{ name, value }]))
-  const bucket = [...bucketEntries(manifest, settings), ...credentials].filter(
-    ({ name }) => !own.some((entry) => textAt(entry, 'name') === name),
+  const fromSettings = [...bucketEntries(manifest, settings), ...credentials].filter(
+    ({ name }) => !userEntries.some((entry) => textAt(entry, 'name') === name),
   )
-  return [...fixed, ...bucket, ...own]
+  return [...fixed, ...fromSettings, ...userEntries]
 }
 
 /**

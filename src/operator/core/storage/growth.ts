@@ -50,6 +50,7 @@ const FILE_SYSTEM_RATIO = { least: 0.75, most: 1.25 }
 const [MI, GI] = [2 ** 20, 2 ** 30]
 
 /**
+ * Reads the free space of a member's data or WAL disk from its agent's report.
  * @param report the answer to `GET /dashboard/member`
  * @returns `null` if the agent reports no such disk
  */
@@ -69,6 +70,7 @@ export function readDisk(report: Json, kind: VolumeKind): Disk | null {
 }
 
 /**
+ * Chooses one size for all claims of a kind: the largest that any filling volume needs, and otherwise the size that is in force.
  * @param claims all data claims, or all WAL claims
  * @param disks by pod name
  */
@@ -78,6 +80,7 @@ export function judgeGrowth(
   disks: ReadonlyMap<string, Disk>,
 ): GrowthVerdict {
   const { maxSize, growAtPercent } = spec
+  // This is the manifest's size, or the larger one to which the claims have already grown.
   let size = sizeInForce(spec, claims)
   if (maxSize === null) return { size, cause: null, warnings: [] }
   const currentSize = size
@@ -113,6 +116,7 @@ function isFilling(disk: Disk, atPercent: number): boolean {
 
 /** A disk that fills faster gets a larger step. The size is rounded up to whole Gi, or below 1Gi to whole Mi. */
 function nextSize(bytes: number, { freeBytes, fullInMs }: Disk, maxSize: string): string {
+  // The bytes that would be written in `STEP.lastsMs`, at the rate that fills the free space in `fullInMs`.
   const expected = fullInMs === null ? 0 : (freeBytes / Math.max(1, fullInMs)) * STEP.lastsMs
   const wanted = Math.min(bytes * STEP.most, Math.max(bytes * STEP.least, bytes + expected))
   const next = wanted < GI ? `${Math.ceil(wanted / MI)}Mi` : `${Math.ceil(wanted / GI)}Gi`

@@ -27,7 +27,8 @@ const FILE = 'postgresql.parameters.accepted'
 
 /**
  * Queries the parameters that the running server has started with. Those set by ALTER SYSTEM are left out, because a fallback could not override
- * them.
+ * them. `$1` is the agent's configuration file, so `managed` says that the agent has set the value. `$2` lists further parameters that PostgreSQL
+ * checks at a start.
  */
 const STARTED_WITH = `SELECT pg_catalog.lower(name) AS name, setting, unit, vartype,
   (source = 'command line' OR sourcefile = $1) IS TRUE AS managed
@@ -104,6 +105,8 @@ export class LastGoodParameters {
   }
 
   /**
+   * Begins a fallback after a failed start.
+   * @param control the output of pg_controldata
    * @param configured the wanted parameters; `tried` are those of the failed start, with the limits raised for a standby
    * @returns false: there is nothing to fall back to
    */

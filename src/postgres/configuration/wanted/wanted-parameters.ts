@@ -21,14 +21,17 @@ interface Member extends SyncNamesFacts {
   readonly version: ServerVersion
 }
 
+/** New values by parameter name. `null` removes the parameter. */
 type Changes = Record<string, string | null>
 
 /** The rules by which the agent replaces values that the user has configured. Each rule sees the results of the earlier ones. */
 const RULES: readonly ((given: Parameters, member: Member) => Changes)[] = [
   (_, { config }) => ({ ...derivedParameters(config), config_file: null }),
+  // `hot_standby` is the old name of the level `replica`.
   (given) => (/^hot_standby$/i.test(valueOf(given, 'wal_level') ?? '') ? { wal_level: 'replica' } : {}),
   walRetention,
   accessPaths,
+  // `synchronous_standby_names`, which the agent sets itself in the synchronous modes.
   (given, member) => ({ [SYNC_NAMES]: writtenSyncNames(member, valueOf(given, SYNC_NAMES) ?? null) }),
   standbySlots,
   (given, { config }) => (config.citus ? citusParameters(given, config) : {}),
