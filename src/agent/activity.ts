@@ -71,6 +71,7 @@ export class ActivityWatch {
         Promise.race([this.#devices.locate(dataDir()), aborted(signal)]),
       ),
     ])
+    // The last sample is too old to compute rates from, so a first one is taken now.
     if (this.#ageMs > MAX_SAMPLE_AGE_MS) {
       this.#sample(list)
       await clock.sleep(FIRST_INTERVAL_MS, NEVER)
@@ -84,6 +85,7 @@ export class ActivityWatch {
     const now = this.#parts.clock.now()
     this.#hostFailures = []
     const pids = list ? [...list.sessions, ...list.background].map(({ pid }) => pid) : []
+    // `of` returns the resource use of one process, and `unreadable` says what could not be read.
     const { of, unreadable } = this.#backends.sample(pids, now)
     const withResourceUse = <T extends { readonly pid: number }>(one: T): T => ({ ...one, ...of(one.pid) })
     return {

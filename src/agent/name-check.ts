@@ -42,12 +42,12 @@ export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {
     kind: 'taken',
     text: `Can't start; there is already a node named '${name}' running at ${at}${more}`,
   })
-  let since = clock.now()
+  let firstReadAt = clock.now()
   for (let round = 0; ; round++) {
     const view = await check.load()
     if (!view) return { kind: 'stopped' }
-    if (round === 0) since = clock.now()
-    const waitedMs = elapsedMs(since, clock.now())
+    if (round === 0) firstReadAt = clock.now()
+    const waitedMs = elapsedMs(firstReadAt, clock.now())
     const keyUrl = memberNamed(view, name)?.data.apiUrl
     const apiUrl = keyUrl ?? (await failsafePrimaryOfSameName(view, check))
     if (!apiUrl) return { kind: 'free', view }
@@ -56,6 +56,7 @@ export async function awaitOwnName(check: NameCheck): Promise<NameVerdict> {
     const answerMs = round === 0 ? ANSWER_MS : POLL_MS
     if (await withBudget(clock, answerMs, signal, (budget) => peers.isAlive(apiUrl, budget))) return taken(at)
     const limitMs = check.expiryMs(view)
+    // The agent at that address is silent. The name counts as free at once where no key expires, or where this key need not be waited for.
     if (limitMs === null || (keyUrl && !mustAwaitKeyExpiry(view, check))) return { kind: 'free', view }
     if (waitedMs > limitMs)
       return taken(at, `: it does not answer, but it keeps renewing its ${keyUrl ? 'member key' : 'failsafe lease'}`)

@@ -53,6 +53,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
   const folder = `${source.dataDir}.restore-test`
   const dataDir = join(folder, 'data')
   await removeTree(folder)
+  // A goal that is not beyond the end of the backup needs no replay of the archive.
   const goal = request.goal && request.goal.lsn > (backup.stopLsn ?? 0) ? request.goal : null
   // Replay lets the copy grow to the size that the database has now.
   const grownBytes = goal ? await directorySize([join(source.dataDir, 'base')], signal).catch(() => 0) : 0
@@ -64,6 +65,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
     if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
     if (restored.kind === 'refused') return { kind: 'not made', reason: restored.reason }
     if (restored.kind === 'failed') return { kind: 'bad', reason: restored.reason }
+    // If this member has a tablespace that is newer than the backup, the copy would replay its creation, and could write into the member's folder.
     const overlap = await tablespaceObstacle(dataDir, source.dataDir)
     if (overlap !== null) return { kind: 'not made', reason: overlap }
     const accessFile = join(folder, 'pg_hba.conf')
@@ -104,8 +106,8 @@ function recoveryTo(goal: ReplayGoal | null, backup: Backup): Pick<RestoreReques
 }
 
 /**
- * Detects a replay that ended too early. PostgreSQL treats a damaged record as the end of the WAL. Before version 13 it then ends recovery without an
- * error, although it has not reached the recovery target.
+ * Detects a replay that ended too early, and returns the outcome of the test then; `null`: the log shows no such end. PostgreSQL treats a damaged
+ * record as the end of the WAL. Before version 13 it then ends recovery without an error, although it has not reached the recovery target.
  */
 async function detectEarlyEnd(
   { logFile }: CopyServer,

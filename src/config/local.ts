@@ -40,7 +40,7 @@ export interface LocalRequest {
   readonly path: string | null
   readonly environment: Environment
   readonly files: ConfigFiles
-  /** Whether the caller cannot do without the secret of this key. The error of another one is only in `secrets.findings`. */
+  /** Whether the caller cannot do without the secret of this key. The error of a secret that is not needed appears only in `secrets.findings`. */
   readonly needsSecret?: (path: Path) => boolean
 }
 
@@ -60,8 +60,11 @@ export async function loadLocal(request: LocalRequest): Promise<LocalOutcome> {
   // A null in a later source deletes a key. The first source is not applied as a patch, so a null there stays, and stands for an empty section.
   const [first, ...rest] = sources.map((source) => source.document)
   const merged = rest.reduce(mergePatch, first ?? {})
-  const whole = sources.some(({ origin }) => origin.kind === 'file' && origin.path === CONFIGURATION_VARIABLE)
-  const complete = whole ? merged : addConditional(merged, environment.conditional)
+  const isFromConfigurationVariable = sources.some(
+    ({ origin }) => origin.kind === 'file' && origin.path === CONFIGURATION_VARIABLE,
+  )
+  // The `conditional` variables only add to sections that exist already. Like the other variables, they do not apply to `PATRONI_CONFIGURATION`.
+  const complete = isFromConfigurationVariable ? merged : addConditional(merged, environment.conditional)
   const written = withModernShapes(complete)
   const { document, ...secrets } = await readSecrets(written)
   const local = { document, secrets: { ...secrets, written }, sources, environment }
@@ -71,6 +74,7 @@ export async function loadLocal(request: LocalRequest): Promise<LocalOutcome> {
   return problems.length > 0 ? { kind: 'broken', problems, exitCode: 1 } : { kind: 'ok', local }
 }
 
+/** Turns a finding about a secret's file into a problem that names the key and where it is set. */
 export function secretProblem(local: LocalConfiguration, { path, message }: Secrets['findings'][number]): Problem {
   return problem(message, { key: path.join('.'), ...locate(local, path) })
 }

@@ -125,6 +125,7 @@ async function run(action: Action): Promise<void> {
       asked: { action, step: 'password', answer: 'Enter the user name and password of the REST API.' },
     })
   const step = answer.status < 300 ? 'done' : 'refused'
+  // A JSON answer is not shown, because it is not meant for people.
   updateModel({ asked: { action, step, answer: answer.text.startsWith('{') ? 'Done.' : errorMessageOf(answer.text) } })
 }
 

@@ -1,6 +1,7 @@
 /*
  * The layout of the web dashboard: whether clients can write (the verdict), the open problems, the last incident, and then the details.
- * `model.silentMs` is the time since the member that serves the page (`state.teller`) last answered.
+ * `model.silentMs` is the time since the member that serves the page (`state.teller`) last answered. `BASE` is `/` unless `matriarchctl dashboard`
+ * serves the page.
  */
 import { spanText } from '../cluster/text/quantities.ts'
 import { incidentText, incidentTitle } from '../diagnostics/incidents/print.ts'
@@ -95,6 +96,7 @@ function Verdict({ model, state }: { readonly model: Model; readonly state: Clus
   )
 }
 
+/** Says why the cluster is shown as degraded, and what to do. `lacksFailover`: writes would stop if the leader's host were lost. */
 function degradedText(state: ClusterState): string {
   const { forecasts, lockOwner, problems } = state
   const lacksFailover = forecasts.some(({ host, writes }) => host === lockOwner && writes === 'stop')

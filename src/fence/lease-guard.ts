@@ -21,6 +21,7 @@ export interface LeaseGuardOptions {
   readonly safetyMarginMs: number
 }
 
+/** A postmaster. `startTicks` is its start time in the kernel, which tells it from a later process with the same PID. */
 type Server = Pick<LeaseRecord, 'pid' | 'startTicks'>
 
 export interface LeaseGuardDeps {
@@ -94,6 +95,7 @@ export class LeaseGuard implements Fence {
     return this.#child !== null
   }
 
+  /** When the guard will kill the server unless the lease is renewed; `null`: no guard of this agent runs. */
   get firesAt(): Instant | null {
     return this.#child ? this.#firesAt : null
   }
@@ -131,7 +133,7 @@ export class LeaseGuard implements Fence {
     if (this.#deps.problems.report('no_lease_guard', problem === null ? null : text)) this.#deps.log.error(text)
   }
 
-  /** @returns why no guard runs; `null`: one does */
+  /** @returns why no guard runs, which is `nothing to guard` if PostgreSQL is down; `null`: one does */
   async #launchGuard(leaseEnd: Instant): Promise<string | null> {
     const cannotRun = this.#guardClock.problem()
     if (cannotRun !== null) return cannotRun
@@ -170,6 +172,7 @@ export class LeaseGuard implements Fence {
     })
   }
 
+  /** Passes a renewal of the lease on to the guard. */
   async keepAlive(leaseEnd: Instant): Promise<void> {
     if (!this.#child) return
     await this.#writeDeadline(leaseEnd).catch((error: unknown) => {
@@ -189,6 +192,7 @@ export class LeaseGuard implements Fence {
     if (this.#isDisabled) return true
     const { kill, log, postmaster } = this.#deps
     const record = (await this.#file.read().catch(() => null)) ?? this.#written
+    // No server is lost if the guard is disarmed (a deadline of 0), or if the file names the known postmaster or one that was killed before.
     if (!record || record.deadlineMs === 0 || isSame(record, postmaster()) || isSame(record, this.#killed)) return true
     if ((await kill?.(record)) === false) {
       log.error(`The agent could not kill PostgreSQL (pid ${record.pid}), so the lease guard stays armed`)
@@ -224,7 +228,7 @@ export class LeaseGuard implements Fence {
     this.#isDisabled = true
   }
 
-  /** @returns false where there is no server to guard */
+  /** Writes when the guard is to kill the server. The time is on the guard's boot clock. @returns false where there is no server to guard */
   async #writeDeadline(leaseEnd: Instant): Promise<boolean> {
     const server = this.#deps.postmaster()
     if (!server) return false
@@ -243,6 +247,7 @@ export class LeaseGuard implements Fence {
     return true
   }
 
+  /** Starts the guard's process. @returns whether it has reported, by its first output, that it is watching */
   #spawnGuard(file: string): Promise<boolean> {
     const child = spawn(this.#options.program, [file], {
       detached: true,
@@ -252,6 +257,7 @@ export class LeaseGuard implements Fence {
     })
     this.#child = child
     child.unref()
+    // The guard is a session of its own, so it has to be given the agent's raised CPU priority separately.
     raiseAutogroup(child.pid)
     return new Promise((resolve) => {
       const late = setTimeout(() => resolve(false), READY_MS)

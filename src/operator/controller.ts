@@ -39,6 +39,7 @@ interface Deps {
   readonly settings: Settings
   readonly reconciler: Reconciler
   readonly vitals: Vitals
+  /** Tests whether the node of a pod answers at this address. */
   readonly probe: (ip: string, signal: AbortSignal) => Promise<boolean>
   /** An empty name means all namespaces. */
   readonly namespaces: readonly string[]
@@ -70,12 +71,14 @@ export class Controller {
   readonly #queue: WorkQueue<Reference>
   readonly #backups: BackupController
   readonly #databases: DatabaseController
+  /** The clusters that this operator manages, by `namespace/name`. `#uids` has their UIDs under the same keys. */
   readonly #clusters = new Map<string, Reference>()
   readonly #uids = new Map<string, string>()
   /** Knows the node of each pod, and probes those nodes, to notice a lost one before Kubernetes does. */
   readonly #podsOnNodes: SilentNodes
   /** For each manifest, pod and team, the fields whose change calls for a reconcile, as they were last seen. */
   readonly #lastSeen = new Map<string, string>()
+  /** The nodes that are being drained: those that are cordoned, or have one of the `drain_taints`. */
   readonly #cordoned = new Set<string>()
 
   constructor(deps: Deps) {
@@ -94,11 +97,12 @@ export class Controller {
       clock,
       probe: deps.probe,
       isManaged: (pod) => this.#clusters.has(clusterKey(pod)),
-      memberIsSilent: (pod, isNews) => this.#queueClusterOf(pod, isNews ? 'urgent' : 'progress'),
+      memberIsSilent: (pod, isFirstRound) => this.#queueClusterOf(pod, isFirstRound ? 'urgent' : 'progress'),
       poolerIsLost: (pod) => void this.#deletePooler(pod),
     })
   }
 
+  /** @returns the milliseconds until the next reconcile of this cluster, or `null` to wait for a change */
   async #reconcile(reference: Reference, signal: AbortSignal): Promise<number | null> {
     const { clock, log, reconciler, settings, vitals } = this.#deps
     const begun = clock.now()
@@ -177,6 +181,7 @@ export class Controller {
     ])
   }
 
+  /** Watches the `Database` objects, and the Secrets that were created for them. For such a Secret, `cluster` holds the name of its Database. */
   #followDatabases(namespace: string, signal: AbortSignal): readonly Promise<void>[] {
     const secrets = new OwnedObjects(SECRETS.kind, DATABASE_LABEL, (secret) =>
       this.#databases.wake({ namespace: secret.namespace, name: secret.cluster }),
@@ -200,6 +205,7 @@ export class Controller {
     ]
   }
 
+  /** Watches for the deletion of a namespace, so that the finalizers of its clusters do not hold that deletion up. */
   #followNamespace(name: string, signal: AbortSignal): Promise<void> {
     const clusters = (): readonly Reference[] =>
       [...this.#clusters.values()].filter(({ namespace }) => namespace === name)
@@ -358,6 +364,7 @@ export class Controller {
       textAt(member, 'role'),
       textAt(member, 'replication_state'),
     ])
+    // A pod that is seen for the first time, as each is after a start of the operator, gets the lowest priority.
     const lane = this.#lastSeen.has(`pod ${namespace}/${name}`) ? 'progress' : 'routine'
     if (this.#hasChanged(`pod ${namespace}/${name}`, seen) && cluster) this.#queue.add(key, cluster, lane)
     this.#podsOnNodes.onPodEvent(
@@ -401,8 +408,8 @@ export class Controller {
 }
 
 /**
- * Chooses the queue lane for a manifest that this process sees for the first time. Many new clusters at once must not delay a change to a
- * running one.
+ * Chooses the queue lane for a manifest that this process sees for the first time. Only an edit that has not been reconciled yet is `urgent`. Many
+ * new clusters at once must not delay a change to a running one.
  */
 function firstLane(object: JsonObject): Lane {
   const { observedGeneration, PostgresClusterStatus } = mapAt(object, 'status')
@@ -411,7 +418,10 @@ function firstLane(object: JsonObject): Lane {
   return PostgresClusterStatus === 'Running' ? 'routine' : 'progress'
 }
 
-/** An installation may have no RBAC permission for nodes at all. One that is older than the operator has neither the CRD nor RBAC for Databases. */
+/**
+ * Whether a failed list is expected, and so is not counted as a fault. An installation may have no RBAC permission for nodes at all. One that is
+ * older than the operator has neither the CRD nor RBAC for Databases.
+ */
 function isLeftOutOfInstallation(kind: WatchedKind, failure: ApiFailure): boolean {
   const status = failure.kind === 'refused' ? failure.status : 0
   return kind === DATABASE ? status === 403 || status === 404 : kind === NODES && status === 403

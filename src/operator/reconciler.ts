@@ -150,6 +150,7 @@ export class Reconciler {
     const generation = Number(valueAt(object, 'metadata', 'generation'))
     if (parsed.kind === 'invalid') {
       await report.writeStatus((previous, now) => invalidStatus({ generation, previous }, parsed.problems, now))
+      // The members that already run are still looked after, although the manifest cannot be used.
       return (await serveRunningMembers(scope, object, report)) ? null : RETRY_MS
     }
     const trouble = await ensureFinalizer(withDeadline(scope, APPLY_OBJECTS_MS), object)
@@ -230,6 +231,7 @@ async function keepFoundation(
   if (obstacle !== null) return failed(obstacle)
   const stoppedWith = pods.items.length === 0 && spec.instances > 0 ? await readStoppedSize(scope) : done(0)
   if (stoppedWith.kind !== 'done') return stoppedWith
+  // A cluster that was scaled to 0 starts again with at least as many pods as it had then.
   const size = Math.max(spec.instances, stoppedWith.value)
   const [trouble] = await applyObjects(scope, [
     ...access(manifest, settings, Math.max(size, podCount(pods.items, name))),
@@ -253,12 +255,16 @@ async function keepFoundation(
     pooler: known.get(spec.pooler?.user ?? '') ?? '',
     exporter: (spec.monitoring.exporter && known.get(EXPORTER_USER)) ?? '',
   }
+  // The pods read their passwords from the Secret `NAME.applied`, so it is created first if it is missing. `makeRoomForWal` returns why the pods must
+  // not get a WAL volume yet.
   const unrecorded = applied === null ? await recordFirstPasswords(scope, system, pods.items) : null
   const hindrance = unrecorded ?? (await makeRoomForWal(scope, pods.items, known, report))
   if (hindrance !== null) return failed(hindrance)
   const { status } = report
   const image = chooseImage({ manifest, settings, set: found.value, status, nowMs: scope.clock.wallMs() }, turns)
+  // The pods get the major version that the data have, which is the older one until an upgrade has finished.
   const manifestForData = withVersionOfData(connections.value.manifest, store, textAt(status, 'majorVersion'))
+  // Bootstrap settings may still be changed only while no member has claimed the bootstrap (`isClaimed`), and the cluster has never run.
   const isCorrectable = mayCorrectBootstrap({ isClaimed: store.isClaimed, status, pods: pods.items })
   const facts = { size, passwordChanges: applied?.memberChanges ?? 0, isCorrectable }
   const statefulSetScope = withImage({ ...scope, manifest: manifestForData }, image)
@@ -306,7 +312,8 @@ async function followManifest(
   if (foundation.kind !== 'done') return foundation
   const { set, pods, system, applied, image, connections } = foundation.value
   const scope = withDeadline(withImage({ ...given, manifest: connections.manifest }, image), RECONCILE_MS)
-  // A major upgrade needs the new image in every pod.
+  // `revisions` are the template revisions whose pods count as up to date. With `enable_lazy_spilo_upgrade` they include those that differ only by an
+  // older image, except in a major upgrade, which needs the new image in every pod.
   const isLazy = settings.enable_lazy_spilo_upgrade && manifest.spec.version === lastVersion
   const revisions = set.revision === null ? null : [set.revision, ...((isLazy && set.olderImages) || [])]
   const seen = await observeWithEither(
@@ -316,6 +323,7 @@ async function followManifest(
   )
   // `Writable` is updated first, because the following work may hang on a lost leader, and the full status comes only after it.
   await report.writeStatus((previous, now) => writesEndedPatch(seen, previous, now))
+  // After a user's switchover request `seen` is stale, so this reconcile ends here.
   if (await answerSwitchover(scope.api, manifest, seen, scope.budget)) return done(SOON_MS)
   const outcome = await advance(scope, report, { ...foundation.value, seen, failures, directory })
   turns.recordStatus(manifest.uid, report.status, scope.clock.wallMs())
@@ -340,6 +348,8 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   }
   const parts = await keepParts(scope, report, state, members)
   if (parts === 'new password') return done(0)
+  // `seen.restarts` are the members with a pending restart. `judged` leaves out those whose earlier restarts, as the status records them, were
+  // futile.
   const judged = judgeRestarts(seen.restarts, report.status['restarts'], {
     generation: manifest.generation,
     nowMs: clock.wallMs(),
@@ -353,6 +363,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
     passwords: state.known,
   })
   const { majorVersion, previousMajorVersion } = upgrade
+  // The major upgrade may have replaced the planned step. The deletion of a pod then becomes a wait if its replacement could not run.
   const step = await withReplacementCheck(stepScope, upgrade.step, state.set, state.pods)
   const failures = [
     seen.certificateRefusal,
@@ -383,6 +394,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
     (previous, now) => ({ ...clusterStatus({ ...facts, previous }, now), previousMajorVersion, ...restarts }),
     stepEvent(step),
   )
+  // The agents are told of the members that a scale-down removes, before their pods end.
   const isAnnounced = await announceRemovals(stepScope, seen, { replicas: state.set.replicas, step })
   const isTaken = await takeStep(stepScope, report, state, step, judged)
   if (!isTaken || failures.length > 0) return done(RETRY_MS)
@@ -454,6 +466,7 @@ async function keepParts(
     ? done({ isChanged: false, lockout: null })
     : await applySystemPasswords(scope, seen, state, areCurrent, report)
   if (passwordChange.kind === 'done' && passwordChange.value.isChanged) return 'new password'
+  // `lockout` says why the operator cannot log in although no password change is pending.
   const passwordFailure = passwordChange.kind === 'done' ? passwordChange.value.lockout : passwordChange.reason
   const skipsSql = isDraining || passwordFailure !== null
   const { failure: databases, slowQuery } = skipsSql ? NO_SQL : await runSql(scope, report, state)
@@ -500,10 +513,14 @@ async function runSql(scope: ReconcileScope, report: Report, { seen, known }: Cl
   const failure = await ensureUsersAndDatabases(scope, seen, known)
   if (failure === null) return { failure: await runBootstrapSql(scope, seen, known, report), slowQuery: null }
   const moment = { generation: scope.manifest.generation, nowMs: scope.clock.wallMs() }
+  // SQL that has only timed out is a slow query, and counts as a failure only once it is overdue.
   const slowQuery = judgeSlowQuery(failure, report.status, moment)
   return { failure: slowQuery?.isOverdue === false ? null : failure, slowQuery }
 }
 
+/**
+ * Chooses the next step for the members, such as a restart, a switchover or the replacement of a pod. `wanted` is the manifest's number of instances.
+ */
 function rolloutStep(
   wanted: number,
   { set, stoppedWith }: Foundation,
@@ -515,6 +532,7 @@ function rolloutStep(
   const { replicas } = set
   const isOrdered = textAt(set.wanted, 'spec', 'podManagementPolicy') === 'OrderedReady'
   const facts = { ...members, wanted, replicas, isOrdered, stoppedWith, hold, protects, restarts }
+  // `isSettling`: a member has just restarted, and may not have published yet whether a restart is still pending.
   return nextStep({ ...facts, isConfigPropagating: isConfigPropagating || isSettling })
 }
 

@@ -21,7 +21,7 @@ const FINALIZER = 'postgres-operator.acid.zalan.do'
 type Scope = Pick<ReconcileScope, 'api' | 'log' | 'settings' | 'budget'>
 type Kind = readonly [apiVersion: string, kind: string]
 
-/** Adds the finalizer to a `postgresql` object if `enable_finalizers` or deletion protection needs it. @returns what went wrong */
+/** Adds the finalizer to a `postgresql` object if `enable_finalizers` or deletion protection (`isGuarded`) needs it. @returns what went wrong */
 export async function ensureFinalizer(scope: Scope, object: JsonObject): Promise<string | null> {
   const finalizers = listAt(object, 'metadata', 'finalizers')
   const isDeleted = textAt(object, 'metadata', 'deletionTimestamp') !== ''
@@ -32,7 +32,7 @@ export async function ensureFinalizer(scope: Scope, object: JsonObject): Promise
 
 /**
  * Deletes all objects of a deleted cluster. The pods go first, because an agent that still runs would create its objects again.
- * @returns what the deletion waits for
+ * @returns what the deletion waits for, or `null` if nothing is left to do
  */
 export async function removeCluster(scope: Scope, object: JsonObject): Promise<string | null> {
   const { api, log, settings, budget } = scope
@@ -98,6 +98,7 @@ async function deleteOptional({ api, settings, budget }: Scope, object: JsonObje
   if (parsed?.kind === 'manifest') {
     for (const user of usersOf(parsed.manifest.spec).keys()) {
       const namespace = secretNamespaceOf(parsed.manifest, user, settings)
+      // The user's Secret may have the default name, or the one that the manifest gives it. Both are tried.
       if (namespace !== manifest.namespace)
         references.push(
           ...[secretOf(manifest, user, settings), parsed.manifest.spec.userSecrets.get(user)?.name ?? []]
@@ -111,6 +112,7 @@ async function deleteOptional({ api, settings, budget }: Scope, object: JsonObje
   for (const reference of references) {
     const found = await api.get(reference, budget)
     if (found.kind === 'unknown') return apiFailureText(reference, found)
+    // An object of that name is deleted only if its labels show that the operator created it for this cluster.
     const labels =
       reference.namespace === manifest.namespace ? labelsOf(manifest, settings) : foreignSecretLabels(manifest)
     const isOurs =

@@ -41,6 +41,7 @@ export async function whyNotEnoughSpace(
 ): Promise<string | null> {
   let folder = dirname(dataDir)
   for (;;) {
+    // The data directory's parents may not exist yet, so the nearest one that does is measured.
     const found = await statfs(folder).catch(() => null)
     if (found) {
       const free = found.bavail * found.bsize
@@ -67,6 +68,7 @@ export async function startCopy(place: CopyServer, clock: Clock, signal: AbortSi
   })
   // With hot_standby off, pg_ctl returns as soon as recovery begins. From then on, postmaster.pid shows the state of the server.
   for (;;) {
+    // The eighth line has that state.
     const status = (await readFile(join(dataDir, 'postmaster.pid'), 'utf8').catch(() => '')).split('\n')[7]?.trim()
     if (status === 'ready') return null
     if (status === undefined || signal.aborted || !signalCopy(dataDir, 0))

@@ -76,6 +76,7 @@ export interface MemberStatus {
   readonly pendingRestart: Readonly<Record<string, { readonly old_value: string; readonly new_value: string }>>
   /** These faults need an administrator. The field is absent if there are none. */
   readonly problems?: readonly MemberProblem[]
+  /** The text of the problem `setting_ignored`. It is not in `problems`, because earlier releases treat an unknown code there as an error. */
   readonly ignoredSettings?: string | null
   /** The field is absent while the server makes progress. */
   readonly progress?: ProgressVerdict
@@ -87,7 +88,9 @@ export interface MemberStatus {
   readonly backups?: BackupFigures | null
   /** The scheduled restart, in the same form as in the member key. */
   readonly scheduledRestart: JsonObject | null
+  /** In failsafe mode, this member runs as the primary without the DCS, or has recently consented that the primary does. */
   readonly failsafeActive: boolean
+  /** This member's watchdog or lease guard does not work, so it must not become the primary. */
   readonly watchdogFailed: boolean
   /** What this member had seen of the partner site when it lost the DCS as the primary. */
   readonly partnerRecord?: PartnerRecord | null
@@ -101,8 +104,11 @@ export interface MemberStatus {
   readonly walProof?: VoteFacts['proof']
   /** The data directory may lack WAL that this member has confirmed. This field and the next three go into the member's `Vote`. */
   readonly isIncomplete?: VoteFacts['isIncomplete']
+  /** A timeline that this agent has heard of and the DCS lacks, as after a restore of the DCS. */
   readonly heardTimeline?: VoteFacts['heardTimeline']
+  /** A server that has recently shown this standby that it is still a primary without the lock. */
   readonly seesPrimary?: VoteFacts['seesPrimary']
+  /** This standby has given the lock up because it could not be promoted, and has seen no primary since. */
   readonly promotionFailed?: VoteFacts['promotionFailed']
   /** What keeps this member from taking the free lock, or from being promoted. */
   readonly wait?: Wait | null
@@ -126,6 +132,7 @@ export interface MemberStatus {
   readonly logQueue?: { readonly size: number; readonly lost: number }
 }
 
+/** The server is restarted only if it has this `role`, runs a version below `postgresVersion`, and has a pending restart, where those are given. */
 export interface RestartRequest {
   readonly role?: string
   readonly postgresVersion?: string

@@ -23,6 +23,7 @@ const QUERY_MS = 20_000
 export function runningDataDirectories(): readonly string[] {
   const isServer = (pid: number): boolean => /^(postgres|postmaster)$/.test(basename(executableOf(pid) ?? ''))
   const found = processIds()
+    // A postmaster is a server process whose parent is not one. Its working directory is the data directory.
     .filter((pid) => isServer(pid) && !isServer(processStat(pid)?.parent ?? 0))
     .flatMap((pid) => workingDirectoryOf(pid) ?? [])
     .filter((path) => readPostmasterFile(path) !== null)

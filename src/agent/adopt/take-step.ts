@@ -43,8 +43,8 @@ export interface StepContext {
 }
 
 /** Throws with a message for the DBA. The earlier steps stay done, and the command can be repeated. */
-export async function takeStep(step: Step, means: StepContext): Promise<void> {
-  const { facts, owner } = means
+export async function takeStep(step: Step, context: StepContext): Promise<void> {
+  const { facts, owner } = context
   const { document } = facts.file
   switch (step.kind) {
     case 'write configuration':
@@ -52,9 +52,9 @@ export async function takeStep(step: Step, means: StepContext): Promise<void> {
     case 'name partners':
       return writeRaftPartners(step, owner)
     case 'create roles':
-      return createRoles(await withSecrets(document), connectionOf(means))
+      return createRoles(await withSecrets(document), connectionOf(context))
     case 'let roles in':
-      return addAccessRules(step, await withSecrets(document), means)
+      return addAccessRules(step, await withSecrets(document), context)
     case 'stop and move aside':
       return moveAside(step, owner)
     case 'start agent':
@@ -131,25 +131,27 @@ const RULES_COMMENT = '# For the agents of Matriarch:'
 async function addAccessRules(
   { file, rules }: Extract<Step, { kind: 'let roles in' }>,
   document: JsonObject,
-  means: StepContext,
+  context: StepContext,
 ): Promise<void> {
   const before = await readFile(file, 'utf8')
   const own = new Set([RULES_COMMENT, ...rules])
   const others = before.split('\n').filter((line) => !own.has(line.trim()))
   const mode = (await stat(file)).mode & 0o777
-  const connection = connectionOf(means)
+  const connection = connectionOf(context)
   const original = `${file}.before-matriarch`
   if (!(await lstat(original).catch(() => null))) await putFile(original, before, mode)
   await replaceFile(file, [RULES_COMMENT, ...rules, ...others].join('\n'), mode)
   await rowsOf(connection, 'SELECT pg_reload_conf()')
-  const reason = await loginFailure(document, means)
+  const reason = await loginFailure(document, context)
   if (reason === null) return
   await replaceFile(file, before, mode)
   await rowsOf(connection, 'SELECT pg_reload_conf()')
   throw new Error(`The agent could not log in, so ${file} is as it was before. ${reason}`)
 }
 
-/** Logs in as the agent will. It retries, because the new rules take effect a moment after the reload. */
+/**
+ * Logs in as the agent will, and returns the error, or `null` on success. It retries, because the new rules take effect a moment after the reload.
+ */
 async function loginFailure(document: JsonObject, { facts }: StepContext): Promise<string | null> {
   const settings = new Map(facts.server?.running.settings.map(({ name, value }) => [name, value]))
   const { password } = sectionAt(document, 'postgresql', 'authentication', 'superuser')
@@ -242,7 +244,7 @@ async function disableAtBoot(unit: string, owner: ServerOwner): Promise<void> {
   await replaceFile(path, text.replace(/^\s*(auto|manual|disabled)\b.*$/m, 'manual'), mode & 0o777)
 }
 
-/** If the slot stays in use, this throws with the statement to run by hand. */
+/** Drops a physical slot on the leader once it is inactive. If the slot stays in use, this throws with the statement to run by hand. */
 async function dropSlot(slot: string, { cluster, file }: Facts): Promise<void> {
   if (!cluster?.leader) return
   const { host, port } = cluster.leader

@@ -23,6 +23,7 @@ const REPLICATION_USER = 'replicator'
 /** `StateDirectory` of the systemd unit. */
 const STATE_DIR = '/var/lib/matriarch'
 
+/** Strict mode is chosen from three servers on. With two, it would stop writes at the loss of either. */
 export function isStrict({ hosts }: NewCluster): boolean {
   return suitsStrictMode(hosts.length)
 }
@@ -110,6 +111,7 @@ export function memberFile(cluster: NewCluster, { name, address }: Host, hasLoca
   }
 }
 
+/** The rules of pg_hba.conf: the members may replicate, and both they and the `clients` may log in, all with TLS and a password. */
 function accessRules({ hosts, clients }: NewCluster): readonly string[] {
   const members = ['samehost', ...hosts.map(({ address }) => hostNetwork(address))]
   return [

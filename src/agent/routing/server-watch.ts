@@ -82,9 +82,9 @@ export class ServerWatch {
       this.#isOutdated = false
       const found = await this.#query()
       // The state changed during the query, so the result is outdated.
-      if (this.#hasChanged()) continue
+      if (this.#hasChangedDuringQuery()) continue
       if (found) this.#set(found)
-      if (this.#isAsExpected()) return
+      if (this.#mayStopPolling()) return
       this.#isOutdated = true
       await this.#changeSignal.next(pauseMs, NEVER)
       pauseMs = Math.min(pauseMs * 1.2, PAUSE_MAX_MS)
@@ -92,7 +92,7 @@ export class ServerWatch {
   }
 
   /** Whether `onServerChange` was called during the query. It is a method because the compiler would take the field for still false. */
-  #hasChanged(): boolean {
+  #hasChangedDuringQuery(): boolean {
     return this.#isOutdated
   }
 
@@ -121,7 +121,7 @@ export class ServerWatch {
   }
 
   /** Whether polling can end. It goes on only while a server that should be the primary runs and is not yet seen to take writes. */
-  #isAsExpected(): boolean {
+  #mayStopPolling(): boolean {
     const { role } = this.#parts.postgres
     const shouldWrite = role === 'primary' || role === 'promoted'
     return (

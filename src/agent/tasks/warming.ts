@@ -60,6 +60,7 @@ interface Parts {
   readonly ask: Insight['ask']
   readonly clock: Clock
   readonly signal: AbortSignal
+  /** Returns how many bytes of the page cache the warming may fill. */
   readonly room?: (use: CacheUse) => number
 }
 
@@ -117,7 +118,10 @@ export class Warming implements WarmingApi {
     stop.abort()
   }
 
-  /** Runs the regular rounds of warming. A round that collides with a top-up is repeated after the next cycle. */
+  /**
+   * Runs the regular rounds of warming. The scheduler calls `key` after each cycle, and runs no round while it returns `null`. A round that collides
+   * with a top-up is repeated after the next cycle.
+   */
   readonly job: Job = {
     key: () => {
       const { clock, facts } = this.#parts
@@ -131,6 +135,7 @@ export class Warming implements WarmingApi {
     },
   }
 
+  /** Notes which leader this member warms from. A change of that leader stops the running round. */
   #trackLeader(): void {
     const facts = this.#parts.facts()
     if (facts.role !== 'primary' || !facts.settings.warmsStandbys) this.#buffers.forget()
@@ -243,6 +248,7 @@ function leaderToWarmFrom({ name, settings, view, role }: WarmingFacts): Source 
 /** A scheduled switchover does not wait for a last round of warming, so its candidates begin that round in the last cycle that leaves time for it. */
 function isSwitchoverNear({ name, settings, view }: WarmingFacts, wallMs: number): boolean {
   const request = view && pendingRequest(view.failover)
+  // A request without a candidate may promote any standby, so each of them tops up.
   const at = request?.scheduledAt && (request.candidate ?? name) === name ? parseTimestamp(request.scheduledAt) : null
   const leftMs = ((at && epochMs(at)) ?? 0) - wallMs
   return leftMs > TOP_UP_MS && leftMs <= TOP_UP_MS + settings.loopWaitMs + 1000

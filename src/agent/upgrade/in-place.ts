@@ -85,6 +85,7 @@ export class InPlaceUpgrade {
   readonly #meter: ProgressMeter
   #view: ClusterView | null = null
   #isPreparing = false
+  /** The empty cluster that `#prepare` has made, with its system identifier and the time at which it was ready. */
   #prepared: (PreparedUpgrade & { readonly system: string | null; readonly at: Instant }) | null = null
   /** This run of the agent has stopped the primary for pg_upgrade. */
   #hasStopped = false
@@ -183,6 +184,7 @@ export class InPlaceUpgrade {
       ownSystem: await this.#selectBinaries(record),
       isPrepared: this.#prepared !== null && this.#prepared.system === record?.new.system,
       hasWorkFolder: new UpgradeFolder(this.#dataDir).isThere,
+      // In a site that rejoins its partner, a member is listed once it has set its old data aside. Outside a rejoin there is no list.
       isRejoining: rejoinedMembers(view.config?.document ?? {})?.includes(name) === false,
     })
     this.#isWayBack = duty.kind === 'keep the way back'
@@ -192,7 +194,10 @@ export class InPlaceUpgrade {
     return duty
   }
 
-  /** Chooses the binaries that fit the data, and returns the system identifier of those data. */
+  /**
+   * Chooses the binaries that fit the data, or those of the version in force if there are no data. Returns the system identifier of the data, or
+   * `null` if there are none or there is no upgrade record.
+   */
   async #selectBinaries(record: InPlaceRecord | null): Promise<string | null> {
     const own = record && (await peekSystemIdentifier(this.#dataDir))
     const fitting =
@@ -216,6 +221,7 @@ export class InPlaceUpgrade {
       const problem = c && (await this.#runDuty(c, duty).then(() => null, errorText))
       if (ha.problems.report('upgrade_stuck', problem && `the in-place upgrade is blocked: ${problem}`))
         log.error(`Upgrade in place: ${problem}`)
+      // The loop waits for news only if neither the duty nor the upgrade record has changed.
       const isSame = !isNew && ha.memory.store.view?.config?.version === c?.view.config?.version
       if (isSame) await awaitDcsEvent(ha, POLL_MS, signal, ['config', 'leader', 'members'])
     }
@@ -246,6 +252,7 @@ export class InPlaceUpgrade {
         return stayDown(c)
       case 'delete data':
         await stayDown(c)
+        // The data are deleted only if the leader can deliver a new copy now.
         if (await isLeaderLost(c)) return
         await c.dataDirectory.remove()
         return reloadDataIdentity(c)
@@ -257,8 +264,8 @@ export class InPlaceUpgrade {
   }
 
   /**
-   * Does the work of an upgrade phase, and writes its result into the upgrade record if the phase has not changed meanwhile. Work that fails
-   * calls the upgrade off.
+   * Does the work of an upgrade phase, and writes its result into the upgrade record if the phase has not changed meanwhile. Work that fails calls
+   * the upgrade off. `work` returns a function, which computes the changes from the record as it is at the time of the write.
    */
   async #runPhase(
     begun: InPlaceRecord,
@@ -295,6 +302,7 @@ export class InPlaceUpgrade {
       const old = await this.#programs.find(record.old, signal)
       const target = await this.#programs.find(record.new, signal)
       const place = new UpgradeFolder(this.#dataDir)
+      // This clears up the work directory of an earlier attempt, if there is one.
       await place.moveDataBack(null, ha.clock, signal)
       await place.make()
       this.#meter.report('initdb and checks')
@@ -302,6 +310,7 @@ export class InPlaceUpgrade {
       const logDir = logFolderOf(resolve(dataDir))
       const prepared = await prepareNewCluster(server, dataDir, { place, old, target, logDir }, signal)
       const login = this.#parts.login()
+      // `record.unchecked`: the upgrade was begun without `upgrade check`, so the trial restore of the schema is made here, with this login.
       const untried = await checkCluster(
         server,
         prepared,
@@ -319,6 +328,10 @@ export class InPlaceUpgrade {
     ha.wake()
   }
 
+  /**
+   * Stops the primary and runs pg_upgrade, once every other member has confirmed that it is `ready`. Until then it does nothing, and after
+   * `PROMISE_LIMIT_MS` it calls the upgrade off. `record.kept` is the replica that keeps the old data.
+   */
   async #convert(c: Cycle, record: InPlaceRecord): Promise<void> {
     const prepared = this.#prepared
     const unconfirmed = c.view.members

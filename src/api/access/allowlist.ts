@@ -67,7 +67,10 @@ export class Allowlist {
     return this.#entries.length > 0
   }
 
-  /** @param memberHosts the hosts of members' URLs, which are allowed as well */
+  /**
+   * Resolves the host names, and returns the set of addresses that are allowed now.
+   * @param memberHosts the hosts of members' URLs, which are allowed as well
+   */
   async allowed(memberHosts: readonly string[]): Promise<{ has(address: string): boolean }> {
     const list = new BlockList()
     const names: string[] = []

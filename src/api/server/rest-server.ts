@@ -131,6 +131,7 @@ export class RestServer {
     this.#service.config = config
     this.#service.headers = headerSettings(config, version, log)
     const material = tls.kind === 'tls' ? tls.material : null
+    // The protocol is the HTTP or HTTPS server that takes the accepted sockets. It is replaced only if the TLS material has changed.
     if (this.#protocol?.fingerprint !== (material?.fingerprint ?? 'plain')) {
       const old = this.#protocol
       this.#protocol = createProtocol(material, this.#service)

@@ -51,7 +51,7 @@ export interface PrimaryArchiveState {
 /** How many segments at the end of a span are searched for its last commit. A bulk load can fill several segments without a commit. */
 const SEARCHED_FOR_COMMIT = 8
 
-/** The WAL that a recovery to one timeline reads. The segment in which a timeline begins is read from that timeline. */
+/** The WAL that a recovery to the timeline `tip` reads. The segment in which a timeline begins is read from that timeline. */
 class RecoveryPath {
   /** The ranges of consecutive segments that the archive has along this history, without the damaged ones. */
   readonly runs: readonly ArchivedRun[]
@@ -75,6 +75,7 @@ class RecoveryPath {
       ),
     )
     this.#lastFinished = Math.max(present.at(-1)?.last ?? -1, (this.#legs.at(-1)?.first ?? 0) - 1)
+    // Each damaged segment splits its run in two, unless this history reads that segment from another timeline.
     this.runs = damaged.reduce((runs, name) => {
       const number = segmentNumber(name, this.#segmentBytes) ?? 0
       if (this.name(number) !== name) return runs
@@ -82,6 +83,7 @@ class RecoveryPath {
     }, mergeRuns(present))
   }
 
+  /** The file name of the segment with this number, on the timeline that the recovery reads it from. */
   name(number: number): string {
     const leg = this.#legs.findLast(({ first }) => first <= number)
     return segmentName(leg ? timelineHex(leg.timeline) : '', number, this.#segmentBytes)
@@ -115,6 +117,7 @@ class RecoveryPath {
   }
 }
 
+/** The part of a run between two segment numbers. The result is empty if there is none. */
 function within(run: ArchivedRun, first: number, last: number): readonly ArchivedRun[] {
   const cut = { ...run, first: Math.max(run.first, first), last: Math.min(run.last, last) }
   return cut.first <= cut.last ? [cut] : []
@@ -131,19 +134,21 @@ function newestTimeline(archive: WalArchive, upTo: number | null): Timeline | nu
 export function spansOf(archive: WalArchive, all: readonly Backup[], present: PrimaryArchiveState): readonly Span[] {
   const spans: Span[] = []
   let tip = newestTimeline(archive, present.timeline)
+  // The newest span is `open` only if archiving works, and the archive has reached the primary's timeline.
   const isLive = present.isArchiving && (present.timeline ?? tip) === tip
   let ending: Ending = { end: isLive ? 'open' : 'stalled', missing: null }
   // Each round covers the time from one PITR of the cluster to the next, along the timeline that was the newest then.
   while (tip !== null) {
     const switches = switchesOf(archive, tip)
-    const lastPitrAt = switches.findLastIndex(({ reason }) => readPitr(reason) !== null)
-    const firstTimeline: Timeline = switches[lastPitrAt + 1]?.timeline ?? tip
-    const lineage = new RecoveryPath(archive, tip, damagedSegments(all))
-    const pitr = readPitr(switches[lastPitrAt]?.reason ?? '')
+    const lastPitrIndex = switches.findLastIndex(({ reason }) => readPitr(reason) !== null)
+    const firstTimeline: Timeline = switches[lastPitrIndex + 1]?.timeline ?? tip
+    const path = new RecoveryPath(archive, tip, damagedSegments(all))
+    const pitr = readPitr(switches[lastPitrIndex]?.reason ?? '')
     // A PITR that was made by hand does not record its time, so the end of the first backup after it is used instead.
     const sinceMs = pitr ? (pitr.sinceMs ?? all.find(({ timeline }) => (timeline ?? 0) >= firstTimeline)?.stopMs) : 0
     if (sinceMs !== undefined)
-      spans.unshift(...spansAlong(lineage, all, { first: lineage.firstOf(firstTimeline), sinceMs, ending }))
+      spans.unshift(...spansAlong(path, all, { first: path.firstOf(firstTimeline), sinceMs, ending }))
+    // This is how the next, older round ends. If no PITR began this history, then the history file of its first timeline is missing.
     ending = pitr ? { end: 'restore', missing: null } : withoutHistory(firstTimeline)
     tip = newestTimeline(archive, firstTimeline - 1)
   }
@@ -174,23 +179,23 @@ function withoutHistory(timeline: Timeline): Ending {
  * @param era the first segment and the first time to cover, and how the span ends that reaches the newest segment
  */
 function spansAlong(
-  lineage: RecoveryPath,
+  path: RecoveryPath,
   all: readonly Backup[],
   era: { readonly first: number; readonly sinceMs: number; readonly ending: Ending },
 ): readonly Span[] {
   const backups = soundBackups(all).filter(({ hasErrors }) => !hasErrors)
   const byRun = new Map<ArchivedRun | undefined, Backup[]>()
   for (const backup of backups) {
-    const run = lineage.runOf(backup)
+    const run = path.runOf(backup)
     if (byRun.get(run)?.push(backup) === undefined) byRun.set(run, [backup])
   }
-  const bounds = backups.map((backup) => lineage.segmentsOf(backup))
+  const bounds = backups.map((backup) => path.segmentsOf(backup))
   const [starts, stops] = [new Set(bounds.map((one) => one?.[0])), new Set(bounds.map((one) => one?.[1]))]
-  return lineage.runs.flatMap((run): Span[] => {
+  return path.runs.flatMap((run): Span[] => {
     const own = byRun.get(run) ?? []
     const [oldest] = own
     if (!oldest || run.last + 1 < era.first) return []
-    const hole = lineage.holeAfter(run)
+    const hole = path.holeAfter(run)
     // A hole from the end of one backup to the start of another is what retention leaves, and is no fault.
     const isExpired = hole !== null && stops.has(hole[0] - 1) && starts.has(hole[1] + 1)
     const searched = Math.min(SEARCHED_FOR_COMMIT, run.last - run.first + 1)
@@ -199,8 +204,8 @@ function spansAlong(
         // The time is rounded up, because pgBackRest and the listings report whole seconds.
         fromMs: Math.floor(Math.max(oldest.stopMs, era.sinceMs) / 1000) * 1000 + 1000,
         backups: own,
-        ...(hole ? { end: isExpired ? 'expired' : 'gap', missing: lineage.rangeText(hole) } : era.ending),
-        lastSegments: Array.from({ length: searched }, (_, i) => lineage.name(run.last - i)),
+        ...(hole ? { end: isExpired ? 'expired' : 'gap', missing: path.rangeText(hole) } : era.ending),
+        lastSegments: Array.from({ length: searched }, (_, i) => path.name(run.last - i)),
         archivedMs: run.archivedMs + 1000,
       },
     ]
@@ -256,12 +261,12 @@ export function replayGoal(
   member: { readonly timeline: Timeline | null; readonly replayedLsn: Lsn | null },
 ): ReplayGoal | { readonly obstacle: string } {
   const timeline = newestTimeline(archive, member.timeline)
-  const lineage = timeline === null ? null : new RecoveryPath(archive, timeline, [])
-  const run = lineage?.runOf(backup)
-  if (timeline === null || !lineage || !run)
+  const path = timeline === null ? null : new RecoveryPath(archive, timeline, [])
+  const run = path?.runOf(backup)
+  if (timeline === null || !path || !run)
     return { obstacle: `the archive has no WAL that leads from the backup ${backup.label} to the present` }
-  const hole = lineage.holeAfter(run)
-  if (hole) return { obstacle: `the archive lacks WAL ${lineage.rangeText(hole)}, after the backup ${backup.label}` }
+  const hole = path.holeAfter(run)
+  if (hole) return { obstacle: `the archive lacks WAL ${path.rangeText(hole)}, after the backup ${backup.label}` }
   const last = Math.min(run.last, Math.floor((member.replayedLsn ?? Number.POSITIVE_INFINITY) / archive.segmentBytes))
-  return { timeline, lsn: lsn(last * archive.segmentBytes), segment: lineage.name(last) }
+  return { timeline, lsn: lsn(last * archive.segmentBytes), segment: path.name(last) }
 }

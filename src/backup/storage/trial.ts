@@ -84,6 +84,7 @@ async function toolObstacle(dataDir: string, signal: AbortSignal): Promise<strin
   // A new member has no data yet.
   const postgres = Number(await readFile(join(dataDir, 'PG_VERSION'), 'utf8').catch(() => ''))
   const support = supportOf('pgbackrest', version, postgres)
+  // The message names the higher of two minimum versions: the one that this PostgreSQL needs, or the one that the agent needs.
   if (support.kind === 'too old' && !isVersionBelow(support.needed, [2, OLDEST_MINOR]))
     return `pgBackRest is ${version}, which cannot archive the WAL of PostgreSQL ${postgres}: expected ${support.needed} or later`
   return isRecent ? null : `pgBackRest is ${version}: expected 2.${OLDEST_MINOR} or later`
@@ -124,6 +125,7 @@ async function whyArchiveHasAbandonedWal(
   )
 }
 
+/** The message for a repository that cannot be read, with the likely cause if pgBackRest's error shows one. */
 function unreadable(storage: Storage, reason: string): string {
   const hint = /\b403\b/.test(reason)
     ? 'S3 refuses the keys, or they have no access to the bucket'

@@ -154,6 +154,7 @@ export function adjustedTiming(
   let retryTimeout = raised('retry_timeout', given('retry_timeout'), minimum.retryTimeout)
   const ttl = raised('ttl', given('ttl'), minimum.ttl)
   const rule = `Violated the rule "loop_wait + 2*retry_timeout <= ttl", where ttl=${ttl}`
+  // `loop_wait` is lowered first. `retry_timeout` is lowered too only if the rule fails even with a `loop_wait` of 1.
   if (1 + 2 * retryTimeout > ttl) {
     const retry = Math.floor((ttl - 1) / 2)
     warnings.push(
@@ -170,7 +171,8 @@ export function adjustedTiming(
 }
 
 /**
- * Reads the settings from the dynamic configuration. An invalid value counts as unset, so that one bad key never stops a cluster.
+ * Reads the settings from the dynamic configuration. An invalid value counts as unset, so that one bad key never stops a cluster. An exception is a
+ * `standby_cluster` that is no mapping, which keeps its previous value.
  * @param timing the adjusted timing in force
  * @param previous the settings in force until now, so that a typing error does not promote a standby cluster
  */
@@ -267,6 +269,10 @@ function explicitStartTimeout(document: JsonObject): number | undefined {
   return SETTINGS.primary_start_timeout.parse(primaryOrMasterKey(document, 'start_timeout'))
 }
 
+/**
+ * Derives the stall timeouts. `given` is `primary_stall_timeout`. A value above 0 and below the minimum becomes the `quick` timeout for a hung disk,
+ * and other stalls get the minimum. If it is unset, an explicit `primary_start_timeout` or else the minimum is used, but at least `ttl`.
+ */
 function stallSettings(
   document: JsonObject,
   { ttl }: Timing,

@@ -126,6 +126,7 @@ function convert(value: number, from: string, to: string): number | undefined {
 /** No real setting has a number with more characters than this. */
 const NUMBER_MAX = 400
 
+/** Reads a number with `scan`, and converts it to `unit` if a unit follows it. A text with a unit is refused if the setting has none. */
 function parseNumber(
   value: Json | undefined,
   unit: string | undefined,

@@ -100,6 +100,7 @@ function viewOf(rows: readonly JsonObject[], document: JsonObject): ClusterView 
 
 /** Turns a row of `GET /cluster` back into the member key from which it was made. */
 function memberKeyOf({ host = null, port = null, role, state = null, ...published }: JsonObject): JsonObject {
+  // `GET /cluster` shows the replication state in place of `running`.
   const isReplicating = state === 'streaming' || state === 'in archive recovery'
   return {
     ...published,

@@ -95,6 +95,7 @@ export async function planRestore(
   const atMs = given.at === null ? null : parseMoment(given.at, clock.wallMs())
   if (typeof atMs === 'string') throw new CtlError(atMs)
   const plan = group?.settings.backup ?? null
+  // The tool is `--tool`, or else the cluster's own. `--stanza` implies pgBackRest, which is also the default.
   const name = given.tool ?? (given.stanza === null ? plan?.tool : null) ?? 'pgbackrest'
   const tool = backupTool(
     given.command
@@ -115,6 +116,7 @@ export async function planRestore(
   }
   const [clusterIdentifier, found] = [group?.view.initialize, read.repository.database?.systemIdentifier]
   const isForeign = Boolean(clusterIdentifier && found && clusterIdentifier !== found)
+  // With `--stanza` or `--tool` the user has chosen the repository, so the backups of another database are accepted.
   if (isForeign && given.stanza === null && given.tool === null)
     throw new CtlError(
       `The backups are of another database: their system identifier is ${found}, that of ${cluster} is ${clusterIdentifier}. For a copy of them all the same: matriarchctl clone --tool ${name}`,
@@ -144,6 +146,7 @@ export async function planRestore(
   const [newest = 0] = knownTimelines(facts)
   if (live !== null && live > newest)
     session.log.warning(`The cluster is on timeline ${live}, and the archive has nothing of that timeline`)
+  // The timeline that the recovery follows: `--timeline`, or the one that the cluster was on at the target time.
   const followed = chooseTimeline(facts, atMs, given.timeline)
   const backups = followed === null ? repository.backups : backupsLeadingTo(facts, followed)
   const backupOnTimeline = backupFor({ ...repository, backups }, atMs, tool.stanza)
@@ -152,10 +155,11 @@ export async function planRestore(
       `No backup ${atMs === null ? '' : 'from before that moment '}leads to timeline ${followed}. For later moments: matriarchctl backups --make full`,
     )
   // The same LSN may also exist on a timeline that an earlier recovery abandoned. Only the user knows which is meant.
-  const left = point && followed !== null && given.timeline === null && timelineAbandonedBefore(facts, followed, point)
-  if (left)
+  const abandonedTimeline =
+    point && followed !== null && given.timeline === null && timelineAbandonedBefore(facts, followed, point)
+  if (abandonedTimeline)
     throw new CtlError(
-      `${pointText(point)} may be in two histories. Choose: --timeline ${followed} for the data after the recovery that left timeline ${left}, or --timeline ${left} for those that it left behind`,
+      `${pointText(point)} may be in two histories. Choose: --timeline ${followed} for the data after the recovery that left timeline ${abandonedTimeline}, or --timeline ${abandonedTimeline} for those that it left behind`,
     )
   // Only a restore without any target is expected to reach the cluster's current timeline.
   const timelineToReach = atMs === null && point === null && given.timeline === null ? live : null
@@ -179,6 +183,7 @@ export async function planRestore(
     ? backupOfPoint(backups, point, given.backup)
     : ((restorable && backupBefore(restorable.backups, atMs ?? Number.POSITIVE_INFINITY)) ?? backupOnTimeline)
   return {
+    // WAL that the leader could not archive matters only to a restore of the newest state.
     shortfall: restorable?.shortfall ?? (timelineToReach === null ? null : unarchived),
     tool,
     repository,

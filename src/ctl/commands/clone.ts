@@ -75,7 +75,7 @@ export default defineCommand({
     const storage =
       givenStorage ?? (group?.settings.backup || tool === 'wal-g' ? null : await storageOfHost(stanza ?? cluster))
     await withStorage(session, storage, async (command) => {
-      const origin = await planRestore(session, cluster, group, {
+      const plan = await planRestore(session, cluster, group, {
         tool,
         at,
         lsn,
@@ -88,45 +88,46 @@ export default defineCommand({
         binDir,
         isClone: true,
       })
-      await cloneFrom(session, origin, { cluster, into, port })
+      await cloneFrom(session, plan, { cluster, into, port })
     })
   },
 })
 
 async function cloneFrom(
   session: Session,
-  origin: RestorePlan,
+  plan: RestorePlan,
   { cluster, into, port }: { readonly cluster: string; readonly into: string; readonly port: number },
 ): Promise<void> {
   const { terminal, clock, signal, config } = session
   const dataDir = resolve(into)
   const place: CopyServer = {
     dataDir,
-    binDir: origin.binDir,
+    binDir: plan.binDir,
     port: String(port),
     socketDir: dataDir,
     listen: '127.0.0.1',
     accessFile: null,
     logFile: join(dataDir, 'copy.log'),
   }
-  const obstacle = await copyPlaceObstacle(place, origin.backup)
+  const obstacle = await copyPlaceObstacle(place, plan.backup)
   if (obstacle !== null) throw new CtlError(obstacle)
   const user = config.member?.superuser ?? 'postgres'
-  terminal.write(`Restoring ${cluster} ${untilText(origin.until)}, ${sourceText(origin)}\n`)
+  terminal.write(`Restoring ${cluster} ${untilText(plan.until)}, ${sourceText(plan)}\n`)
   // These steps make it safe to run an agent on the copy later. The restored files have the source cluster's archive_command, which is cleared so
   // that turning archive_mode on does not archive into that cluster's repository.
   const beforeStart = async (): Promise<void> => {
-    await markAsCopy(dataDir, origin.lastTimeline)
-    await skipUsedTimelines(origin, dataDir)
+    await markAsCopy(dataDir, plan.lastTimeline)
+    await skipUsedTimelines(plan, dataDir)
     await appendFile(join(dataDir, 'postgresql.auto.conf'), "archive_command = ''\n")
   }
   const display = new ProgressDisplay(session)
   const made = await display.during(() =>
-    makeCopy({ ...origin, place, member: config.member, beforeStart, onProgress: display.report }, clock, signal),
+    makeCopy({ ...plan, place, member: config.member, beforeStart, onProgress: display.report }, clock, signal),
   )
   if (made.kind === 'failed') throw new CtlError(`No copy was made: ${made.reason}`)
   if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
-  const verdict = origin.shortfall === null ? 'Success: it runs' : 'It runs, but is INCOMPLETE'
+  // `shortfall` says why the copy lacks commits that the cluster has made.
+  const verdict = plan.shortfall === null ? 'Success: it runs' : 'It runs, but is INCOMPLETE'
   // The printed commands use sudo, because the reader may be root, who can neither log in by peer authentication nor run pg_ctl.
   const asOwner = `sudo -u ${ownUser()}`
   terminal.write(`${verdict}. ${asOwner} psql -h ${dataDir} -p ${port} -U ${user} -d postgres\n`)
@@ -137,9 +138,9 @@ async function cloneFrom(
       `The copy has no TLS, so hostssl rules match no login. For 127.0.0.1:${port}, add a host rule to ${rules} and reload\n`,
     )
   terminal.write(
-    `When it is not needed any more: ${asOwner} ${origin.binDir}/pg_ctl -D ${dataDir} stop, then delete ${dataDir}\n`,
+    `When it is not needed any more: ${asOwner} ${plan.binDir}/pg_ctl -D ${dataDir} stop, then delete ${dataDir}\n`,
   )
-  if (origin.shortfall !== null) throw new CtlError(`The copy lacks later commits: ${origin.shortfall}`)
+  if (plan.shortfall !== null) throw new CtlError(`The copy lacks later commits: ${plan.shortfall}`)
 }
 
 /** Returns the current user for `sudo -u`: the name, or the numeric ID if the user has no name, as in a container. */
@@ -151,7 +152,10 @@ function ownUser(): string {
   }
 }
 
-/** Reads the cluster from the DCS. A clone is needed most when the cluster is gone, so with `--stanza` or `--tool` a failed read yields `null`. */
+/**
+ * Reads the cluster from the DCS. A clone is needed most when the cluster is gone, so with `--stanza`, `--tool` or `--repository` (`isNeeded` is
+ * false) a failed read yields `null`.
+ */
 async function groupOrNull(session: Session, cluster: string, isNeeded: boolean): Promise<Group | null> {
   try {
     return (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]

@@ -20,7 +20,7 @@ import { exampleTime, parseScheduled } from '../term/time-text.ts'
 /** A server may have to write a long checkpoint before it stops, and to replay much before it starts. */
 const STOP_AND_START_MS = 1_200_000
 
-/** Spec ctl.md 8.11. */
+/** Restarts members one after another, now or at a scheduled time. With `--rolling`, the leader is restarted by a switchover (spec ctl.md 8.11). */
 export default defineCommand({
   description: 'Restart the PostgreSQL servers of members.',
   arguments: { cluster: optional('CLUSTER_NAME'), members: variadic('MEMBER_NAMES') },
@@ -62,6 +62,7 @@ export default defineCommand({
       )
     }
     const at = parseScheduled(await scheduleText(session, options), clock.wallMs())
+    // For a scheduled restart `--pending` filters nothing here, because each member checks its own mark when the time comes.
     const pending = options.pending && !at ? selected.filter(({ member }) => member.data.pendingRestart) : selected
     if (options.pending && !at && pending.length === 0)
       session.log.warning(
@@ -84,6 +85,7 @@ export default defineCommand({
   },
 })
 
+/** The time of the restart as text: `--scheduled`, or the user's answer. With `--force` alone it is `null`, which means now. */
 async function scheduleText(
   session: Session,
   { scheduled, force }: { readonly scheduled: string | null; readonly force: boolean },
@@ -93,6 +95,7 @@ async function scheduleText(
   return askText(session.terminal, `When should the restart take place (e.g. ${example}) `, 'now')
 }
 
+/** Picks one member by `chance`, a random number from 0 to below 1. */
 function oneOf(members: readonly Target[], chance: number): Target[] {
   const one = members[Math.floor(chance * members.length)]
   return one ? [one] : []
@@ -112,6 +115,7 @@ async function confirmRestart(
   if (!(await confirm(session.terminal, question))) throw new CtlError(`Aborted ${at ? 'scheduled ' : ''}restart`)
 }
 
+/** The field of the request that limits the restart to members below a PostgreSQL version. The result is empty if no version is given. */
 async function versionCondition(
   session: Session,
   { pgVersion, force }: { readonly pgVersion: string | null; readonly force: boolean },

@@ -44,9 +44,9 @@ export default defineCommand({
       readJournals(session, present.members, sinceMs),
       json ? '' : stalledMembersText(session, present.members),
     ])
-    const storiesOfListed = findIncidents(mergedEvents(journals))
+    const incidentsOfListed = findIncidents(mergedEvents(journals))
     // A former leader's journal says why it stepped down, so that member is looked for even if it has no key in the DCS.
-    const isFormerLeaderUnlisted = formerLeaders(storiesOfListed).some(
+    const isFormerLeaderUnlisted = formerLeaders(incidentsOfListed).some(
       (member) => !present.members.some((one) => one.name === member),
     )
     const unlistedMembers = isFormerLeaderUnlisted
@@ -55,9 +55,10 @@ export default defineCommand({
     const unlistedJournals =
       unlistedMembers.length > 0 ? (await readJournals(session, unlistedMembers, sinceMs)).journals : []
     const found =
-      unlistedJournals.length > 0 ? findIncidents(mergedEvents([...journals, ...unlistedJournals])) : storiesOfListed
+      unlistedJournals.length > 0 ? findIncidents(mergedEvents([...journals, ...unlistedJournals])) : incidentsOfListed
     const main = lastMajorIncident(found)
     const stories = sinceMs === null ? (main ? [main] : []) : found.filter(({ until }) => until >= sinceMs)
+    // These former leaders have no key in the DCS, and gave no journal.
     const gone = formerLeaders(stories)
       .filter(
         (member) =>
@@ -108,6 +109,7 @@ export default defineCommand({
   },
 })
 
+/** The members that these incidents took the lead from: the former leader in a change of leader, or the `subject` of a time without a leader. */
 function formerLeaders(stories: readonly Incident[]): readonly string[] {
   return [
     ...new Set(

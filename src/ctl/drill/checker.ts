@@ -76,6 +76,8 @@ export function analyseRecording(recording: Recording): Findings {
   const afterReady = attempts.filter(({ at }) => at > readyAt)
   const gaps = gapsOf(commits, readyAt, endedAt)
   const outages = gaps.filter(({ ms }) => ms >= STALL_MS)
+  // The fault begins when the drill caused it (`causedAt`). Without that, it begins with its first sign after the start of the measurement
+  // (`readyAt`): an outage, an attempt that shows a fault, or a commit on a second server.
   const faultSigns = [outages[0]?.fromMs, afterReady.find((one) => isFaultEvidence(one, recording.expected))?.sentAt]
   const terms = termsOf(commits)
   const firstSign = Math.min(...faultSigns.map((at) => at ?? Infinity), terms[1]?.firstAt ?? Infinity)
@@ -131,12 +133,16 @@ export function longestOutage(
   return gapsOf(commits, since, endedAt).reduce((longest, gap) => (gap.ms > longest.ms ? gap : longest))
 }
 
-/** The periods between consecutive commits, from the last one before `since` to the end of the drill. Late answers end no gap. */
+/**
+ * The periods between consecutive commits, from the last one before `since` to the end of the drill. Late answers, which came after the client had
+ * stopped waiting, end no gap.
+ */
 function gapsOf(commits: readonly Pick<Commit, 'at' | 'isLate'>[], since: number, endedAt: number): readonly Outage[] {
   const times = commits.flatMap(({ at, isLate }) => (isLate ? [] : [at]))
   const edges = [times.findLast((at) => at <= since) ?? since, ...times.filter((at) => at > since)]
   return edges.map((from, i) => {
     const to = edges[i + 1] ?? Math.max(from, endedAt)
+    // The last gap ends with the drill and not with a commit. It counts as over only if it is too short to be an outage.
     const isOver = i + 1 < edges.length || (times.length > 0 && to - from < STALL_MS)
     return { fromMs: Math.round(from), toMs: Math.round(to), ms: Math.ceil(to - from), isOver }
   })
@@ -178,7 +184,7 @@ function twoWriters(commits: readonly Commit[]): Findings['twoWriters'] {
   )
 }
 
-/** The parts of an outage in which no other host answered for `CUT_OFF_MS` or more. */
+/** The parts of an outage in which no other host answered for `CUT_OFF_MS` or more. `local` is the member on the drill's own host. */
 function cutOffSpans({ attempts, local }: Recording, { fromMs, toMs, isOver }: Outage): readonly Span[] {
   const others = attempts.filter(({ target }) => target !== null && target !== local)
   if (others.length === 0) return []
@@ -192,6 +198,7 @@ function cutOffSpans({ attempts, local }: Recording, { fromMs, toMs, isOver }: O
   return spans.filter((span) => span.toMs - span.fromMs >= CUT_OFF_MS)
 }
 
+/** Whether the server replied at all. Only a failed attempt has the field `isAnswer`. */
 function isAnswer(attempt: Attempt): boolean {
   return !('isAnswer' in attempt) || attempt.isAnswer
 }
@@ -211,6 +218,9 @@ export function isFaultEvidence(attempt: Attempt, expected: readonly string[]): 
   return (attempt.target === null || expected.includes(attempt.target)) && sourceOf(attempt) === null
 }
 
+/**
+ * How long after the fault one standby, and all members that worked at the start (`expected`), followed the final primary; `null`: they never did.
+ */
 function redundancyOf({ attempts, expected, endedAt }: Recording, faultAt: number | null): Findings['redundancy'] {
   // Late answers, and attempts that the end of the drill cut short, say nothing about a member.
   const timely = attempts.filter(({ isLate, at }) => !isLate && at < endedAt)
@@ -239,6 +249,7 @@ export function stateOf(attempt: Attempt): LaneState {
   return attempt.isAnswer ? 'refuses' : 'silent'
 }
 
+/** Merges one client's consecutive attempts with the same state into spans. */
 function laneOf(attempts: Group<Attempt>): Lane {
   const spans: (Span & { readonly state: LaneState })[] = []
   for (const attempt of attempts.filter(({ isLate }) => !isLate)) {

@@ -26,6 +26,7 @@ export function redactedFiles(
   const tags = [...(view?.members ?? []).map(({ data }) => data.raw), ...statuses.values()].map((one) =>
     sectionOf(one, 'tags'),
   )
+  // `partial` is set if the file of a secret could not be read, and `readable` is then the configuration without that secret.
   for (const document of [config.partial?.readable ?? config.document, dynamic ?? {}, ...tags])
     redaction.collectSecrets(document)
   const isLocalCluster = config.scope === cluster
@@ -48,6 +49,7 @@ export function redactedFiles(
   return { files, gaps: gaps.map((gap) => redaction.text(gap)) }
 }
 
+/** The files that may quote the agents: the output of matriarchctl's diagnoses, the DCS keys, and each member's status and journal. */
 function agentFiles({ view, diagnoses, statuses, journals }: Collected, redaction: HostRedaction): readonly File[] {
   const ofMember = (name: string, file: string, document: JsonObject): File => [
     `members/${pathPart(name)}/${file}`,

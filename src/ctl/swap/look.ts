@@ -28,6 +28,7 @@ const READS_MAX = 10
  * @throws {CtlError} when a DCS does not answer, or does not have the cluster
  */
 export async function readBothClusters({ wanted, other }: Sites): Promise<Sides> {
+  // If both clusters have the same name, the messages tell them apart by their DCS.
   const label = ({ scope, session }: Site): string =>
     wanted.scope === other.scope ? `${scope} (${session.stores.description})` : scope
   let before = await read(wanted, label(wanted))
@@ -60,6 +61,7 @@ async function read({ session, scope }: Site, name: string): Promise<ClusterView
   return view
 }
 
+/** Describes one cluster, with the state of its leader's server. `peerAwaitsPromotion` is about the other cluster. */
 async function sideOf(
   { session, scope }: Site,
   name: string,
@@ -72,6 +74,7 @@ async function sideOf(
   if (swap?.shutdown && peerAwaitsPromotion)
     return { ...side, leader: { kind: 'down', reason: 'its primary has shut down' }, formerLeader: null }
   const owner = lockOwner(view)
+  // `swap.leader` is the source's last primary. If another member or none has the lock now, that former primary is asked too.
   const former = swap?.leader ?? owner
   const [leader, formerLeader] = await Promise.all([
     askServerState(session, view, owner),

@@ -51,10 +51,12 @@ export async function prepare(session: Session, scope: string, options: PrepareO
   const group = (await readSnapshot(session, scope, null)).groups[0]
   const record =
     (await readUpgradeRecordOf(session, scope))?.record ?? (await checkAndRecordUpgrade(session, scope, group, options))
+  // `clients` says which cluster serves the clients. An upgrade that has ended with them on the old cluster was aborted.
   if (record.isFinished)
     throw new CtlError(
       `This upgrade has ended: matriarchctl upgrade ${record.clients === 'old' ? 'abort' : 'finish'} ${scope} does the rest`,
     )
+  // `peer` is the name of the new cluster, and `slots` maps each database to its logical slot.
   if (record.peer !== newScope(scope, options.to))
     throw new CtlError(`${scope} moves to ${record.peer} already: matriarchctl upgrade abort ${scope} ends that`)
   const server = leaderServer(session, scope, group)
@@ -93,6 +95,7 @@ export async function prepare(session: Session, scope: string, options: PrepareO
     else if ((await databasesWithoutSubscription(old.server, record.slots)).length > 0)
       await subscribeBothWays(session, record, old, next)
     for (const side of [old, next]) {
+      // `transaction_timeout` must not cancel the replication of a long transaction.
       await exemptFromTimeout(side.server)
       const problem = await side.applyRecord()
       if (problem !== null) throw new CtlError(`${side.scope} does not do what the DCS says: ${problem}`)
@@ -114,6 +117,7 @@ async function checkAndRecordUpgrade(
   if (others.length > 0)
     throw new CtlError(`These members are not run by Matriarch: ${others.join(', ')}. See matriarchctl migrate`)
   if (!view.config) throw new CtlError(`${scope} has no dynamic configuration`)
+  // A cluster that was the target of an earlier upgrade still names its source (`of`). `finishedAt` is the step at which that upgrade ended.
   const earlier = parseUpgradePointer(view.config.document['upgrade'])
   if (earlier?.finishedAt === null)
     throw new CtlError(`${scope} is the target of another upgrade: matriarchctl upgrade status ${earlier.of}`)
@@ -135,6 +139,7 @@ async function checkAndRecordUpgrade(
     isMoving: false,
     slots,
     isFinished: false,
+    // The routers still know this cluster by the name that it had before the earlier upgrade.
     ...(earlier ? { routedAs: earlier.of } : {}),
   }
   const { document, version } = view.config
@@ -156,9 +161,10 @@ async function subscribeBothWays(
 ): Promise<void> {
   const copiedLsn = await readCopyPosition(next.server)
   if (copiedLsn === null) throw new CtlError(`${next.scope} was not made by matriarchctl upgrade copy`)
+  // A slot that has advanced beyond the copy's LSN would skip changes. That is a fault only while the new cluster still has to subscribe.
   const moved = await movedSlots(old.server, record.slots, copiedLsn)
-  const isFresh = (await databasesWithoutSubscription(next.server, record.slots)).length > 0
-  if (isFresh && moved.length > 0)
+  const isUnsubscribed = (await databasesWithoutSubscription(next.server, record.slots)).length > 0
+  if (isUnsubscribed && moved.length > 0)
     throw new CtlError(
       `The copy is too old for the slots of ${moved.join(', ')}: recreate the first member of ${next.scope}`,
     )
@@ -167,7 +173,7 @@ async function subscribeBothWays(
     throw new CtlError(`${next.scope} has no slots for ${missing.join(', ')} yet: try again in a moment`)
   // Each cluster records its primary's timeline, and a change of that timeline is taken for a failover that may have lost rows. As a copy, the new
   // cluster has inherited the old cluster's record, so its own timeline is recorded now.
-  if (isFresh) await recordPrimaryIsComplete(next.server)
+  if (isUnsubscribed) await recordPrimaryIsComplete(next.server)
   const password = randomBytes(24).toString('hex')
   for (const { server } of [old, next]) await setPassword(server, password)
   const security = session.config.member?.replication?.security ?? {}

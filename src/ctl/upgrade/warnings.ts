@@ -20,6 +20,7 @@ export async function warnOfSetup(session: Session, scope: string, { peer }: Upg
   for (const warning of notCarriedOver(old, next, config.scope === scope ? config.document : {})) log.warning(warning)
 }
 
+/** Reads how a cluster is set up. `server` is `null` if its leader cannot be queried. */
 async function setupOf(session: Session, scope: string): Promise<Setup> {
   const group = (await readSnapshot(session, scope, null)).groups[0]
   const server = await serverSetup(session, scope, group).catch((error: unknown) => {
@@ -51,6 +52,7 @@ export async function warnOfJobs(
   next: LeaderServer,
 ): Promise<void> {
   const [from, to] = [Number(source.login.port), Number(next.login.port)]
+  // With background workers, pg_cron opens no connections, so the port does not matter.
   const sql = `SELECT current_setting('cron.database_name', true) WHERE current_setting('cron.use_background_workers', true) = 'off'`
   const database = (await source.rows(MAINTENANCE_DATABASE, sql))[0]?.[0]
   if (!database || from === to) return

@@ -15,6 +15,7 @@ import { type ImageVersions, readImageVersions } from '../../diagnostics/kuberne
 import { ask } from '../ask.ts'
 
 const LIMIT_MS = 70_000
+/** The text fields that follow the choice of the version, in the order in which they are shown. */
 const TEXTS = ['instances', 'volume', 'storageClass', 'cpu', 'memory', 'database', 'owner'] as const
 
 interface Props {
@@ -52,6 +53,7 @@ function Form({ image: { versions, reason }, ...props }: Props & { readonly imag
     setStep('tried')
   }
   const input = (key: keyof ClusterForm) => {
+    // An empty field is not marked as wrong until the user has tried to submit the form.
     const problem = form[key] === '' && step === 'editing' ? undefined : problems.get(key)
     return (
       <div key={key}>

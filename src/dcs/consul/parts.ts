@@ -19,11 +19,13 @@ export interface Parts {
   readonly prefix: string
   readonly clock: Clock
   readonly log: Log
+  /** The timings in force. They are wrapped in an object, so that all components see a change. */
   readonly timing: { now: DcsTiming }
   readonly gateway: Gateway
   /** The components that only a member has; `null` for a client such as `matriarchctl`. */
   readonly member: { readonly session: OwnSession; readonly mirror: Mirror; readonly source: PrefixSource } | null
   readonly service: ConsulService | null
+  /** Holds the function that is told of changes in the DCS. It does nothing until the adapter sets it. */
   readonly notify: { listener: (event: StoreEvent) => void }
   readonly closing: AbortController
   /** Applies the reloaded `consul` section of the configuration, and reads the certificates from their files again. */
@@ -74,6 +76,7 @@ export function assemble(
     ...common,
     gateway,
     name: `${scope}-${name}`,
+    // The catalog node to which the sessions of this cluster belong.
     node: `${scope}-sessions`,
     checks: options.checks,
   })
@@ -88,6 +91,7 @@ export function assemble(
   return { ...rest, member: { session, mirror, source }, service }
 }
 
+/** Creates the HTTP client, and says what each request to Consul carries: the ACL token and the data center. */
 function accessBy({ endpoints, token, dataCenter, tls, verify }: ConsulOptions, deps: StoreDeps): Access {
   const http = createHttpClient(
     { tls: () => loadTls(tls, verify ? 'full' : 'none'), userAgent: deps.userAgent },

@@ -108,7 +108,7 @@ export class KnownObjects {
     return keys
   }
 
-  /** Hides a lock that has expired, and the members whose pods are terminating and that do not lead. */
+  /** Hides a lock that has expired, and the members whose pods are terminating, except for the leader and this member. */
   visible(keys: Keys): Keys {
     const leader = this.isLockExpired ? undefined : keys.get(KEYS.leader)?.text
     const own = this.#deps.holder()?.name
@@ -126,6 +126,7 @@ export class KnownObjects {
     this.#objects.set(part, { object, resourceVersion, at })
     if (part !== 'leader') return
     const annotations = object?.annotations ?? {}
+    // Any change of the lock's annotations counts as a renewal, from which the `ttl` runs again.
     const record = lockRecord(annotations)
     if (record === this.#lockAnnotations) return
     this.#lockAnnotations = record

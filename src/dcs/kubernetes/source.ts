@@ -145,6 +145,7 @@ export class ObjectSource implements Source {
     return null
   }
 
+  /** One change for each key that this object can hold. `to` is `null` for a key that it lacks now. */
   #changesOf(part: Part, object: KubeObject, isGone = false): readonly Change[] {
     const keys = this.#deps.known.keysOf(part, object)
     return keysOf(part).map((key) => ({
@@ -162,6 +163,7 @@ export function podChange({ name, annotations, resourceVersion }: KubeObject): r
   return [{ key: `${KEYS.members}${name}`, revision: resourceVersion, to }]
 }
 
+/** Passes each line of a watch to `onEvent` as JSON, and returns why the watch has ended. */
 async function readLines(stream: HttpStream, onEvent: (event: Json) => WatchEnd | null): Promise<WatchEnd> {
   let rest = ''
   for await (const chunk of stream.chunks) {

@@ -17,6 +17,7 @@ const SIZE = { pattern: /^[1-9]\d{0,5}[MGT]i$/, expected: 'a size such as 512Mi 
 const SQL_NAME = { pattern: /^[a-z][a-z0-9_]{0,62}$/, expected: 'lower-case letters, digits and "_"' }
 const CHECKBOX = { pattern: /^(on)?$/, expected: '"on" or nothing' }
 
+// Parts of patterns. `OBJECT` is the name of a Kubernetes object, `RANGE` an IPv4 or IPv6 network in CIDR form, and `LABEL` one part of a DNS name.
 const WORD = '\\w[-.\\w]{0,221}'
 const OBJECT = '[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?'
 const BYTE = '(25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)'
@@ -168,6 +169,7 @@ export function formProblems(form: ClusterForm, versions: readonly string[]): Re
   )
 }
 
+/** The manifest's `backup` section, with references to the keys of the Secret if one is named. The result is empty for the storage `none`. */
 function backupOf(form: ClusterForm): JsonObject {
   const { backup, bucket, region, endpoint, account, claim, backupSecret: name } = form
   const places: Readonly<Record<string, JsonObject>> = {

@@ -62,6 +62,7 @@ const INCOMPLETE =
 
 export function judgeDataDirectory(facts: StandingFacts): DataDirectoryVerdict {
   const { disk, paused, holdsLock } = facts
+  // Builds an obstacle in which a leader releases its lock and ends the cycle with `asLeader`. Any other member gets `otherwise`.
   const releasingLock = (asLeader: CycleResult, otherwise: Obstacle['outcome']): Obstacle => ({
     outcome: holdsLock ? asLeader : otherwise,
     releasesLock: holdsLock,
@@ -72,8 +73,8 @@ export function judgeDataDirectory(facts: StandingFacts): DataDirectoryVerdict {
     case 'hanging':
       return { obstacle: { outcome: result('waiting-for-disk') } }
     case 'no database':
-      // A lock that is only left to expire costs `ttl`, and lasts for ever if it shares its session with the member key. A running server may
-      // take writes, so its lock is not released.
+      // The lock is released, because leaving it to expire would cost `ttl`, and it would never expire if it shares its session with the member key.
+      // A running server may take writes, so its lock is not released.
       return {
         obstacle: { outcome: result('system-id-invalid'), releasesLock: holdsLock && !facts.isRunning },
         problem: { code: 'data_unusable', text: INCOMPLETE },
@@ -83,8 +84,8 @@ export function judgeDataDirectory(facts: StandingFacts): DataDirectoryVerdict {
         return { obstacle: releasingLock(result('paused-lock-removed-not-running'), result('paused-not-running')) }
       const next = result(disk.work === 'copy' ? 'wait-for-leader' : 'start-failed')
       const obstacle = releasingLock(result('lock-removed-start-failed'), next)
-      // The server of an unfinished bootstrap outlives its agent. It is stopped, or it would be a second primary when the bootstrap is tried
-      // again.
+      // The server of an unfinished bootstrap (`setup`) outlives its agent. It is stopped, or it would be a second primary when the bootstrap is
+      // tried again.
       return { obstacle: disk.work === 'setup' ? { ...obstacle, server: 'stop' } : obstacle }
     }
     case 'empty': {
@@ -109,6 +110,7 @@ export function lacksSystemIdentifier(view: ClusterView, paused: boolean): boole
   return !isSystemIdentifier(view.initialize) && !isLocked(view) && !paused
 }
 
+/** The verdict on complete data with the system identifier `system`. If the cluster has no identifier yet, theirs is registered as the cluster's. */
 function standingOfDatabase(facts: StandingFacts, system: string): DataDirectoryVerdict {
   const { view, paused, name } = facts
   if (lacksSystemIdentifier(view, paused))

@@ -40,6 +40,7 @@ export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise
   const stallResult = crashesOnItsDisk(c.memory) ? await endStalledPrimary(c) : null
   if (stallResult) return stallResult
   if (postgres.role !== 'primary' || !prefersFailover(c) || postgres.isShuttingDown) return null
+  // The second argument says whether the last failover after a crash is too recent for another one.
   const objection = whyFailoverIsHeldBack(c, failoverBarredForMs(c.view.status.crashFailoverAt, clock.wallMs()) > 0)
   if (objection !== null) {
     c.log.info(`Fast failover: PostgreSQL recovers in place, because ${objection}`)
@@ -54,6 +55,7 @@ export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise
   if (control === null || rewindObstacle !== null || postgres.state === 'running') return null
   const recoveringMs = since === null ? 0 : elapsedMs(since, clock.now())
   const because = whyPromotionIsFaster({ control, recoveringMs, successors })
+  // Recovery is the faster way for now. The alarm wakes the loop to compare again.
   if (because === null) {
     const leftMs = CRASH_RECOVERY_MS - recoveringMs
     c.alarm.set(later(clock.now(), leftMs > 0 ? Math.ceil(leftMs) : RECHECK_MS))
@@ -69,7 +71,8 @@ export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise
 async function fitSuccessors(c: SuccessorSearch): Promise<CrashFacts['successors']> {
   const others = addressesOf(c.view.members.filter(({ name }) => name !== c.name))
   const answers = await askMembers(c, others, ANSWER_MS)
-  // In strict mode this member would rejoin too late to be the standby that the successor's commits need.
+  // `winners` are the standbys that would win the election, and `obstacle` is why a failover would not help all the same. This member does not count
+  // as a standby of its successor: in strict mode it would rejoin too late for the successor's commits.
   const { winners, obstacle } = judgeSuccession(failoverQuestion(c), answers)
   return answers.flatMap((answer) => {
     const member = obstacle === null && winners.includes(answer.name) ? memberNamed(c.view, answer.name) : null

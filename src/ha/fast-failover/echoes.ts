@@ -44,7 +44,10 @@ export class VoterEcho {
     this.#enrolledMs = enrolledMs
   }
 
-  /** Why there is no watched session. One failure is not reported, because each restart of the voter's PostgreSQL causes it. */
+  /**
+   * Why there is no watched session. It is reported only from the second failure in a row, which the doubled backoff shows, because each restart of
+   * the voter's PostgreSQL causes one.
+   */
   get failure(): string | null {
     return this.#backoffMs > 2 * RETRY_MS ? this.#failure : null
   }
@@ -64,6 +67,7 @@ export class VoterEcho {
       this.#graceMs = graceMs
       this.#forgetFailures()
     }
+    // A grace of 0 turns echoes off.
     if (graceMs === 0 || this.#echo || member?.data.state !== 'running' || clock.now() < this.#retryAt) return
     const { intervalMs, leaseMs } = peerTiming(this.#enrolledMs)
     this.#isOpening = true
@@ -81,9 +85,11 @@ export class VoterEcho {
   handleAnswer(announced: Heartbeat['echo'], { sentAt, timeoutMs }: SentHeartbeat, answer: PeerLeaseAnswer): void {
     const echo = this.#echo
     if (!echo || echo.session.name !== announced?.name) return
+    // Refusals are ignored, and so are answers that the answer to a later heartbeat has overtaken.
     if (answer.kind !== 'granted' || sentAt < this.#lastAnsweredSentAt) return
     this.#lastAnsweredSentAt = sentAt
     if (answer.watchesEcho) {
+      // The guard may begin its echoes when the answer to the next heartbeat is overdue. The second time is the end of the lease just granted.
       echo.permit(later(sentAt, firstEchoMs(timeoutMs)), later(sentAt, peerTiming(timeoutMs).leaseMs))
       this.#unwatchedSince = null
       this.#forgetFailures()

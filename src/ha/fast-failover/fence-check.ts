@@ -15,7 +15,9 @@ import { streamsFrom } from '../local-server.ts'
 import type { PeerLeaseContext } from './context.ts'
 
 const ANSWER_MS = 5000
-/** On a busy host the guard may only be late. A server that leaves all probes of this time unanswered is treated as one that never answered. */
+/**
+ * On a busy host the guard may only be late. So a server that has answered, and then leaves the probes of this long unanswered, counts as suspended.
+ */
 const LATE_GUARD_MS = 1200
 
 type Prober = Pick<PeerLeaseContext, 'clock' | 'signal' | 'probes' | 'sql'>
@@ -42,8 +44,8 @@ export class FenceCheck {
   }
 
   /**
-   * Whether the server has answered after its guard should have suspended it. That stays true after one unanswered probe, and while no probes are
-   * sent.
+   * Whether the server has answered after its guard should have suspended it. That stays true until a probe is sent `LATE_GUARD_MS` plus twice the
+   * answer time after the last answer. So one unanswered probe does not end it.
    */
   get isUnfenced(): boolean {
     return (
@@ -82,6 +84,7 @@ export class FenceCheck {
       this.#answeredAt = clock.now()
       this.#hasShownLifeSinceProbe = true
     })
+    // New WAL is looked for at the start of the probe and halfway through it.
     void this.#checkForNewWal()
     void clock.sleep(forMs / 2, signal).then(() => this.#checkForNewWal())
     await clock.sleep(forMs, signal)

@@ -50,6 +50,7 @@ export function newVote(ticket: string, leader: string, timeoutMs: number, now: 
   }
 }
 
+/** The vote after a granted heartbeat. The promise is extended by the heartbeat's timeout, and is never shortened. */
 function renewed(vote: Vote, heartbeat: Heartbeat, now: Instant): Vote {
   // The first heartbeat gets the enrolled timeout even if it names a shorter one, because the primary already holds a lease of that length.
   const requestedMs = (vote.heartbeat && heartbeat.timeout_ms) ?? vote.enrolledMs
@@ -58,7 +59,10 @@ function renewed(vote: Vote, heartbeat: Heartbeat, now: Instant): Vote {
   return { ...vote, heartbeat, timeoutMs, promisedUntil, revocableFrom: promisedUntil }
 }
 
-/** The vote after an echo that the primary's guard has sent between `since` and `now`. With `null` it may have sent none. */
+/**
+ * The vote after an echo that the primary's guard has sent between `since` and `now`. If `since` is `null`, the guard may have sent none: the promise
+ * is then extended all the same, but `revocableFrom` stays.
+ */
 export function voteAfterEcho(vote: Vote, since: Instant | null, now: Instant): Vote {
   const { enrolledMs } = vote
   const revocableFrom =
@@ -66,7 +70,10 @@ export function voteAfterEcho(vote: Vote, since: Instant | null, now: Instant): 
   return { ...vote, timeoutMs: enrolledMs, promisedUntil: later(now, enrolledMs), revocableFrom }
 }
 
-/** Whether the other voters are enough to revoke the leader key without this one. */
+/**
+ * Whether the other voters are enough to revoke the leader key without this one. `consents` is the number that a revocation needs. A primary of an
+ * earlier release sends none, and then all voters must consent.
+ */
 export function mayBeOutvoted({ heartbeat }: Vote): boolean {
   return heartbeat?.consents !== undefined && heartbeat.consents < heartbeat.voters.length
 }

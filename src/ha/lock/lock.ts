@@ -33,6 +33,7 @@ function recordOutcome(
   election: { readonly asSynchronous?: true } = {},
 ): StoreOutcome<Lease>['kind'] {
   if (outcome.kind === 'done') {
+    // The DCS keeps the lock for at least `lastsMs` after `sentAt`. `termMs` is how long it does so if a renewal reaches it without delay.
     const { sentAt, lastsMs, termMs = lastsMs } = outcome.value
     const { ttlMs } = ha.memory.settings
     extendLease(ha.memory, later(sentAt, Math.min(lastsMs, ttlMs)), Math.min(termMs, ttlMs))
@@ -73,11 +74,13 @@ export async function acquireLock(
     status: status.version,
     ...(c.settings.failsafeMode ? { failsafe: failsafe?.version ?? null } : {}),
   }
+  // This is only for the journal: the member runs as a synchronous standby, and no manual failover or switchover is pending.
   const isSynchronous = syncMode(c.settings) !== 'off' && isSyncMember(sync, c.name) && !pendingRequest(c.view.failover)
   const outcome = await createKey(c, (budget) => c.dcs.acquire(budget, basis))
   const answer = recordOutcome(c, 'acquire lock', outcome, isSynchronous ? { asSynchronous: true } : {})
   if (answer === 'done') {
     recordLockTaken(c.memory)
+    // A new leader keeps the slots of absent members for a whole `member_slots_ttl` again. `guardLease` passes the lease's end to the lease guard.
     restartRetention(c)
     await guardLease(c)
   }
@@ -97,6 +100,7 @@ export async function renewLock(
   const outcome = await withDcsBudget(c, (budget) => {
     const renew = (isAllowed: boolean): Promise<StoreOutcome<Lease>> =>
       c.dcs.renew(c.view, budget, isAllowed && mayCreate, status)
+    // With fast failover, the gate refuses a renewal of a key that the voters may have revoked, and says whether a missing key may be created.
     return c.fastFailover?.gateRenewal(budget, renew) ?? renew(true)
   })
   const answer = recordOutcome(c, 'renew lock', outcome)
@@ -122,7 +126,9 @@ export async function takeLock(
   return answer
 }
 
-/** Publishes where the WAL ends, and then deletes the leader key if this member holds it. */
+/**
+ * Publishes where the WAL ends, unless `lastLsn` is `null`, and then deletes the leader key if this member holds it. The first write is tried twice.
+ */
 export async function deleteLock(
   ha: Pick<Ha, 'memory' | 'clock' | 'dcs' | 'log' | 'journal'> & Partial<Pick<Ha, 'slots'>>,
   signal: AbortSignal,

@@ -46,6 +46,7 @@ const OVERLOAD_TEXTS = {
   shared: 'the members that could take over are slow too',
 } as const
 
+/** Whether a probe has failed or gone unanswered for `PROBE_LATE_MS`. */
 export function isOverdue({ openSince }: ProbeState, now: Instant): boolean {
   return openSince !== null && elapsedMs(openSince, now) >= PROBE_LATE_MS
 }
@@ -70,7 +71,10 @@ export function discountStarvation(
   })
 }
 
-/** Whether to test the disk with a write. A server that makes progress, or has nothing to do, gets no test write. */
+/**
+ * Whether to test the disk with a write. `io` is a standstill of any kind that a hung disk would explain. Without one, a test write is made only to
+ * repeat one that has failed or could not run.
+ */
 export function needsDiskProbe({ io }: Signals, { at, disk, isPrimary }: Sample): boolean {
   const pausedMs = elapsedMs(disk.settledAt, at)
   if (disk.openSince !== null) return true
@@ -80,7 +84,10 @@ export function needsDiskProbe({ io }: Signals, { at, disk, isPrimary }: Sample)
   return disk.settledAt < io.since || pausedMs >= DISK_PAUSE_MS[isPrimary ? 'primary' : 'standby']
 }
 
-/** Whether the other members should try to connect to this primary. */
+/**
+ * Whether the other members should try to connect to this primary. They do if its postmaster sleeps while the agent's test connection is overdue, or
+ * if it answers its agent while its standbys have stopped replying (`replies`).
+ */
 export function needsPeerProbe({ replies }: Signals, sample: Sample): boolean {
   const { at, connection, process, disk } = sample
   if (isOverdue(connection, at)) return process === 'sleeping'
@@ -91,7 +98,8 @@ export function needsPeerProbe({ replies }: Signals, sample: Sample): boolean {
 }
 
 /**
- * Adds the result of the other members' attempts to connect to this primary.
+ * Adds the result of the other members' attempts to connect to this primary. An earlier failure stands if none answered. Any other result but a
+ * failure restarts the time without replies.
  * @param peersFail every member that answered has just failed to connect; `null`: none answered
  */
 export function withPeerProbeResult(signals: Signals, peersFail: boolean | null, at: Instant): Signals {
@@ -101,8 +109,8 @@ export function withPeerProbeResult(signals: Signals, peersFail: boolean | null,
 }
 
 /**
- * Whether the postmaster is stopped (state T), blocked in the kernel (state D), or waits elsewhere than in its poll for connections (`isBlockedOutsidePoll`). Its
- * sessions may go on committing, but it accepts no new one.
+ * Whether the postmaster is stopped (state T), blocked in the kernel (state D), or waits elsewhere than in its poll for connections
+ * (`isBlockedOutsidePoll`). Its sessions may go on committing, but it accepts no new one.
  */
 function isFrozen({ process, isBlockedOutsidePoll }: Sample): boolean {
   return process === 'stopped' || process === 'blocked' || isBlockedOutsidePoll === true
@@ -123,7 +131,10 @@ export function withSlowSuccessors(signals: Signals, since: Instant): Signals {
   return { ...signals, connectionWait: connectionWait && { ...connectionWait, excuse: { kind: 'shared', since } } }
 }
 
-/** Lists the server's stalls, from the signals and from the probes that confirm them. */
+/**
+ * Lists the server's stalls, from the signals and from the probes that confirm them. `answer` is the outcome of the agent's own status query, and
+ * `peersFail` says that the other members have just failed to connect. `slotsFull` is about connection slots.
+ */
 export function findStalls(signals: Signals, sample: Sample, peersFail: boolean): readonly StallSign[] {
   const { at, answer } = sample
   const stallIfLasting = (
@@ -152,6 +163,7 @@ export function findStalls(signals: Signals, sample: Sample, peersFail: boolean)
   ].filter((finding) => finding !== null)
 }
 
+/** A standstill together with an overdue test write. The time in which the agent could not run (`starvedMs`) does not make that write overdue. */
 function diskStall({ io }: Signals, { at, disk, starvedMs = 0 }: Sample): StallSign | null {
   if (io === null || lastedMs(io, at) < STALL_MS || disk.openSince === null || !isOverdue(disk, later(at, -starvedMs)))
     return null
@@ -180,8 +192,8 @@ function walStall({ flush }: Signals, { at, disk }: Sample): StallSign | null {
 }
 
 /**
- * An unanswered connection is confirmed as a stall by a postmaster in state T or D, or by other members that get no answer either. Unanswered
- * queries alone are never confirmed.
+ * An unanswered connection is confirmed as a stall by a postmaster in state T or D, or by other members that get no answer either. Unanswered queries
+ * alone (`silence`) are never confirmed.
  */
 function noResponseStall({ silence, connectionWait }: Signals, sample: Sample, peersFail: boolean): StallSign | null {
   const { at, connection, process, lateAnswerAt = LONG_AGO } = sample
@@ -202,6 +214,7 @@ function noResponseStall({ silence, connectionWait }: Signals, sample: Sample, p
       running: null,
     }[process]
     const detail = `the postmaster does not answer new connections${secondSign ? `, and ${secondSign}` : ''}`
+    // The stall counts from the server's last sign of life, which may be a late answer to a test connection, or evidence of overload.
     const since = Math.max(connection.openSince, lateAnswerAt, excuse?.since ?? LONG_AGO) as Instant
     return { cause, since, confirmed: secondSign !== null, detail, isOnlyLate }
   }

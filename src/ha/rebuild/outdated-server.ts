@@ -29,9 +29,11 @@ export const NOT_OUTDATED: OutdatedServer = { outage: null, isAsking: false, res
 const RESTART_AFTER_MS = 6000
 /** The same time for a standby that still replays, perhaps from the archive, or whose leader may need its vote for the promotion. */
 const LATEST_RESTART_AFTER_MS = 60_000
+/** The pause between test logins. After a failure it grows up to `maxMs`. */
 const TEST_LOGIN = { everyMs: 2000, maxMs: 10_000 }
 /** An accepted login says nothing about the upstream after this time. */
 const FRESH_MS = 5000
+/** The backoff between restarts that have not made the standby stream. */
 const RESTART_PAUSE = { firstMs: 600_000, maxMs: 86_400_000 }
 
 type Scope = ServerScope &
@@ -49,7 +51,9 @@ function change(memory: Pick<Memory, 'outdated'>, changes: Partial<OutdatedServe
  */
 export async function restartOutdatedStandby(c: Scope, begun: CycleResult): Promise<CycleResult | null> {
   const { memory } = c
+  // This entry exists only while the running version (`old_value`) differs from the installed one (`new_value`).
   const versions = c.configuration.pendingRestart['server_version']
+  // A standby that has diverged needs a rewind or a new copy, so it is not restarted here.
   const upstream = versions && !isUnrepaired(memory.divergence) ? chooseUpstream(c) : null
   const seen = upstream && (await observeServer(c))
   if (!versions || !upstream || !seen?.inRecovery || seen.walReceiver?.status === 'streaming') {
@@ -61,6 +65,7 @@ export async function restartOutdatedStandby(c: Scope, begun: CycleResult): Prom
   }
   const now = c.clock.now()
   const { restarts, restartNotBefore } = memory.outdated
+  // The wait for a restart begins anew while replay is delayed or paused on purpose, during the backoff, and without a server to stream from.
   if (seen.replayDelayed || seen.replayPaused || now < restartNotBefore || !hasAddress(upstream)) {
     change(memory, { outage: null })
     return null
@@ -93,7 +98,7 @@ export async function restartOutdatedStandby(c: Scope, begun: CycleResult): Prom
 
 /**
  * Whether the leader no longer needs this standby's vote. That is so once it is promoted, or only waits for its standbys to receive its WAL, which
- * needs this restart.
+ * needs this restart. The leader reports that wait as `clients_not_admitted`.
  */
 function hasLeaderItsVotes({ view }: Pick<Cycle, 'view'>): boolean {
   const data = leaderMember(view)?.data
@@ -117,6 +122,10 @@ function nextOutage(
   return known.position === position ? known : { ...known, position, stillSince: now }
 }
 
+/**
+ * Whether to restart now. `accepted` is the current series of accepted test logins, and its last one must be recent. The short wait applies only if
+ * the standby's WAL position has stood still meanwhile, and the leader no longer needs this standby's vote (`hasVotes`).
+ */
 function isRestartDue({ accepted, stillSince }: StreamOutage, hasVotes: boolean, now: Instant): boolean {
   if (!accepted || elapsedMs(accepted.last, now) > FRESH_MS) return false
   const acceptedMs = elapsedMs(accepted.since, accepted.last)
@@ -131,6 +140,7 @@ function tryLoginIfDue(c: Scope, upstream: Upstream, { nextTrialAt }: StreamOuta
   if (memory.outdated.isAsking) return
   if (askedAt < nextTrialAt) return c.alarm.set(nextTrialAt)
   change(memory, { isAsking: true })
+  // The query for the timeline history serves as the test login. Its answer is a string if it has failed.
   void c.recovery.historyOf(upstream, c.signal).then((answer) => {
     const { outage } = memory.outdated
     const isSame = outage?.upstream === upstreamName(upstream)
@@ -142,6 +152,7 @@ function tryLoginIfDue(c: Scope, upstream: Upstream, { nextTrialAt }: StreamOuta
   })
 }
 
+/** Records a test login. A refusal, or a gap of more than `TEST_LOGIN.maxMs`, ends the series of accepted logins. */
 function afterTestLogin(outage: StreamOutage, isAccepted: boolean, askedAt: Instant, now: Instant): StreamOutage {
   const { accepted, failures } = outage
   if (!isAccepted) {

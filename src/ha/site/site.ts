@@ -32,7 +32,10 @@ export async function examineSite(
   return rejoinedIfStillPending(c) && { server: 'rejoining' }
 }
 
-/** A standby that ran throughout the outage goes on serving reads until the promotion is proven, because the partner may only be busy. */
+/**
+ * A running standby goes on serving reads until the partner's promotion is proven, because the partner may only be busy. That does not apply if it
+ * was down while the site was closed (`wasDown`), because it has then been started by hand.
+ */
 async function mayKeepRunning(c: Cycle, closure: SiteClosure | undefined): Promise<boolean> {
   return closure !== undefined && closure.kind !== 'closed' && !c.memory.partner.wasDown && !(await isPrimary(c))
 }
@@ -53,6 +56,7 @@ export async function stayClosed(c: Cycle, facts: SiteDetails): Promise<CycleRes
 }
 
 export async function rejoinPartner(c: Cycle, facts: SiteDetails): Promise<CycleResult> {
+  // These members of the site have rejoined already.
   const rejoined = rejoinedIfStillPending(c) ?? []
   const hasNewLeader = rejoined.some((name) => name === lockOwner(c.view))
   journalSeen(c, 'rejoin of the site', { isFirst: rejoined.length === 0, hasNewLeader })

@@ -11,7 +11,7 @@ import type { SignOfPrimary } from '../leadership/facts/facts.ts'
 export interface FreeLock {
   /** When this member first saw that the lock was free. */
   readonly since: Instant | null
-  /** When this member last reached the DCS again after `ttl` or longer without it. */
+  /** When this member last regained the DCS after an outage of `ttl` or longer. */
   readonly returnedAt: Instant
   /** When this member first left the lock to a better member, or to the candidate of a request. */
   readonly gaveWayAt: Instant | null

@@ -85,6 +85,7 @@ export function judgeSenderIdentity(before: SenderNameState | undefined, facts: 
   const [only, another] = facts.senders.filter((_, i) => !senders[i]?.isStale)
   const proof = before?.proof ?? null
   if (!only) return { verdict: null, senders, proof, trial: null }
+  // A name gets the benefit of the doubt only while its member has a key, and no foreign sender was suspected in the previous cycle.
   const mayStayPending = facts.member !== null && !mayHaveForeignSender(before)
   if (another) {
     const isPending = mayStayPending && mayHaveReconnected(senders, proof, facts)
@@ -95,12 +96,14 @@ export function judgeSenderIdentity(before: SenderNameState | undefined, facts: 
   const { pid, clientAddr: address } = only
   const trial = before?.trial?.pid === pid ? before.trial : { pid, since: before?.trial?.since ?? now, walEnd }
   const hasNewConnUrl = member !== null && member.data.connUrl !== proof?.connUrl
+  // Any address is accepted for a first proof, or if the member has moved, as its new `conn_url` shows. Otherwise it must be the last proven one.
   const isExpectedAddress = proof === null || hasNewConnUrl || proof.address === address
   const hasSlot = facts.usesSlots && holdsSlotOf(facts.name, only)
   if ((hasSlot && isExpectedAddress) || hasReceivedBeyond(facts, trial.walEnd)) {
     const connUrl = member?.data.connUrl ?? proof?.connUrl ?? null
     return { verdict: 'proven', senders, proof: { pid, address, connUrl }, trial: null }
   }
+  // Where slots are in use, a sender without the member's slot is `unproven` at once, except just after a promotion.
   const isPlausible = mayStayPending && (hasSlot || !facts.usesSlots || facts.isNewPrimary)
   const isPending = isPlausible && elapsedMs(trial.since, now) < facts.patienceMs
   return { verdict: isPending ? 'pending' : 'unproven', senders, proof, trial }

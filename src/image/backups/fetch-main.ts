@@ -45,6 +45,7 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
     values.point === '' ? positionPoint(values.lsn) : { kind: 'name', name: values.point }
   const histories = point && (await tool.histories(listing.repository, null, signal))
   if (typeof histories === 'string') return `the timelines of the archive cannot be read: ${histories}`
+  // The backup is chosen for the recovery target if there is one, or else by `--name`, or else by time. A string is the reason why none fits.
   const backup =
     point && histories
       ? backupOnTargetTimeline({ histories, backups: named, live: null }, point, values.timeline)
@@ -62,6 +63,7 @@ async function fetchBackup(signal: AbortSignal): Promise<string | null> {
     // because this program also runs for members that join later, and they must not mark the cluster anew.
     if (values.clone !== '')
       await markRestoredAsClone(folder, { source: tool, repository: listing.repository, backup }, cloneTool, signal)
+    // Only a restore to a time without `--timeline` can be ambiguous between timelines.
     if (before === '' || values.timeline !== '' || backup.timeline === null) return null
     // The timelines are checked after the restore, because pgBackRest reads its archive only if it has a data directory.
     const toolCommand = tool.name === 'pgbackrest' ? [...command, `--pg1-path=${folder}`] : command

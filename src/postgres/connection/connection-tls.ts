@@ -62,6 +62,7 @@ async function clientCertificate(keywords: ConnectionKeywords): Promise<Connecti
 
 async function revocationLists(keywords: ConnectionKeywords): Promise<string[]> {
   const { sslcrl, sslcrldir } = keywords
+  // The default file `root.crl` is looked for only if neither keyword is set.
   const file = sslcrl || !sslcrldir ? await readKeyword(keywords, 'sslcrl', 'root.crl') : undefined
   return [
     ...(file === undefined
@@ -90,6 +91,7 @@ async function readHashed(directory: string): Promise<string> {
   }
 }
 
+/** Reads the file that a keyword names, or else `fallback` in `~/.postgresql`. Only a named file that cannot be read is an error. */
 async function readKeyword(
   keywords: ConnectionKeywords,
   keyword: string,

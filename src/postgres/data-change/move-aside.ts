@@ -82,6 +82,7 @@ export async function moveLinkedDirectories(
   older: Older,
 ): Promise<void> {
   for (const { link, target } of await linkedDirectories(directory)) {
+    // A link with the suffix was moved by an interrupted call. A target inside the data directory moves together with it.
     if (target.endsWith(suffix) || isInside(target, dataDir)) continue
     // The new link is made under another name and renamed over the old one, so that a crash never leaves the data without a link.
     const staged = join(directory, 'matriarch.link')
@@ -110,6 +111,7 @@ export async function renameAside(path: string, suffix: string, older: Older): P
       await rename(real, aside)
     })
   }
+  // After the renaming, `path` still exists if it is a link, which gets an empty target again.
   if (await exists(path)) await mkdir(real, { recursive: true, mode: 0o700 })
   await syncDirectory(dirname(real))
   return aside

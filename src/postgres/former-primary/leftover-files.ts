@@ -45,6 +45,7 @@ export async function findLeftovers(
     const ahead = names.filter((name) => isAhead(numberOf(name), nextOid))
     if (ahead.length === 0) continue
     const foldersOfDatabase = folders.filter((other) => basename(other.path) === basename(path))
+    // The catalog is in the database's default tablespace, which `pg_filenode.map` marks. `readCatalog` returns the file numbers that it names.
     const catalogFolder = foldersOfDatabase.find((other) => other.names.includes('pg_filenode.map'))
     const catalog =
       catalogFolder && (await readCatalog(join(dataDir, catalogFolder.path), catalogFolder.names, control))
@@ -67,6 +68,7 @@ function numberOf(name: string): number {
   return Number(RELATION_FILE.exec(name)?.[1] ?? 0)
 }
 
+/** Whether the OID counter has yet to reach this file number. `>>> 0` takes the distance modulo 2^32, because the counter wraps around. */
 function isAhead(number: number, nextOid: number): boolean {
   return number >= FIRST_NORMAL_OID && Number.isInteger(nextOid) && (number - nextOid) >>> 0 < SUSPECT_OID_RANGE
 }

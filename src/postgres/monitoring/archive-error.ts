@@ -46,7 +46,10 @@ function shortened(error: string): string {
   return bare.length <= ERROR_MAX ? bare : `${bare.slice(0, ERROR_MAX / 2)}…${bare.slice(1 - ERROR_MAX / 2)}`
 }
 
-/** Removes timestamps, process IDs and temporary names. Otherwise each attempt would be a new problem in the DCS and in the journal. */
+/**
+ * Removes all hexadecimal digits, and with them timestamps, process IDs and temporary names. The result only serves to compare two errors. Otherwise
+ * each attempt would be a new problem in the DCS and in the journal.
+ */
 function withoutNumbers(error: string): string {
   return error.replace(/[\da-f]+/gi, '')
 }
@@ -56,6 +59,7 @@ function withoutNumbers(error: string): string {
  * wait for either.
  */
 export class ArchiveErrorFinder {
+  /** Makes a trial run of the backup tool for this file, and returns its error, or `null`. */
   readonly #trial: (file: string) => Promise<string | null>
   #triedAt: Instant = LONG_AGO
   #last: { readonly file: string; readonly error: string | null } | null = null

@@ -60,6 +60,7 @@ export function serverReader(config: () => Config, clock: Clock): ServerReader {
         (await mainConnection.open(budget)) ??
         (await mainConnection.query(observationQuery(mainConnection.serverVersion), [], budget))
       if (outcome.kind !== 'rows') return { kind: 'unreachable', reason: failureText(outcome) }
+      // The last argument has the numbers of sessions and transactions that are the agent's own.
       const observation = readObservation(outcome.rows[0] ?? {}, at, { sessions: 0, transactions: 0 })
       return observation
         ? { kind: 'observed', observation }

@@ -13,7 +13,10 @@ export function inDataDirectory(dataDir: string, command: string): readonly stri
   return ['/bin/sh', '-c', 'cd "$1" && /bin/sh -c "$2"; exit $?', 'sh', dataDir, command]
 }
 
-/** Fills in archive_command or restore_command (spec postgres.md 6.4). `%r` is the oldest file that may be needed. */
+/**
+ * Fills in archive_command or restore_command (spec postgres.md 6.4). `%r`, the oldest file that may be needed, always becomes the first possible
+ * segment, so that the command deletes no WAL.
+ */
 export function expandWalCommand(command: string, walPath: string, fileName: string, localName = fileName): string {
   const replacement: Readonly<Record<string, string>> = {
     p: join(walPath, localName),
@@ -108,17 +111,17 @@ export async function readySegments(wal: string): Promise<readonly string[]> {
 }
 
 /**
- * Does the work of PostgreSQL's archiver for a server that has none: the new primary may recycle its own copies without having
- * archived them. Invariant: no segment is offered while an older one waits, because PITR cannot pass a gap.
+ * Does the work of PostgreSQL's archiver for a server that has none: the new primary may recycle its own copies without having archived them.
+ * Invariant: no segment is offered while an older one waits, because PITR cannot pass a gap.
  * @param shouldContinue asked before each segment
- * @param snapshots required unless the server stays stopped meanwhile
+ * @param copyOptions with these, a temporary copy of each segment is archived. They are required unless the server stays stopped meanwhile
  * @returns `false`: a segment still waits
  */
 export async function archiveReadySegments(
   context: ArchiveContext,
   signal: AbortSignal,
   shouldContinue: () => boolean = () => true,
-  snapshots?: SegmentCopyOptions,
+  copyOptions?: SegmentCopyOptions,
 ): Promise<boolean> {
   const { config, log } = context
   const wal = walFolder(config().postgresql.dataDir)
@@ -129,8 +132,8 @@ export async function archiveReadySegments(
     if (signal.aborted || !shouldContinue()) return false
     // A crash can leave the `.ready` file of a recycled segment behind.
     if (!(await exists(join(wal, name)))) continue
-    const refusal = await (snapshots
-      ? archiveSegmentCopy(context, command, name, signal, snapshots)
+    const refusal = await (copyOptions
+      ? archiveSegmentCopy(context, command, name, signal, copyOptions)
       : archiveSegment(context, command, name, signal))
     if (refusal !== null) {
       log.warning(refusal)

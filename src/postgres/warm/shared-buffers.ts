@@ -22,6 +22,7 @@ const FAILURES_MAX = 3
 const TIMED_OUT = '57014'
 const RELATION_FILE = /^(?:base|pg_tblspc\/(\d+)\/[^/]+)\/(\d+)\/(\d+)(?:_(fsm|vm))?(?:\.(\d+))?$/
 
+/** Lists the databases that take connections. A `datconnlimit` of -2 marks one that an interrupted DROP DATABASE has left invalid. */
 const DATABASES = `SELECT oid, datname,
   (SELECT setting::int8 FROM pg_settings WHERE name = 'shared_buffers') AS buffers,
   (SELECT setting::int8 FROM pg_settings WHERE name = 'segment_size') AS segment_blocks
@@ -33,7 +34,10 @@ const EXTENSION = `SELECT quote_ident(nspname) AS schema, (SELECT rolsuper FROM 
     ELSE nspowner END) AS is_safe
 FROM pg_extension JOIN pg_namespace n ON n.oid = extnamespace WHERE extname = 'pg_prewarm'`
 
-/** The relation may be shorter here than on the primary, or gone. */
+/**
+ * Prewarms the block ranges from $4 to $5 of the fork $3, in the relation with the tablespace $1 and the file node $2. The relation may be shorter
+ * here than on the primary, or gone.
+ */
 const prewarmSql = (schema: string): string => `SELECT sum(
   ${schema}.pg_prewarm(relation, 'buffer'::text, $3::text, first, least(last, blocks - 1)))::int8 AS blocks
 FROM pg_filenode_relation($1, $2) relation,
@@ -67,7 +71,9 @@ interface Range {
   last: number
 }
 
-/** @param files the most used first. Those that no longer fit are left out, because they would evict the others. */
+/**
+ * @param files the hot files, the most used first. Those that no longer fit into shared_buffers are left out, because they would evict the others.
+ */
 export async function prewarm(files: readonly HotFile[], parts: Prewarming): Promise<Prewarmed> {
   const done: Prewarmed = { blocks: 0, complete: new Set(), obstacles: [] }
   const relations = files.flatMap(relationOf)
@@ -113,7 +119,7 @@ async function loadDatabase(
       if (outcome.kind === 'rows') done.blocks += Number(outcome.rows[0]?.['blocks'] ?? 0)
       else if (failures.push(failureText(outcome)) === FAILURES_MAX || outcome.kind === 'unreachable')
         return failures[0] ?? null
-      // Any other error, such as a lock, would recur for the rest of the file.
+      // After a timeout the next call is tried. Any other error, such as a lock, would recur for the rest of the file.
       else if (outcome.sqlState !== TIMED_OUT) break
     }
     if (failures.length === failedBefore) done.complete.add(path)
@@ -127,6 +133,7 @@ function budget({ clock, signal }: Prewarming): Budget {
 
 /** The relation of a hot file. The result is empty for a shared catalog, which belongs to no database and is small. */
 function relationOf(file: HotFile): readonly Relation[] {
+  // 1663 is the OID of `pg_default`, the tablespace of the files in `base`.
   const [, tablespace = 1663, database, node, fork = 'main', segment = 0] = RELATION_FILE.exec(file.path) ?? []
   if (database === undefined) return []
   const identity = [Number(tablespace), Number(node), fork] as const

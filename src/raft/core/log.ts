@@ -25,6 +25,7 @@ export class RaftLog {
   #saved: number
   /** What `#saved` will be when the write that is under way has been synced. */
   #saving: number
+  /** The index of the last committed entry. `applied` is that of the last one that the state machine has been given. */
   committed: number
   applied: number
 
@@ -177,6 +178,7 @@ export class RaftLog {
   /** Returns what the disk lacks. That includes the snapshot if the disk agrees with this log only up to an entry that is no longer in memory. */
   beginSave(): Pick<Write, 'snapshot' | 'entries'> {
     this.#saving = this.lastIndex
+    // This is the number of entries in memory that the disk has too. It is negative if the disk also lacks entries that only the snapshot covers.
     const agreed = this.#saved - this.#base.index
     return { snapshot: agreed < 0 ? this.#snapshot : null, entries: this.#entries.slice(Math.max(agreed, 0)) }
   }
@@ -210,6 +212,7 @@ function lostEntry(index: number): string {
   return `entry ${index} is committed here, but the leader has another one; see "A reverted disk" in docs/raft.md`
 }
 
+/** A rough size of an entry in bytes, which only limits how many entries `slice` returns. */
 function sizeOf({ body }: Entry): number {
   return body.kind === 'command' ? body.command.length + 40 : 100
 }

@@ -25,6 +25,7 @@ export class Members {
     this.#configured = new Set(urls.map(originOf))
   }
 
+  /** What the listeners know of each member, including the members of the partner cluster. */
   get seen(): readonly MemberSeen[] {
     return [...this.#own, ...(this.#partner?.seen ?? []).map((one): MemberSeen => ({ ...one, isOfPartner: true }))]
   }
@@ -52,6 +53,7 @@ export class Members {
   /** Starts listening to new members, and forgets those that have gone. */
   updateListeners(): void {
     this.#partner?.updateListeners()
+    // `picture` is a member's last answer, which has the REST URLs of all members. Nothing is forgotten while no member answers.
     const answers = this.#own.flatMap(({ picture, isAnswering: isHeard }) => (picture && isHeard ? [picture] : []))
     if (answers.length === 0) return
     const answering = new Set(answers.map(({ member }) => member))

@@ -22,8 +22,9 @@ const TRANSIENT_ERRORS = /^(08|28|53300|55P03|57P)/
 const RECORDED_WRITES = `coalesce(${SIDE_COMMENT}::jsonb->'local_writes', '{}')`
 
 /**
- * Advances the slots of a cluster that is closed to clients past all its WAL so far, because what the other cluster has sent must not be sent
- * back. Any writes in that WAL that did not come from the other cluster are recorded first.
+ * Advances the slots of a cluster that is closed to clients past all its WAL so far, because what the other cluster has sent must not be sent back.
+ * Any writes in that WAL that did not come from the other cluster are recorded first. It does nothing if the cluster is open, or is no longer at this
+ * `step` of the upgrade.
  * @throws {ServerRefused}
  */
 export async function skipOwnWal(server: Server, slots: Slots, step: number): Promise<void> {
@@ -74,6 +75,7 @@ export async function clearLocalWrites(server: Server, position: string): Promis
   await storeInSideComment(server, 'verified_lsn', quoteLiteral(position))
 }
 
+/** The databases and their slots that have not been confirmed up to the LSN `position`. */
 async function slotsBehind(
   server: Server,
   slots: Slots,
@@ -84,13 +86,17 @@ async function slotsBehind(
   return Object.entries(slots).filter(([, slot]) => behind.includes(slot))
 }
 
-/** @returns `null` if the other cluster still reads the slot */
+/**
+ * Peeks at the slot's changes up to `position`, and returns the tables of the transactions without a replication origin.
+ * @returns `null` if the other cluster still reads the slot
+ */
 async function decodeLocalWrites(
   server: Server,
   database: string,
   slot: string,
   position: string,
 ): Promise<Writes | null> {
+  // From PostgreSQL 16 on, pgoutput can leave out replicated transactions by itself. The query below filters them in any version.
   const onlyLocal = (await versionOf(server)) < 160_000 ? '' : `, 'origin', 'none'`
   // O, C, I, U, D and T are pgoutput's messages Origin, Commit, Insert, Update, Delete and Truncate. Commits before `closed_lsn` are ignored,
   // because a restart can set a slot back to an LSN at which this cluster still served clients.

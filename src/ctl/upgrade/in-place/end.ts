@@ -27,8 +27,8 @@ import {
 } from './progress.ts'
 
 /**
- * Returns the in-place upgrade that `status`, `back`, `finish` and `abort` refer to, or `null` if they refer to an
- * upgrade with two clusters.
+ * Returns the in-place upgrade that `status`, `back`, `finish` and `abort` refer to, or `null` if there is none, or if it is over and the cluster has
+ * the record of an upgrade by logical replication.
  */
 export async function latestInPlace(session: Session, scope: string): Promise<InPlaceState | null> {
   const found = await readInPlace(session, scope)
@@ -45,6 +45,7 @@ export async function rollBackInPlace(session: Session, upgrade: InPlaceState, f
     throw new CtlError(
       'This is a standby cluster: roll back its source, then run matriarchctl demote-cluster --rejoin here',
     )
+  // The new version is in force in these two phases. If a rollback has begun already, this call only waits for its end.
   if (phase === 'starting' || phase === 'upgraded') {
     if (kept === null) throw new CtlError('No replica has kept the old data: restore a backup')
     if (group.settings.paused) throw new CtlError('The cluster is paused: matriarchctl resume')
@@ -80,6 +81,7 @@ export async function finishInPlace(session: Session, upgrade: InPlaceState, for
   session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.new.major}${copy}\n${partnerText(upgrade)}`)
 }
 
+/** Calls the upgrade off, which is possible only until the new version is in force. */
 export async function abortInPlace(session: Session, upgrade: InPlaceState): Promise<void> {
   const { record, scope } = upgrade
   if (record.phase === 'called off') return session.terminal.write(inPlaceText(upgrade))

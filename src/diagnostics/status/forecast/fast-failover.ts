@@ -34,6 +34,7 @@ function stateOfLeader(facts: ClusterFacts): FastFailoverState | null {
   const leader = memberNamed(facts.view, leaderOf(facts)?.name ?? null)
   if (facts.settings.peerLeaseMs === null || !leader) return null
   const reason = `${leader.name} runs Patroni or an older Matriarch, or has not read the setting yet; if this lasts, upgrade it`
+  // The leader reports on fast failover but has no state for it, so the setting is off there.
   if (reported) return { armed: false, reason: `the setting is off on ${leader.name}` }
   return parseFastFailoverState(leader.data.raw['fast_failover']) ?? { armed: false, reason }
 }
@@ -46,6 +47,7 @@ export function fastFailoverNotArmed(facts: ClusterFacts): FoundProblem | null {
   const state = stateOfLeader(facts)
   if (!state || facts.settings.paused || facts.settings.standbyCluster) return null
   if (state.armed) {
+    // `fallback` is the longer timeout that the leader uses for now in place of the configured one, with its reason.
     if (!state.fallback) return null
     return {
       reason: 'fast_failover_slower',
@@ -79,7 +81,10 @@ function armedTimeoutMs(facts: ClusterFacts, state: FastFailoverState | null): n
   return isShortTimeout(peerLeaseMs) && !state.short_timeout ? PEER_LEASE_MS.default : peerLeaseMs
 }
 
-/** How long commits would stop after the loss of the leader. */
+/**
+ * How long commits would stop after the loss of the leader. `ms` is what slow networks add, and `caveat` is a phrase about WAL that would still have
+ * to be sent.
+ */
 export function failoverDelay(facts: ClusterFacts, { ms, caveat }: NetworkDelay = { ms: 0, caveat: '' }): string {
   const timeoutMs = armedTimeoutMs(facts, stateOfLeader(facts))
   return timeoutMs === null
@@ -95,6 +100,7 @@ export function fastFailoverStatistics(facts: ClusterFacts): string | null {
   return `armed with a timeout of ${timeoutMs / 1000} s; ${votersText(state)}${silenceText(facts)}`
 }
 
+/** Describes the longest gap between heartbeats (a silence) that the leader has observed, and the shortest timeout that is safe with such gaps. */
 function silenceText(facts: ClusterFacts): string {
   const silences = leaderOf(facts)?.report.silences
   const [longest] = silences?.longest_seconds ?? []

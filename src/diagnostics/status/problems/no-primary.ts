@@ -29,6 +29,7 @@ export function noPrimaryProblem(facts: ClusterFacts): FoundProblem | null {
   if (!needsPerson(facts)) return null
   const last = lastLeaderOf(facts.view)
   const lastMember = facts.members.find(({ name }) => name === last)
+  // A member without a `report` has not answered. If another member answers at its REST address (`isMisaddressed`), it may well be running.
   if (last !== null && !lastMember?.report)
     return lastMember && isMisaddressed(facts, lastMember) ? null : absentLeader(facts, last)
   if (facts.members.every(hasNoData)) return withoutAnyData(facts)
@@ -48,8 +49,10 @@ function needsPerson(facts: ClusterFacts): boolean {
   if (settings.paused || settings.standbyCluster || sharedProblem(facts, 'site_replaced')) return false
   if (sharedProblem(facts, 'site_held')) return false
   if (!hasRecentDcsContact(facts) || lockOwner(view) !== null || !isSystemIdentifier(view.initialize)) return false
+  // A failover is about to happen anyway if a request is pending that is not scheduled for later, or if a member is fit to take over.
   if (pendingRequest(view.failover)?.scheduledAt === null || candidates.some(({ verdict }) => verdict === 'fit'))
     return false
+  // A failover would not help while something keeps a member from taking the lock at all, such as failing writes to the DCS.
   if (facts.members.some(({ name }) => lockObstacle(facts.members, name) !== null)) return false
   return verdictOf(facts).code === 'no-primary'
 }

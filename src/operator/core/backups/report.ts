@@ -11,8 +11,10 @@ import { inManifestTerms } from '../manifest-terms.ts'
 export interface Report {
   readonly kind: 'report'
   readonly readAt: string
+  /** The leader is running backup work now. */
   readonly isBusy: boolean
   readonly failure: string | null
+  /** The state of WAL archiving, such as `working`. It is empty if it is not known yet. */
   readonly archiving: string
   /** Identifies the series of backups in the repository that the report lists, and their major version. */
   readonly series: { readonly id: string; readonly version: string }
@@ -64,6 +66,7 @@ export function parseReport(document: Json | undefined): ReportOutcome {
     series: { id: shortText(document, 'series', 'id'), version: shortText(document, 'series', 'version') },
     restorableFrom: shortText(document, 'restorable_from'),
     gap: gap ? gapText(gap) : null,
+    // `unknown` holds the reason if the leader could not compute the window.
     window: window?.unknown === null ? window : null,
     backups: own.map((one) => {
       const size = valueAt(one, 'size')

@@ -51,6 +51,7 @@ export function accessProvisions(database: PreparedDatabase, poolerUser: string 
   // Granting to the reader roles suffices, because every other role of the database is a member of one.
   const readers = preparedRoles(database).filter(({ memberOf }) => memberOf.length === 0)
   return [
+    // `datacl` is null until the first REVOKE, so the database is opened only once. The grantee 0 is PUBLIC.
     { isThere: `${row} AND datacl IS NOT NULL`, make: `${revoke}; ALTER DATABASE ${name} ALLOW_CONNECTIONS true` },
     { isThere: `${row} AND NOT ${hasConnectSql('0')}`, make: revoke },
     ...readers.map((reader) => connectGrant(database.name, reader.name, 'CONNECT, TEMPORARY')),
@@ -60,8 +61,9 @@ export function accessProvisions(database: PreparedDatabase, poolerUser: string 
 
 /**
  * Finds an object of the team that the script of an extension, which is not installed yet, could use by mistake. The script runs as the superuser,
- * and its search path has the extension's schema and those of the extensions that it requires. A trusted extension is written for that, and the
- * team could install it anyway; PostgreSQL 12 has no such column. The team can still create an object between this query and the script.
+ * and its search path has the extension's schema and those of the extensions that it requires. A trusted extension is written for that, and the team
+ * could install it anyway. `trusted` is read through JSON, because PostgreSQL 12 has no such column. The team can still create an object between this
+ * query and the script.
  */
 export function objectInPathOf(extension: string, schema: string): string {
   const name = quoteLiteral(extension)

@@ -36,6 +36,7 @@ export function infrastructureRoles(
   secret: Readonly<Record<string, string>>,
   detailsByRole: Readonly<Record<string, Json | undefined>>,
 ): readonly InfrastructureRole[] | string {
+  // `source[key]` names a key of the Secret, and this returns that key's value, or an empty text.
   const entry = (key: string, suffix: string): string => secret[textAt(source, key) + suffix] ?? ''
   const numbers = Object.keys(secret).map((_, index) => String(index + 1))
   // With `template`, the Secret holds several roles under numbered keys: `user1`, `password1`, `user2` and so on.

@@ -50,8 +50,9 @@ export function mayFallBack(name: string): boolean {
 const KEPT_IN_NEW_CLUSTER = ['archive_mode', 'shared_preload_libraries', 'dynamic_library_path']
 
 /**
- * The last good settings of a new cluster, which has only run under initdb, without the agent's values. The parameters that its standbys need,
- * such as `wal_level`, are not listed, and so do not fall back.
+ * The last good settings of a new cluster, which has only run under initdb, without the agent's values. The parameters that its standbys need, such
+ * as `wal_level` (`isEnforced`), are not listed, and so do not fall back. The limits that pg_control records (`CONTROL_FILE_MINIMA`), such as
+ * `max_connections`, are listed all the same.
  */
 export function settingsOfInitdb(startParameters: readonly string[]): readonly GoodSetting[] {
   return [...startParameters, ...CHECKED_AT_START]
@@ -83,6 +84,7 @@ export function planFallback(
   return Object.fromEntries(changes)
 }
 
+/** Whether the wanted `value` equals the last good one. `undefined` means that the agent does not set the parameter now. */
 export function isUnchanged({ setting, unit, vartype, isManaged }: GoodSetting, value: string | undefined): boolean {
   if (value === undefined) return !isManaged
   // With -1, PostgreSQL chooses the value itself, and pg_settings shows that value instead of -1.

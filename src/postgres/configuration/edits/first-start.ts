@@ -58,10 +58,12 @@ async function faultsAs(role: Role, general: Config, settings: ClusterSettings):
       .map(([name]) => name)
   // A postgresql.conf that no agent wrote loses nothing, because the agent keeps it as postgresql.base.conf.
   const inMain = main.startsWith(HEADER) ? [...lostIn(main), ...addedIncludes(main, config)] : []
+  // Of postgresql.auto.conf, only the recovery settings are at risk.
   const inAuto = lostIn(await readText(autoConfPath(config))).filter(isRecoverySetting)
   return [...faults, ...settingFaults(mainFilePath(config), inMain), ...settingFaults(autoConfPath(config), inAuto)]
 }
 
+/** Compares the rules in an access file (`text`) with the configured ones (`lines`), and reports those that the first start would drop or add. */
 function ruleFaults(file: AccessFile, path: string, text: string, lines: readonly string[]): readonly LatentFault[] {
   const [present, configured] = [rulesIn(text), rulesIn(lines.join('\n'))]
   if (present.join('\n') === configured.join('\n')) return []
@@ -111,6 +113,7 @@ function lostSettingTest(
   ]
   return (name, value) => {
     if (setByAgents.includes(name) || isEnforced(name) || isChosenByAgent(name)) return false
+    // A line that the configuration lacks is lost, unless it is a recovery setting that is empty or 0, and so has no effect.
     const configured = valueOf(isRecoverySetting(name) ? recoveryConf : parameters, name)
     return configured === undefined
       ? !isRecoverySetting(name) || !['', '0'].includes(value)
