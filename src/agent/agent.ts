@@ -121,6 +121,7 @@ export class Agent {
     const virtualAddress =
       config.virtualIp && new VirtualAddress(config.virtualIp, networkTools(random), { clock, log: log.log('network') })
     const facts = (): RoutingFacts => this.#routingFacts()
+    // `store.owner` is the holder of the lock as last read. While the lock is free, no other member counts as leading.
     const isLedByAnother = (): boolean =>
       !isLeader(this.#ha) && (this.#ha.memory.store.owner ?? config.name) !== config.name
     this.#routing = new Routing({ clock, random, ...server.ports, facts, isLedByAnother, virtualAddress })
@@ -135,6 +136,8 @@ export class Agent {
       log: log.log('citus'),
       ha: () => this.#ha,
     })
+    // The ports of the HA cycle. `withOwnRehearsal` makes this member's own rehearsal without a REST call, and `withLastLeaderNotes` journals who led
+    // while this agent was away.
     const world = {
       name: config.name,
       clock,
@@ -153,6 +156,7 @@ export class Agent {
     }
     journal.cycles.record({ kind: 'did', what: 'start agent', detail: { version: VERSION } })
     const ha = createHa(world, config.dynamic, config.timing, this.#loop.wake)
+    // Without a current view of the DCS, the last one that had a leader (`lockedView`) names the members.
     const members = () => (ha.memory.store.view ?? ha.memory.store.lockedView)?.members ?? []
     this.#storeServers = new StoreServers({ name: config.name, clock, voters: store.voters, members })
     this.#fastFailover = new FastFailover(ha, peerLeasePorts(parts, virtualAddress, this.#storeServers))
@@ -257,6 +261,7 @@ export class Agent {
       log.log('agent').critical(started.text)
       return 1
     }
+    // `undo` takes back what the start of the DCS adapter has itself changed in the DCS.
     const undoStartAndFail = async (): Promise<1> => {
       await this.#logIfFails(started.undo?.())
       return 1
@@ -358,6 +363,7 @@ export class Agent {
       { beforeCycle: () => this.#beforeCycle(), afterCycle: () => this.#afterCycle() },
       signal,
     )
+    // An agent that fails in its first cycle has failed to start.
     if (exit !== 0 && !this.#hasRun) await undoStartAndFail()
     return this.#finish(exit, control)
   }
@@ -546,6 +552,7 @@ export class Agent {
     await this.#saveDynamic()
   }
 
+  /** Makes this the dynamic configuration, and applies it if its content has changed. */
   async #useDynamic(document: JsonObject): Promise<void> {
     const before = this.#dynamicInForce
     this.#dynamicInForce = document
@@ -605,13 +612,17 @@ export class Agent {
     const isSiteClosed = this.#parts.problems.list.some(closesSite)
     return {
       scope: upgrade?.scope ?? scope,
+      // This `epoch` is unrelated to the peer lease. It grows with the steps of a major upgrade, so that routers prefer the newer state. During a
+      // logical upgrade both clusters report one `scope`, so that routers see them as one.
       epoch: Math.max(upgrade?.step ?? 0, this.#inPlace.epoch),
       isClosed: this.#isClosedByUpgrade(),
+      // A closed site and a standby cluster take no writes, so routers may turn to the partner site.
       ...((isSiteClosed || memory.settings.standbyCluster) && { yieldsToPartner: true }),
       member: name,
       systemIdentifier: memory.bootstrap.systemIdentifier,
       ...serverAddress(postgresql.connectAddress ?? server.ports.sql.clientAddress),
       members: { ...upgrade?.members, ...knownMembers(this.#ha) },
+      // A standby gets read-only clients unless it has stalled or lags too far.
       reads:
         standbyStall(progressVerdict(this.#ha)) === null &&
         isGoodForReaders(memory.store.lockedView, name, memory.settings.routingMaxLagBytes),

@@ -19,6 +19,7 @@ interface Parts {
   readonly log: Log
 }
 
+/** `describe` waits this long for a measurement, which may itself take up to `MEASURE_MS`. */
 const ANSWER_MS = 1000
 const QUERY_LIMIT_MS = 5000
 const MEASURE_MS = 120_000
@@ -97,6 +98,7 @@ export class AgentRaftHost implements RaftHost {
       ? await withBudget(clock, QUERY_LIMIT_MS, signal, (one) => sql.observeNow(one.signal))
       : null
     const standby = queried?.kind === 'observed' && queried.observation.inRecovery ? queried.observation : null
+    // `measureWal` reads the WAL files to find their end. It gets the replay position if the server runs as a standby.
     const wal = control && (await recovery.measureWal(standby?.replayedLsn ?? null, signal))
     const { name, tags, dynamic } = config()
     return {

@@ -80,9 +80,10 @@ export class StoreServers {
   /** Spells a server's host as the member on it does, because one of them may use a name and the other an address. */
   async #matchingMemberHost(hosts: readonly string[]): Promise<string> {
     const published = [...new Set(this.#deps.members().flatMap(hostsOfMember))]
+    // `isOnEveryHost` is true of a name such as `localhost`, which identifies no host.
     const same = hosts.find((host) => published.includes(host) && !isOnEveryHost(host))
     if (same !== undefined) return same
-    const [own, theirs] = await withBudget(
+    const [serverAliases, memberAliases] = await withBudget(
       this.#deps.clock,
       LOOKUP_LIMIT_MS,
       new AbortController().signal,
@@ -91,9 +92,14 @@ export class StoreServers {
         return Promise.all([aliasesOf(hosts), aliasesOf(published)])
       },
     )
-    return published.find((_, i) => own.flat().some((alias) => theirs[i]?.includes(alias))) ?? hosts[0] ?? ''
+    return (
+      published.find((_, i) => serverAliases.flat().some((alias) => memberAliases[i]?.includes(alias))) ??
+      hosts[0] ??
+      ''
+    )
   }
 
+  /** Returns the host and the addresses that it resolves to before the signal aborts. */
   async #aliases(host: string, signal: AbortSignal): Promise<readonly string[]> {
     const found = await Promise.race([this.#names.addresses(host).catch(() => null), aborted(signal)])
     return [host, ...(found ?? []).map(({ address }) => address)].filter((alias) => !isOnEveryHost(alias))

@@ -28,6 +28,7 @@ const NOTIFY_LIMIT_MS = 2000
  * lost, because the coordinator later finds the change in the DCS.
  */
 export class CoordinatorNotifier implements Coordinator {
+  /** This member belongs to a worker group, so it has a coordinator. */
   readonly isThere = true
   readonly #parts: WorkerParts
   /** The event that was sent or queued last. It is `null` if that has failed. */
@@ -50,6 +51,7 @@ export class CoordinatorNotifier implements Coordinator {
     void this.#notify('before_promote', NOTIFY_LIMIT_MS, new AbortController().signal)
   }
 
+  /** Tells the coordinator that this primary takes queries. The cycle calls this repeatedly, and it sends nothing once the event has arrived. */
   announcePrimary(): void {
     if (this.#lastEvent !== 'after_promote')
       void this.#notify('after_promote', NOTIFY_LIMIT_MS, new AbortController().signal)
@@ -79,6 +81,7 @@ export class CoordinatorNotifier implements Coordinator {
       return `The coordinator is not notified of ${type}: ${because}`
     }
     const { ttlMs, retryTimeoutMs } = settings()
+    // The coordinator holds queries for at most `timeoutMs`, and after `cooldownMs` terminates transactions that block its update of the node.
     const event = { type, group, leader: name, timeoutMs: ttlMs, cooldownMs: retryTimeoutMs }
     const request = { method: 'POST', endpoint: 'citus', body: printJson(printWorkerEvent(event)) } as const
     const answer = await ask(apiUrl, request, budget)

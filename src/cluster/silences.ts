@@ -46,6 +46,7 @@ export class Silences {
     const ms = elapsedMs(from, to)
     if (ms <= 0) return
     const period = this.#periodAt(to)
+    // Only the part that no earlier silence has covered adds to the observed time.
     const newMs = Math.min(ms, elapsedMs(this.#coveredUntil ?? from, to))
     if (newMs > 0) {
       period.observedMs += newMs

@@ -8,8 +8,8 @@ import { DYNAMIC, defaultOf } from './keys/all.ts'
 import type { Finding } from './sections/section.ts'
 
 /**
- * A server parameter that must be equal in the whole cluster (spec configuration.md 6.1, postgres.md 2.3). It comes only from the DCS and
- * is passed on the command line, so that neither a file nor ALTER SYSTEM changes it on one member.
+ * A server parameter that must be equal in the whole cluster. It comes only from the DCS and is passed on the command line, so that neither a file
+ * nor ALTER SYSTEM changes it on one member.
  */
 interface Enforced {
   readonly accepts: (value: Json) => boolean
@@ -20,6 +20,7 @@ interface Enforced {
 }
 
 type Values = Pick<Enforced, 'accepts' | 'expected'>
+/** For the parameters that the agent derives from its own settings (`SOURCE`), no configured value is accepted. */
 const NEVER: Values = { accepts: () => false, expected: 'nothing' }
 const atLeast = (least: number, unit?: string): Values => ({
   accepts: (value) => (parseInteger(value, unit) ?? Number.NEGATIVE_INFINITY) >= least,
@@ -90,8 +91,8 @@ export const DEFAULT_PARAMETERS: JsonObject = Object.fromEntries(
 )
 
 /**
- * Checks the enforced parameters of a dynamic document. An unacceptable value becomes the default, and an integer that is written as text
- * becomes a number.
+ * Checks the enforced parameters of a dynamic document. A derived parameter is dropped, another unacceptable value becomes the default, and an
+ * integer that is written as text becomes a number.
  */
 export function checkedDynamicParameters(parameters: JsonObject): {
   readonly parameters: JsonObject
@@ -103,9 +104,9 @@ export function checkedDynamicParameters(parameters: JsonObject): {
     if (!rule) return [[name, value]]
     if (rule.accepts(value)) return [[name, typeof value === 'boolean' ? value : (parseInteger(value) ?? value)]]
     const path = ['postgresql', 'parameters', name]
-    const source = derivedParameterWarning(name)
-    if (source !== null) {
-      findings.push({ severity: 'warning', path, message: source })
+    const warning = derivedParameterWarning(name)
+    if (warning !== null) {
+      findings.push({ severity: 'warning', path, message: warning })
       return []
     }
     const shown = `${name}=${shortForm(value)}`

@@ -30,6 +30,7 @@ export class SectionReader {
     this.#defaultPort = defaultPort
   }
 
+  /** Returns `null` for an unset value, which includes an empty text, 0 and false. */
   text(key: string): string | null {
     const value = this.#section[key]
     if (!isTruthy(value)) return null
@@ -109,6 +110,7 @@ export class SectionReader {
     return parsed ? { protocol: asksForTls(text ?? '') ? 'https' : protocol, ...parsed } : null
   }
 
+  /** Parses `host[:port]` into a list of one. The list is empty for an invalid text, which is recorded as a problem. */
   #hostAndPort(key: string, text: string, defaultPort: number): { readonly name: string; readonly port: number }[] {
     const bare = text.replace(/^https?:\/\//, '').replace(/\/$/, '')
     const bracketed = /^\[([^\]]+)\](?::(\d+))?$/.exec(bare)

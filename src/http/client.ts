@@ -164,6 +164,7 @@ class PooledHttpClient implements HttpClient {
         method: request.method,
         headers: this.#headers(request),
         agent,
+        // This keeps Node.js from sending a user name and password that are part of the URL.
         auth: '',
       })
       const connecting = limits.connectMs === undefined ? undefined : this.#connectLimit(limits.connectMs, outgoing)
@@ -200,6 +201,7 @@ class PooledHttpClient implements HttpClient {
     })
   }
 
+  /** Destroys the request after `ms`, unless `done` is called first. */
   #connectLimit(ms: number, outgoing: http.ClientRequest): { readonly done: () => void } {
     const limit = this.#clock.deadline(later(this.#clock.now(), ms))
     limit.signal.addEventListener('abort', () => outgoing.destroy(new Error('connecting timed out')), { once: true })
@@ -216,6 +218,7 @@ class PooledHttpClient implements HttpClient {
     return headers
   }
 
+  /** Returns the connection pool for the URL's scheme, or why there is none, such as an unreadable certificate. */
   #agentFor(url: URL): http.Agent | string {
     if (url.protocol === 'http:') return this.#plain
     if (url.protocol !== 'https:') return `not an HTTP URL: ${url.protocol}`

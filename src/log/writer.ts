@@ -1,14 +1,15 @@
 import type { Sink } from './sink.ts'
 
 /**
- * Queues lines up to a limit, and writes them in the background. Adding never waits. If the queue is full because the disk or the reader
- * hangs, lines are dropped and counted, and the program goes on (spec configuration.md 13.5).
+ * Queues lines up to a limit, and writes them in the background. Adding never waits. If the queue is full because the disk or the reader hangs, lines
+ * are dropped and counted, and the program goes on.
  */
 export class QueueWriter {
   readonly #sink: Sink
   #limit: number
   #queue: string[] = []
   #inFlight = 0
+  /** The dropped lines that no line in the log has reported yet. `#lostEver` counts all of them. */
   #lost = 0
   #lostEver = 0
   #writing: Promise<void> | null = null

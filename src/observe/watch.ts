@@ -48,8 +48,12 @@ export class Watch {
   viewAt: Instant
   dynamic: JsonObject = {}
   settings = settingsOf({})
+  /** This member's settings: its configuration file, combined with the dynamic configuration. */
   file: MemberFile
-  /** It is `null` until the first check, which needs the dynamic configuration and an answer of PostgreSQL. */
+  /**
+   * What would break at the first start of an agent, or at a change of leader. It is `null` until the first check, which needs the dynamic
+   * configuration and an answer of PostgreSQL.
+   */
   latentFaults: readonly LatentFault[] | null = null
   /** Maps each source that currently fails to its error. */
   readonly troubles = new Map<string, string>([['DCS', 'it has not answered yet']])
@@ -122,6 +126,7 @@ export class Watch {
       }),
     }
     this.viewAt = at
+    // `lost` remembers the members whose keys vanish, so that the observer of a lost leader can still be asked.
     lost.note(this.view, at)
     const before = this.recorder.leader
     this.recorder.recordView(this.view, this.settings, at, clock.wallMs())
@@ -144,12 +149,14 @@ export class Watch {
       this.ports.get(apiUrl, { endpoint: 'heartbeat', needsCredentials: true }, budget),
     )
     const fields = new Fields(reply.kind === 'answered' ? parseJson(reply.body) : null)
+    // The answer is a heartbeat only if it comes from the leader's observer in this cluster. `run` is that observer's `#runId`.
     const run = fields.json('name') === leader && fields.json('scope') === scope ? fields.text('run') : null
     if (run !== null) {
       this.recorder.recordHeartbeat(leader, { run, serverDownMs: fields.number('serverDownMs') }, clock.now())
       return this.#setTrouble('Heartbeats', null, signal)
     }
     const reason = reply.kind === 'silent' ? reply.reason : `HTTP ${reply.status}`
+    // The leader's host has responded, so this is recorded as an absent observer and not as a silent network.
     if (reply.kind === 'answered' || reason.includes('ECONNREFUSED'))
       this.recorder.recordHeartbeat(leader, 'refused', clock.now())
     this.#setTrouble('Heartbeats', `none from the observer of ${leader} (${reason})`, signal)
@@ -169,6 +176,7 @@ export class Watch {
     if (failure && !failure.isDown) this.#loginRefusedAt = clock.now()
   }
 
+  /** Once per `loop_wait`, queries the local PostgreSQL and checks it and its host for faults. */
   async #examine(signal: AbortSignal): Promise<void> {
     const { clock, server, host, name } = this.ports
     const { loopWaitMs } = this.settings

@@ -64,6 +64,7 @@ const NEVER = Number.POSITIVE_INFINITY as Instant
 export class WorkQueue<T> {
   readonly #deps: Deps<T>
   readonly #entries = new Map<string, Entry<T>>()
+  /** The running work by key. From `slowAt` on, urgent work no longer counts against the workers of its lane (`SLOW_MS`). */
   readonly #busy = new Map<string, { readonly lane: Lane; readonly group: string; readonly slowAt: Instant }>()
   #wake: () => void = () => {}
 
@@ -98,6 +99,7 @@ export class WorkQueue<T> {
       }
       const woken = new AbortController()
       this.#wake = () => woken.abort()
+      // The loop sleeps until the next item is due, or until running work becomes slow and frees its worker.
       const slowAts = [...this.#busy.values()].map(({ slowAt }) => slowAt).filter((at) => at > now)
       const moments = [...candidates.map(({ at }) => at), ...slowAts]
       await clock.sleep(Math.min(restMs, ...moments.map((at) => at - now)), woken.signal)
@@ -112,6 +114,7 @@ export class WorkQueue<T> {
     const { workers } = this.#deps
     const busy = [...this.#busy.values()].filter((one) => one.lane === lane)
     const slow = new Set(busy.filter(({ slowAt }) => slowAt <= now).slice(0, SLOW_FACTOR * workers))
+    // This has one entry for each occupied worker, so its length is their number.
     const groups = busy.filter((one) => !slow.has(one)).map(({ group }) => group)
     // Once the regular workers are busy, only groups without running work get one of the spare workers.
     if (groups.length >= 2 * workers) return null

@@ -9,7 +9,7 @@ import type { Clock } from '../ports/clock.ts'
 import { spawnBelowAgent } from '../system/priority.ts'
 import { collect, followLines } from './process-output.ts'
 
-/** The time from SIGTERM to SIGKILL (spec postgres.md 1.13). pgBackRest needs this time to end the backup in the server. */
+/** The time from SIGTERM to SIGKILL. pgBackRest needs this time to end the backup in the server. */
 const TERMINATION_GRACE_MS = 10_000
 /** A daemon that the command leaves behind may hold the output open for ever, so reading stops this long after the exit. */
 const OUTPUT_GRACE_MS = 500
@@ -31,7 +31,7 @@ export interface RunOptions {
   readonly inheritOutput?: boolean
   /** Receives each line of the standard output, which is then not collected. */
   readonly onOutputLine?: (line: string) => void
-  /** Receives each line of the standard error. A line for which it returns `false` is passed through. */
+  /** Receives each line of the standard error. A line for which it returns `false` is passed on to the agent's own standard error. */
   readonly onErrorLine?: (line: string) => boolean
   /** The process inherits these open files, from descriptor 3 on. */
   readonly descriptors?: readonly number[]
@@ -133,6 +133,7 @@ function start([program, ...args]: readonly string[], options: RunOptions, detac
 
 type End = { readonly code: number | null } | { readonly error: string }
 
+/** Waits until the child has ended, as `ownGroup` defines it. An abort sends SIGTERM, and SIGKILL after the grace period. */
 function waitForEnd(
   child: ChildProcess,
   started: ProcessSignaller | null,

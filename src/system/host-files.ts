@@ -34,6 +34,7 @@ export function parseHost(word: string): Host | string {
   if (isIP(typed) === 0 || rest.length > 0) return 'NAME=ADDRESS with an IP address and no port, such as db1=192.0.2.11'
   if (!NAME.test(name)) return `a name of ${NAME_FORM}`
   const address = canonicalAddress(typed)
+  // Unspecified, loopback and link-local addresses are refused.
   return /^(?:0\.|127\.|::|fe80:)/.test(address) ? 'an address that the other hosts can reach' : { name, address }
 }
 

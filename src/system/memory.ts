@@ -40,6 +40,10 @@ export interface ControlGroup {
   readonly active: number
 }
 
+/**
+ * The files of cgroup v2 and v1. `line` finds this process's cgroup in /proc/self/cgroup. `limit` and `usage` end the names of the `memory.*` files,
+ * and `prefix` begins the names in `memory.stat` that include the cgroups below.
+ */
 const VERSIONS = [
   { line: /^0::(.*)$/m, root: '/sys/fs/cgroup', limit: 'max', usage: 'current', prefix: '' },
   {
@@ -59,6 +63,7 @@ export function controlGroups(read: Read): readonly ControlGroup[] {
     return names.flatMap((_, depth): ControlGroup[] => {
       const file = (name: string): string | null => read(`${root}${names.slice(0, depth + 1).join('/')}/memory.${name}`)
       const most = Number(file(limit) ?? Number.NaN)
+      // The file is missing, or says `max`, which is no limit.
       if (Number.isNaN(most)) return []
       const stat = file('stat') ?? ''
       const bytes = (name: string): number => Number(new RegExp(`^${prefix}${name} (\\d+)$`, 'm').exec(stat)?.[1] ?? 0)

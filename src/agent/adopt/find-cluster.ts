@@ -30,8 +30,8 @@ const silent: Log = { debug: ignore, info: ignore, warning: ignore, error: ignor
 const deps = { clock: systemClock, random: systemRandom, log: silent }
 
 /** Reads the cluster from the configured DCS, as a client that is no member. Throws if the DCS does not answer. */
-export async function findCluster(written: JsonObject): Promise<FoundCluster> {
-  const document = await withSecrets(written)
+export async function findCluster(fileDocument: JsonObject): Promise<FoundCluster> {
+  const document = await withSecrets(fileDocument)
   const view = await readStore(document)
   const leader = view.members.find(({ name }) => name === view.leader?.name)
   const addressOf = (url: string | null): { host: string; port: string } => {
@@ -40,6 +40,7 @@ export async function findCluster(written: JsonObject): Promise<FoundCluster> {
   }
   const leaderAddress = leader ? { name: leader.name, ...addressOf(leader.data.connUrl) } : null
   return {
+    // The DCS key `initialize` holds the system identifier, and is empty while a bootstrap runs.
     systemIdentifier: view.initialize || null,
     members: view.members.map(({ name, data }) => ({ name, host: addressOf(data.connUrl).host })),
     leader: leaderAddress,
@@ -79,6 +80,7 @@ async function readStore(document: JsonObject): Promise<ClusterView> {
   }
 }
 
+/** Returns the addresses of the voters of the embedded Raft. The list is empty with any other DCS, or if the `raft` section is invalid. */
 async function votersOf(document: JsonObject): Promise<readonly string[]> {
   if (!isObject(document['raft'])) return []
   const parsed = parseRaftOptions(document['raft'])

@@ -57,6 +57,10 @@ export function planAdoption(facts: Facts, network: string): Verdict {
   }
 }
 
+/**
+ * Returns why the adoption must not begin. `server` is the PostgreSQL that runs here, `file` the agent's configuration file, which may not exist yet,
+ * and `joins` means `--join`. Nothing is refused if an agent already runs, because the command then only completes an earlier run.
+ */
 function refusals({ server, data, file, cluster, joins, agentRuns }: Facts): readonly string[] {
   if (agentRuns) return []
   const { document, path } = file
@@ -117,6 +121,7 @@ export function replacesFreshInstall({ server, joins, agentRuns }: Facts): boole
   return joins && !agentRuns && server !== null && isFreshInstall(server)
 }
 
+/** Before the agent runs, its file is written if it is missing. Afterwards the file only gets the Raft voters that it does not name yet. */
 function configurationSteps({ file, cluster, agentRuns }: Facts): readonly Step[] {
   if (!agentRuns) return file.isThere ? [] : [{ kind: 'write configuration', path: file.path }]
   const raft = sectionAt(file.document, 'raft')
@@ -128,6 +133,10 @@ function configurationSteps({ file, cluster, agentRuns }: Facts): readonly Step[
   return [{ kind: 'name partners', path: file.path, addresses }]
 }
 
+/**
+ * `hasService` means that systemd has a unit for the agent, and `unit` is the one that has run PostgreSQL so far. Without the former, the DBA starts
+ * the agent.
+ */
 function serverSteps(facts: Facts, network: string): readonly Step[] {
   const { server, agentRuns, hasService } = facts
   const start: readonly Step[] = agentRuns || !hasService ? [] : [{ kind: 'start agent' }]
@@ -191,6 +200,7 @@ function notes(facts: Facts): readonly string[] {
   if (!server || agentRuns || replacesFreshInstall(facts)) return messages
   if (!server.isStandby && server.standbys.length > 0)
     messages.push(`Standbys go on as they are: ${server.standbys.join(', ')}. Adopt them next`)
+  // The agent cannot write the same pg_hba.conf on all hosts if the file is not beside postgresql.conf, or refers to other files.
   if (!server.isStandby && !managesAccess(server))
     messages.push(
       `${server.hbaFile} stays yours: keep its rules the same on all hosts, or clients cannot connect after a failover`,

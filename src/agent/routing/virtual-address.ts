@@ -34,7 +34,10 @@ export class VirtualAddress {
   readonly #tools: NetworkTools
   readonly #clock: Clock
   readonly #log: Log
-  /** It is `null` while unknown, because an earlier agent may have left the address here. */
+  /**
+   * Whether the last attempt has added the address, even if it failed (`#failure`). `null` forces a new attempt, as at the start, because an earlier
+   * agent may have left the address here.
+   */
   #isAssigned: boolean | null = null
   #isWanted = false
   /** Set if the last change of the address has failed. */
@@ -96,6 +99,7 @@ export class VirtualAddress {
         if (isWanted) await this.#tools.add(this.#address)
         else await this.#tools.remove(this.#address)
         this.#failure = null
+        // A removal is logged only if this agent had added the address.
         if (isWanted ? isNewAssignment : this.#isAssigned)
           this.#log.info(`${ip}/${prefix} is ${isWanted ? 'at' : 'no more at'} ${device}`)
         if (isWanted && isNewAssignment) void this.#announce()

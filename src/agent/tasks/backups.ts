@@ -41,7 +41,8 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
       const { password, username } = postgresql.superuser
       return {
         scope,
-        // A standby cluster takes no backups, because its primary cluster does.
+        // A standby cluster takes no backups, because its primary cluster does. Nor is there a plan until the backup tool's configuration has been
+        // written for the present settings.
         plan:
           memory.settings.standbyCluster || !storage.isConfiguredFor(memory.settings.backup)
             ? null
@@ -50,6 +51,7 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
         tests: testsRestores(ha),
         source: { dataDir: postgresql.dataDir, ...server.ports.sql.socket, user: username ?? defaultUser(), password },
         systemIdentifier: memory.bootstrap.systemIdentifier,
+        // After an in-place upgrade or its rollback, this is the identifier that the database had under the other major version.
         formerSystemIdentifier: otherVersionSystemId(
           inPlaceRecordOf(memory.store.dynamicConfig),
           memory.bootstrap.systemIdentifier,
@@ -69,6 +71,7 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
     reader: new ArchiveReader(),
     test: (tool, backup, goal, source, signal, onProgress) =>
       testRestore({ tool, backup, goal, source, binDir: config().postgresql.binDir, clock, onProgress }, signal),
+    // `announced` means that the first checkpoint after the promotion is done and published, so no other is needed.
     awaitCheckpoint: async (signal) => memory.checkpoint?.state === 'announced' || sql.checkpoint(signal),
     archiveWal: (signal) => server.ports.sql.archiveWal(signal),
   })

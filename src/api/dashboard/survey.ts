@@ -55,6 +55,7 @@ interface LastSurvey {
   readonly absentVoters: readonly string[]
 }
 
+/** The result of asking one member: what `status` needs of it, and its whole answer as JSON, which is `null` if it gave no usable one. */
 interface Answered {
   readonly seen: SeenMember
   readonly document: string | null
@@ -77,6 +78,7 @@ export class Dashboard {
     const now = call.clock.now()
     if (this.#cached && elapsedMs(this.#cached.at, now) < SHARED_FOR_MS) return this.#cached.document
     const document = this.#survey(call).then(
+      // If `control` has no `dcs` to write to, as in `matriarch observe`, the page is read-only whatever the client's rights are.
       (state) => state && JSON.stringify({ ...state, access: 'dcs' in call.control ? call.access : 'read-only' }),
     )
     this.#cached = { at: now, document }
@@ -92,6 +94,7 @@ export class Dashboard {
     const seen = this.#lastSurvey
     this.document(call).catch((error: unknown) => call.log.error('The members could not be asked', error))
     if (!seen || elapsedMs(seen.at, call.clock.now()) > ANSWERS_VALID_MS || seen.members.length < 2) return null
+    // `takeover` is the election's verdict on a member. With `onlyBySwitchover` it could lead only while the present leader's host stays up.
     const canTakeOver = seen.members.filter(({ takeover }) => takeover?.can && !takeover.onlyBySwitchover).length
     return canTakeOver === 0 && seen.members.some(({ takeover }) => takeover?.unknown) ? null : canTakeOver
   }
@@ -117,14 +120,15 @@ export class Dashboard {
   }
 
   async #survey(call: ReadingCall): Promise<ClusterState | null> {
-    const first = await this.#askMembers(call)
+    const firstState = await this.#askMembers(call)
     // A switchover between two members' answers looks like two primaries, so the members are asked again before that is reported.
-    const state = first?.verdict.code === 'two-primaries' ? await this.#askMembers(call) : first
+    const state = firstState?.verdict.code === 'two-primaries' ? await this.#askMembers(call) : firstState
     if (state)
       this.#lastSurvey = {
         at: call.clock.now(),
         members: state.members,
         hosts: state.members.length + state.witnesses.length,
+        // The problem `voter_absent` has one remedy `start_host` for each such voter, which names its address.
         absentVoters: state.problems
           .flatMap(({ code, ways }) => (code === 'voter_absent' ? ways : []))
           .flatMap(({ action, member }) => (action === 'start_host' && member !== null ? [member] : [])),
@@ -138,6 +142,7 @@ export class Dashboard {
     if (!view) return null
     const reportingMember = call.status.name
     const known = new Map(view.members.map(({ name, data }) => [name, { apiUrl: data.apiUrl, silentForMs: 0 }]))
+    // Lost members are those whose key has vanished from the DCS. They are asked too, because their agents may only be cut off from the DCS.
     const lostMembers = control.insight.lostMembers()
     for (const lost of lostMembers) known.set(lost.name, { apiUrl: lost.apiUrl, silentForMs: lost.goneForMs })
     const limitMs = withDistance(ASK_LIMIT_MS, 'request', control.insight)
@@ -168,6 +173,7 @@ export class Dashboard {
     })
     const documents = new Map(answers.flatMap(({ seen, document }) => (document ? [[seen.name, document]] : [])))
     const owner = lockOwner(view)
+    // A member's own word that it holds the lock counts before the view, which may be outdated.
     const leader = members.find(({ report }) => report?.holdsLock === true)?.name ?? owner
     const facts: ClusterFacts = {
       at: call.clock.wallMs(),
@@ -185,6 +191,7 @@ export class Dashboard {
       candidates: control.insight.successors(leader, documents),
       standbysOf: control.insight.standbysOf,
     }
+    // `withoutRemoved` leaves out members that were removed from the Raft group, whose silence is no fault.
     return clusterStateOf(await this.#withFreshView(call, withoutRemoved(facts)))
   }
 
@@ -256,6 +263,7 @@ export class Dashboard {
     const heardMsAgo = elapsedMs(this.#lastAnswerAt.get(name) ?? LONG_AGO, now)
     const last = this.#silences.get(name)
     const ongoing = last && elapsedMs(last.askedAt, now) < ANSWERS_VALID_MS ? last : null
+    // The silence is known to have lasted this long: since the last answer if that is recent, and otherwise for as long as the key shows.
     const knownMs = heardMsAgo < POLLING_GAP_MS ? heardMsAgo : Math.min(byKeyMs, heardMsAgo)
     const since = later(now, -Math.max(knownMs, elapsedMs(ongoing?.since ?? now, now)))
     const silence = { since, askedAt: now, isLowerBound: knownMs === 0 && (ongoing?.isLowerBound ?? true) }

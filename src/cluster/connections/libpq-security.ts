@@ -57,6 +57,7 @@ export type AuthenticationMethod = (typeof AUTHENTICATION_METHODS)[number]
 /** The methods that a value of `require_auth` allows; none if it is malformed. */
 export function allowedMethods(requireAuth: string): readonly AuthenticationMethod[] {
   const items = requireAuth.split(',')
+  // A list whose items all begin with `!` names the forbidden methods. Any other list names the allowed ones.
   const sign = requireAuth.startsWith('!') ? '!' : ''
   if (!items.every((item) => AUTHENTICATION_METHODS.some((method) => item === sign + method))) return []
   return AUTHENTICATION_METHODS.filter((method) => items.includes(sign + method) === (sign === ''))

@@ -87,6 +87,7 @@ export function oldestUnarchived(
   // A `.backup` file is named after the segment in which the backup began. So it only shows that at least the WAL up to that segment is archived.
   const backup = lastArchived?.file.endsWith('.backup') ? numberOnOwnTimeline(lastArchived.file.slice(0, 24)) : null
   const known = backup === null ? numberOnOwnTimeline(before) : Math.max(backup + 1, numberOnOwnTimeline(before) ?? 0)
+  // The best evidence counts: the segment that fails, then the one after the last archived segment, and then what was known before.
   const oldest = refused ?? (archived === null ? known : archived + 1)
   return segmentName(id, oldest ?? Math.floor(now.lsn / segmentBytes), segmentBytes)
 }
@@ -128,7 +129,7 @@ function isOfEarlierTerm({ file }: ArchiveAttempt, timeline: Timeline | null): b
 }
 
 /**
- * Returns the state of archiving, as far as a single reading of `pg_stat_archiver` shows it.
+ * Returns the failing file, the time of the last success and the amount of waiting WAL, which a single reading of `pg_stat_archiver` shows.
  * @param timeline the server's timeline, if it is a primary
  */
 export function archivingOf(

@@ -1,6 +1,7 @@
 /*
  * The dynamic configuration in the settings table (key.ts), from which defaults, validation and the reference page derive. A row is `name:
- * [description, options]`, and the second argument of `section` says what makes a new value take effect.
+ * [description, options]`, and the second argument of `section` says what makes a new value take effect. Among the options, `otherwise` gives a
+ * default in words, `check` validates the value in the file, and `type` or `schema` describes it for the JSON schema.
  */
 import { BACKUP_SETTINGS } from '../../cluster/settings/backup-plan.ts'
 import { DEFAULT_LOCKS } from '../../cluster/settings/lock-table.ts'
@@ -10,6 +11,7 @@ import { boolean, booleanLike, type Check, INT_MAX, integerInRange, port, text }
 import { type Key, section } from './key.ts'
 import { linesCheck, toolOptions } from './postgresql.ts'
 
+/** 262143 is PostgreSQL's upper limit for the number of its processes (MAX_BACKENDS). */
 const processCount = integerInRange(0, 262143)
 
 /** Converts the rows from which the agent reads its cluster settings (setting-table.ts) into keys of this table. */
@@ -26,6 +28,7 @@ function settingKeys(path: string, rows: Readonly<Record<string, Setting>>): rea
   }))
 }
 
+/** Builds the check of a value in the configuration file. The kind `boolean-or` accepts a boolean or one more word, such as `quorum`. */
 function settingCheck(key: string, { parse, expected }: Setting, rule: FileRule): Check {
   switch (rule.kind) {
     case 'whole':

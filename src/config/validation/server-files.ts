@@ -1,4 +1,5 @@
-// The validation of the settings that name PostgreSQL's programs and its data directory. These checks look at the host, through `world`.
+// The validation of the settings that name PostgreSQL's programs and its data directory. These checks look at the host, through `world`, which reads
+// files and runs programs. `document` is the whole configuration file. A check returns its findings, and `wrong` makes a list of one.
 
 import { join } from 'node:path'
 import { tooOld } from '../../cluster/supported-server.ts'
@@ -75,7 +76,7 @@ async function contentAt(path: string, context: Context): Promise<Content> {
   return { kind: isUsed ? 'other files' : 'nothing' }
 }
 
-/** Deployment scripts match these texts. */
+/** Returns why PostgreSQL cannot use a directory with this content, or `null`. The texts must stay stable, because deployment scripts match them. */
 function complaintAbout(content: Content): string | null {
   switch (content.kind) {
     case 'nothing':
@@ -86,7 +87,8 @@ function complaintAbout(content: Content): string | null {
       return "doesn't look like a valid data directory"
     case 'cluster': {
       const { major, installed, hasWal } = content
-      // The age comes first, because it explains the other two. The check of `bin_dir` reports a missing program.
+      // An unsupported version comes first, because it explains the other two complaints. `installed` is the major version of the program `postgres`.
+      // If that is unknown, it counts as matching, because the check of `bin_dir` reports a missing program.
       const obstacles = [
         tooOld('it', major),
         hasWal ? null : `data dir for the cluster is not empty, but doesn't contain "pg_wal" directory`,

@@ -11,7 +11,7 @@ export interface Parsed {
 }
 
 /**
- * Splits a command line into options and operands (spec ctl.md 1.1) and reads the options.
+ * Splits a command line into options and operands and reads the options.
  * @param stopAtOperand everything from the first operand on is left to the subcommand
  * @throws {UsageError}
  */
@@ -22,18 +22,19 @@ export function parseOptions(declared: Options, argv: readonly string[], stopAtO
     .exitOverride()
     .configureOutput({ writeErr: () => undefined })
     .passThroughOptions(stopAtOperand)
-  const listen = (name: string, metavar: string | null, seen: (value: string) => void): void => {
+  // Commander only splits the words. Each option's own `read` converts its texts below. An option without a `metavar` takes no value.
+  const declareOption = (name: string, metavar: string | null, seen: (value: string) => void): void => {
     const option = new ParserOption(metavar === null ? name : `${name} <value>`)
     parser.addOption(option)
     parser.on(`option:${option.name()}`, (value: string | undefined) => seen(value ?? ''))
   }
-  listen('--help', null, () => {
+  declareOption('--help', null, () => {
     help = true
   })
   for (const [key, option] of Object.entries(declared)) {
     const given: string[] = []
     texts.set(key, given)
-    for (const name of option.names) listen(name, option.metavar, (value) => given.push(value))
+    for (const name of option.names) declareOption(name, option.metavar, (value) => given.push(value))
   }
   const { operands, unknown } = splitArguments(parser, argv)
   const unknownOption = unknown[0]
@@ -67,13 +68,13 @@ function unknownOptionError(given: string, declared: Options): UsageError {
 export function readArguments(declared: Arguments, operands: readonly string[]): Record<string, unknown> {
   const entries = Object.entries(declared)
   const variadicAt = entries.findIndex(([, argument]) => argument.kind === 'variadic')
-  const behind = variadicAt < 0 ? 0 : entries.length - variadicAt - 1
-  const ahead = variadicAt < 0 ? entries.length : variadicAt
-  const surplus = operands.length - ahead - behind
+  const countAfterVariadic = variadicAt < 0 ? 0 : entries.length - variadicAt - 1
+  const countBeforeVariadic = variadicAt < 0 ? entries.length : variadicAt
+  const surplus = operands.length - countBeforeVariadic - countAfterVariadic
   const taken = (index: number): readonly string[] => {
-    if (index < ahead) return operands.slice(index, index + 1)
-    if (index === variadicAt) return operands.slice(ahead, ahead + Math.max(0, surplus))
-    const position = ahead + Math.max(0, surplus) + (index - variadicAt - 1)
+    if (index < countBeforeVariadic) return operands.slice(index, index + 1)
+    if (index === variadicAt) return operands.slice(countBeforeVariadic, countBeforeVariadic + Math.max(0, surplus))
+    const position = countBeforeVariadic + Math.max(0, surplus) + (index - variadicAt - 1)
     return operands.slice(position, position + 1)
   }
   const read: Record<string, unknown> = {}
@@ -83,7 +84,7 @@ export function readArguments(declared: Arguments, operands: readonly string[]):
     read[key] = argument.read(given)
   }
   if (variadicAt < 0 && surplus > 0) {
-    const extra = operands.slice(ahead)
+    const extra = operands.slice(countBeforeVariadic)
     throw new UsageError(`Got unexpected extra argument${extra.length > 1 ? 's' : ''} (${extra.join(' ')})`)
   }
   return read

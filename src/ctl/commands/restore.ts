@@ -95,6 +95,7 @@ export default defineCommand({
       })
     const group = await readGroup(session, cluster)
     const leader = localLeader(session, cluster, group)
+    // The passwords are needed only after the long restore, so an unreadable one must fail the command now.
     requireSecrets(session.config.partial?.unread, /^(postgresql|ctl|restapi)\.authentication\.(\w+\.)?password$/)
     if (!suspends) warnWithoutStandby(session, group)
     const origin = await planRestore(session, cluster, group, { ...given, tool: null, stanza: null })
@@ -139,6 +140,7 @@ async function continueInterrupted(
     throw new CtlError(
       `Another restore runs as process ${note.pid}. If that is no restore, delete ${restoreMarkerFile(dataDir)}`,
     )
+  // `hasPaused` and `hasResumed` record what the earlier run did to the cluster. A pause after that run has resumed is the DBA's.
   if (note.hasResumed && (await readGroup(session, cluster)).settings.paused)
     throw new CtlError('The cluster is paused, and not by the earlier restore: matriarchctl resume')
   if (note.target !== targetOptions && note.hasPaused && (await readGroup(session, cluster)).settings.paused)
@@ -147,6 +149,8 @@ async function continueInterrupted(
   const group = await readGroup(session, cluster)
   const member = memberNamed(group.view, name)
   const owner = lockOwner(group.view)
+  // The earlier run is taken up if it had the same target and had come as far as the pause. This member must still have the lock, or the lock must be
+  // free in a pause, in which no other member takes it.
   const isResumable =
     note.target === targetOptions && note.hasPaused && (owner === name || (owner === null && group.settings.paused))
   if (isResumable) {
@@ -227,6 +231,9 @@ function replaceData(
   })
 }
 
+/**
+ * Restores the backup into `place`, a directory beside the leader's data. It recovers there to the target, sets the passwords, and stops that server.
+ */
 async function restoreBeside(
   session: Session,
   localMember: LocalMember,
@@ -236,6 +243,7 @@ async function restoreBeside(
   const { terminal, clock, signal } = session
   terminal.write(`Restoring beside ${localMember.dataDir}, ${sourceText(origin)}. Clients go on\n`)
   const display = new ProgressDisplay(session)
+  // The restored data get the leader's history file of the backup's timeline, which pg_rewind will need, and skip the timeline IDs that are in use.
   const beforeStart = async (): Promise<void> => {
     if (origin.backup.timeline !== null) await carryHistory(origin.backup.timeline, localMember.dataDir, place.dataDir)
     await skipUsedTimelines(origin, place.dataDir)
@@ -318,6 +326,7 @@ async function restartOnRestoredData(
   const { terminal, log } = session
   const server = { dataDir: own.dataDir, binDir: origin.binDir }
   try {
+    // Despite its name, `stopCopy` stops any server. Here that is the leader's own.
     if (!(await stopCopy(server, 'fast'))) throw new CtlError('the server does not stop')
     if (suspends) await suspendStrictMode(session, cluster, target.group.number)
     await swapIn(own.dataDir, session.clock.wallMs())
@@ -345,6 +354,7 @@ async function start(session: Session, target: Target, purpose: RestartPurpose):
   }
 }
 
+/** Waits until the member holds the lock and its member key shows a running primary on the server's present timeline. */
 async function awaitLock(session: Session, cluster: string, target: Target): Promise<void> {
   const { name, group } = target
   const isLeader = await poll(session, { everyMs: POLL_MS, limitMs: LOCK_LIMIT_MS }, async () => {

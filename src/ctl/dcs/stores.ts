@@ -18,7 +18,7 @@ interface StoresDeps {
   readonly version: string
 }
 
-/** The tool uses these timings whatever the configuration says (spec ctl.md 2.2). */
+/** The tool uses these timings whatever the configuration says. */
 const TIMING = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: STORE_LIMIT_MS }
 
 /** Opens the configured DCS as a client, which reads the latest state and never takes part in a cluster. */
@@ -49,6 +49,7 @@ export function openStores(config: CtlConfiguration, log: Log, deps: StoresDeps)
   return {
     description: describeDcs(config.store),
     section: config.store.kind ?? 'of the DCS',
+    // Lists the clusters of the namespace, which the empty cluster name opens. The result is `null` if there are none, or they cannot be read.
     async clusters(budget) {
       try {
         const found = await (await open('', null, budget)).clusters(budget)

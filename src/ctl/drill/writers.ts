@@ -74,6 +74,7 @@ export class Writers {
     return stoppedAt
   }
 
+  /** The loop of one client. Sessions with an overdue commit stay open for its late answer, but only the newest `MOST_WAITING` of them. */
   async #run(target: string | null): Promise<void> {
     const { sql, clock, now, retryMs } = this.#plan
     const { signal } = this.#stopped
@@ -106,6 +107,7 @@ export class Writers {
       if (outcome === 'overdue') return outcome
       isPrimary = outcome === 'primary' || outcome.kind === 'acknowledged' || outcome.kind === 'warned'
       if (outcome === 'primary') continue
+      // 42P01 is the SQLSTATE `undefined_table`.
       const lacksTable = outcome.kind === 'failed' && outcome.error.endsWith('(42P01)')
       if (lacksTable) await clock.sleep(NO_TABLE_MS, signal)
       // The session ends after an error, or if the application's address has not led to a writable primary. A new connection through that address
@@ -126,6 +128,8 @@ export class Writers {
     const answer = await inTime(clock, ANSWER_LIMIT_MS, session.run(table.probe))
     if (answer === null || answer.kind === 'failed')
       return this.#recordWithoutWrite(target, sentAt, answer ? failedOutcome(answer) : NO_ANSWER)
+    // The columns are: whether the server is in recovery, `transaction_read_only`, the number of commits that wait there, and the writing server and
+    // time of the newest row. A primary that is read-only, or has too many waiting commits, is recorded as `waiting`.
     const [isStandby, readOnly, waiting, server, rowSentAt] = (answer.kind === 'rows' && answer.rows[0]) || []
     if (isStandby === 'f')
       return readOnly === 'off' && Number(waiting) < MOST_WAITING
@@ -143,6 +147,7 @@ export class Writers {
     })
   }
 
+  /** Inserts the next row. If the answer is overdue, it is recorded whenever it arrives, and the session is then closed. */
   async #commit(target: string | null, session: SqlSession): Promise<Outcome | 'overdue'> {
     const { clock, now, table } = this.#plan
     this.#seq += 1
@@ -195,6 +200,7 @@ function outcomeOf(seq: number, answer: SqlAnswer): Outcome {
   return { kind: 'acknowledged', seq, server: answer.rows[0]?.[0] ?? '' }
 }
 
+/** `isAnswer` means that the other host has certainly been reached: it has sent an error, or has refused the connection. */
 function failedOutcome({ sqlState, message }: SqlFailure): Extract<Outcome, { readonly kind: 'failed' }> {
   const error = sqlState === null ? message : `${message} (${sqlState})`
   return { kind: 'failed', error, isAnswer: sqlState !== null || message.includes('ECONNREFUSED') }

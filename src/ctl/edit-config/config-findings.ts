@@ -72,6 +72,7 @@ function unlistedParameters(document: JsonObject): readonly string[] {
   return Object.keys(parameters).filter((name) => !name.includes('.') && !known.has(name.toLowerCase()))
 }
 
+/** A name that resembles a known parameter is taken for a typo, and is an error. Any other unknown name is only a warning. */
 function noSuchParameter(name: string): Finding {
   const meant = similarName(name.toLowerCase(), knownParameters())
   const message = `PostgreSQL has no such parameter${meant === null ? '' : `; is ${meant} meant?`}`

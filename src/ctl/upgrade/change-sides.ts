@@ -27,6 +27,7 @@ export interface ChangeOptions extends Waivers {
   readonly to: Side
   /** The longest time for which clients may have to wait. The cutover is called off if it would take longer. */
   readonly limitMs: number
+  /** Transactions that are still open are terminated, instead of making the cutover fail. */
   readonly endsTransactions: boolean
 }
 
@@ -78,6 +79,7 @@ export async function cutOver(
     await copyDatabasePrivileges(source, sides[to].server)
     const routers = await sides[record.clients].routers()
     const stored = await readUpgradeRecordOf(session, scope)
+    // `step` is the record's revision, which every change raises.
     if (stored?.record.step !== record.step)
       throw new CtlError('Another client has changed the upgrade meanwhile: try again')
     const tree = await openTree(session, scope)

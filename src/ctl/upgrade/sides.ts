@@ -44,6 +44,7 @@ export async function readUpgradeRecordOf(session: Session, scope: string): Prom
   if (found.value) return found.value
   const { view } = (await readSnapshot(session, scope, null)).groups[0]
   const pointer = parseUpgradePointer(view.config?.document['upgrade'])
+  // `finishedAt` is `null` while the upgrade is under way, and `of` names the old cluster.
   if (pointer?.finishedAt === null)
     throw new CtlError(`${scope} is the new cluster of an upgrade. Name the old one in this command: ${pointer.of}`)
   return null
@@ -55,6 +56,7 @@ export async function openSide(session: Session, scope: string): Promise<Cluster
   const server = leaderServer(session, scope, group)
   const [leader] = leaderFirst(group)
   if (!leader) throw new CtlError(`The leader of ${scope} has no REST address`)
+  // Calls the leader's agent. The result is `null` on success, and otherwise the reason.
   const post = async (endpoint: string): Promise<string | null> => {
     const answer = await callMember(session, leader, {
       method: 'POST',

@@ -4,7 +4,7 @@ import type { Answer } from '../../http/gateway.ts'
 import type { Change, Listing } from '../tree/cache.ts'
 import type { Condition, Write } from '../tree/tree.ts'
 
-/** Builds the requests and reads the answers of Consul's key-value API (spec dcs.md 3.4), without I/O. Its keys have no leading slash. */
+/** Builds the requests and reads the answers of Consul's key-value API, without I/O. Its keys have no leading slash. */
 
 export function pathOf(prefix: string): string {
   const name = prefix.replace(/^\/+/, '')
@@ -50,6 +50,7 @@ export type Verdict =
   | { readonly kind: 'held-back'; readonly reason: string }
   | { readonly kind: 'other'; readonly reason: string }
 
+/** @param checks how many operations at the start of the transaction are conditions; Consul names the failed operation by its index */
 export function readVerdict(answer: Extract<Answer, { readonly kind: 'answer' }>, checks: number): Verdict {
   const document = parseJson(answer.body)
   if (answer.status === 200 && isObject(document)) {

@@ -10,8 +10,8 @@ import type { Parts } from './parts.ts'
 import { readEverything, readKeys, readNames } from './reading.ts'
 
 /**
- * The tree of keys on etcd v3 by its JSON gateway (spec dcs.md 3.2). A member reads from its `mirror`, a cache that a watch keeps current, while a
- * client such as `matriarchctl` asks etcd each time.
+ * The tree of keys on etcd v3 by its JSON gateway. A member reads from its `mirror`, a cache that a watch keeps current, while a client such as
+ * `matriarchctl` asks etcd each time.
  */
 export class Etcd3Tree implements Tree {
   readonly atomic = 'tree'
@@ -43,6 +43,7 @@ export class Etcd3Tree implements Tree {
   async #connect(budget: Budget): Promise<StartOutcome> {
     const { topology, session, member, useProxies } = this.#parts
     let found = await topology.discover(budget, false)
+    // `token-wanted`: etcd lists its servers only after a login. If credentials are configured, the adapter logs in even without that demand.
     if (found.kind === 'token-wanted' || (found.kind === 'found' && session.hasCredentials)) {
       const login = await session.login(budget)
       if (login.kind === 'wrong') return { kind: 'fatal', text: login.text }
@@ -52,6 +53,7 @@ export class Etcd3Tree implements Tree {
     }
     switch (found.kind) {
       case 'unsupported':
+        // etcd's version is not supported. With `use_proxies` that ends the start, and otherwise the search is repeated.
         return useProxies ? { kind: 'fatal', text: found.text } : { kind: 'stopped', reason: found.text }
       case 'token-wanted':
         return { kind: 'stopped', reason: found.error.message }
@@ -64,6 +66,7 @@ export class Etcd3Tree implements Tree {
     const lease = await member.lease.ensure(budget)
     if (lease.kind === 'error') return { kind: 'stopped', reason: lease.error.message }
     if (lease.kind === 'unreachable') return { kind: 'stopped', reason: lease.reason }
+    // With an etcd version whose watches cannot be used, the mirror is not started, and every `read` asks etcd.
     if (topology.dialect.watches) member.mirror.start()
     return { kind: 'ready' }
   }
@@ -77,6 +80,8 @@ export class Etcd3Tree implements Tree {
       return { kind: 'done', value: new Map(keys) }
     }
     const { mirror } = member
+    // A watch that has been silent for this long is no longer trusted. The limit is shorter with a proxy, which may stay up in front of a hung
+    // server.
     const watchSilenceMs = useProxies ? timing.now.loopWaitMs : timing.now.ttlMs
     if (!(await mirror.whenCurrent(budget, watchSilenceMs))) return { kind: 'unknown', reason: mirror.trouble }
     return { kind: 'done', value: mirror.cache.keys }
@@ -111,9 +116,10 @@ export class Etcd3Tree implements Tree {
       : member.lease.ensure(budget))
     if (lease.kind === 'error') return { kind: 'forbidden', reason: lease.error.message }
     if (lease.kind === 'unreachable') return { kind: 'unknown', reason: lease.reason }
-    const now = member.mirror.ready ? member.mirror.cache.get(held.key) : held
+    const cached = member.mirror.ready ? member.mirror.cache.get(held.key) : held
     const { id, sentAt, lastsMs, present } = lease
-    if (now?.text !== held.text || now.session !== id) return { kind: 'not-held' }
+    if (cached?.text !== held.text || cached.session !== id) return { kind: 'not-held' }
+    // `present` is the key as `refreshWithMajority` has read it back, or `null` if it does not exist.
     if (present !== undefined && (present?.value !== held.text || present.lease !== id)) return { kind: 'not-held' }
     return { kind: 'kept', lease: { sentAt, lastsMs } }
   }

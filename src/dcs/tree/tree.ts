@@ -20,7 +20,7 @@ export interface Tree {
   readonly separatesNamesakes?: boolean
   /**
    * The cached keys: those that are known without a request, including this agent's own writes; `null`: nothing certain is known. It is the same
-   * object as long as nothing changes. A missing copy only causes more requests to the DCS.
+   * object as long as nothing changes. An adapter may always return `null`, which only causes more requests to the DCS.
    */
   readonly copy: Keys | null
   /** The ID of this agent's session, as in `StoredValue.session` of the keys that are bound to it; `null`: there is none yet, or this is a client. */
@@ -31,7 +31,7 @@ export interface Tree {
   /** The keys for a decision: the copy where it is certain to be up to date, else what the store answers. Never `refused`. */
   read(budget: Budget): Promise<StoreOutcome<Keys>>
   /**
-   * Asks the store, for its latest state; with the keys of all groups where the prefix names none (`0/leader`). Never `refused`.
+   * Asks the DCS for its latest state. If the prefix names no Citus group, the keys of all groups are included, such as `0/leader`. Never `refused`.
    * @param only the caller needs no other keys, so those may be left out if that is quicker
    */
   readAll(budget: Budget, only?: readonly string[]): Promise<StoreOutcome<Keys>>
@@ -81,6 +81,7 @@ export interface Write {
   readonly to: NewValue | null
   /** All conditions of at least one of these alternatives must hold. `ALWAYS` writes unconditionally. */
   readonly when: readonly (readonly Condition[])[]
+  /** How hard the adapter retries the write within its budget. */
   readonly effort: RetryPolicy
   /**
    * Makes the key's version reliable enough for fast failover, in which a replica deletes the leader key by its version. A write with this flag gives

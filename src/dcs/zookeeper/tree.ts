@@ -99,12 +99,14 @@ export class ZooKeeperTree implements Tree {
       reader.catchUp()
       const found = await orReason(() => read(reader))
       if (typeof found !== 'string') return { kind: 'done', value: found }
+      // `found` is the reason for a failure. If the connection has not `ended`, that failure had another cause, and the read is not repeated.
       if (budget.signal.aborted || connection.ended === null) return { kind: 'unknown', reason: found }
     }
   }
 
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
     const { mirror, writer, session } = this.#parts
+    // The mirror is told of this write, so that it does not report it as another client's change.
     const done = mirror?.ownWrites.begin(write.key, write.to?.text ?? null)
     if (write.to?.onSession) session.keepAlive()
     try {
@@ -132,6 +134,8 @@ export class ZooKeeperTree implements Tree {
     // After the agent has been frozen, the ZooKeeper leader knows of no recent request of this session, so the lease is short. A second attempt a
     // moment later gets a longer lease.
     const { lastsMs, sentAt } = kept.lease
+    // `reportMs` is how long the ZooKeeper leader may take to learn of this session's activity. The second attempt is made only if the lease is at
+    // most half the session timeout, and the budget has room for it.
     const waitMs = session.reportMs
     if (lastsMs > session.timeoutMs / 2 || elapsedMs(sentAt, clock.now()) + waitMs * 2 > timeLeftMs(clock, budget))
       return kept
@@ -142,13 +146,13 @@ export class ZooKeeperTree implements Tree {
 
   async deleteAll(budget: Budget): Promise<WriteOutcome> {
     const { mirror, writer } = this.#parts
-    const ends = [...(mirror?.cache.keys.keys() ?? [])].map((key) => mirror?.ownWrites.begin(key, null))
+    const endOwnWrites = [...(mirror?.cache.keys.keys() ?? [])].map((key) => mirror?.ownWrites.begin(key, null))
     try {
       const outcome = await writer.deleteAll(budget)
       if (outcome.kind === 'applied') await mirror?.refresh(budget)
       return outcome
     } finally {
-      for (const end of ends) end?.()
+      for (const end of endOwnWrites) end?.()
     }
   }
 
@@ -169,6 +173,7 @@ export class ZooKeeperTree implements Tree {
 
   async close(): Promise<void> {
     const { session, mirror } = this.#parts
+    // A client ends its session at once. An agent's session is left to expire.
     const closing = session.close(mirror === null)
     await mirror?.close()
     await closing

@@ -21,13 +21,14 @@ function reportOf(event: JournalEvent): DivergedWal | null {
 
 /** Attaches each report of diverged WAL to the failover that lost the commits. The old primary may write the report days later. */
 export function withDivergedCommits(
-  stories: readonly Incident[],
+  incidents: readonly Incident[],
   events: readonly JournalEvent[],
 ): readonly Incident[] {
   const saves = events.flatMap((event) => {
     const report = reportOf(event)
     if (!report) return []
-    const before = stories.filter(({ leaders, kind, from }) => (leaders || kind === 'restore') && from <= event.at)
+    // These incidents can lose commits: a change of leader (`leaders` is set) or a restore. `anchor` is an incident's decisive event.
+    const before = incidents.filter(({ leaders, kind, from }) => (leaders || kind === 'restore') && from <= event.at)
     const since = before.filter(({ anchor }) => anchor.at >= (report.last_commit_at ?? 0) - CLOCK_SKEW_MS)
     // The cause is the last incident in which this member lost the lead. A replica has none: for it, the cause is the first change of leader after
     // its last diverged commit, or the latest change if that time is unknown.
@@ -36,16 +37,16 @@ export function withDivergedCommits(
       { event, report, cause: since.findLast(({ leaders }) => leaders?.before === event.member) ?? causeForReplica },
     ]
   })
-  return stories.map((story) => {
-    const own = saves.filter(({ cause }) => cause === story)
-    if (own.length === 0) return story
+  return incidents.map((incident) => {
+    const own = saves.filter(({ cause }) => cause === incident)
+    if (own.length === 0) return incident
     const unacknowledgedSaves = own.filter(
       ({ event, report }) =>
-        didCommitsAwaitStandby(event, report, events) && wereSuccessorsSynchronous(event, report, stories),
+        didCommitsAwaitStandby(event, report, events) && wereSuccessorsSynchronous(event, report, incidents),
     )
     return {
-      ...story,
-      events: [...new Set([...story.events, ...own.map(({ event }) => event)])],
+      ...incident,
+      events: [...new Set([...incident.events, ...own.map(({ event }) => event)])],
       unacknowledged: unacknowledgedSaves.map(({ event }) => event),
     }
   })
@@ -70,8 +71,9 @@ function didCommitsAwaitStandby(save: JournalEvent, report: DivergedWal, events:
  * Whether every later leader was elected as a synchronous standby. A manual failover or a restore can lose commits that a standby had
  * confirmed, and so can a change of leader whose cause no journal records.
  */
-function wereSuccessorsSynchronous(save: JournalEvent, report: DivergedWal, stories: readonly Incident[]): boolean {
-  const changes = stories.filter(({ leaders, kind, from }) => (leaders || kind === 'restore') && from <= save.at)
+function wereSuccessorsSynchronous(save: JournalEvent, report: DivergedWal, incidents: readonly Incident[]): boolean {
+  const changes = incidents.filter(({ leaders, kind, from }) => (leaders || kind === 'restore') && from <= save.at)
+  // The change by which this member became the leader before its first diverged commit. All later changes are checked.
   const own = changes.findLastIndex(
     ({ leaders, anchor }) => leaders?.after === save.member && anchor.at <= (report.first_commit_at ?? 0),
   )
@@ -97,8 +99,8 @@ export function divergedWalIn({ events, unacknowledged = [] }: Incident): readon
   return [...new Map(reports.map((one) => [`${one.member} ${one.directory}`, one])).values()]
 }
 
-export function lostCommitLines(story: Incident): readonly string[] {
-  return divergedWalIn(story).map((one) =>
+export function lostCommitLines(incident: Incident): readonly string[] {
+  return divergedWalIn(incident).map((one) =>
     one.unacknowledged
       ? `  Not acknowledged on ${one.member}: ${divergedCommitsText(one)}. ${UNACKNOWLEDGED} ${savedWalText(one)}`
       : `  Lost on ${one.member}: ${divergedCommitsText(one)}. ${savedWalText(one)}`,

@@ -25,7 +25,7 @@ function firstOfCycle(events: readonly JournalEvent[], event: JournalEvent): Jou
   return events.find(({ member, cycle }) => member === event.member && cycle === event.cycle) ?? event
 }
 
-function storyOf(kind: 'promotion' | 'rejoin', anchor: JournalEvent, events: readonly JournalEvent[]): Incident {
+function siteIncident(kind: 'promotion' | 'rejoin', anchor: JournalEvent, events: readonly JournalEvent[]): Incident {
   const [from, until] = [(events[0] ?? anchor).at, (events.findLast(isNotable) ?? anchor).at]
   const noRequest = { leaders: null, request: null, askedBy: null, isFormerSilent: false }
   return { kind, from, until, subject: anchor.member, anchor, events, ...noRequest }
@@ -47,23 +47,24 @@ function promotionsIn(events: readonly JournalEvent[]): readonly JournalEvent[] 
 }
 
 /** Adds an incident for each promotion of the site, and takes its events out of an incident shortly before it. */
-export function withPromotions(stories: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
-  let all = stories
+export function withPromotions(incidents: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
+  let all = incidents
   for (const anchor of promotionsIn(events)) {
+    // The incident begins with the long action that promotes. It ends after `FOLLOW_MS`, or earlier if the next incident begins.
     const { at: from } =
       events.findLast(
         (one) => one.member === anchor.member && one.at <= anchor.at && isStep(one, 'did', 'begin action'),
       ) ?? anchor
     const limit = Math.min(anchor.at + FOLLOW_MS, ...all.flatMap((one) => (one.from > anchor.at ? [one.from] : [])))
     const own = events.filter(({ at }) => at >= from && at < limit)
-    const shortened = (story: Incident): Incident => {
+    const shortened = (incident: Incident): Incident => {
       // If the election itself led to the promotion, the promotion is a part of that failover too.
-      const isElection = story.events.some((one) => isResultOf(['promote-by-acquiring'], one))
-      if (story.anchor.at >= from || story.until < from || isElection) return story
-      const earlier = story.events.filter(({ at }) => at < from)
-      return { ...story, events: earlier, until: (earlier.findLast(isNotable) ?? story.anchor).at }
+      const isElection = incident.events.some((one) => isResultOf(['promote-by-acquiring'], one))
+      if (incident.anchor.at >= from || incident.until < from || isElection) return incident
+      const earlier = incident.events.filter(({ at }) => at < from)
+      return { ...incident, events: earlier, until: (earlier.findLast(isNotable) ?? incident.anchor).at }
     }
-    all = [...all.map(shortened), storyOf('promotion', anchor, own)]
+    all = [...all.map(shortened), siteIncident('promotion', anchor, own)]
   }
   return all
 }
@@ -74,6 +75,7 @@ interface Rejoin {
   ledAt: number
 }
 
+/** Finds the rejoins. `members` holds those that have begun the rejoin in progress, which ends when one of them leads or follows. */
 function rejoinsIn(events: readonly JournalEvent[]): readonly Rejoin[] {
   const found: Rejoin[] = []
   const members = new Set<string>()
@@ -96,24 +98,25 @@ function rejoinsIn(events: readonly JournalEvent[]): readonly Rejoin[] {
 /**
  * Divides the journals at each rejoin, because the members then replace their data, and no earlier event can cause a later one. All that happens
  * until the site has a leader again is one incident.
- * @param storiesIn finds the incidents of one part
+ * @param incidentsIn finds the incidents of one part
  */
 export function acrossRejoins(
   events: readonly JournalEvent[],
-  storiesIn: (events: readonly JournalEvent[]) => readonly Incident[],
+  incidentsIn: (events: readonly JournalEvent[]) => readonly Incident[],
 ): readonly Incident[] {
   const rejoins = rejoinsIn(events)
   const starts = rejoins.map(({ anchor }) => events.indexOf(firstOfCycle(events, anchor)))
   const fromRejoins = rejoins.flatMap(({ anchor, ledAt }, i) => {
     const since = events.slice(starts[i], starts[i + 1])
-    const stories = storiesIn(since)
+    const incidents = incidentsIn(since)
     // Incidents that begin before the site has a leader again become a part of the rejoin.
-    const absorbed = stories.filter((one) => one.anchor.at <= ledAt)
+    const absorbed = incidents.filter((one) => one.anchor.at <= ledAt)
     const absorbedEvents = new Set(absorbed.flatMap((one) => one.events))
     const own = since.filter((one) => one.at <= ledAt || absorbedEvents.has(one))
+    // `leaders` names the leader before and after an incident. A finished rejoin ends with the leader of the last change that it has absorbed.
     const after = Number.isFinite(ledAt) ? absorbed.findLast(({ leaders }) => leaders)?.leaders?.after : undefined
     const leaders = after === undefined ? null : { before: null, after }
-    return [{ ...storyOf('rejoin', anchor, own), leaders }, ...stories.filter((one) => !absorbed.includes(one))]
+    return [{ ...siteIncident('rejoin', anchor, own), leaders }, ...incidents.filter((one) => !absorbed.includes(one))]
   })
-  return [...storiesIn(events.slice(0, starts[0])), ...fromRejoins]
+  return [...incidentsIn(events.slice(0, starts[0])), ...fromRejoins]
 }

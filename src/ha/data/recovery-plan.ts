@@ -94,9 +94,11 @@ function nextBeforeRewind(f: RecoveryFacts): RepairNeed {
   const { divergence, start } = f.memory
   // Once the server has been stopped for a rewind, the repair goes on. Otherwise a pause that begins now would leave the server down.
   if (f.done.includes('stop') || f.done.includes('save WAL')) return nextRewindStep(f)
+  // A crashed primary gets one attempt at crash recovery in single-user mode, if pg_rewind may follow or the lock is free.
   if (f.crash && start.crashRecovery === 'untried' && (f.crash.canRewind || !isLocked(f.view)))
     return need('end crash', 'pg_rewind and an election need a shutdown checkpoint')
   if (!f.leads && !f.done.includes('compare')) return need('compare', 'the leader or the data may have changed')
+  // A repair is due if a comparison has found a divergence, and the backoff after the last attempt has ended.
   const isDue = awaitsRepair(divergence) && f.now >= divergence.retryAt && !mustAwaitStandbyLeader(f)
   if (!f.source || f.isLeftToDba || (f.isRunning && !isDue)) return START
   if (!f.files) return need('inspect', 'the files may rule out a start or a rewind')
@@ -104,6 +106,7 @@ function nextBeforeRewind(f: RecoveryFacts): RepairNeed {
   if (f.files.suspect !== null)
     return mayReplaceData(f) ? need('copy and keep', `${f.files.suspect} may be left over from a crash`) : START
   const repair = isDue ? mildestRepair(f, f.files) : START
+  // Only half-rewound data for which no repair was found go on below, because they can never be started.
   if (!f.files.isHalfRewound || (repair.step !== 'start' && repair.step !== 'report')) return repair
   // A standby leader first tries a start, whose refusal releases the lock. Otherwise it would keep the lock for ever if its half-rewound data
   // could not be moved aside.
@@ -114,11 +117,16 @@ function nextBeforeRewind(f: RecoveryFacts): RepairNeed {
   return mayStillAnswer ? START : need('move aside', 'no second pg_rewind can finish the half-rewound data')
 }
 
+/**
+ * Chooses the repair of diverged data that destroys least: pg_rewind, else a new copy, else only a report. `verdict` is the last comparison's result.
+ */
 function mildestRepair(f: RecoveryFacts, { rewindObstacle, wasReplaying, isHalfRewound }: FileFacts): RepairNeed {
   const { divergence, start, wal } = f.memory
   const [verdict, hasWalGap] = [divergence.judged?.verdict, isWalUnreadable(wal.doubt)]
   if (verdict === 'other-system') return need('report', 'the leader is another database system')
+  // A killed standby needs one attempt at crash recovery before pg_rewind. Half-rewound data must not get it.
   const isUnclean = wasReplaying && !isHalfRewound && start.crashRecovery === 'untried'
+  // pg_rewind would leave wrong data if two histories share a timeline number, or if it would misread the history of a PITR.
   const wouldRewindWrongly = divergence.finding?.numberUsedTwice || divergence.finding?.misleadsRewind
   // pg_rewind would undo only the changes before a gap in the WAL, and would delete the WAL after the gap together with the marker that records
   // it.
@@ -153,6 +161,7 @@ function nextAfterFailure(f: RecoveryFacts): RepairNeed {
   return need('discard', setting)
 }
 
+/** Whether the agent may replace the data unasked: not in a pause, in a standby cluster, with unreadable WAL, or during a backoff. */
 function mayReplaceData({ settings: { paused, standbyCluster }, memory, now }: RecoveryFacts): boolean {
   return !paused && !standbyCluster && !isWalUnreadable(memory.wal.doubt) && now >= memory.divergence.retryAt
 }
@@ -164,6 +173,7 @@ function mayReplaceData({ settings: { paused, standbyCluster }, memory, now }: R
 function isReadyForRewind(source: Upstream | null): boolean {
   const data = source?.kind === 'member' ? source.member.data : null
   if (!data || isVersionBelow(data.agentVersion, [1, 5, 7])) return true
+  // `checkpointAfterPromote` is `false` while the source's first checkpoint is pending, and is absent afterwards.
   return data.role === 'primary' && data.checkpointAfterPromote === null
 }
 

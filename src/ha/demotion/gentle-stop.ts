@@ -57,6 +57,7 @@ export async function objectionToStop(
   // A checkpoint now leaves little to write for the shutdown checkpoint, during which clients wait.
   await repeatCheckpoint(ha.clock, () => sql.checkpoint(signal))
   const report = await letClientsWait(ha, stop.because, limitMs, signal)
+  // The poolers are paused now, so a transaction that is still open has either outlasted the hold or bypassed them.
   const objection =
     whyHoldFailed(report, routingRequired, stop.isGentle) ??
     openTransactionsText(await openLongerThan(SHORT_TRANSACTION_MS))

@@ -58,7 +58,8 @@ export async function runForLock(
     // Without a leader, a replica of a standby cluster would connect to the remote primary, and take the slot that the winner needs there.
     const wouldLeaveUpstream =
       c.postgres.role === 'replica' && !c.settings.paused && chooseUpstream(c)?.kind !== 'member'
-    // A rule that polls expects this member to enter the election again soon, so it must not wait for a winner.
+    // `alarm.at` is when the next cycle is due ahead of `loop_wait`. A rule that polls has set it, because this member is to enter the election again
+    // soon. The member then does not wait for a winner.
     const isPolling = c.alarm.at !== null && elapsedMs(c.clock.now(), c.alarm.at) <= ELECTION_POLL_MS
     await (wouldLeaveUpstream && !isPolling ? reloadWithWinner(c) : reloadView(c))
     return 'stood back'
@@ -95,11 +96,13 @@ async function isInRaceBackoff(
 ): Promise<boolean> {
   const { settings, memory, clock } = c
   const isWanted = settings.primaryRaceBackoffMs > 0 && !settings.paused && !settings.standbyCluster
+  // There is no backoff for a request that names its candidate, or without the WAL position of the previous cycle to compare with.
   if (!isWanted || pendingRequest(c.view.failover)?.candidate || memory.position.previousLsn === null) return false
   if (await isPrimary(c)) return false
   const now = clock.now()
   const since = recordLockFreeSince(memory, now)
   const wait = boundedWait('race backoff', since, { settings, now }, 'the primary may only have lost the DCS')
+  // The election always waits for one `loop_wait`. After that it waits only while WAL arrives and the backoff lasts (`wait` is not `null`).
   const isPutOff =
     elapsedMs(since, now) < settings.loopWaitMs || (wait !== null && isReceiving(memory, await observeServer(c)))
   if (isPutOff) reportWait(c, wait)
@@ -114,7 +117,10 @@ function raceBackoffLeftMs(c: Pick<Cycle, 'memory' | 'clock'>): number | null {
   return leftMs > 0 ? leftMs : null
 }
 
-/** The view is outdated or the election is still to come, so it is too early to choose an upstream. */
+/**
+ * Returns the result of a cycle that leaves the server as it is. The view is outdated or the election is still to come, so it is too early to choose
+ * an upstream.
+ */
 export function waitForNextCycle(c: Pick<Cycle, 'name' | 'memory' | 'clock'>, { lock, role }: Facts): CycleResult {
   if (lock === 'deferred') return result('race-backoff', c.name, Math.round((raceBackoffLeftMs(c) ?? 0) / 1000))
   if (lock === 'unconfirmed') return result('follow-race-lost')

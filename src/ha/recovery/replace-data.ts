@@ -21,6 +21,7 @@ const DAY_MS = 86_400_000
 type ReplaceScope = CopyScope & Pick<Ha, 'recovery'>
 
 interface ReplaceOptions {
+  /** The copy is made with pg_basebackup, whatever other replica methods are configured. */
   readonly basebackupOnly?: boolean
   /** The old data are kept for good. If they cannot be kept, no copy is made. */
   readonly keepsOldData?: boolean
@@ -45,6 +46,7 @@ export async function replaceData(
   // The fate of the old data is `replaced` (set aside until the new copy streams), `kept` (set aside for good) or `overwritten`, unless the copy is
   // `refused`.
   const fate = await fateOfOldData(ha, source, { basebackupOnly, keepsOldData }, signal)
+  // A refusal does not count if another member has become the primary meanwhile (`isSourceReplaced`).
   if (signal.aborted || (fate.kind === 'refused' && isSourceReplaced(ha, source))) return { kind: 'called off' }
   if (fate.kind === 'refused') return fate
   // A directory that could not be read just now counts as having nothing to keep, and the copy would empty it.
@@ -87,6 +89,7 @@ export async function replaceSuspectData(
   const { memory, clock, log } = c
   const leader = await askLeaderHistory(c, source)
   const own = await c.dataDirectory.systemIdentifier(c.signal)
+  // The source must answer as a primary of the same database system. One that does not tell its identifier counts as the same.
   if (leader.kind !== 'primary' || (leader.systemIdentifier ?? own) !== own) return null
   log.warning(`${because}. This member gets a new copy, and its old data are kept`)
   const action = longAction('reinitialize')
@@ -166,6 +169,7 @@ export async function saveDivergedWal(
   isUnreplayed = false,
 ): Promise<void> {
   const { finding } = ha.memory.divergence
+  // The fork that a comparison has found is used only if that comparison was with this leader.
   const found = finding?.name === upstreamName(leader) ? finding : null
   const known = { knownFork: found?.fork ?? null, numberUsedTwice: found?.numberUsedTwice ?? false }
   const report = await ha.recovery.saveDivergedWal(

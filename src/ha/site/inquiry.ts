@@ -97,6 +97,7 @@ export async function checkSiteMayStart(c: Scope): Promise<SiteClosure | null> {
   if (clock.now() > (memory.partner.inquiry.round?.outdatedAt ?? Infinity)) endPartnerQuestions(c)
   // Only the configuration in the DCS counts. The copy cached in the data directory does not, because a clone made for testing inherits it.
   const document = view.config?.document ?? {}
+  // There is no partner to guard against in a standby cluster, or if the DBA has set `partner_site.keep_open`.
   const partner = settings.standbyCluster || isKeptOpen(document) ? null : parsePartnerSite(document['partner_site'])
   const servers = partner ? serversOf(partner) : []
   const judge = (isSiteOpen: boolean | null): SiteStartVerdict =>
@@ -111,8 +112,9 @@ export async function checkSiteMayStart(c: Scope): Promise<SiteClosure | null> {
       heldMember: othersReporting(c, 'site_held')[0] ?? null,
       now: clock.now(),
     })
-  const first = judge(null)
-  const verdict = first.kind === 'ask' ? judge(await askMembersAndPartner(c, servers)) : first
+  const verdictWithoutAsking = judge(null)
+  const verdict =
+    verdictWithoutAsking.kind === 'ask' ? judge(await askMembersAndPartner(c, servers)) : verdictWithoutAsking
   rememberVerdict(c, verdict, partner !== null)
   reportVerdict(c, verdict)
   const isOpen = verdict.kind === 'open'
@@ -127,6 +129,7 @@ function runsPrimary({ postgres }: Pick<Scope, 'postgres'>): boolean {
   return postgres.isAlive() && ['primary', 'promoted'].includes(postgres.role)
 }
 
+/** The other member that the DCS shows as the leader with a running primary. That may be outdated after an outage. */
 function listedPrimary({ name, view }: Pick<Scope, 'name' | 'view'>): string | null {
   const leader = leaderMember(view)
   return leader?.data.role === 'primary' && leader.data.state === 'running' && leader.name !== name ? leader.name : null
@@ -147,6 +150,7 @@ async function askMembersAndPartner(c: Scope, servers: readonly ServerAddress[])
   const [reporter] = othersReporting(c, 'site_replaced')
   if (reporter !== undefined && memory.partner.inquiry.reportedPromotion === null)
     updateInquiry(memory, { reportedPromotion: `${reporter} has seen that the partner site was promoted` })
+  // A new round is needed unless one is in progress, or a promotion that closes the site is already proven.
   const isDue = (): boolean =>
     newPartnerFindings(memory.partner).proof === null && memory.partner.inquiry.round === null
   let answered = isDue() ? beginRound(c, servers) : null
@@ -166,6 +170,7 @@ async function askMembersAndPartner(c: Scope, servers: readonly ServerAddress[])
  */
 async function askOwnSite(c: Scope): Promise<boolean> {
   const { memory, view } = c
+  // A record counts if it is readable, and not from an earlier timeline than the site's.
   const isCurrent = (one: Partner['record']): boolean =>
     typeof one === 'object' && (one?.timeline ?? 0) >= siteTimeline(view)
   const recordOf = (peer: PeerStatus): Partner['record'] => peer.partnerRecord ?? null
@@ -181,6 +186,7 @@ async function askOwnSite(c: Scope): Promise<boolean> {
   const last = view.status.leader
   const unlisted =
     last && !listed.some(({ name }) => name === last.name) ? [{ name: last.name, apiUrl: last.apiUrl }] : []
+  // To find a record, every known member is asked. Otherwise all listed members are asked, or with a clearance only the listed primary.
   const asked = needsRecord
     ? [...listed, ...unlisted]
     : listed.filter(({ name }) => !hasClearance || name === listedPrimary(c))
@@ -195,6 +201,7 @@ async function askOwnSite(c: Scope): Promise<boolean> {
   return answers.some(isOpen)
 }
 
+/** Asks each server of the partner once, and stores the findings unless the round has been discarded meanwhile. */
 async function beginRound(c: Scope, servers: readonly ServerAddress[]): Promise<void> {
   const { memory } = c
   const round = { isDone: false, outdatedAt: later(c.clock.now(), clearanceMs(c.settings) + c.settings.retryTimeoutMs) }
@@ -227,6 +234,7 @@ function rememberVerdict(
   if (verdict.kind === 'still cleared') return
   if ('reason' in verdict) {
     const roundReset = round?.isDone ? { round: null } : {}
+    // The deadline for a slow partner is set by the verdict `slow`, cleared by `held` (a promotion is suspected), and kept by the others.
     const until = verdict.kind === 'slow' ? verdict.until : verdict.kind === 'held' ? null : slowPartnerDeadline
     const withoutClearance = { mayLeadUntil: null, wasDown: memory.partner.wasDown || !postgres.isAlive() }
     return updateInquiry(
@@ -269,6 +277,7 @@ function reportVerdict({ problems, log, memory }: Scope, verdict: SiteStartVerdi
   const isNew = [problems.report('site_replaced', closed), problems.report('site_held', held)].includes(true)
   if (isNew) log.error(`PostgreSQL is neither started nor promoted, and ${closed ?? held}. Run matriarchctl status`)
   if (closed ?? held) problems.report('partner_in_doubt', null)
+  // A verdict with a `doubt` lets the site take writes although the partner may be a primary.
   if (!('doubt' in verdict)) return
   const text = `this site was not kept closed, so check the partner site for split-brain: ${verdict.doubt}`
   if (problems.report('partner_in_doubt', text)) log.warning(`The agent has no proof of a promotion, and ${text}`)

@@ -14,6 +14,7 @@ import { printLsn } from '../../cluster/wal/lsn.ts'
 import type { RewindSource, ServerHistory } from '../../ports/postgres-recovery.ts'
 import type { Finding } from '../state/partner.ts'
 
+/** What this site knows of its own database. `OwnHistory` adds the system identifier, and the timeline history that the DCS has `recorded`. */
 export interface OwnSite extends OwnHistory {
   /** The time of the last checkpoint in this member's data; `NaN` if it is unknown. */
   readonly checkpointMs: number
@@ -52,6 +53,7 @@ function hasRefusedLogin({ source, acceptsConnections }: Omit<Answer, 'history'>
  */
 export function needsHistory(answer: Omit<Answer, 'history'>): boolean {
   const { source } = answer
+  // An `unreachable` source has given no usable result. `answered` is then set if the server itself has responded, as with an error.
   return source.kind === 'unreachable'
     ? source.answered !== undefined || hasRefusedLogin(answer)
     : source.kind === 'in-recovery'
@@ -92,12 +94,16 @@ function classify(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
       : { kind: 'standby', text: 'is a standby', isHarmless: history !== null }
   }
   if (needsHistory(answer)) {
+    // The role is unknown, or a primary has not told its timeline over SQL. The server is harmless only if the replication connection has delivered a
+    // history that shows no takeover.
     const isHarmless =
       history !== null && takeoverProof(history, own) === null && !hasPartnerForkedEarlier(history, own)
     const isPrimary = source.answered === 'as a primary'
     const what = isPrimary
       ? 'is a primary, but does not tell its timeline'
       : 'runs, but cannot be asked whether it is a primary'
+    // A server that is not harmless is `suspect` if its history may show a takeover, if it is a primary, or if it has refused the login. Any other
+    // error, such as "too many clients", makes it only `failing`.
     const kindIfUnproven = history !== null || isPrimary || hasRefusedLogin(answer) ? 'suspect' : 'failing'
     return { kind: isHarmless ? 'any role' : kindIfUnproven, text: `${what}: ${source.reason}`, isHarmless }
   }
@@ -112,8 +118,10 @@ function classify(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
  */
 function signOfPromotion(standby: ServerHistory, own: OwnSite): string | null {
   const isLater = standby.timeline > own.reserved
+  // `takeoverBy` returns the switch at which the server's history leaves this site's present timeline.
   const fork = isLater ? takeoverBy(standby, own) : null
   if (fork) return `has left timeline ${fork.timeline} of this site`
+  // Whether this site has really had a timeline with the standby's number. The standby's history must then tell whether that is the same timeline.
   const isNumberUsed =
     standby.timeline <= clusterTimeline(own.recorded) && !isSkippedTimeline(own.recorded, standby.timeline)
   const isForeign = (isLater || isNumberUsed) && hasPartnerForkedEarlier(standby, own)
@@ -126,6 +134,7 @@ function takeoverProof(server: Parameters<typeof takeoverBy>[0], own: OwnSite): 
   return fork ? `was promoted from timeline ${fork.timeline}` : partnerTakeoverProof(server, own, own.checkpointMs)
 }
 
+/** Whether the server has given a usable answer. */
 export const isAnswer = ({ kind }: Finding): boolean => !['failing', 'slow', 'absent'].includes(kind)
 
 /**

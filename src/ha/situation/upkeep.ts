@@ -39,13 +39,14 @@ function staysUp({ actions, postgres }: Pick<Cycle, 'actions' | 'postgres'>): bo
   return (actions.running?.kind ?? 'promote') === 'promote' && !isStarting(postgres.state) && postgres.isAlive()
 }
 
+/** Whether the server runs as a standby outside a pause, and stays up. In a standby cluster that includes the holder of the lock. */
 function isFollowing(c: Pick<Cycle, 'actions' | 'postgres'>, facts: Facts): boolean {
   return (
     facts.server === 'running' && !facts.isPaused && (facts.isStandbyCluster || !isLockConfirmed(facts)) && staysUp(c)
   )
 }
 
-/** From PostgreSQL 14 on, a standby pauses its replay when a parameter was raised on the primary. */
+/** Resumes a paused replay. From PostgreSQL 14 on, a standby pauses its replay by itself when a parameter was raised on the primary. */
 async function resumeReplay(c: ServerScope): Promise<null> {
   if (c.sql.serverVersion >= 140000 && (await observeServer(c))?.replayPaused) await c.sql.resumeReplay(c.signal)
   return null
@@ -61,6 +62,7 @@ const CHORES: readonly Chore[] = [
   {
     needs: (_, { server, lock }) => server === 'running' && lock === 'held by another',
     does: async (c) => {
+      // If a switchover or failover is requested, the connections for its election are opened ahead of time.
       connectForElection(c)
       return null
     },
@@ -74,18 +76,22 @@ const CHORES: readonly Chore[] = [
       return null
     },
   },
+  // Terminates the sessions that block this standby's replay, if commits wait for that replay.
   { needs: () => true, does: (c) => freeReplayForCommits(c).then(() => null) },
   { needs: () => true, does: reportUnenforcedWait },
   { needs: isOutsideElection, does: async (c) => restartForLostMemory(c) ?? scheduledRestart(c) },
   { needs: isFollowing, does: resumeReplay },
   {
     needs: (c, facts) => isFollowing(c, facts) && isOutsideElection(c, facts),
+    // Restarts a standby that does not stream and runs another PostgreSQL version than the installed one.
     does: (c) => restartOutdatedStandby(c, result('restart-initiated')),
   },
   { needs: () => true, does: rebuildIfWalIsGone },
+  // `syncSlots` creates, advances and drops replication slots, and returns the logical slots that this server lacks.
   { needs: staysUp, does: async (c) => copyMissingSlots(c, await syncSlots(c)) },
 ]
 
+/** Runs the chores that are due, in their order. Returns the result of the last one that has any, which replaces the result of the cycle's duty. */
 export async function upkeep(c: Cycle, facts: Facts): Promise<CycleResult | null> {
   let outcome: CycleResult | null = null
   for (const { needs, does } of facts.server === 'restoring' || facts.server === 'suspended' ? [] : CHORES)

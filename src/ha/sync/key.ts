@@ -39,6 +39,7 @@ export async function revokeVoters(c: KeyWriter): Promise<'done' | 'failed'> {
   // Every standby has to show again that it has all commits.
   updateSyncMemory(c.memory, { names: null })
   const isAbsent = c.view.sync.leader === null && !c.memory.sync.isWriteOpen
+  // No write is needed if there is no key, or if both the DCS and this agent's last write have no voters.
   const isRevoked = isAbsent || (isSyncKeyStored(c, NO_VOTERS) && isSyncKeyStored(c, trustedKey(c)))
   return isRevoked ? 'done' : writeSync(c, c.name, new NameSet(), 0)
 }

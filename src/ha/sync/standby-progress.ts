@@ -86,6 +86,7 @@ export function judgeStandbys(before: ReplicationProgress | null, facts: Progres
   return { primaryLsn: facts.primaryLsn, standbys }
 }
 
+/** Returns the new condition of a synchronous standby that has confirmed no WAL for too long, and otherwise `null`. */
 function conditionIfStalled(
   sample: StandbySample,
   waiting: StandbyProgress['waiting'],
@@ -93,13 +94,15 @@ function conditionIfStalled(
   facts: ProgressFacts,
 ): StandbyCondition | null {
   if (!sample.isListed || waiting === null) return null
-  const isLost = facts.lostVoters?.includes(sample.name) === true && !hasReplacement(sample, facts)
-  if (waiting.samples < (isLost ? 2 : SAMPLES_MIN)) return null
+  // The shorter limits apply only if no other standby can step in. Otherwise `conditionIfAgentLost` replaces this one at once.
+  const isAgentLost = facts.lostVoters?.includes(sample.name) === true && !hasReplacement(sample, facts)
+  if (waiting.samples < (isAgentLost ? 2 : SAMPLES_MIN)) return null
   // A stall counts only while the primary's WAL advances. If the primary's disk hangs too, the agent could remove the standby from the `sync` key,
   // but could not write a replacement into `synchronous_standby_names`. The key would then stay without a standby.
   if (facts.primaryLsn <= before.primaryLsn) return null
   const stalledMs = elapsedMs(waiting.since, facts.now)
-  if (stalledMs >= (isLost ? LOST_STALL_MS : facts.removeAfterMs)) return { kind: 'removed' }
+  if (stalledMs >= (isAgentLost ? LOST_STALL_MS : facts.removeAfterMs)) return { kind: 'removed' }
+  // A replacement must be asynchronous so far, be ahead of the stalled standby, and have moved since the last sample.
   const canReplace = ({ name, lsn, isListed }: StandbySample): boolean =>
     !isListed && lsn > sample.lsn && lsn > (before.standbys.get(name)?.lsn ?? lsn)
   return stalledMs >= facts.replaceAfterMs && facts.standbys.some(canReplace) ? { kind: 'replaced' } : null
@@ -110,14 +113,15 @@ function conditionIfStalled(
  * without a replacement it must have stalled as well.
  */
 function conditionIfAgentLost(sample: StandbySample, facts: ProgressFacts): StandbyCondition | null {
-  const isLost = sample.isListed && facts.lostVoters?.includes(sample.name)
-  return isLost && hasReplacement(sample, facts) ? { kind: 'replaced' } : null
+  const isAgentLost = sample.isListed && facts.lostVoters?.includes(sample.name)
+  return isAgentLost && hasReplacement(sample, facts) ? { kind: 'replaced' } : null
 }
 
 function hasReplacement(sample: StandbySample, { lostVoters = [], standbys }: ProgressFacts): boolean {
   return standbys.some(({ name, lsn, isListed }) => !isListed && lsn >= sample.lsn && !lostVoters.includes(name))
 }
 
+/** Returns the condition of a standby that is not stalled now. One that has caught up after a stall goes on probation, and later becomes healthy. */
 function conditionAfterProgress(
   condition: StandbyCondition,
   sample: StandbySample,

@@ -127,6 +127,7 @@ export class Collector {
     if (all && pods.length === 0)
       this.#gaps.push(`no operator runs in the namespace ${operatorNamespace}: name its own with --operator-namespace`)
     const variables = listAt(operatorContainer(pods[0]), 'env')
+    // Each of these variables of the operator names an object with its settings, as NAME or NAMESPACE/NAME.
     const settings = await Promise.all(
       Object.entries({
         CONFIG_MAP_NAME: 'configmaps',
@@ -192,6 +193,7 @@ const namespaceFlag = (object: Json): string => `--namespace=${textAt(object, 'm
 function references(value: Json, path: string, pattern: RegExp): readonly string[] {
   if (typeof value === 'string') return pattern.test(path) && OBJECT_NAME.test(value) ? [value] : []
   if (Array.isArray(value)) return (value as readonly Json[]).flatMap((one) => references(one, path, pattern))
+  // Parameters and annotations have keys of the user's choice, which could look like references.
   const entries = Object.entries(mapAt(value)).filter(([key]) => !/^parameters$|annotations$/i.test(key))
   return entries.flatMap(([key, one]) => references(one, `${path}.${key}`, pattern))
 }
@@ -218,6 +220,7 @@ function logsOf(pod: JsonObject): readonly { pod: JsonObject; path: string; args
 
 /** Drops the operator's log lines about other clusters, which are not this user's to send. Such lines begin with `NAMESPACE/NAME`. */
 function linesAbout(cluster: string, log: string): string {
+  // An indented line belongs to the entry before it. An entry stays if it names this cluster or none.
   return log
     .split(/(?<=\n)(?![ \t])/)
     .filter((line) => [undefined, cluster].includes(/: (?:Backups of )?([-a-z0-9]+\/[-.a-z0-9]+)[: ]/.exec(line)?.[1]))

@@ -59,6 +59,7 @@ const BACKUP_CODES: readonly Code[] = ['backup_fails', 'backup_unconfigured']
 const OTHER_WRITER_CODES: readonly Code[] = ['timeline_collision', 'foreign_timeline']
 const WINDOW_CODES: readonly Code[] = ['archive_gap', 'wal_not_archived', ...OTHER_WRITER_CODES]
 const MESSAGE_MAX = 1000
+/** The time that a finished backup may take to appear in `status.backup`. */
 const REPORT_LAG_MS = 300_000
 
 /**
@@ -69,16 +70,17 @@ const REPORT_LAG_MS = 300_000
  */
 export function healthConditions(facts: HealthFacts, previous: JsonObject): readonly Condition[] {
   const { leader = null, configuration = null } = facts
-  const summary = mapAt(previous, 'backup')
+  const backupStatus = mapAt(previous, 'backup')
   const pods = (facts.pods ?? []).filter(({ isEnding }) => !isEnding)
+  // A cluster makes backups if they are configured and it is no standby cluster. If no agent answers, the previous conditions tell.
   const makesBackups = configuration
     ? isObject(configuration['backup']) && Object.keys(mapAt(configuration, 'standby_cluster')).length === 0
     : listAt(previous, 'conditions').some((one) => textAt(one, 'type') === BACKUP)
-  // When backups are switched on, the agents read that from the dynamic configuration before their pods have the repository's variables. Backups
-  // fail in such a pod, and that must raise no alarm.
+  // When backups are switched on, the agents read that from the dynamic configuration before their pods have the repository's variables. Backups fail
+  // in such a pod, and that must raise no alarm. `last` is the label of the last backup, so a leader that has reported one has the repository.
   const hasRepository = (pod: ReportingPod): boolean =>
-    pod.isCurrent || (pod.name === leader?.name && textAt(summary, 'last') !== '')
-  const unknown: Verdict | null = !leader
+    pod.isCurrent || (pod.name === leader?.name && textAt(backupStatus, 'last') !== '')
+  const leaderUnknown: Verdict | null = !leader
     ? ['Unknown', 'NoLeader', 'no member is known to be the leader']
     : hasRepository(leader)
       ? null
@@ -88,7 +90,7 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
   )
   // Archiving fails until the first backup has prepared the repository, so that raises no alarm unless the backup itself fails. Until then, failed
   // archiving and gaps are `Unknown`, with the reason `FirstBackupPending`.
-  const awaitsFirstBackup = makesBackups && textAt(summary, 'last') === '' && backupFailure === null
+  const awaitsFirstBackup = makesBackups && textAt(backupStatus, 'last') === '' && backupFailure === null
   const unlessFirstBackup = (verdict: Verdict | null): Verdict | null =>
     verdict && awaitsFirstBackup ? ['Unknown', 'FirstBackupPending', verdict[2]] : verdict
   const archivingFailure = unlessFirstBackup(
@@ -98,11 +100,11 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
   const hasOtherWriter = pods.some(({ problems }) => problems.some(({ code }) => OTHER_WRITER_CODES.includes(code)))
   const gap = falseIfReported(pods, 'ArchiveGap', (code) => WINDOW_CODES.includes(code))
   const windowFailure = hasOtherWriter ? gap : unlessFirstBackup(gap)
-  const withoutFailure = (verdict: Verdict): Verdict | null => (makesBackups ? (unknown ?? verdict) : null)
+  const withoutFailure = (verdict: Verdict): Verdict | null => (makesBackups ? (leaderUnknown ?? verdict) : null)
   const verdicts: readonly (readonly [string, Verdict | null])[] = [
-    [ARCHIVING, archivingFailure ?? withoutFailure(archiving(summary))],
-    [BACKUP, backupFailure ?? (makesBackups ? lastBackup(summary, unknown) : null)],
-    [WINDOW, windowFailure ?? withoutFailure(recoveryWindow(summary, archivingFailure !== null))],
+    [ARCHIVING, archivingFailure ?? withoutFailure(archiving(backupStatus))],
+    [BACKUP, backupFailure ?? (makesBackups ? lastBackup(backupStatus, leaderUnknown) : null)],
+    [WINDOW, windowFailure ?? withoutFailure(recoveryWindow(backupStatus, archivingFailure !== null))],
     [PROBLEM_FREE, otherProblems(facts, pods, previous)],
     [CRASH_FREE, falseIfReported(pods, 'BackendCrashed', (code) => code === 'backend_crashed')],
   ]
@@ -111,6 +113,7 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
   )
 }
 
+/** The verdict for `ProblemFree`. It leaves out the problems that a backup condition reports, and three kinds that are expected. */
 function otherProblems(facts: HealthFacts, pods: readonly ReportingPod[], previous: JsonObject): Verdict {
   const clusterStatus = textAt(previous, 'PostgresClusterStatus')
   // Agents may report the router of a removed pooler as missing, because a router does not deregister in an older image or on a lost node.
@@ -153,6 +156,7 @@ export function problemsRecheckMs(status: JsonObject): number | null {
   return textAt(own, 'status') === 'False' ? RECHECK_MS : null
 }
 
+/** Returns a false verdict with the texts of the pods' problems whose code `counts`, or `null` if there are none. */
 function falseIfReported(
   pods: readonly ReportingPod[],
   reason: string,
@@ -166,29 +170,29 @@ function falseIfReported(
   return texts.length === 0 ? null : ['False', reason, texts.join('; ')]
 }
 
-function notReported(summary: JsonObject, what: string): Verdict {
-  return ['Unknown', 'NotReported', textAt(summary, 'problem') || what]
+function notReported(backupStatus: JsonObject, what: string): Verdict {
+  return ['Unknown', 'NotReported', textAt(backupStatus, 'problem') || what]
 }
 
-function archiving(summary: JsonObject): Verdict {
-  return textAt(summary, 'archiving') === 'working'
+function archiving(backupStatus: JsonObject): Verdict {
+  return textAt(backupStatus, 'archiving') === 'working'
     ? ['True', 'ArchivingWorks', 'the leader archives WAL']
-    : notReported(summary, 'the leader has not reported an archived file yet')
+    : notReported(backupStatus, 'the leader has not reported an archived file yet')
 }
 
-function lastBackup(summary: JsonObject, unknown: Verdict | null): Verdict {
-  const label = textAt(summary, 'last')
+function lastBackup(backupStatus: JsonObject, leaderUnknown: Verdict | null): Verdict {
+  const label = textAt(backupStatus, 'last')
   return label === ''
-    ? (unknown ?? notReported(summary, 'there is no backup yet'))
-    : ['True', 'BackupCompleted', `backup ${label} was completed at ${textAt(summary, 'lastFinishedAt')}`]
+    ? (leaderUnknown ?? notReported(backupStatus, 'there is no backup yet'))
+    : ['True', 'BackupCompleted', `backup ${label} was completed at ${textAt(backupStatus, 'lastFinishedAt')}`]
 }
 
-function recoveryWindow(summary: JsonObject, isStalled: boolean): Verdict {
-  if (textAt(summary, 'last') === '') return notReported(summary, 'there is no backup yet')
+function recoveryWindow(backupStatus: JsonObject, isStalled: boolean): Verdict {
+  if (textAt(backupStatus, 'last') === '') return notReported(backupStatus, 'there is no backup yet')
   if (isStalled) return ['False', 'WindowClosed', 'PITR cannot reach new commits while WAL is not archived']
-  const window = mapAt(summary, 'recoveryWindow')
+  const window = mapAt(backupStatus, 'recoveryWindow')
   const isOpen = valueAt(window, 'isOpen')
-  if (isOpen === undefined) return notReported(summary, 'the leader has not checked the WAL archive')
+  if (isOpen === undefined) return notReported(backupStatus, 'the leader has not checked the WAL archive')
   const [from, until] = [textAt(window, 'from'), textAt(window, 'until')]
   if (isOpen === true) return ['True', 'WindowOpen', `PITR reaches any moment from ${from} to the last archived WAL`]
   const reach = from === '' ? 'no moment' : `no moment after ${until || 'an unknown time'}`
@@ -224,6 +228,7 @@ export function changedHealthConditions(before: JsonObject, now: JsonObject): re
   }
   return HEALTH_CONDITIONS.flatMap((type) => {
     const [old, next] = [read(before, type), read(now, type)]
+    // A missing or `Unknown` condition gets no Event. Nor does `ProblemFree` when it becomes true without having been false.
     if (!next || (type === PROBLEM_FREE && !old && next.status === 'True')) return []
     if (type === BACKUP && next.status === 'True' && isOldBackup(conditionIn(before, type), now)) return []
     // The message of a failure may change with each attempt, so only its reason counts. The message of a success names the backup.
@@ -239,6 +244,7 @@ export function changedHealthConditions(before: JsonObject, now: JsonObject): re
 function isOldBackup(condition: Json | undefined, now: JsonObject): boolean {
   if (condition === undefined) return true
   const status = textAt(condition, 'status')
+  // The time that the old condition stands for. The message of a true one ends with the time of its backup.
   const known =
     status === 'True' ? textAt(condition, 'message').split(' ').at(-1) : textAt(condition, 'lastTransitionTime')
   // The condition becomes `Unknown` when a failure ends, before the leader reports the backup that has ended it. That backup must still count as

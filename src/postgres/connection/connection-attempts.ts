@@ -24,8 +24,8 @@ export type ConnectionAttempts =
   | { readonly kind: 'impossible'; readonly reason: string }
 
 /**
- * Orders the ways to connect as libpq does for `host`, `port` (both may be lists) and `sslmode`
- * (spec postgres.md 2.7, 13). Certificates are read here, at each connection, so a replaced file takes effect at once.
+ * Orders the ways to connect as libpq does for `host`, `port` (both may be lists) and `sslmode`. Certificates are read here, at each connection, so a
+ * replaced file takes effect at once.
  * @param refusesTls servers (`host:port`) that have refused TLS before; with `sslmode=prefer` they are tried without TLS first
  */
 export async function connectionAttempts(
@@ -100,6 +100,7 @@ export function clientOptions(
 /** Whether to try the same host with the other encryption, because TLS failed or pg_hba.conf rejected this attempt. */
 export function mayTryNextWay(error: unknown): boolean {
   const code = (error as { code?: unknown }).code
+  // 28000 is the SQLSTATE of a login for which pg_hba.conf has no entry, or a rejecting one.
   if (code === '28000') return true
   if (typeof code === 'string' && (code.startsWith('ERR_TLS') || code.startsWith('ERR_SSL'))) return true
   return error instanceof Error && /SSL connection|certificate/i.test(error.message)

@@ -3,7 +3,7 @@ import type { ServerVersion } from '../version.ts'
 /** libpq keywords (host, port, dbname, user, password, sslmode, application_name, options, replication, …). */
 export type ConnectionKeywords = Readonly<Record<string, string>>
 
-/** The order of keywords in every connection string that is written (spec postgres.md 2.9). */
+/** The order of keywords in every connection string that is written. A keyword that is not listed here is left out. */
 const ORDER: readonly string[] = [
   'dbname',
   'user',
@@ -29,7 +29,7 @@ const ORDER: readonly string[] = [
   'ssl_min_protocol_version',
 ]
 
-/** An older libpq refuses these keywords. */
+/** The first version whose libpq knows each of these keywords. An older one refuses them. */
 const SINCE: Readonly<Record<string, ServerVersion>> = {
   sslpassword: 130000,
   channel_binding: 130000,
@@ -63,6 +63,7 @@ export function parseConninfo(text: string): ConnectionKeywords | null {
 function parseKeyValues(text: string): Record<string, string> | null {
   const keywords: Record<string, string> = {}
   // Only libpq's whitespace characters separate tokens, not all those of Unicode.
+  // This matches one `keyword = value`. The value is in single quotes (group 2) or bare (group 3), and a backslash escapes the next character.
   const token =
     /[ \t\n\v\f\r]*([A-Za-z_]+)[ \t\n\v\f\r]*=[ \t\n\v\f\r]*(?:'((?:[^'\\]|\\[^])*)'|((?:[^ \t\n\v\f\r'\\]|\\[^])(?:[^ \t\n\v\f\r\\]|\\[^])*|))(?=[ \t\n\v\f\r]|$)/y
   while (/[^ \t\n\v\f\r]/.test(text.slice(token.lastIndex))) {

@@ -50,7 +50,7 @@ export class Lifecycle implements ServerLifecycle {
    */
   #latestLaunch: Launch | null = null
   /** Whether a standby has exited soon after it began to accept connections. If so, a later start counts as a success only after a probation. */
-  readonly #relapse: StandbyCrashLoop = { isSuspected: false }
+  readonly #crashLoop: StandbyCrashLoop = { isSuspected: false }
   /** The start, or the start half of a restart, for which a caller waits. */
   #awaitedLaunch: Launch | null = null
   /** The previous sample by which `repeatHungRecovery` recognizes a recovery that hangs. */
@@ -73,6 +73,7 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   async #start(request: ServerStart, callback: CallbackName | null, signal: AbortSignal): Promise<StartOutcome> {
+    // Processes of a killed server still hang in I/O, so the data directory must be left alone.
     if (this.#parts.server.hasKilledProcesses) return 'failed'
     const outcome = await this.#withAwaitedLaunch(callback, (launch) => this.#launchOrAdopt(request, launch, signal))
     if (outcome === 'failed') await this.#awaitConfigurationBackup(signal)
@@ -116,7 +117,7 @@ export class Lifecycle implements ServerLifecycle {
    */
   #currentLaunch(): Launch {
     if (this.#latestLaunch?.isCurrent) return this.#latestLaunch
-    const found = new Launch(this.#parts, 'on_start', this.#relapse)
+    const found = new Launch(this.#parts, 'on_start', this.#crashLoop)
     found.setPostmaster(this.#parts.server.current())
     return this.#track(found)
   }
@@ -133,7 +134,7 @@ export class Lifecycle implements ServerLifecycle {
       return this.#isBeingPromotedByHand()
     }
     const outcome = await stopServer(this.#parts, request, signal, request.unlessPromoted ? isCalledOff : undefined)
-    // A failover from a disk that hangs does not wait for that disk.
+    // `untilFenced` marks the stop for a failover from a disk that hangs, which must not wait for that disk.
     if (!request.untilFenced) await this.#awaitConfigurationBackup(signal)
     return mayBePromoted && outcome === 'stopped' && (await this.#restartIfPromotedByHand(request, signal))
       ? 'failed'
@@ -171,6 +172,7 @@ export class Lifecycle implements ServerLifecycle {
     signal: AbortSignal,
   ): Promise<StartOutcome> {
     const { server, files } = this.#parts
+    // If a setting such as `max_connections` was lowered, a standby can start with the new value only after it has replayed the primary's change.
     if (server.role === 'replica') await awaitLoweredMinima(files.pendingRestart, this.#parts, signal)
     return this.#restart({ ...request, triesTwice: true }, callback ? 'on_restart' : null, signal)
   }
@@ -182,6 +184,7 @@ export class Lifecycle implements ServerLifecycle {
   ): Promise<StartOutcome> {
     const { server } = this.#parts
     return this.#withAwaitedLaunch(callback, async (launch) => {
+      // `following` names the upstream if the server is to come back as a standby. That must not undo a promotion by hand.
       const unlessPromoted = request.following !== undefined && this.#runsAsStandby()
       server.setState('restarting')
       const hook = beforeSignal ? { beforeSignal } : {}
@@ -210,11 +213,12 @@ export class Lifecycle implements ServerLifecycle {
     return this.#prepareToFollow(following, signal)
   }
 
+  /** Runs `work` with a new `Launch`, on which `cancelStart` and `endStartWait` can act meanwhile. */
   async #withAwaitedLaunch(
     callback: CallbackName | null,
     work: (launch: Launch) => Promise<StartOutcome>,
   ): Promise<StartOutcome> {
-    const launch = new Launch(this.#parts, callback, this.#relapse)
+    const launch = new Launch(this.#parts, callback, this.#crashLoop)
     this.#awaitedLaunch = launch
     try {
       return await work(launch)
@@ -252,6 +256,7 @@ export class Lifecycle implements ServerLifecycle {
     else if (!server.isAlive()) launch.end('start failed', await launch.log?.failure(clock, signal))
   }
 
+  /** Writes the recovery settings for this upstream. Returns whether that has succeeded. */
   async #prepareToFollow({ upstream }: FollowRequest, signal: AbortSignal): Promise<boolean> {
     const { server, files, log } = this.#parts
     if (!server.isAlive()) await this.#hooks.beforeFollowing(signal, upstream !== null)
@@ -270,6 +275,7 @@ export class Lifecycle implements ServerLifecycle {
     const { server, callbacks } = this.#parts
     if (this.#runsAsStandby() && (await this.#isBeingPromotedByHand())) return 'failed'
     if (!(await this.#prepareToFollow(request, signal))) return 'failed'
+    // The user's scripts know the server's role once any callback has been fired since the agent started (`attempted`).
     const plan = planFollowMethod(
       { isAlive: server.isAlive(), role: server.role, isRoleKnown: callbacks.attempted },
       request,
@@ -289,8 +295,10 @@ export class Lifecycle implements ServerLifecycle {
     const { server, files, callbacks } = this.#parts
     await files.writeServerConfiguration(signal)
     const isSignalled = server.reload()
+    // PostgreSQL may be slow to end the WAL receiver of the old upstream, which meanwhile confirms commits of the old primary.
     if (upstream) void endOldReceiver(this.#parts)
     if (callback === 'on_role_change') server.setRole(role)
+    // A change of role is always announced, through the `Launch` if the server is still starting. Any other callback needs a reload that was sent.
     if (callback === 'on_role_change' && isStarting(server.state)) this.#currentLaunch().fireCallback(callback)
     else if (isSignalled || callback === 'on_role_change') callbacks.fire(callback, server.role)
     return 'running'
@@ -307,6 +315,7 @@ export class Lifecycle implements ServerLifecycle {
     )
   }
 
+  /** Returns whether the promotion may go on. The agent's own check applies during a logical upgrade, and runs before the user's script. */
   async prePromote(signal: AbortSignal): Promise<boolean> {
     const check = this.#parts.agent?.()?.promotionCheck
     if (check?.applies() && !(await check.passes(signal))) return false
@@ -317,9 +326,9 @@ export class Lifecycle implements ServerLifecycle {
     return code === 0
   }
 
-  async promote(waitMs: number, signal: AbortSignal, begins?: Timeline): Promise<'promoted' | 'failed'> {
+  async promote(waitMs: number, signal: AbortSignal, newTimeline?: Timeline): Promise<'promoted' | 'failed'> {
     await this.#hooks.beforePromotion(signal)
-    const outcome = await promoteServer(this.#parts, waitMs, signal, begins)
+    const outcome = await promoteServer(this.#parts, waitMs, signal, newTimeline)
     this.#parts.sql.forgetObservation()
     return outcome
   }
@@ -332,6 +341,7 @@ export class Lifecycle implements ServerLifecycle {
     server.setRole(adoptedRole({ ...found, isAlive }))
     if (isAlive) await this.#adoptPostmaster(signal)
     if (server.state !== 'running') return
+    // So far the role comes from the files. A server that accepts connections is asked, and its answer counts.
     const seen = await sql.observe(signal)
     sql.forgetObservation()
     if (seen.kind !== 'observed') return

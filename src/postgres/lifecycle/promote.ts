@@ -104,6 +104,7 @@ async function signalPromotion(parts: LifecycleParts, dataDir: string, signal: A
   const [state, { file: mode }] = await Promise.all([clusterState(parts, dataDir, signal), dataDirectoryModes(dataDir)])
   if (state !== 'in archive recovery') return `the cluster state is "${state ?? 'unknown'}", not "in archive recovery"`
   const file = join(dataDir, 'promote')
+  // The marker tells an agent that restarts during the promotion that this postmaster has already been told to promote.
   await writePromotionMarker(dataDir, running, mode)
   await writeFile(file, '', { mode })
   // A loss of the leader lock can call the promotion off until this signal is sent.
@@ -119,6 +120,7 @@ async function signalPromotion(parts: LifecycleParts, dataDir: string, signal: A
   return signal.aborted ? 'it was cancelled' : 'PostgreSQL cannot be signalled'
 }
 
+/** Returns the state in the control file. The file is read directly if possible, which is faster than running pg_controldata. */
 async function clusterState(parts: LifecycleParts, dataDir: string, signal: AbortSignal): Promise<string | null> {
   const peeked = await peekClusterState(dataDir)
   return peeked ?? (await readControlData(parts.commands, dataDir, signal))?.clusterState ?? null

@@ -25,8 +25,8 @@ export async function askSenders(
   { clock, sql }: Pick<LifecycleParts, 'clock' | 'sql'>,
   signal: AbortSignal,
 ): Promise<readonly Sender[]> {
-  // No login is begun for this query. But one that is already under way, as after a cancelled cycle, is waited for: the stop signal would make it
-  // fail with a FATAL line in the log.
+  // `hasHeartbeat` means that the agent's status connection is open or being opened. No login is begun for this query. But one that is already under
+  // way, as after a cancelled cycle, is waited for: the stop signal would make it fail with a FATAL line in the log.
   if (!sql.hasHeartbeat) return []
   const rows = await withBudget(clock, SENDERS_LIMIT_MS, signal, (budget) => sql.rows(SENDERS, [], budget.signal))
   return (rows ?? []).map((row) => {
@@ -91,15 +91,19 @@ export interface StopSample extends Pick<StopFacts, 'phase' | 'senders' | 'archi
   readonly progress: string
 }
 
-/** How far a shutdown is. Reads /proc only. */
+/**
+ * Finds the phase of a shutdown from /proc. In PostgreSQL's order the phases are: `signal` (the postmaster has not reacted), `sessions` (they are
+ * ending), `senders` (the WAL senders finish), `checkpoint`, and `last-wal` (the shutdown checkpoint goes to the standbys and the archive).
+ * @param known whether the postmaster has begun to shut down, the state in the control file, and the result of `askSenders`
+ */
 export function sampleStop(
   postmaster: Postmaster,
   processes: () => readonly ChildProcessTitle[],
   known: { readonly hasBegun: boolean; readonly state: ClusterState | null; readonly senders: readonly Sender[] },
 ): StopSample {
   const all = known.hasBegun ? processes() : processesOf(postmaster)
-  const sending = processesOfKind('walsender', all)
-  const senders = sending.map((one) => known.senders.find(({ pid }) => pid === one.pid) ?? unknownSender(one))
+  const senderProcesses = processesOfKind('walsender', all)
+  const senders = senderProcesses.map((one) => known.senders.find(({ pid }) => pid === one.pid) ?? unknownSender(one))
   const archiver = processesOfKind('archiver', all)[0]?.title.replace(/^.*: (?=archiver)/, '') ?? null
   const sample = (phase: StopPhase, ...progressSigns: readonly unknown[]): StopSample => ({
     phase,
@@ -108,7 +112,8 @@ export function sampleStop(
     progress: JSON.stringify([phase, progressSigns]),
   })
   if (!known.hasBegun) return sample('signal')
-  const sent = sending.map(({ pid, title }) => [title, pages(pid, 'rchar')])
+  // A WAL sender makes progress if its title, which shows its position, changes, or if it reads more WAL.
+  const sent = senderProcesses.map(({ pid, title }) => [title, pages(pid, 'rchar')])
   if (known.state?.startsWith('shut down')) return sample('last-wal', sent, archiver, checkpointProgress(postmaster))
   const sessions = all.filter(({ title }) => isUserBackend(title)).length
   if (sessions > 0) return sample('sessions', sessions)

@@ -88,6 +88,7 @@ function attempt<T>(read: () => T): T | null {
 export function parseStat(text: string): ProcessStat | null {
   const end = text.lastIndexOf(')')
   const pid = Number.parseInt(text, 10)
+  // From the state on, the fields are: 0 state, 1 parent, 11 and 12 user and system time, 19 start time.
   const fields = text.slice(end + 2).split(' ')
   const parent = Number(fields[1])
   const startTicks = Number(fields[19])

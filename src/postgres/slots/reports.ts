@@ -45,6 +45,7 @@ export class SlotReports {
     const { observation, records } = input
     const slotsWithStep = (kind: 'leave-active' | 'leave-last' | 'leave-unmanaged'): readonly string[] =>
       steps.flatMap((step) => (step.kind === kind ? [step.name] : []))
+    // These are the failover slots that this standby has and the primary lacks. They are kept, because no other copy may be left.
     const onlyCopies = observation.slots.filter(
       (slot) => observation.inRecovery && isOwnFailoverSlot(slot) && ownSlotFate(slot, input) === 'only-copy',
     )
@@ -67,7 +68,9 @@ export class SlotReports {
     const unmanaged = slotsWithStep('leave-unmanaged').toSorted().join(', ')
     const limit = spanText(unusedLimitMs(input.situation.settings))
     const warning = `The agent drops a logical slot that is not in slots after ${limit} without a consumer, and a failover loses it. Add to slots or ignore_slots: ${unmanaged}`
+    // `problems.report` returns whether the problem is new, so each is logged once.
     if (problems.report('slot_unmanaged', unmanaged === '' ? null : warning)) log.warning(warning)
+    // Only the leader reports gaps, which in a standby cluster is in recovery too.
     const gap = observation.inRecovery && input.situation.role !== 'standby_leader' ? null : gapText(records)
     if (problems.report('slot_gap', gap) && gap) log.error(gap)
   }

@@ -36,7 +36,7 @@ export interface RaftStatus {
   readonly applied: number
   readonly firstIndex: number
   readonly lastIndex: number
-  /** Only a leader lists the progress of the other members. */
+  /** Only a leader lists the progress of the other members. `match` is the last index that the member is known to have. */
   readonly followers: readonly { readonly id: NodeId; readonly match: number; readonly active: boolean }[]
 }
 
@@ -95,6 +95,7 @@ export class Raft {
    */
   tick(isWriting = false): readonly Message[] {
     const state = this.#state
+    // `syncTicks` measures how long the current disk write has taken.
     if (isWriting) state.syncTicks += 1
     passTick(state)
     return takeHeartbeatAnswers(state)
@@ -126,6 +127,7 @@ export class Raft {
     })
   }
 
+  /** Appends the entry that `make` returns, if this member leads and has room. A string from `make` is the reason for a refusal. */
   #append(make: () => EntryBody | string): Proposed {
     const state = this.#state
     const { role, leader, log, options, transferTo } = state

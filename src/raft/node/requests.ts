@@ -34,6 +34,7 @@ export function printRequest(request: Request | HostRequest): JsonObject {
 
 export function parseRequest(json: JsonObject): Request | null {
   const { do: what, command, prefix, id, address } = json
+  // A request is forwarded at most once, whatever the sender asks for.
   const hops = json['hops'] === 1 ? 1 : 0
   const asker = isObject(json['asker']) ? parseMembershipReport(json['asker']) : null
   switch (typeof what === 'string' ? what : '') {

@@ -24,7 +24,10 @@ export interface MeshOptions extends RaftCredentials {
   readonly secret: Buffer | null
   readonly clock: Clock
   readonly log: Log
-  /** The group ID goes with every packet, not with the greeting: a connection outlasts the moment that a member gets its ID. */
+  /**
+   * Returns the ID of this member's Raft group. It goes with every packet, not with the greeting: a connection outlasts the moment that a member gets
+   * its ID.
+   */
   readonly group?: () => string | null
   readonly onMessage: (message: Message, sendersGroup: string | null) => void
   readonly onRequest: (body: JsonObject, answer: (body: JsonObject) => void, sendersGroup: string | null) => void
@@ -54,6 +57,7 @@ export class Mesh {
   readonly #callers = new Map<string, Caller>()
   /** The requests under way. Their connections stay open even if `keepConnectionsTo` no longer lists the address. */
   readonly #calls = new Set<{ readonly caller: Caller }>()
+  /** The connections that peers have opened, each with the time at which it was accepted. */
   readonly #incoming = new Map<Link, Instant>()
   /** The requests that wait for their answers, by their number. */
   readonly #waiting = new Map<number, { readonly link: Link; readonly done: (outcome: CallOutcome) => void }>()
@@ -126,6 +130,7 @@ export class Mesh {
     return this.#callers.get(address)?.isReady ?? false
   }
 
+  /** Sends a request, and waits for the connection and the answer until the budget ends. */
   call(address: string, body: JsonObject, budget: Budget): Promise<CallOutcome> {
     const call = { caller: this.#caller(address) }
     this.#calls.add(call)
@@ -219,6 +224,7 @@ export class Mesh {
       onReady: ({ peer }) => {
         // Without a password or certificates no peer can authenticate, so every connection stays under the limits for unauthenticated ones.
         if (secret ?? tls) this.#unauthenticated.forget(socket)
+        // That member is evidently up, so the outgoing connection to it need not wait for its backoff.
         if (peer.kind === 'member') this.#callers.get(addressOf(peer.id))?.retryNow()
       },
       onText: (own, text) => this.#onText(own, text),

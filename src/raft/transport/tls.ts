@@ -75,6 +75,7 @@ function refusal(socket: TLSSocket): string | null {
 
 const FOREIGN = 'its certificate is not signed by raft.cacert'
 const PLAIN = 'it does not use TLS, and here raft.cert is set'
+/** The log's words for a failed handshake, by Node.js's error code or OpenSSL's reason. */
 const REASONS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'its certificate has expired',
   CERT_NOT_YET_VALID: 'its certificate is not valid yet',

@@ -89,6 +89,7 @@ export function isPrimaryWithoutLock({ server, member }: PatroniStatus, leader: 
   return server === 'writable' && leader !== null && leader !== member
 }
 
+/** A primary without the lock is presented as a standby, so that the router sends no writers to it. */
 const NOT_FOR_WRITERS = { server: 'standby', timeline: null } as const
 
 /** Converts Patroni's answers to the document that a Matriarch member would send for `GET /routing`. */
@@ -100,6 +101,7 @@ export function routingDocumentOf(
   const address = addresses[status.member]
   if (!address) return null
   const { scope, member, systemIdentifier, server, timeline, reads } = status
+  // Patroni has no counterpart of `seq`, the document's revision, or of `epoch`, which counts the steps of a major upgrade.
   const own = { seq: '', scope, member, systemIdentifier, epoch: 0, server, timeline, reads }
   const picture = {
     ...own,

@@ -41,6 +41,7 @@ export async function cutConnections(console: Console, clock: Clock, isLost: Ser
     return found
   }
   await clock.sleep(GRACE_MS, NEVER_ABORTED)
+  // In SHOW SERVERS, `link` is the `ptr` of the client that uses the connection.
   const links = new Set((await outdatedConnections(console, isLost)).map(({ link }) => String(link)))
   for (const { id, ptr } of await console.ask('SHOW CLIENTS'))
     if (links.has(String(ptr))) await console.tryCommand(`KILL_CLIENT ${Number(id)}`)
@@ -91,6 +92,7 @@ async function endByTimeouts(console: Console, clock: Clock, isLost: ServerFilte
   }
 }
 
+/** Whether a client has been queued for so long that the temporary timeouts could end it. */
 async function hasLongWait(console: Console): Promise<boolean> {
   const waitedS = (row: ConsoleRow): number => Number(row['maxwait']) + Number(row['maxwait_us'] ?? 0) / 1e6
   return (await console.ask('SHOW POOLS')).some((row) => Number(row['cl_waiting']) > 0 && waitedS(row) >= HUNG_S / 2)

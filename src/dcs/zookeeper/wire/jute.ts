@@ -1,7 +1,7 @@
 /** An answer that is not what the protocol says. The connection that it came on is of no use any more. */
 export class MalformedAnswerError extends Error {}
 
-/** Writes the records that ZooKeeper speaks: big-endian numbers, texts and buffers with their length before them. */
+/** Writes records in Jute, ZooKeeper's wire format: big-endian numbers, texts and buffers with their length before them. */
 export class JuteWriter {
   readonly #parts: Buffer[] = []
 
@@ -52,7 +52,7 @@ export class JuteWriter {
   }
 }
 
-/** Reads one record. @throws {Malformed} where it ends too early or a length makes no sense */
+/** Reads one record. @throws {MalformedAnswerError} where it ends too early or a length makes no sense */
 export class JuteReader {
   readonly #bytes: Buffer
   #at = 0

@@ -86,10 +86,14 @@ export function loggedCause(facts: ClusterFacts, member: string): Advice & { rea
   return { words, ways: [readLogRemedy(facts, member, 'If this lasts, look for the cause in its PostgreSQL log.')] }
 }
 
-/** On Kubernetes the advice names the manifest, because the operator would undo a change of the dynamic configuration. */
+/**
+ * The advice for a primary whose writes wait for a standby in strict synchronous mode. On Kubernetes the advice names the manifest, because the
+ * operator would undo a change of the dynamic configuration.
+ */
 export function strictModeAdvice(facts: ClusterFacts): Advice {
   const { isOnKubernetes, scope } = facts
   const awaited = awaitedStandbys(facts)
+  // `awaited` advises waiting for standbys that are being copied or started. In a new, small cluster they come soon, so nothing else is advised.
   if (awaited && isNewSmallCluster(facts)) return { ways: [awaited] }
   const command = isOnKubernetes
     ? null
@@ -172,6 +176,7 @@ export function adviceOn(
     return { text: firstSentence(problem.text), ways: suspendedStrictRemedies(facts) }
   // `way_back`: this replica stays stopped with the old version's data, for the rollback of an in-place upgrade.
   if (code === 'way_back') return { text: firstSentence(problem.text), ways: unfinishedUpgradeRemedies(facts) }
+  // A reason tells apart the cases of one problem code. It is recognized by a phrase in the agent's text.
   const reasons = reasonsOf(problem)
   const byReason = reasons.map((reason) => REMEDIES_BY_REASON[reason]).find((ways) => ways !== undefined)
   if (byReason) return { ways: byReason }
@@ -193,6 +198,8 @@ export function adviceOn(
       ways: [proposeRemedy('wait', 'Keep its data until another member is known to lead.')],
     }
   }
+  // In the next three cases the text may quote an error, by which the remedy is chosen: a failed login or copy, a standby that cannot stream and
+  // whose agent only refers to the log, and one that does not stream although nothing shows that WAL is missing.
   const quotesLog = code === 'cannot_reach_leader' && reasons.includes('cause_in_log') && !laterSentences(problem.text)
   if (
     member !== null &&
@@ -229,6 +236,7 @@ function isUnknownFatal({ code, text }: MemberProblem): boolean {
   )
 }
 
+/** Returns the usual remedy in words: the agent's own advice from the later sentences of its text, or else the manual's remedy for the code. */
 function remedyOf({ code, text }: MemberProblem, { isOnKubernetes }: ClusterLocation): string {
   if (code === 'archive_fails')
     return 'Repair the archive or the access to it. Until then pg_wal grows, and PITR cannot reach new commits. Never delete files in pg_wal.'
@@ -236,6 +244,7 @@ function remedyOf({ code, text }: MemberProblem, { isOnKubernetes }: ClusterLoca
   if (agentsAdvice !== null && (!TEXT_IS_ERROR_MESSAGE.includes(code) || code === 'cannot_start')) return agentsAdvice
   // The manual's remedy mentions a bootstrap, which must not be advised while a member has data.
   if (code === 'bootstrap_waits') return 'Start the member that has the data.'
+  // A first sentence such as "The text has the error." suits the manual, but not `status`, which has just printed that text.
   const remedy = remedyText(code, text).replace(/^The text has [^.]*\. /, '')
   const isInManifest = isOnKubernetes && REPAIRED_IN_SETTINGS.includes(code)
   return isInManifest ? `${remedy} With the operator, correct the manifest instead.` : remedy
@@ -311,6 +320,7 @@ function missedTimelineAdvice(
 function divergedLoss({ view, members }: ClusterFacts, member: string): Loss {
   const report = members.find(({ name }) => name === member)?.report
   const lsn = report?.provenLsn ?? report?.lsn ?? null
+  // `sharedEnd` is the position up to which the member's WAL is also the cluster's.
   const bytes = (lsn ?? 0) - (sharedEnd(view, { lsn, timeline: report?.timeline ?? null }) ?? 0)
   return commitLoss(`that only ${member} has`, bytes, report?.provenLsn == null ? 'at_least' : 'at_most')
 }

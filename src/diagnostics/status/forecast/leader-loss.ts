@@ -62,13 +62,16 @@ export function layoutOf(facts: ClusterFacts): Layout | null {
     settings: facts.settings,
     leader: leader.name,
     servers: heard.map(({ name }) => name),
+    // `votes` exists only with the embedded Raft. Otherwise the voters are the servers of the external DCS, as far as they are known.
     voters: votes
       ? {
           present: votes.present.map((one) => hostAt(facts, one)),
           total: votes.present.length + votes.absent.length,
         }
       : storeVoters(facts.storeServers, facts.view.members),
+    // A successor that would lose the election now counts only if it streams, and so can catch up.
     successors: successors(facts).filter((name) => likelyWinners.includes(name) || streams(name)),
+    // A standby counts only if it streams now. For a new primary it must also be able to follow that one without delay.
     standbysOf: (primary, lost) =>
       facts
         .standbysOf(primary, lost)
@@ -83,6 +86,7 @@ function winners(facts: ClusterFacts): readonly string[] {
   return successors(facts).filter((name) => !facts.candidates.some(({ member, yields }) => member === name && yields))
 }
 
+/** Returns one forecast for each host. `provided` is a condition on an external DCS, without which writes would not continue. */
 export function forecastsOf(facts: ClusterFacts): readonly Forecast[] {
   const [leader, layout] = [leaderOf(facts), layoutOf(facts)]
   if (leader && layout)
@@ -109,6 +113,7 @@ function forecastOf(
 ): Omit<Forecast, 'provided'> {
   const isLeader = host === leader.name
   if (isLeader && facts.settings.paused) return { host, leaders: [], writes: 'stop', because: PAUSED, lostBytes: null }
+  // `writers` are the possible leaders that could also commit, and `obstacle` is what would stop the writes of the others, or of all.
   const { leaders: possibleLeaders, writers, obstacle } = outcomeOfHostLoss(layout, host)
   const leaders = isLeader ? winners(facts).filter((name) => possibleLeaders.includes(name)) : possibleLeaders
   const blocked = possibleLeaders.filter((name) => !writers.includes(name))
@@ -139,6 +144,7 @@ function whyForecastIsUnknown(
 ): string | null {
   const { members, settings } = facts
   const votes = votesOf(facts)
+  // A member that publishes no Raft address may be a voter or not.
   const isVoteUnknown = answeringMembers(facts).some(
     ({ name, raftAddress }) => name === lost && raftAddress === undefined,
   )
@@ -170,9 +176,9 @@ function whyForecastIsUnknown(
 }
 
 /**
- * Whether the loss of the host `lost` is certain to leave too few voters of the DCS, so that writes stop whatever else is unknown. It is not certain while
- * a silent agent still has a member key, because that agent may be cut off only from the reporting member. Nor is it certain in failsafe mode, where
- * the primary can keep running without their majority.
+ * Whether the loss of the host `lost` is certain to leave too few voters of the DCS, so that writes stop whatever else is unknown. It is not certain
+ * while a silent agent still has a member key, because that agent may be cut off only from the reporting member. Nor is it certain in failsafe mode,
+ * where the primary can keep running without their majority.
  */
 function isQuorumSurelyLost(facts: ClusterFacts, layout: Layout, lost: string): boolean {
   const mayRun = ({ name, report }: SeenMember): boolean =>
@@ -207,6 +213,7 @@ export function leaderLossText(facts: ClusterFacts): string | null {
   const start = `If ${leader.name} were lost now:`
   if (because === PAUSED) return `${start} no automatic failover, because ${because}.`
   const names = namesText(leaders, 'or')
+  // If the new leader would lack a synchronous standby, the text adds why: standbys cannot log in to it, or would follow it late.
   const lacksStandby = outcomeOfHostLoss(layout, leader.name).obstacle === 'no standby'
   const causes = lacksStandby ? [lockedOutText(facts, leader.name), lateStandbysText(facts, leader.name)] : []
   const remedy = causes.map((cause) => cause && ` ${cause}`).join('')

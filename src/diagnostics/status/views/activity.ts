@@ -131,6 +131,7 @@ export function sessionStateText({ state, forMs, waitsFor, blockedBy, transactio
   const since = `for ${spanText(forMs)}`
   if (blockedBy.length > 0) return `waits for ${namesText(blockedBy.map(String))} (${waitsFor}), ${since}`
   if (waitsFor !== null && state === 'active') return `active ${since}, now waits (${waitsFor})`
+  // The age of the transaction is added only if it differs from the time in the present state.
   const whole = transactionMs === null ? '' : spanText(transactionMs)
   const open = whole === '' || whole === spanText(forMs) ? '' : `, transaction ${whole}`
   return `${state} ${since}${open}`

@@ -53,6 +53,7 @@ export interface OwnFacts extends ClusterFacts {
   readonly promotionFailedAt: Instant | null
   /** When it last gave the lock back because its watchdog could not be activated; `null`: never. */
   readonly fenceFailedAt: Instant | null
+  /** `false` if this member needs a watchdog to lead, and cannot use it. */
   readonly watchdogWorks: boolean
 }
 
@@ -102,6 +103,7 @@ export interface UnattendedServer {
   readonly name: string
   /** Why it is likely that neither an agent nor a lease guard has stopped this server. */
   readonly sign: SignOfPrimary
+  /** The result of a direct connection to that server. */
   readonly role: ProbedRole
   /** The server is silent now, but it has answered as a primary since the lock became free, or it has sent WAL until now. */
   readonly isSlow: boolean
@@ -130,6 +132,7 @@ export function primaryAmong(answers: readonly PeerStatus[]): PeerStatus | undef
   return answers.find((peer) => peer.kind === 'reachable' && !peer.inRecovery)
 }
 
+/** The members whose agents say that their servers are stopped, or at least are no primaries. */
 export function stoppedAmong(answers: readonly PeerStatus[]): readonly string[] {
   return answers.filter((peer) => peer.kind === 'unreachable' && peer.stopped).map(({ name }) => name)
 }

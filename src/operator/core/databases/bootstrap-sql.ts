@@ -41,6 +41,7 @@ export function bootstrapRecord(
 ): JsonObject | null {
   if (bootstrapSql.length === 0) return null
   if (textAt(status, 'bootstrapSQL', 'phase') !== '') return status['bootstrapSQL'] as JsonObject
+  // The status has a `majorVersion` once the cluster has existed.
   const isNew = !hasData && !clone && !standby && textAt(status, 'majorVersion') === ''
   return isNew ? { phase: 'Pending', since: nowIso } : SKIPPED
 }
@@ -74,6 +75,7 @@ export const isTransient = ({ code = '08' }: SqlError): boolean => /^(08|25006|4
  */
 export function failureText({ kind }: BootstrapScript, sql: string, error: SqlError): string {
   const { code, message, internalPosition, internalQuery } = error
+  // The script's text before the error. The position counts only if it refers to the script itself, and not to a function that the script calls.
   const before =
     internalQuery === sql && internalPosition ? Array.from(sql).slice(0, Number(internalPosition) - 1) : null
   const line = before ? ` in line ${before.filter((one) => one === '\n').length + 1}` : ''

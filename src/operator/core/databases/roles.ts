@@ -1,3 +1,6 @@
+/*
+ * Plans the SQL statements that give a server the roles and databases of its manifest.
+ */
 import { quoteIdentifier } from '../../../cluster/text/sql.ts'
 import type { Manifest, RoleFlag } from '../manifest/manifest.ts'
 import { EXPORTER_USER } from '../names.ts'
@@ -54,13 +57,14 @@ export function userSteps(users: Manifest['spec']['users'], facts: ServerFacts):
     const role = facts.roles.get(user)
     // An existing role never loses LOGIN. The roles of `spec.preparedDatabases` are planned as `nologin`, and a DBA may have let one log in.
     const denied = RIGHTS.filter((right) => right !== 'login' && given.includes(`no${right}` as RoleFlag))
-    const missing = [
+    // The attributes to add, and the `no...` flags for those to remove. A new role gets all of both.
+    const changes = [
       ...flags.filter((flag) => !role?.flags.has(flag)),
       ...denied.filter((right) => !role || role.flags.has(right)).map((right) => `no${right}`),
     ]
-    const options = missing.map((flag) => flag.toUpperCase()).join(' ')
+    const options = changes.map((flag) => flag.toUpperCase()).join(' ')
     if (!role) steps.push({ kind: 'sql', text: `CREATE ROLE ${quoteIdentifier(user)} ${options}`.trim() })
-    else if (missing.length > 0) steps.push({ kind: 'sql', text: `ALTER ROLE ${quoteIdentifier(user)} ${options}` })
+    else if (changes.length > 0) steps.push({ kind: 'sql', text: `ALTER ROLE ${quoteIdentifier(user)} ${options}` })
     if (flags.includes('login')) steps.push({ kind: 'password', user })
   }
   return steps

@@ -29,6 +29,7 @@ export interface Claim {
 export function readClaim(object: JsonObject, cluster: string): Claim | null {
   const name = textAt(object, 'metadata', 'name')
   const kind = name.startsWith(`${VOLUMES.wal.name}-`) ? 'wal' : 'data'
+  // A member's claim is named VOLUME-CLUSTER-NUMBER, and `ordinalOf` is -1 for any other name.
   if (ordinalOf(name, `${VOLUMES[kind].name}-${cluster}`) < 0) return null
   const conditionMessages = (types: RegExp): string =>
     listAt(object, 'status', 'conditions')
@@ -65,6 +66,7 @@ export function largest(sizes: readonly string[]): string | null {
  * expansion that cannot succeed.
  */
 export function sizeInForce({ size, maxSize }: ClaimSpec, claims: readonly Claim[]): string {
+  // While `maxSize` is set, every claim counts. Without it, only those count that the operator has grown.
   const grown = claims
     .filter(({ isGrown }) => isGrown || maxSize !== null)
     .filter(
@@ -73,6 +75,7 @@ export function sizeInForce({ size, maxSize }: ClaimSpec, claims: readonly Claim
   return largest([size, ...grown.map(({ requested }) => requested)]) ?? size
 }
 
+/** Returns the spec with the size of each volume replaced by its `sizeInForce`. */
 export function withSizesInForce<T extends StorageSpec>(spec: T, claims: readonly Claim[]): T {
   const grown = volumesOf(spec).map(([kind, volume]) => {
     const own = claims.filter((claim) => claim.kind === kind)
@@ -81,7 +84,10 @@ export function withSizesInForce<T extends StorageSpec>(spec: T, claims: readonl
   return { ...spec, ...Object.fromEntries(grown) }
 }
 
-/** A claim that never had a volume holds no WAL, so a `walVolume` with a wrong storage class can still be removed. */
+/**
+ * Returns why `walVolume` must not be missing from the manifest, or `null`. A claim that never had a volume holds no WAL, so a `walVolume` with a
+ * wrong storage class can still be removed.
+ */
 export function whyWalVolumeStays({ walVolume }: StorageSpec, claims: readonly Claim[]): string | null {
   const used = claims.filter(({ kind, capacity }) => kind === 'wal' && capacity !== null).map(({ name }) => name)
   if (walVolume || used.length === 0) return null
