@@ -6,6 +6,7 @@ import { type Read, readKernelFile, smallestControlGroup } from '../system/memor
 /** Two samples that are further apart than this give no current rate. */
 export const MAX_SAMPLE_AGE_MS = 10_000
 
+/** The CPU time since boot: in total, for work, waiting for I/O (`disk`), and taken by the hypervisor (`stolen`). */
 interface Ticks {
   readonly at: Instant
   readonly all: number
@@ -69,10 +70,12 @@ function memoryOf(read: Read): HostActivity['memory'] {
   if (!group || group.limit >= totalBytes) return { totalBytes, freeBytes }
   return {
     totalBytes: group.limit,
+    // The group's inactive page cache counts as free, because the kernel can reclaim it.
     freeBytes: Math.max(0, Math.min(freeBytes, group.limit - group.used + group.inactive)),
   }
 }
 
+/** Reads a line such as `MemTotal: 1024 kB`, and returns the amount in bytes. */
 export function kilobytes(text: string, name: string): number | null {
   const found = new RegExp(`^${name}: +(\\d+) kB$`, 'm').exec(text)?.[1]
   return found === undefined ? null : Number(found) * 1024

@@ -53,6 +53,7 @@ export class JournalFiles implements JournalKeeper {
     await this.#lastWrite
   }
 
+  /** Queues a record for writing, behind the earlier ones. */
   keep(record: CycleRecord): void {
     if (this.#pendingWrites >= WAITING_MAX) return
     this.#pendingWrites += 1
@@ -73,7 +74,7 @@ export class JournalFiles implements JournalKeeper {
       () => 0,
     )
     if (size > 0 && size + line.length > this.#place.size / GENERATIONS / 2) await this.#rotate()
-    // A line that a crash cut off must not swallow the next one.
+    // The first line after a start or an error gets a newline before it, so that a line that was cut off does not swallow it.
     const file = await openOwn(path, 'append')
     try {
       await onFile(path, file.appendFile(isFirst ? `\n${line}` : line))

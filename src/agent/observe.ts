@@ -69,9 +69,9 @@ export async function observe(argv: readonly string[]): Promise<number> {
   }
   const loaded = await loadConfiguration({ path: options.path, env: process.env })
   if (loaded.kind === 'broken') return refuse(loaded.problems.map(printProblem).join('\n'))
-  const first = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: hostFacts() })
-  if (first.kind === 'broken') return refuse(first.problems.map(printProblem).join('\n'))
-  const { config } = first
+  const initial = effectiveConfig({ local: loaded.local, dynamic: {}, previous: null, place: hostFacts() })
+  if (initial.kind === 'broken') return refuse(initial.problems.map(printProblem).join('\n'))
+  const { config } = initial
   // Patroni's Raft has another protocol than ours, so the cluster's keys cannot be read.
   if (config.store.kind === 'raft') return refuse(RAFT_REFUSAL)
   const patroniPort = parseListen(config.restapi.listen)?.port ?? 0
@@ -98,7 +98,7 @@ export async function observe(argv: readonly string[]): Promise<number> {
 
 type SharedPorts = Pick<ObserverPorts, 'log' | 'get' | 'portOffset'>
 
-/** Returns an error message for bad arguments. */
+/** Returns the options, or an error message for bad arguments. */
 export function readObserveOptions(argv: readonly string[]) {
   try {
     const flag = { type: 'boolean', default: false } as const
@@ -121,6 +121,7 @@ function refuse(reason: string, exitCode = 1): number {
   return exitCode
 }
 
+/** The URL of this host's observer: Patroni's REST address with the offset added to its port, and with 127.0.0.1 in place of a wildcard. */
 function ownUrl({ restapi }: Config, portOffset: number): string {
   const address = restapi.connectAddress.replace(/^(\*|0\.0\.0\.0|\[?::\]?)?(?=:\d+$)/, '127.0.0.1')
   return withPortOffset(`${restapi.certfile === null ? 'http' : 'https'}://${address}`, portOffset)
@@ -138,21 +139,22 @@ async function printReport(config: Config, { get, portOffset }: SharedPorts, asJ
   return 0
 }
 
-async function serve(first: Config, local: LocalConfiguration, shared: SharedPorts): Promise<number> {
+/** Runs the observer until SIGTERM or SIGINT. `initial` is the configuration without the dynamic settings, which `configure` adds later. */
+async function serve(initial: Config, local: LocalConfiguration, shared: SharedPorts): Promise<number> {
   const { log, portOffset } = shared
-  const { name, scope, storePrefix: prefix, citus } = first
+  const { name, scope, storePrefix: prefix, citus } = initial
   const timing = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 3000 }
   const selected = selectReader(
-    first.store,
+    initial.store,
     { name, scope, prefix, group: citus?.group ?? null, timing },
     { clock, random, log, userAgent: `Matriarch/${VERSION} observer` },
   )
   if (selected.kind === 'problems') return refuse(selected.problems.map(printProblem).join('\n'))
   const { reader } = selected
   const end = new AbortController()
-  let config = first
+  let config = initial
   // An agent would refuse data of too old a version. The observer only reads, so it logs that refusal and goes on.
-  const refusal = whyDataVersionIsTooOld(first.postgresql.dataDir)
+  const refusal = whyDataVersionIsTooOld(initial.postgresql.dataDir)
   if (refusal !== null) log.warning(refusal)
   const server = serverReader(() => config, clock)
   const watch = new Watch({
@@ -171,12 +173,12 @@ async function serve(first: Config, local: LocalConfiguration, shared: SharedPor
       return configFactsOf(config, refusal === null ? found : [refusal, ...found])
     },
   })
-  const listen = first.restapi.listen.replace(/\d+$/, (port) => String(Number(port) + portOffset))
-  const restapi = { ...first.restapi, listen }
+  const listen = initial.restapi.listen.replace(/\d+$/, (port) => String(Number(port) + portOffset))
+  const restapi = { ...initial.restapi, listen }
   const rest = new RestServer({ control: observerRoutes(watch), clock, log }, restapi)
   const listening = await rest.start()
   if (listening.kind === 'failed') return refuse(listening.reason)
-  log.info(`Observing ${scope} without changing it: ${ownUrl(first, portOffset)}dashboard`)
+  log.info(`Observing ${scope} without changing it: ${ownUrl(initial, portOffset)}dashboard`)
   for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => end.abort())
   // SIGHUP loads renewed certificates, because a restart would discard the measurements.
   process.on('SIGHUP', () => void rest.reload(restapi).then((one) => one.kind === 'failed' && log.error(one.reason)))
@@ -201,6 +203,7 @@ function configFactsOf(config: Config, warnings: readonly string[]): MemberFile 
   }
 }
 
+/** Builds what the observer reads of this host and its server: disks, activity, problems, and the checkup for `doctor`. */
 function hostPortsOf(config: () => Config, server: ServerReader, log: Log): ObserverPorts['host'] {
   const problems = new MemberProblems()
   const disks = new Disks(config, problems)
@@ -218,6 +221,7 @@ function hostPortsOf(config: () => Config, server: ServerReader, log: Log): Obse
     const defects = typeof found === 'string' ? [] : checkupDefects(found)
     const commits = await server.commitSettings(NEVER_ABORTED)
     return {
+      // A text in place of the server's report says why there is none.
       server: typeof found === 'string' || commits ? found : 'it did not tell its commit settings',
       memory_bytes: new HostMeter().sample(clock.now()).memory?.totalBytes ?? null,
       is_fenced: config().watchdog.mode === 'required',
@@ -228,6 +232,7 @@ function hostPortsOf(config: () => Config, server: ServerReader, log: Log): Obse
       problems: [...problems.list, ...defects.flatMap(({ code, text }) => (text === null ? [] : [{ code, text }]))],
     }
   }
+  // Requests that arrive during a checkup share its result.
   let checking: Promise<Checkup> | null = null
   return {
     disks: () => disks.found,

@@ -53,7 +53,7 @@ export class WindowWatch {
     return this.#verdict
   }
 
-  /** The next refresh is likely to change the window. */
+  /** The next refresh is likely to change the window, because its newest interval is not open, that is, does not grow as the primary archives. */
   get isUnsettled(): boolean {
     return this.#verdict !== null && this.#window?.intervals.at(-1)?.isOpen !== true
   }
@@ -62,6 +62,7 @@ export class WindowWatch {
   get problem(): string | null {
     const gaps = this.#window?.gaps ?? []
     const newest = gaps.at(-1)
+    // No backup leads to the end of the archive. If a gap is the cause, it is the newest one, and has no end (`untilMs`) yet.
     if (this.#verdict?.brokenSinceMs != null)
       return newest?.untilMs === null ? gapText(newest) : 'the repository lacks the WAL that its newest backup needs'
     const recent = gaps.findLast(({ untilMs }) => untilMs !== null && untilMs > this.#clock.wallMs() - GAP_REPORT_MS)
@@ -94,14 +95,16 @@ export class WindowWatch {
     const question = JSON.stringify([tests, facts.timeline, facts.isArchiving])
     // While a gap is suspected, the archive is listed again without the usual pause. Nothing that is written now can be restored, and the backup
     // that repairs this starts only after a second listing has confirmed the gap.
-    const suspected = this.#verdict?.brokenSinceMs === null ? this.#gap : null
-    const isUrgent = suspected !== null && elapsedMs(suspected.since, began) >= GAP_PATIENCE_MS
+    const unconfirmedGap = this.#verdict?.brokenSinceMs === null ? this.#gap : null
+    const isUrgent = unconfirmedGap !== null && elapsedMs(unconfirmedGap.since, began) >= GAP_PATIENCE_MS
     if (question === this.#lastListing.question && began < this.#lastListing.goodUntil && !isUrgent) return
     const archive = await this.#reader.read(tool, repository, facts.timeline, signal)
     if (signal.aborted) return
     if (typeof archive === 'string') return this.forget(archive)
     const tookMs = elapsedMs(began, this.#clock.now())
     const spans = spansOf(archive, backups, facts)
+    // A span ends at the time of its last commit. That is not read for a span that still grows (`open`), or after which retention has deleted the WAL
+    // (`expired`).
     const commits = new Map<Span, number>()
     for (const span of spans.filter(({ end }) => end !== 'open' && end !== 'expired').slice(-ENDS_READ_MAX)) {
       const atMs = await this.#reader.lastCommit(tool, repository, span, facts, signal)
@@ -110,6 +113,7 @@ export class WindowWatch {
     if (signal.aborted) return
     this.#lastListing = { question, goodUntil: later(began, Math.max(0, tookMs - QUICK_MS) * LISTING_PAUSE_FACTOR) }
     this.#window = recoveryWindow(spans, commits)
+    // A backup is usable if it has failed no restore test (it is sound), and its tool has reported no errors.
     const hasUsableBackup = soundBackups(backups).some(({ hasErrors }) => !hasErrors)
     this.#verdict = {
       restorable: new Set(spans.flatMap((span) => span.backups.map(({ label }) => label))),

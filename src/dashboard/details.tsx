@@ -53,11 +53,13 @@ function lastBackupText({ backups }: ClusterState): string {
     : `The last backup finished ${spanText(backups.lastMsAgo)} ago.`
 }
 
+/** The labels and texts of the first section. The DCS row says when the member that serves this page last heard from the DCS. */
 function lockAndFailoverRows(state: ClusterState): readonly (readonly [string, string])[] {
   const { settings, sync, members, lockOwner, storeHeardMsAgo, planned, teller: reportingMember } = state
   const leader = members.find(({ isLeader }) => isLeader)
   const leaseLeftMs = leader?.leaseLeftMs
   const lease = leaseLeftMs == null ? '' : `, expires in ${spanText(leaseLeftMs)} unless renewed`
+  // In quorum mode, up to `sync.quorum` voters may lack an acknowledged commit, so a successor must compare its WAL with that many others.
   const quorum = sync?.quorum ? `, ${sync.quorum} of them must confirm a successor` : ''
   const restarts = members.flatMap(({ name, scheduledRestart }) =>
     scheduledRestart ? [`${name} at ${scheduledRestart}`] : [],
@@ -86,6 +88,7 @@ function lockAndFailoverRows(state: ClusterState): readonly (readonly [string, s
 function Storage({ state: { members } }: { readonly state: ClusterState }) {
   const slots = members.flatMap(({ name, slots: own }) => own.map((slot) => ({ member: name, ...slot })))
   const disks = members.flatMap(({ name, disks: own }) => own.map((disk) => ({ member: name, ...disk })))
+  // An inactive slot that retains no WAL is left out.
   const shown = slots.filter(({ isActive, heldBytes }) => isActive || (heldBytes ?? 0) > 0)
   return (
     <section aria-labelledby="storage">

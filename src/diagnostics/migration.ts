@@ -21,6 +21,7 @@ export interface MigratingMember {
   readonly version: string | null
   readonly isLeader: boolean
   readonly isNofailover: boolean
+  /** The state in the member list, such as `running` or `streaming`. It is empty if it is not known. */
   readonly state: string
   /** The member reports that it is healthy as a standby without streaming. */
   readonly needsNoStream: boolean
@@ -117,6 +118,7 @@ export function nextStep(facts: MigrationFacts, to: Destination): NextStep {
   return { kind: 'mend', faults: [`No replica run by ${AGENT_TITLES[to]} could take over from ${step.member.name}`] }
 }
 
+/** The next step if every agent can be exchanged in place. `nextStep` adds the exceptions for pods and for Raft. */
 function nextStepOnHosts(facts: MigrationFacts, to: Destination): NextStep {
   const faults = migrationObstacles(facts, to)
   if (faults.length > 0) return { kind: 'mend', faults }
@@ -162,6 +164,7 @@ export function migrationObstacles(
   return faults
 }
 
+/** Returns the first reason why this member keeps the migration from going on, or an empty list. */
 function faultsOf(member: MigratingMember, isPaused: boolean): string[] {
   const { name, kind, version, silence, state, isLeader } = member
   if (kind === 'unknown')
@@ -191,6 +194,7 @@ export function differences(members: readonly MigratingMember[]): readonly strin
   ]
 }
 
+/** Returns one line that says which members have which value, or none if all have the same. */
 function differing(
   what: string,
   members: readonly MigratingMember[],

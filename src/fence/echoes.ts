@@ -37,7 +37,7 @@ export interface EchoFile {
 
 /**
  * Starts a guard process that sends the echoes to one voter, through the pipes of `client`. The result's `permit` sets from when the guard may send
- * them. Close the result before the lease file.
+ * them, and records the end of the lease that the voter has granted by heartbeat. Close the result before the lease file.
  */
 export function startEcho(
   program: string,
@@ -51,6 +51,7 @@ export function startEcho(
   writeWords(fd, wordAt(voter, ECHO_FROM), [0])
   writeWords(fd, NEEDED_AT, [needed])
   const args = ['--echo', session.pid, voter, intervalMs, leaseMs, graceMs].map(String)
+  // The guard's standard input and output are the client's pipes, and its descriptor 3 is the lease file.
   const child = spawn(program, args, { detached: true, stdio: [answers, statements, 'ignore', fd], env: {}, cwd: '/' })
   let isClosed = false
   const close = (): void => {
@@ -59,7 +60,9 @@ export function startEcho(
     client.kill()
   }
   child.on('error', close).on('exit', close).unref()
+  // A detached process has its own scheduling group, whose priority is raised so that a busy host does not delay the echoes.
   raiseAutogroup(child.pid)
+  // The guard has its own copies of the pipes, so the agent closes its ends.
   answers.destroy()
   statements.destroy()
   return {
@@ -80,11 +83,13 @@ export function startEcho(
 export function echoedUntil(fd: number): number {
   const bytes = Buffer.alloc(wordAt(VOTERS_MAX, 0))
   readSync(fd, bytes, 0, bytes.length, 0)
+  // A word with a wrong checksum, as in the middle of a write, counts as 0.
   const word = (at: number): number =>
     bytes.readUInt16LE(at + 6) === checksumAt(bytes, at) ? bytes.readUIntLE(at, 6) : 0
   const leases = Array.from({ length: VOTERS_MAX }, (_, i) =>
     Math.max(word(wordAt(i, GRANTED_UNTIL)), word(wordAt(i, ECHOED_UNTIL))),
   )
+  // With the latest first, the lease at the position `needed` is the time that enough voters have granted.
   return leases.sort((a, b) => b - a)[word(NEEDED_AT) - 1] ?? 0
 }
 

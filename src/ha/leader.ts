@@ -50,8 +50,10 @@ export async function serveAsPrimary(
   rememberPrimaryRecord(c, true)
   c.postgres.setRole('primary')
   finishSlowPromotion(c)
+  // With Citus, the coordinator has to learn which server is this group's primary.
   c.coordinator.announcePrimary()
   await checkpointAfterPromotion(c)
+  // These steps may hang on the disk. They then become the long action, and there is no result.
   const ended = await unlessDiskHangs(c, async (signal) => {
     const step = { ...c, signal }
     await syncStep(step)
@@ -67,6 +69,7 @@ export async function serveAsPrimary(
 export async function watchLongAction(c: Cycle, { action }: Survey): Promise<CycleResult> {
   // An in-place upgrade handles a failure of its primary itself, so it is not interrupted.
   if (!action || action.kind === 'upgrade') return result('kept-lock-during-action', action?.text ?? '')
+  // If `pre_promote` or the request to promote hangs, the lock may be passed to another member.
   const passed = action.kind === 'promote' ? await watchPromotionRequest(c) : null
   return passed ?? (await endStalledPrimary(c)) ?? waitOrFailOver(c, { action })
 }

@@ -26,11 +26,13 @@ export interface Memory {
   /** The last read of the DCS, and how far it is trusted. */
   store: LastRead
   settings: ClusterSettings
+  /** Until when this member is the leader, by its own clock. */
   lease: OwnLease
   /** How long this member has held the lock without being a primary. */
   idleness: Idleness
   /** The stall detection's samples and verdicts. */
   progress: Progress
+  /** How far this member is in the WAL, as it was last seen. */
   position: OwnPosition
   /** Whether the data may lack WAL that this member has confirmed. */
   wal: OwnWal
@@ -41,6 +43,7 @@ export interface Memory {
   /** What keeps this member from taking the free lock, or from being promoted. */
   wait: Wait | null
   bootstrap: Bootstrapping
+  /** The last start of PostgreSQL that this agent ordered, and what came of it. */
   start: ServerStart
   promotion: Promotion
   /**
@@ -55,11 +58,13 @@ export interface Memory {
   checkpoint: { readonly timeline: Timeline; readonly state: 'running' | 'written' | 'announced' } | null
   /** Whether the data have diverged from the leader's history, and how their repair stands. */
   divergence: Divergence
+  /** Why this standby gets no WAL, and how the automatic replacement of its data stands. */
   rebuild: Rebuild
   /** The check for a standby that cannot stream because its binaries were upgraded under it. */
   outdated: OutdatedServer
   /** What is known of the partner site, the other cluster of a pair. */
   partner: Partner
+  /** Why this member cannot rejoin the partner site: its old data cannot be kept beside a new copy. */
   rejoinRefusal: RejoinRefusal | null
   /** The consent by which a primary goes on without the DCS in failsafe mode. */
   failsafe: Consent

@@ -62,6 +62,7 @@ interface Deps {
   readonly random: Random
   readonly log: Log
   readonly timing: () => DcsTiming
+  /** Classifies the answers of this DCS. The default is `usualMeaning`. */
   readonly meaning?: (answer: HttpAnswer) => Meaning
   /**
    * Updates `access` before each round of attempts, for a DCS whose credentials rotate.
@@ -97,6 +98,7 @@ export class Gateway {
   /** Replaced when the configuration is read again. */
   access: Access
   readonly #deps: Deps
+  /** The index of the server in use, modulo their number. Adding 1 moves on to the next server. */
   #current = 0
   #lastWarning: { readonly text: string; readonly at: Instant } | null = null
 
@@ -145,6 +147,7 @@ export class Gateway {
           return { ...attempt, doubtful: doubtful || attempt.doubtful }
         }
         doubtful ||= attempt.doubtful
+        // The caller's cancellation must not replace the reason of a real failure.
         if (reason === null || !isCancelled(clock, budget)) ({ reason } = attempt)
         waitMs = Math.max(waitMs, attempt.waitMs)
         if (budget.signal.aborted) break
@@ -183,6 +186,7 @@ export class Gateway {
     this.#current += 1
     if (stream.kind === 'failed') return `${endpoint}: ${stream.reason}`
     stream.close()
+    // The result is not needed. The call lets an adapter react to the status, as it does for any other answer.
     this.#deps.meaning?.({ status: stream.status, headers: stream.headers, body: '' })
     return `${endpoint}: the watch was answered with status ${stream.status}`
   }
@@ -198,6 +202,7 @@ export class Gateway {
       const response = await this.access.http.request(sent, { ...limits, maxBodyBytes: LONGEST_ANSWER })
       if (response.kind === 'failed') {
         doubtful ||= response.sent
+        // `stale`: the server had already closed this kept-alive connection, so the request is sent again on another.
         if (response.stale && timeLeftMs(clock, limits) > 0) continue
         return this.#logFailure(endpoint, response.reason, { doubtful, waitMs: 0 })
       }

@@ -4,13 +4,14 @@ import { parseYaml } from '../config/yaml/yaml.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
+/** `reportInvalid` does not quote the value of a variable with such a name. */
 const SECRET = /PASSWORD|PASSPHRASE|SECRET|TOKEN|_KEY$|CONFIGURATION|AUTH|PRIVATE/
 
 /** Reads the container's variables and collects the errors; each caller says what form it expects. An empty variable counts as unset. */
 export class Variables {
   readonly #env: Environment
   /** SSL_TEST_RELOAD is never reported as unused, because new certificates are reloaded even without that switch. */
-  readonly #read = new Set(['SSL_TEST_RELOAD'])
+  readonly #readNames = new Set(['SSL_TEST_RELOAD'])
   /** One line for each variable that cannot be used, in the order in which they were read. */
   readonly problems: string[] = []
 
@@ -19,7 +20,7 @@ export class Variables {
   }
 
   text(name: string): string | null {
-    this.#read.add(name)
+    this.#readNames.add(name)
     return this.#env[name] || null
   }
 
@@ -76,7 +77,7 @@ export class Variables {
     const names = Object.entries(this.#env)
       .filter(isSet)
       .map(([name]) => name)
-    return names.filter((name) => pattern.test(name) && !this.#read.has(name)).sort()
+    return names.filter((name) => pattern.test(name) && !this.#readNames.has(name)).sort()
   }
 
   /** @returns the variables with this prefix, by their names without it */

@@ -10,6 +10,7 @@ interface Deps {
   readonly clock: Clock
   readonly log: Log
   readonly userAgent: string
+  /** Reads the address and the credentials of the API server, or returns why that failed. */
   readonly read: () => ApiServer | string
   /** If this is set, requests go to the API servers directly and not through their Service. */
   readonly bypass: boolean
@@ -18,7 +19,7 @@ interface Deps {
 
 /** The kubelet replaces a token after four fifths of its lifetime, which leaves minutes to read the new one. */
 const READ_AGAIN_MS = 60_000
-const STILL_USED_MS = 60_000
+const OLD_CLIENT_GRACE_MS = 60_000
 
 /** Provides the addresses and credentials of the Kubernetes API, and reads both again periodically. */
 export class Connection {
@@ -27,7 +28,7 @@ export class Connection {
   #http: HttpClient | null = null
   #readAt: Instant = LONG_AGO
   /** The addresses of the API servers behind the Service, for `bypass_api_service`. */
-  #direct: readonly string[] = []
+  #directUrls: readonly string[] = []
   #bypass: boolean
 
   constructor(deps: Deps) {
@@ -47,7 +48,7 @@ export class Connection {
       if (this.#bypass) await this.#findServers(budget)
     }
     if (!this.#server || !this.#http) return 'no API server is known'
-    const endpoints = this.#direct.length > 0 ? this.#direct : [this.#server.url]
+    const endpoints = this.#directUrls.length > 0 ? this.#directUrls : [this.#server.url]
     const { authorization } = this.#server
     return { endpoints, http: this.#http, headers: authorization === null ? {} : { authorization }, query: {} }
   }
@@ -62,9 +63,9 @@ export class Connection {
   }
 
   #useServer(server: ApiServer): void {
-    const isSame = this.#server !== null && JSON.stringify(this.#server.tls) === JSON.stringify(server.tls)
+    const hasSameTls = this.#server !== null && JSON.stringify(this.#server.tls) === JSON.stringify(server.tls)
     this.#server = server
-    if (isSame) return
+    if (hasSameTls) return
     const { clock, userAgent, closing } = this.#deps
     const before = this.#http
     // If API servers are called by their addresses, their certificate chain is verified but the host name is not.
@@ -72,7 +73,7 @@ export class Connection {
     const tls = () => ({ kind: 'tls', settings: { ...server.tls, ...name } }) as const
     this.#http = createHttpClient({ tls, userAgent }, clock)
     // The old client is closed later, so that requests under way can finish.
-    if (before) void clock.sleep(STILL_USED_MS, closing).then(() => before.close())
+    if (before) void clock.sleep(OLD_CLIENT_GRACE_MS, closing).then(() => before.close())
   }
 
   /** Looks up the API servers' addresses behind the Service `kubernetes`. A failure is harmless, because requests can also go through the Service. */
@@ -94,10 +95,11 @@ export class Connection {
         'kubernetes.bypass_api_service is ignored: the service account may not get the Endpoints kubernetes in default',
       )
     }
-    if (response.status === 200) this.#direct = serversIn(parseJson(response.body))
+    if (response.status === 200) this.#directUrls = serversIn(parseJson(response.body))
   }
 }
 
+/** Returns the URL of each API server in the Endpoints object of the Service `kubernetes`. */
 function serversIn(document: Json | undefined): readonly string[] {
   return listIn(document, 'subsets').flatMap((subset) => {
     const port = listIn(subset, 'ports').find((one) => isObject(one) && one['name'] === 'https')

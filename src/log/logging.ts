@@ -56,7 +56,10 @@ interface Settings {
   readonly formatter: Formatter
 }
 
-/** Starts logging with `config`, which must have a valid format and go to standard error; see `EARLY_LOG`. */
+/**
+ * Starts logging with `config`, which must have a valid format and go to standard error. `EARLY_LOG` is such a configuration, for the time before the
+ * user's is read.
+ */
 export function createLogging(config: LogConfig, deps: LoggingDeps): Logging {
   return new LoggingSystem(config, deps)
 }
@@ -71,7 +74,7 @@ class LoggingSystem implements Logging {
   #writer: QueueWriter
   /** Resolves when the replaced destinations have written their remaining records. */
   #finishing: Promise<void> = Promise.resolve()
-  #lostBefore = 0
+  #lostByEarlierWriters = 0
 
   constructor(config: LogConfig, deps: LoggingDeps) {
     this.#deps = deps
@@ -117,7 +120,7 @@ class LoggingSystem implements Logging {
       if (sink.kind === 'broken') return sink
       this.#printHeldBack()
       const old = this.#writer
-      this.#lostBefore += old.lostEver
+      this.#lostByEarlierWriters += old.lostEver
       this.#finishing = Promise.all([this.#finishing, old.finish()]).then(() => undefined)
       this.#writer = this.#writerFor(sink.sink, config)
     }
@@ -145,7 +148,7 @@ class LoggingSystem implements Logging {
   }
 
   recordsLost(): number {
-    return this.#lostBefore + this.#writer.lostEver
+    return this.#lostByEarlierWriters + this.#writer.lostEver
   }
 
   async #allWritten(): Promise<'written'> {
@@ -198,6 +201,7 @@ class LoggingSystem implements Logging {
     const { config, levels, formatter } = this.#settings
     if (LEVELS[level] < levels.of(name)) return
     const record = this.#record(level, name, message, trace, formatter.needsPlace ? callerPlace() : null)
+    // The lines that each cycle repeats are filtered only if the level of the whole log is INFO.
     if (levels.root !== LEVELS.INFO) this.#print(record)
     else for (const one of this.#heartbeatFilter.pass(record, config.deduplicateHeartbeatLogs)) this.#print(one)
   }
@@ -250,6 +254,7 @@ function callerPlace(): Place | null {
   const frames = stack.split('\n').slice(1)
   const own = /\((.*):\d+:\d+\)$|at (.*):\d+:\d+$/.exec(frames[0] ?? '')
   const ownPath = own?.[1] ?? own?.[2] ?? ''
+  // In a bundle all code is in one file, so the caller is then taken from a fixed depth of the stack.
   const caller = frames.find((frame) => !frame.includes(`${ownPath}:`)) ?? frames[3]
   const match = /at (?:(?:async )?(.*?) \()?(?:file:\/\/)?(.*?):(\d+):\d+\)?$/.exec(caller ?? '')
   if (!match?.[2]) return null

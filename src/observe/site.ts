@@ -29,7 +29,7 @@ import { type Watch, withPortOffset } from './watch.ts'
  */
 
 const REPORT_LIMIT_MS = 4000
-const PATIENCE_MS = 2000
+const SERVER_SAMPLE_LIMIT_MS = 2000
 const PAGE_PATHS = ['', '/', '/state', '/member', '/journal', '/history'].map((path) => `/dashboard${path}`)
 
 /** An observer's routes are guarded as an agent's are. It has no health checks, so no load balancer can take it for a member. */
@@ -57,6 +57,7 @@ export function observerRoutes(watch: Watch): ReadOnlySite {
   }
 }
 
+/** This observer's part of the report. `troubles` are the failures of its own work, and `obstacle` says why fast failover could not be used. */
 function ownMeasurements({ recorder, ports, troubles, file, settings, latentFaults }: Watch): ObserverMeasurements {
   return {
     ...recorder.measured(ports.clock.now()),
@@ -81,6 +82,7 @@ async function gatherReport(watch: Watch, { control: { insight } }: ReadingCall,
     const measurements = parseMeasurements(await ask(apiUrl, 'report/member'), name, scope)
     return [name, measurements] as const
   })
+  // An observer listens `portOffset` above its Patroni, and the view has the observers' addresses. So the offset is subtracted to ask Patroni.
   const statuses = members.map(async ({ apiUrl }) => {
     const reply = await ask(apiUrl && withPortOffset(apiUrl, -portOffset), 'patroni')
     return documentOf(reply) ?? whyNot(reply)
@@ -103,6 +105,7 @@ function whyNot(reply: MemberReply): string {
   return reply.kind === 'silent' ? reply.reason : `its answer, HTTP ${reply.status}, is not the expected one`
 }
 
+/** Reads another observer's answer to `GET /report/member`, or returns why it is unusable, as when it comes from another member or cluster. */
 function parseMeasurements(reply: MemberReply, name: string, scope: string): ObserverMeasurements | string {
   const document = documentOf(reply)
   const measured = document?.['name'] === name && document['scope'] === scope ? readMeasured(document) : null
@@ -124,7 +127,7 @@ function parseMeasurements(reply: MemberReply, name: string, scope: string): Obs
  * metrics, such as those of disks, slots and synchronous standbys, are served beside the observer's own.
  */
 async function metrics({ recorder, ports }: Watch, call: ReadingCall): Promise<ReturnType<typeof text>> {
-  const serverSample = await call.observer.recent(call.status, PATIENCE_MS)
+  const serverSample = await call.observer.recent(call.status, SERVER_SAMPLE_LIMIT_MS)
   const { silences, heartbeatMs, dcsGapMs } = recorder.measured(ports.clock.now())
   const longestMs = silences[0]?.ms ?? null
   const safeMs = longestMs === null ? null : smallestSafeTimeoutMs(longestMs)

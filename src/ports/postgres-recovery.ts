@@ -8,7 +8,9 @@ import type { Upstream } from './upstream.ts'
 export interface Recovery {
   /** Why pg_rewind cannot be used here, as a message for the administrator; `null`: it can. */
   rewindObstacle(signal: AbortSignal): Promise<string | null>
+  /** The setting `remove_data_directory_on_rewind_failure`. */
   readonly removeOnRewindFailure: boolean
+  /** The setting `remove_data_directory_on_diverged_timelines`. */
   readonly removeOnDivergedTimelines: boolean
   /** `null`: the position cannot be found out now. */
   localPosition(signal: AbortSignal): Promise<LocalPosition | null>
@@ -27,12 +29,13 @@ export interface Recovery {
    * such a file the server must neither follow a leader nor be rewound.
    */
   suspectFile(signal: AbortSignal): Promise<string | null>
-  /** An implementation leaves this out if its copies, bootstraps and rewinds cannot be interrupted. */
+  /** Keeps unfinished data from being started. An implementation leaves this out if its copies, bootstraps and rewinds cannot be interrupted. */
   readonly startGuard?: UnfinishedData
   /** End of the local shutdown checkpoint record, 0 when unreadable. */
   shutdownCheckpointEnd(position: LocalPosition, signal: AbortSignal): Promise<Lsn>
   /** The last WAL record of a stopped primary that is a real change, and not just the server's own bookkeeping; `null`: it cannot be found out. */
   lastChange(position: LocalPosition, signal: AbortSignal): Promise<LastChange | null>
+  /** Asks the prospective source of a rewind whether it is a primary, and if so for its timeline and history. */
   rewindSource(upstream: Upstream, signal: AbortSignal): Promise<RewindSource>
   /** Compares the last WAL before a position, byte by byte, with the WAL that the leader has there. */
   compareWal(upstream: Upstream, question: WalQuestion, signal: AbortSignal): Promise<WalMatch>
@@ -74,7 +77,7 @@ export interface LocalPosition {
   readonly inRecovery: boolean
 }
 
-/** By their timeline histories, the local server and `leader` have the same WAL on `timeline` up to `end`. */
+/** What `compareWal` verifies: by their timeline histories, the local server and `leader` should have the same WAL on `timeline` up to `end`. */
 export interface WalQuestion {
   readonly timeline: Timeline
   readonly end: Lsn

@@ -93,6 +93,7 @@ export interface LaunchRequest {
 /** This is asked at the last moment before the launch, because a primary must not come up if its lease has ended meanwhile. */
 export type MayLaunch = () => boolean
 
+/** A restart is a stop and a launch, so it takes options of both. */
 export type RestartRequest = LaunchRequest & Pick<StopRequest, 'beforeSignal' | 'stallLimitMs'>
 
 /** `starting` means that the wait ended while the server was still coming up. */
@@ -122,7 +123,10 @@ export interface StopRequest {
   readonly seemsHung?: boolean
   /** The server counts as stopped as soon as no process can run again, even if some still exist: see `hasKilledProcesses`. */
   readonly untilFenced?: boolean
-  /** Whether the cluster takes no writes until this stop ends, in which case the archiver gets little time. The default is `forRestart`. */
+  /**
+   * Whether the cluster takes no writes until this stop ends, in which case the archiver gets little time. Without it, that is assumed if
+   * `forRestart` is set.
+   */
   readonly blocksWrites?: () => boolean
   /** This is awaited just before the server is told to stop, and must end by itself. */
   readonly beforeSignal?: (signal: AbortSignal) => Promise<void>
@@ -135,7 +139,7 @@ export interface StopRequest {
   readonly onShutdownCheckpoint?: (positions: ShutdownPositions) => Promise<boolean>
   /** The role that `on_stop` is told. Default: the role at the end of the stop. */
   readonly callbackRole?: Role
-  /** The stop is part of a restart, so the state stays `restarting` and no callback is fired. */
+  /** The stop is part of a restart, so the server's `state` stays `restarting` and no callback is fired. */
   readonly forRestart?: boolean
   /**
    * Set this if the caller assumes that the server is a standby. If a DBA promotes the server during a pause, the stop then fails: the server is

@@ -26,10 +26,12 @@ export class Redaction {
     return this.whole(object)
   }
 
+  /** Masks the collected secrets in a text, and anything else that looks like one. */
   text(text: string): string {
     return this.known.scrub(text)
   }
 
+  /** Walks a whole document, in either pass. */
   protected whole(object: JsonObject): Json {
     return this.value('', object)
   }
@@ -52,6 +54,7 @@ export class Redaction {
 
   /** Redacts the field `name` of the map at `key`. */
   protected entry(key: string, _map: JsonObject, name: string, value: Json): Json {
+    // A PostgreSQL parameter with a dot in its name belongs to an extension, which may keep a secret in it.
     const isOfExtension = /^parameters(_|$)/.test(key) && name.includes('.') && typeof value === 'string'
     return isOfExtension && !AMOUNT.test(value) ? this.hide(name, value) : this.value(name, value)
   }
@@ -65,7 +68,10 @@ export class Redaction {
     return text
   }
 
-  /** Hides a value, but keeps its keys and lists, so that a reader sees what was set. */
+  /**
+   * Hides a value, but keeps its keys and lists, so that a reader sees what was set. The first pass also records the hidden text, as a secret, a
+   * command or a possible secret, so that it can be masked elsewhere.
+   */
   protected hide(name: string, value: Json, isCommand = false): Json {
     if (Array.isArray(value)) return (value as readonly Json[]).map((one) => this.hide(name, one, isCommand))
     if (isObject(value))

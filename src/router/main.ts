@@ -54,6 +54,7 @@ async function runCommand(args: readonly string[]): Promise<number> {
   }
   const isPrint = word === 'print' && third !== undefined
   const command = ['check', 'setup'].includes(word) && second !== '' ? word : null
+  // The configuration file is the last argument of `print`, the first of `check` and `setup`, and the only argument of a plain run.
   const path = isPrint ? third : command ? second : word
   const loaded = await loadRouterConfiguration(path)
   if (loaded.kind === 'problems') {
@@ -135,6 +136,9 @@ async function check({ clusters }: RouterConfig): Promise<number> {
   return errors > 0 ? 1 : 0
 }
 
+/**
+ * Runs one router for each cluster until SIGTERM or SIGINT. SIGHUP reads the credentials again, and SIGUSR2 announces that this router is removed.
+ */
 async function run({ name, log: logConfig, clusters, listen }: RouterConfig, path: string): Promise<number> {
   const logging = createLogging(EARLY_LOG, {
     wallMs: () => systemClock.wallMs(),

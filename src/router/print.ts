@@ -55,6 +55,7 @@ export function printHaproxy({ clusters }: RouterConfig, backends: Backends): st
   const sockets = new Set(clusters.flatMap(({ haproxy }) => haproxy?.socket ?? []))
   const stats = [...sockets].map((socket) => `    stats socket ${socket} mode 660 level admin\n`).join('')
   const sections = clusters.map((cluster, i) => {
+    // Each cluster gets two ports: 5000 and 5001 for the first, 5010 and 5011 for the second, and so on.
     const port = 5000 + 10 * i
     const name = cluster.haproxy?.backend ?? cluster.scope
     const servers = (backends.get(cluster) ?? [])
@@ -91,6 +92,7 @@ defaults
 ${sections.join('')}`
 }
 
+/** The rest of a `server` line: clients go to PostgreSQL, and the health check to the member's REST API. */
 function serverWithHealthCheck({ host, port, api }: Backend): string {
   const rest = new URL(api)
   const isTls = rest.protocol === 'https:'

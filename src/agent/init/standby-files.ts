@@ -52,8 +52,8 @@ const without = (object: JsonObject, keys: readonly string[]): JsonObject =>
   Object.fromEntries(Object.entries(object).filter(([key]) => !keys.includes(key)))
 /** The addresses of the first cluster's PostgreSQL hosts, as its pg_hba rules list them. */
 const serversOf = ({ dynamic }: FirstCluster): readonly string[] => hostsIn(rulesIn(dynamic))
-const portOf = (file: JsonObject, path: readonly string[], usual: number): number =>
-  Number(splitHostPort(textAt(file, path), usual).port)
+const portOf = (file: JsonObject, path: readonly string[], defaultPort: number): number =>
+  Number(splitHostPort(textAt(file, path), defaultPort).port)
 
 /** Returns why the first cluster cannot get this standby cluster, or `null` if it can. */
 export function standbyObstacle(first: FirstCluster, { cluster, hosts, witnesses }: InitOptions): string | null {
@@ -79,6 +79,7 @@ export function standbyObstacle(first: FirstCluster, { cluster, hosts, witnesses
   const sameAddress = [...hosts, ...witnesses].find(({ address }) => taken.includes(address))
   if (sameAddress)
     return `host "${sameAddress.name}=${sameAddress.address}": expected an address of its own; ${scope} has this one`
+  // Names are compared as slot names, because each member gets a slot, and so does the other site (`OTHER_SITE_SLOT`).
   const namesake = hosts.find(({ name }) => [...names, OTHER_SITE_SLOT].some((one) => slotName(one) === slotName(name)))
   if (namesake)
     return `host "${namesake.name}=${namesake.address}": expected a name that ${scope} uses for no member and no replication slot`
@@ -121,12 +122,14 @@ function standbySettings(cluster: NewCluster, first: FirstCluster): JsonObject {
   const backupMethods = (Array.isArray(methods) ? textItems(methods) : []).filter((name) => name !== 'basebackup')
   // In a merge patch, `null` removes a key.
   const unset = (keys: readonly string[]): JsonObject => Object.fromEntries(keys.map((key) => [key, null]))
+  // Both sections lose their archive settings. A section that has nothing else is removed.
   const withoutArchiving = ['parameters', 'recovery_conf'].map((name) => {
     const kept = without(sectionOf(postgresql, name), ARCHIVE_SETTINGS)
     return [name, Object.keys(kept).length > 0 ? unset(ARCHIVE_SETTINGS) : null] as const
   })
   const rules = rulesIn(first.dynamic)
-  const beforeRejects = rules.findLastIndex((rule) => !fields(rule).includes('reject')) + 1
+  // The rules for the new site's clients go before the `reject` rules at the end of pg_hba, because the first matching rule wins.
+  const firstTrailingReject = rules.findLastIndex((rule) => !fields(rule).includes('reject')) + 1
   const hasSameReplication = replication === replicationOf(first.dynamic) && hosts.length === serversOf(first).length
   const settings = mergePatch(without(first.dynamic, UNSHARED_SETTINGS), {
     ...(hasSameReplication ? {} : replicationSettings(cluster)),
@@ -137,7 +140,11 @@ function standbySettings(cluster: NewCluster, first: FirstCluster): JsonObject {
     postgresql: {
       ...unset(['create_replica_methods', ...backupMethods]),
       ...Object.fromEntries(withoutArchiving),
-      pg_hba: rules.toSpliced(beforeRejects, 0, ...clients.map(clientRule).filter((rule) => !rules.includes(rule))),
+      pg_hba: rules.toSpliced(
+        firstTrailingReject,
+        0,
+        ...clients.map(clientRule).filter((rule) => !rules.includes(rule)),
+      ),
     },
   })
   const addresses = hosts.map(({ address }) => address)
@@ -146,6 +153,7 @@ function standbySettings(cluster: NewCluster, first: FirstCluster): JsonObject {
     port: portOf(first.file, ['postgresql', 'connect_address'], 5432),
     primary_slot_name: OTHER_SITE_SLOT,
   }
+  // `configForOtherSite` rewrites the pg_hba rules, so that the new hosts are the cluster's own and the first cluster's are the other site.
   return { ...configForOtherSite(settings, addresses), standby_cluster: source, partner_site: { ...source } }
 }
 
@@ -164,6 +172,7 @@ function raftAddresses(first: FirstCluster): readonly string[] {
   const port = portOf(first.file, ['raft', 'self_addr'], 2380)
   const listed = at(first.file, ['raft', 'partner_addrs'])
   const servers = serversOf(first).map((address) => joinHostPort(address, String(port)))
+  // `major` is `null` if this host has no data of the first cluster. Only then is `partner_addrs` added.
   return [...new Set([...servers, ...(first.major === null && Array.isArray(listed) ? textItems(listed) : [])])]
 }
 
@@ -183,7 +192,10 @@ export function otherSiteFile(own: JsonObject, first: FirstCluster): JsonObject 
   }
 }
 
-/** The keys of the first cluster's file that the new one lacks. They may describe one host or one site, such as a virtual IP. */
+/**
+ * The keys of the first cluster's file that the new one lacks. They may describe one host or one site, such as a virtual IP. The dynamic settings in
+ * `bootstrap.dcs` are not compared.
+ */
 export function keysNotCopied(first: JsonObject, own: JsonObject, prefix = ''): readonly string[] {
   return Object.entries(first).flatMap(([key, value]) => {
     const kept = own[key]

@@ -37,11 +37,12 @@ export class LostMembers {
       if (hasLeft || elapsedMs(goneAt, now) > REMEMBERED_MS) this.#activity.delete(name)
       else this.#activity.set(name, { ...activity, goneAt })
     }
-    const newest = Math.max(...view.members.map(({ data }) => data.xlogLocation ?? 0))
+    const highestLsn = Math.max(...view.members.map(({ data }) => data.xlogLocation ?? 0))
     for (const { name, data } of view.members)
-      this.#activity.set(name, nextActivity(this.#activity.get(name), data, newest, now))
+      this.#activity.set(name, nextActivity(this.#activity.get(name), data, highestLsn, now))
   }
 
+  /** The members that are lost: those whose key is gone, unless a user has removed them, and those whose key seems no longer to be written. */
   list(
     now: Instant,
     { ttlMs, loopWaitMs, removedMembers }: Pick<ClusterSettings, 'ttlMs' | 'loopWaitMs' | 'removedMembers'>,
@@ -55,6 +56,7 @@ export class LostMembers {
         if (isRemoved(raftAddress, group) && !hasForeignData(data)) return []
         // The key expired `ttl` after its last renewal. The agent may have run for up to `loop_wait` after that renewal, so that time is subtracted.
         const byLeaseMs = elapsedMs(goneAt, now) + ttlMs - loopWaitMs
+        // A member that has left because its data are of another cluster keeps its last problems, which explain that.
         const why = hasForeignData(data) ? { lastProblems: data.problems } : {}
         return [
           { name, apiUrl, raftAddress, goneForMs: Math.min(byLeaseMs, elapsedMs(movedAt ?? LONG_AGO, now)), ...why },
@@ -79,15 +81,17 @@ function hasForeignData({ problems }: MemberData): boolean {
   return problems.some(({ code }) => code === 'foreign_data')
 }
 
+/** Updates the record of a member whose key exists. `highestLsn` is the highest WAL position that any member has published. */
 function nextActivity(
   before: MemberActivity | undefined,
   data: MemberData,
-  newest: number,
+  highestLsn: number,
   now: Instant,
 ): MemberActivity {
+  // `unchanged` is the earlier record, if the key existed then too and had the same WAL position.
   const unchanged = before?.goneAt === null && before.data.xlogLocation === data.xlogLocation ? before : null
   const shouldKeepUp = data.role === 'primary' || data.replicationState === 'streaming'
-  const isOverdue = shouldKeepUp && (data.xlogLocation ?? newest) < newest
+  const isOverdue = shouldKeepUp && (data.xlogLocation ?? highestLsn) < highestLsn
   const movedAt = unchanged ? unchanged.movedAt : before ? now : null
   return { data, movedAt, overdueAt: isOverdue ? (unchanged?.overdueAt ?? now) : null, goneAt: null }
 }

@@ -46,6 +46,7 @@ export class OtherSite {
     return report ? { ...report, closure: whySiteWouldClose(this.#ha.memory, now) } : null
   }
 
+  /** The servers to poll, or `null` unless this member is the leader of a cluster with `partner_site`. */
   #whomToAsk(): {
     readonly key: string
     readonly partner: PartnerSite
@@ -66,10 +67,12 @@ export class OtherSite {
     const targets = this.#whomToAsk()
     if (!targets) {
       this.#measurements = null
+      // Asking no server closes the connections of the earlier rounds.
       await this.#servers.ask([], signal)
       return {}
     }
     const { key, partner, servers } = targets
+    // `source` is the section `standby_cluster`, so it is set exactly if this is the standby site.
     const source = memory.settings.standbyCluster
     const measurements =
       this.#measurements?.key === key ? this.#measurements : { key, watch: new OtherSiteWatch(source !== null) }
@@ -103,7 +106,8 @@ export class OtherSite {
 
 /**
  * Describes the standby leader's end of the stream between the sites. The stream is `missing` if it should exist and does not, and `optional` if its
- * absence is no fault. `heard` is a value that changes whenever the other site sends something.
+ * absence is no fault. A stream should exist if `standby_cluster` names a host (`hasHost`), unless replay waits for `recovery_min_apply_delay`:
+ * PostgreSQL starts no WAL receiver meanwhile. `heard` is a value that changes whenever the other site sends something.
  */
 function standbyEnd(seen: Observation | null, hasHost: boolean): LocalReplicationEnd | null {
   if (!seen?.inRecovery) return null

@@ -36,12 +36,17 @@ export function switchesOf(
   return parseTimelineHistory(histories.get(timeline) ?? '')
 }
 
-/** The backups from which PostgreSQL can reach that timeline. */
+/**
+ * The backups from which PostgreSQL can reach that timeline: those taken on it, and those that ended on an ancestor before the history left that
+ * ancestor. An unknown timeline or end does not rule a backup out.
+ */
 export function backupsLeadingTo(facts: TimelineFacts, wanted: Timeline): readonly Backup[] {
   const switches = switchesOf(facts, wanted)
   return facts.backups.filter(({ timeline, stopLsn }) => {
-    const left = switches.find((one) => one.timeline === timeline)
-    return left ? stopLsn === null || stopLsn <= left.switchpoint : timeline === null || timeline === wanted
+    const leavingSwitch = switches.find((one) => one.timeline === timeline)
+    return leavingSwitch
+      ? stopLsn === null || stopLsn <= leavingSwitch.switchpoint
+      : timeline === null || timeline === wanted
   })
 }
 
@@ -53,7 +58,9 @@ export function timelineAt(facts: TimelineFacts, atMs: number): Timeline | strin
   const known = knownTimelines(facts)
   for (const candidate of known) {
     const switches = switchesOf(facts, candidate)
+    // A timeline without a history file has no known ancestors, so it serves only times after one of its backups.
     if (switches.length === 0 && !hasBackupBy(facts, candidate, atMs)) continue
+    // Each line of a history says why a timeline was left. `begun` is the timeline that began there.
     const steps = switches.map(({ reason }, i) => {
       const begun = switches[i + 1]?.timeline ?? candidate
       return { begun, verdict: canServeTime(facts, begun, reason, atMs) }
@@ -80,7 +87,9 @@ function canServeTime(facts: TimelineFacts, begun: Timeline, reason: string, atM
   if ((sinceMs ?? forkMs ?? 0) > atMs) return 'no'
   // The cluster is on an earlier timeline than `begun`. So either the restore was rolled back, or a copy of the cluster has archived `begun`.
   if (facts.live !== null && facts.live < begun) return 'unknown'
+  // The PITR was made by `atMs` if its own time says so, if the newest state is wanted, or if a backup had ended on its timeline by then.
   if (sinceMs !== null || atMs === Number.POSITIVE_INFINITY || hasBackupBy(facts, begun, atMs)) return 'yes'
+  // A backup that ended on an earlier timeline at or after `atMs` shows that the PITR came later.
   const isOlderStillUsed = facts.backups.some(({ timeline, stopMs }) => (timeline ?? begun) < begun && stopMs >= atMs)
   return isOlderStillUsed ? 'no' : 'unknown'
 }

@@ -12,7 +12,7 @@ export interface FailoverRequest {
   readonly candidate: string | null
   /** A switchover without a candidate may name the site of the next leader. */
   readonly site?: string
-  /** The text is kept as it was written. A valid one is ISO 8601 with a UTC offset. */
+  /** When a scheduled switchover is due. The text is kept as it was written; a valid one is ISO 8601 with a UTC offset. */
   readonly scheduledAt: string | null
   /** The leader refuses the switchover rather than end a client's transaction. Patroni ignores the field. */
   readonly gentle?: true
@@ -38,6 +38,7 @@ export function parseFailoverRequest(stored: StoredValue | undefined): FailoverR
     return typeof value === 'string' && value !== '' ? value : null
   }
   const refusal = text('refusal')
+  // The field `member` is the candidate. A site counts only without one.
   const site = text('member') === null ? text('site') : null
   return {
     version: stored.version,

@@ -27,6 +27,7 @@ function checkRestapi(restapi: Section): void {
   reportIfUnused(restapi, ['keyfile', 'ciphers'], 'certfile')
 }
 
+/** Credentials are either the section `authentication`, or the text `auth` in the form `username:password`. */
 function checkCredentials(section: Section): void {
   const authentication = section.get('authentication')
   if (isTruthy(authentication)) {
@@ -39,6 +40,7 @@ function checkCredentials(section: Section): void {
     section.fatal('auth', 'must have the form username:password')
 }
 
+/** Checks a PostgreSQL user's section. `keywords` are the libpq options that were read from it, such as `sslmode`. */
 function checkUser(user: Section, keywords: Readonly<Record<string, string>>): void {
   for (const key of Object.keys(user.document)) mustBeText(user, key)
   const invalid = invalidKeyword(keywords)
@@ -54,6 +56,7 @@ function checkStore(section: Section, kind: string): void {
   const useSsl = section.get('use_ssl')
   if (isZooKeeper && isTruthy(useSsl) && parseBool(useSsl) === undefined)
     section.fatal('use_ssl', `is '${section.text('use_ssl')}': expected true or false`)
+  // A URL may carry the credentials itself, so only without one must both be given.
   if (kind.startsWith('etcd') && section.text('url') === null && section.text('proxy') === null) {
     reportIfUnused(section, ['username'], 'password')
     reportIfUnused(section, ['password'], 'username')
@@ -61,6 +64,7 @@ function checkStore(section: Section, kind: string): void {
   const addresses = JSON.stringify(
     ['url', 'proxy', 'host', 'hosts', 'protocol', 'scheme'].map((key) => section.get(key)),
   )
+  // With discovery by DNS, the SRV records decide whether TLS is used.
   const mayUseTls = isZooKeeper
     ? parseBool(useSsl) === true
     : /https/i.test(addresses) || ['srv', 'discovery_srv', 'srv_domain'].some((key) => section.text(key) !== null)

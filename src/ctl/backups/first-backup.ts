@@ -38,6 +38,7 @@ export async function firstBackup(session: Session, cluster: string): Promise<st
   return textForm((await awaitListed(session, cluster, 'nothing', findTested))['label'])
 }
 
+/** A backup is usable if its tool has reported no errors, and it has not failed a restore test. An untested one counts. */
 function isUsable({ has_errors: hasErrors, test }: JsonObject): boolean {
   return hasErrors !== true && !(isObject(test) && test['problem'] !== null)
 }
@@ -56,6 +57,7 @@ async function awaitListed(session: Session, cluster: string, work: Work | 'noth
       const { backups, running }: JsonObject = typeof report === 'string' ? {} : report
       const found = find(Array.isArray(backups) ? (backups as readonly Json[]).filter(isObject) : [])
       if (found) return found
+      // `running` is the member's present backup or test. It is `null` if the member is idle, and undefined if there is no report.
       idlePolls = running === null ? idlePolls + 1 : 0
       let reason = typeof report === 'string' ? report : 'the repository does not list the result'
       // The work is requested only after two polls have found the member idle, because it may be about to begin by itself.
@@ -86,6 +88,7 @@ async function memberFor(session: Session, cluster: string, work: Work | 'nothin
   return (work === 'test' && leader && replica) || leader
 }
 
+/** Returns the member's answer to `GET /backups`, or why there is none. */
 async function reportOf(session: Session, target: Target): Promise<JsonObject | string> {
   const call = { method: 'GET', endpoint: 'backups', body: null, limitMs: QUICK_MS } as const
   const answer = await callMember(session, target, call)

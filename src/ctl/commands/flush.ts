@@ -49,6 +49,7 @@ async function flushRestarts(
   }
 }
 
+/** Asks the members in turn, the leader first, to cancel the scheduled switchover. A 404 means that there is none any more. */
 async function flushSwitchover(session: Session, snapshot: Snapshot): Promise<void> {
   const { terminal, log } = session
   const [main] = snapshot.groups
@@ -75,7 +76,10 @@ async function flushSwitchover(session: Session, snapshot: Snapshot): Promise<vo
   await clearRequestInDcs(session, snapshot)
 }
 
-/** Removes the scheduled switchover directly from the DCS, unless it has changed since it was read. This is used when no member answers. */
+/**
+ * Removes the scheduled switchover directly from the DCS, unless it has changed since it was read. This is used when no member has settled the
+ * request.
+ */
 async function clearRequestInDcs(session: Session, snapshot: Snapshot): Promise<void> {
   const { terminal, clock, log, stores } = session
   const [{ number, view }] = snapshot.groups

@@ -47,6 +47,7 @@ function withPair(document: JsonObject, pair: string): JsonObject {
   return withValue(document, keyPath(pair.slice(0, at).trim()), value.value) ?? {}
 }
 
+/** Splits a dotted key into its path. Below `postgresql.parameters` the rest of the name stays one key. */
 function keyPath(key: string): string[] {
   const parts = key.split('.')
   const below = PARAMETERS.length
@@ -54,7 +55,10 @@ function keyPath(key: string): string[] {
   return isParameter ? [...PARAMETERS, parts.slice(below).join('.')] : parts
 }
 
-/** @returns `undefined` if the mapping ends up empty, so that the caller removes it too */
+/**
+ * Returns `target` with the value at that path set, or removed if it is `null`.
+ * @returns `undefined` if the mapping ends up empty, so that the caller removes it too
+ */
 function withValue(
   target: Json | undefined,
   [key = '', ...rest]: readonly string[],

@@ -30,7 +30,11 @@ export interface Installations {
   readonly target: Installation
 }
 
-/** @throws {CtlError} if one of the two versions is not installed on this host */
+/**
+ * Finds the programs of the old and the new version. The old ones are looked for in the member's `bin_dir` first.
+ * @param version the server's `server_version_num`
+ * @throws {CtlError} if one of the two versions is not installed on this host
+ */
 export async function bothInstallations(
   { signal }: Session,
   version: number,
@@ -59,6 +63,7 @@ export function copySource({ config }: Session, { view }: Group): Login {
   return { host, port: String(port), ...replicationUser(config.member) }
 }
 
+/** The login for the copy: the member's replication user, or its superuser if the configuration has none. */
 export function replicationUser(member: LocalMember | null): Pick<Login, 'user' | 'password' | 'security'> {
   if (member?.replication) return { security: {}, ...member.replication }
   return { user: member?.superuser ?? 'postgres', password: member?.password ?? null, security: member?.security ?? {} }
@@ -120,6 +125,7 @@ export async function rehearse(
           terminal.write(`  ${step} ...\n`)
         },
         onProgress: display.report,
+        // The last step checks the upgraded copy for corruption, while its temporary server runs. It returns what is wrong, or `null`.
         finish: async ({ socketDir, port }, superuser) => {
           const amcheck = join(target.binDir, 'pg_amcheck')
           // pg_amcheck came with PostgreSQL 14.

@@ -53,7 +53,10 @@ export interface Obstacle {
   readonly passes: boolean
 }
 
-/** @param agents the database roles that the agents log in with, for which each cluster has its own passwords */
+/**
+ * Queries both clusters for the state of the upgrade.
+ * @param agents the database roles that the agents log in with, for which each cluster has its own passwords
+ */
 export async function upgradeStatus(
   record: UpgradeRecord,
   sides: { readonly old: ClusterSide; readonly new: ClusterSide },
@@ -107,11 +110,19 @@ export const KNOWN_DIFFERENCE =
 
 /** Returns the reasons why clients cannot move now. The list is empty if they can. */
 export function obstaclesOf(
-  { record, followers: known, differences, newLeaders, strandedRouters, verification, mismatchRisks }: UpgradeStatus,
+  {
+    record,
+    followers: subscriptions,
+    differences,
+    newLeaders,
+    strandedRouters,
+    verification,
+    mismatchRisks,
+  }: UpgradeStatus,
   { isAfterSwitchover, acceptsDifferences }: Waivers = {},
 ): readonly Obstacle[] {
-  const idle = known.filter(({ isActive }) => !isActive).map(({ database }) => database)
-  const unequal = [
+  const idle = subscriptions.filter(({ isActive }) => !isActive).map(({ database }) => database)
+  const differenceTexts = [
     ...differences.map(({ database }) => `${database ?? 'roles'}: the schemas of the two clusters differ`),
     ...mismatchRisks,
     ...(hasDifference(verification) ? [KNOWN_DIFFERENCE] : []),
@@ -120,12 +131,12 @@ export function obstaclesOf(
     ...(record.isMoving ? [{ text: 'a move is under way', passes: true }] : []),
     ...(record.isFinished ? [{ text: 'the upgrade is finished', passes: false }] : []),
     ...(idle.length > 0 ? [{ text: `${idle.join(', ')}: the other cluster is not replicating`, passes: true }] : []),
-    ...known
+    ...subscriptions
       .filter(({ isActive, lagBytes }) => isActive && (lagBytes ?? 0) > LAG_MAX_BYTES)
       .map(({ database }) => ({ text: `${database}: the replication lag is too high`, passes: true })),
-    ...(hasLostSlot(known) ? [{ text: LOST_SLOT, passes: false }] : []),
+    ...(hasLostSlot(subscriptions) ? [{ text: LOST_SLOT, passes: false }] : []),
     ...strandedRouters.map((router) => ({ text: strandedText(router), passes: true })),
-    ...(acceptsDifferences ? [] : unequal).map((text) => ({ text, passes: false })),
+    ...(acceptsDifferences ? [] : differenceTexts).map((text) => ({ text, passes: false })),
     ...(isAfterSwitchover ? [] : newLeaders).map((scope) => ({
       text: `${scope} has a new leader, and rows may be missing. Run upgrade verify, or after a planned switchover add --after-switchover`,
       passes: false,
@@ -133,8 +144,9 @@ export function obstaclesOf(
   ]
 }
 
-function hasLostSlot(known: readonly SubscriptionState[]): boolean {
-  return known.some(({ lagBytes }) => lagBytes === null)
+/** `lagBytes` is `null` for a database whose slot on the publisher is missing or lost. */
+function hasLostSlot(subscriptions: readonly SubscriptionState[]): boolean {
+  return subscriptions.some(({ lagBytes }) => lagBytes === null)
 }
 
 function strandedText(router: string): string {
@@ -143,11 +155,11 @@ function strandedText(router: string): string {
 
 /** What `upgrade status` prints: each database's lag, the differences in schema, roles and privileges, and the last result of `upgrade verify`. */
 export function statusText(scope: string, status: UpgradeStatus): string {
-  const { record, followers: known, differences } = status
+  const { record, followers: subscriptions, differences } = status
   const activeCluster = record.clients === 'old' ? scope : record.peer
   const other = record.clients === 'old' ? record.peer : scope
   const lines = [`Clients are on ${activeCluster}${record.isMoving ? ', and wait: they are being moved' : ''}`]
-  for (const { database, isActive, lagBytes } of known)
+  for (const { database, isActive, lagBytes } of subscriptions)
     lines.push(
       `  ${database}: ${other} ${isActive ? `follows, ${bytesText(lagBytes ?? 0)} behind` : 'does not follow'}`,
     )
@@ -162,16 +174,16 @@ export function statusText(scope: string, status: UpgradeStatus): string {
   lines.push(
     obstacles.length === 0 ? `Clients can move: matriarchctl upgrade ${command} ${scope}` : 'Clients cannot move now',
   )
-  if (hasLostSlot(known)) lines.push(LOST_SLOT)
-  else if (known.some(({ isActive }) => !isActive))
+  if (hasLostSlot(subscriptions)) lines.push(LOST_SLOT)
+  else if (subscriptions.some(({ isActive }) => !isActive))
     lines.push(
-      `${activeCluster} keeps ${bytesText(Math.max(...known.map(({ lagBytes }) => lagBytes ?? 0)))} of WAL for ${other}. After a move, following begins within seconds. Otherwise see the log of PostgreSQL on the leader of ${other}`,
+      `${activeCluster} keeps ${bytesText(Math.max(...subscriptions.map(({ lagBytes }) => lagBytes ?? 0)))} of WAL for ${other}. After a move, following begins within seconds. Otherwise see the log of PostgreSQL on the leader of ${other}`,
     )
   lines.push(lastVerificationText(scope, status.verification))
   return `${lines.join('\n')}\n`
 }
 
-/** @param at the cluster that has the clients */
+/** Lists the definitions that only one cluster has. `activeCluster` names the cluster that has the clients. */
 export function differenceLines(
   differences: readonly Differences[],
   activeCluster: string,
@@ -179,24 +191,29 @@ export function differenceLines(
 ): readonly string[] {
   return differences.flatMap(({ database, onlyThere, onlyHere }) => [
     `  ${database ?? 'roles and databases'}: the schemas differ`,
-    ...shown(`only on ${activeCluster}`, onlyThere),
-    ...shown(`only on ${other}`, onlyHere),
+    ...limitedLines(`only on ${activeCluster}`, onlyThere),
+    ...limitedLines(`only on ${other}`, onlyHere),
   ])
 }
 
 /** Describes the upgrade from the DCS alone, when it has ended or the new cluster has no leader to ask. */
-export function oneSideText(scope: string, { peer, clients, isFinished }: UpgradeRecord, next: ClusterView): string {
+export function oneSideText(
+  scope: string,
+  { peer, clients, isFinished }: UpgradeRecord,
+  newCluster: ClusterView,
+): string {
   const head = `Clients are on ${clients === 'old' ? scope : peer}`
   if (isFinished) return `${head}. The upgrade has ended\n`
-  if (next.initialize) return `${head}\n  ${peer} has no leader: see matriarchctl list ${peer}\n`
+  // The `initialize` key is missing before a bootstrap, empty during it, and has the system identifier afterwards.
+  if (newCluster.initialize) return `${head}\n  ${peer} has no leader: see matriarchctl list ${peer}\n`
   const state =
-    next.initialize === null
+    newCluster.initialize === null
       ? `${peer} is not made yet. Start an agent with the file from upgrade member. If you have, its log says why it makes no copy`
       : `The first member of ${peer} copies and converts the data. The log of its agent says how far it is`
   return `${head}\n  ${state}\nWhen ${peer} has a leader, run upgrade prepare again\n`
 }
 
-function shown(where: string, lines: readonly string[]): readonly string[] {
+function limitedLines(where: string, lines: readonly string[]): readonly string[] {
   const rest = lines.length - LINES_MAX
   return [
     ...lines.slice(0, LINES_MAX).map((line) => `    ${where}: ${line}`),

@@ -95,6 +95,7 @@ export class ConsulService {
       this.#accepted = IN_DOUBT
       const answer = await gateway.call(request, budget, 'once')
       const status = answer.kind === 'answer' ? answer.status : null
+      // A 404 to a deregistration means that the service is gone already.
       if (status === 200 || (status === 404 && !isRegistration)) this.#accepted = wanted
       else {
         const reason =
@@ -114,6 +115,7 @@ export class ConsulService {
     return true
   }
 
+  /** The request that fits the member key's content, or `null` if nothing is to be sent now. */
   #requestFor(data: unknown): ServiceRequest | null {
     const { scope, name, options, timing } = this.#deps
     const { register } = options()
@@ -145,6 +147,7 @@ function deregistration(id: string) {
   return { method: 'PUT', path } as const
 }
 
+/** Builds the registration from the member key, or returns `null` if that lacks a valid URL of PostgreSQL or of the REST API. */
 function registration(id: string, name: string, data: JsonObject, options: ServiceOptions, ttlMs: number) {
   const url = (key: string): URL | null => {
     const text = data[key]
@@ -160,6 +163,7 @@ function registration(id: string, name: string, data: JsonObject, options: Servi
     address: server.hostname.replace(/^\[|\]$/g, ''),
     port: Number(server.port || 5432),
     enabletagoverride: true,
+    // `master` is kept beside `primary` for clients that look the primary up by that tag.
     tags: [...options.tags.toSorted(), role, ...(role === 'primary' ? ['master'] : [])],
     check: {
       http: new URL(`/${role}`, api).href,

@@ -111,10 +111,12 @@ export class Gateway {
         if (endpoint !== topology.current) this.#moveTo(endpoint)
         return { ...attempt, doubtful }
       }
+      // `lost`: there is no usable answer. `sent` says that the request may have reached the server, and `behind` that its Raft term is outdated.
       if (attempt.kind === 'lost') {
         call.doubtful ||= attempt.sent
         call.wasSilent ||= attempt.sent
         const cancelled = isCancelled(clock, budget)
+        // The caller's cancellation must not replace the reason of a real failure.
         if (call.reason === null || !cancelled) call.reason = `${endpoint}: ${attempt.reason}`
         if (cancelled) return null
         this.#logFailure(endpoint, attempt.reason)
@@ -123,6 +125,8 @@ export class Gateway {
       }
       call.reason = `${endpoint}: ${attempt.error.message}`
       if (!isLeaseNotFound(attempt.error)) this.#logFailure(endpoint, attempt.error.message)
+      // A final refusal (`no`) or a refused token ends the call. After `unclear` and `elsewhere` the next server is tried, and `later` ends this
+      // pass.
       switch (classifyEtcdError(attempt.error)) {
         case 'no':
         case 'token':
@@ -199,6 +203,7 @@ export class Gateway {
       : splitTimeIntoAttempts(timeLeftMs(clock, budget), endpoints, leastTryMs(timing().retryTimeoutMs))
   }
 
+  /** Makes the server that has answered the first one to try, and looks up the cluster's servers again. */
   #moveTo(endpoint: string): void {
     this.#deps.topology.use(endpoint)
     this.#discoverInBackground(this.#deps.timing().retryTimeoutMs, false)
@@ -228,5 +233,6 @@ interface CallState {
   /** A server took a request and gave no usable answer. */
   wasSilent: boolean
   reason: string | null
+  /** The error texts after which this call has already logged in again. */
   readonly loginsTried: Set<string>
 }

@@ -46,35 +46,39 @@ export class WatchRound {
       const limits = { deadline, connectMs: limitMs, signal: this.#signal }
       const stream = await connection.openWatch(endpoint, watchRequest(prefix, afterRevision), limits)
       if (this.#signal.aborted) return WATCH_DROPPED
-      if (stream.kind === 'failed') return this.#failed(endpoint, stream.reason)
+      if (stream.kind === 'failed') return this.#failOnEndpoint(endpoint, stream.reason)
       // The headers have arrived. The message "created" has to arrive by the same deadline.
       opening.signal.addEventListener('abort', () => stream.close(), { once: true })
-      if (stream.status >= 400) return this.#ended(endpoint, await readRefusal(stream.status, stream.chunks))
+      if (stream.status >= 400) return this.#onServerError(endpoint, await readRefusal(stream.status, stream.chunks))
       for await (const message of readWatch(stream)) {
         opening.done()
+        // etcd has compacted the revision from which the watch was to go on. That is no fault of the server.
         if (message.kind === 'ended' && message.compacted) return { reason: message.error.message, expected: true }
-        if (message.kind === 'ended') return await this.#ended(endpoint, message.error)
-        if (!connection.accept(message.header)) return this.#failed(endpoint, 'the server lags behind')
+        if (message.kind === 'ended') return await this.#onServerError(endpoint, message.error)
+        // A message with a lower Raft term than the known one comes from an outdated server.
+        if (!connection.accept(message.header)) return this.#failOnEndpoint(endpoint, 'the server lags behind')
         // If requests have moved to another server meanwhile, the watch must follow, because no request would notice if its server hangs.
         if (message.kind === 'created' && topology.current !== endpoint) return WATCH_DROPPED
         if (message.kind === 'created') sink.began()
         else if (message.kind === 'changes') sink.changed(message.changes.map((event) => changeOf(prefix, event)))
       }
-      return this.#signal.aborted ? WATCH_DROPPED : this.#failed(endpoint, 'the watch stream ended')
+      return this.#signal.aborted ? WATCH_DROPPED : this.#failOnEndpoint(endpoint, 'the watch stream ended')
     } finally {
       opening.done()
     }
   }
 
-  async #ended(endpoint: string, error: ServerError): Promise<WatchEnd> {
+  /** Handles an error with which etcd has ended the watch. If the token was refused, it logs in again and stays with this server. */
+  async #onServerError(endpoint: string, error: ServerError): Promise<WatchEnd> {
     const { session, log, clock, timing } = this.#deps
     log.info(`etcd ended the watch: ${error.message}`)
-    if (!needsToken(error) || !session.hasCredentials) return this.#failed(endpoint, error.message)
+    if (!needsToken(error) || !session.hasCredentials) return this.#failOnEndpoint(endpoint, error.message)
     await withBudget(clock, timing().retryTimeoutMs, this.#signal, (budget) => session.login(budget))
     return watchFailure(error.message)
   }
 
-  #failed(endpoint: string, reason: string): WatchEnd {
+  /** Ends the watch as failed, and makes requests move on from this server. */
+  #failOnEndpoint(endpoint: string, reason: string): WatchEnd {
     this.#deps.topology.advance(endpoint)
     return watchFailure(`${endpoint}: ${reason}`)
   }

@@ -81,6 +81,7 @@ export class MemberBackend implements Backend {
       {
         ...this.#deps,
         onOutsiders: (addresses) => this.#reportOutsiders(addresses),
+        // With a Raft log that is only slow, a member can keep a lock that it has. With one that fails, it cannot.
         onStorage: (problem) => {
           const effect = `it can neither vote nor ${this.#node?.isLogWriteSlow ? 'take' : 'hold'} the lock`
           this.#deps.problems?.report('raft_storage', problem && `${effect}, its Raft log fails: ${problem}`)
@@ -94,6 +95,7 @@ export class MemberBackend implements Backend {
       const { joinProgress: arrival, failure } = node
       if (failure !== null) return { kind: 'fatal', text: failure }
       if (arrival.kind === 'arrived') return { kind: 'ready', undo: () => this.#leaveAfterRefusedStart(node) }
+      // The wait is logged after a second, and then once a minute.
       if (waitedMs === START_PAUSE_MS || (waitedMs > 0 && waitedMs % LOG_AGAIN_MS === 0))
         log.info(`The Raft group is not available yet: ${arrival.reason}`)
       await clock.sleep(PAUSE_MS, signal)
@@ -106,6 +108,7 @@ export class MemberBackend implements Backend {
    * report that themselves.
    */
   #reportOutsiders(addresses: readonly string[]): void {
+    // Whether `matriarchctl recover` has founded this group in place of an earlier one.
     const isRecovered = this.#node !== null && replacedGroups(this.#node.replica) !== null
     const advice = isRecovered
       ? 'stays out with its Raft log from before matriarchctl recover, and may hold commits that the cluster lacks. Copy its data directory, and read docs/disaster-recovery.md before you take it back'
@@ -119,6 +122,7 @@ export class MemberBackend implements Backend {
    * so the group would tolerate fewer failures.
    */
   async #leaveAfterRefusedStart(node: RaftNode): Promise<void> {
+    // A founder of the group, or a member that belonged to it before this start, stays.
     if (!node.hasJoined) return
     const { clock } = this.#deps
     const deadline = later(clock.now(), LEAVE_MS)

@@ -22,6 +22,7 @@ const ALL_EVENTS: readonly StoreEvent[] = ['leader', 'config', 'failover', 'stat
  * that a member with a hung disk wins no election.
  */
 export class RaftTree implements Tree {
+  /** One write can check any keys of the tree atomically. */
   readonly atomic = 'tree'
   readonly #backend: Backend
   readonly #identity: StoreIdentity
@@ -36,6 +37,7 @@ export class RaftTree implements Tree {
   #lastRenewal: Lease | null = null
   /** The log index of this member's last change. A copy that lacks it must not be used. */
   #lastWriteIndex = 0
+  /** The keys as they were last converted from the local copy, with the copy's log index at that time. */
   #keys: { readonly index: number; readonly keys: Keys } | null = null
   #unsubscribe: readonly (() => void)[] = []
 
@@ -46,6 +48,7 @@ export class RaftTree implements Tree {
     this.#timing = identity.timing
   }
 
+  /** The local copy of the keys. It is `null` for a client, while this member's log is late, and while the copy lacks this member's last write. */
   get copy(): Keys | null {
     const { local } = this.#backend
     return !local || local.isLogWriteSlow || local.index < this.#lastWriteIndex ? null : this.#keysIn(local)
@@ -82,6 +85,7 @@ export class RaftTree implements Tree {
     const written = this.#lastWriteIndex
     if (this.#hasLockIn(local)) {
       const read = await local.readDespiteSlowDisk(this.#identity.prefix, budget)
+      // `current`: the local copy is up to date. `keys`: the Raft leader's answer came first, and has the keys.
       if (read.kind !== 'current') return read.kind === 'keys' ? { kind: 'done', value: this.#asKeys(read.keys) } : read
     } else {
       const trouble = await local.whenCurrent(budget)
@@ -105,19 +109,20 @@ export class RaftTree implements Tree {
     const name = this.#identity.prefix + key
     const change: Change = to ? { kind: 'put', key: name, value: to.text, lease } : { kind: 'delete', key: name }
     const changes = lease === null ? [change] : [this.#renewal(lease), change]
+    // `when` lists alternative sets of conditions. Each becomes a branch of the transaction, with the same changes.
     const branches = when.map((conditions) => ({
       conditions: conditions.map((one) => this.#asLogCondition(one)),
       changes,
     }))
     const outcome = await this.#transact(branches, lease !== null, budget)
     if (outcome.kind === 'unknown') return outcome
-    const { lease: term } = outcome
-    if (outcome.version !== null) return { kind: 'applied', version: to ? outcome.version : null, lease: term }
+    const { lease: renewal } = outcome
+    if (outcome.version !== null) return { kind: 'applied', version: to ? outcome.version : null, lease: renewal }
     // A refused write has its entry in the log too. A copy that includes that entry has every commit from before this call, as a read would.
     const copy = (this.#backend.local?.index ?? 0) >= outcome.index ? this.copy : null
     const read = copy ? ({ kind: 'done', value: copy } as const) : await this.read(budget)
     if (read.kind !== 'done') return { kind: 'unknown', reason: read.reason }
-    return { kind: 'not-applied', present: read.value.get(key) ?? null, lease: term }
+    return { kind: 'not-applied', present: read.value.get(key) ?? null, lease: renewal }
   }
 
   /**
@@ -130,9 +135,9 @@ export class RaftTree implements Tree {
     // The leader key of an earlier agent is written anew instead of being bound to this lease. Binding would keep its version, and in fast
     // failover replicas may still revoke the version that the earlier agent announced.
     if (key === KEYS.leader && session !== lease) return { kind: 'not-held' }
-    const term = this.#lastRenewal
-    const isFresh = term !== null && elapsedMs(term.sentAt, this.#deps.clock.now()) < this.#timing.loopWaitMs / 2
-    if (!always && isFresh && session === lease) return { kind: 'kept', lease: term }
+    const renewal = this.#lastRenewal
+    const isFresh = renewal !== null && elapsedMs(renewal.sentAt, this.#deps.clock.now()) < this.#timing.loopWaitMs / 2
+    if (!always && isFresh && session === lease) return { kind: 'kept', lease: renewal }
     const name = this.#identity.prefix + key
     const branch: Branch = {
       conditions: [{ kind: 'value', key: name, value: text }],
@@ -181,7 +186,10 @@ export class RaftTree implements Tree {
     }
   }
 
-  /** @returns the version of what was written; `null`: no branch had its conditions fulfilled */
+  /**
+   * Commits a transaction to the Raft log. `renews` says that its changes prolong this member's lease.
+   * @returns the index of the log entry, and the `version` of what was written, which is `null` if no branch had its conditions fulfilled
+   */
   async #transact(branches: readonly Branch[], renews: boolean, budget: Budget): Promise<TransactOutcome> {
     if (!this.#requestSession) return { kind: 'unknown', reason: 'raft: not started' }
     // The group commits the writes of a member whose own Raft log hangs, but without the lock in its copy that member can no longer read. If it
@@ -191,14 +199,14 @@ export class RaftTree implements Tree {
     const lag = mustCatchUp ? await local.whenCurrent(budget) : null
     if (lag !== null) return { kind: 'unknown', reason: lag }
     // The time is taken before the request is sent, so that this member never counts on the lease for longer than the Raft group grants it.
-    const term: Lease = { sentAt: this.#deps.clock.now(), lastsMs: this.#timing.ttlMs }
+    const renewal: Lease = { sentAt: this.#deps.clock.now(), lastsMs: this.#timing.ttlMs }
     const outcome = await this.#requestSession.transact({ branches }, budget)
     if (outcome.kind === 'unknown') return outcome
     const index = outcome.version
     if (outcome.branch === null) return { kind: 'carried-out', index, version: null, lease: this.#lastRenewal }
     this.#lastWriteIndex = Math.max(this.#lastWriteIndex, index)
-    if (renews && (this.#lastRenewal === null || term.sentAt > this.#lastRenewal.sentAt)) this.#lastRenewal = term
-    return { kind: 'carried-out', index, version: version(String(index)), lease: renews ? term : null }
+    if (renews && (this.#lastRenewal === null || renewal.sentAt > this.#lastRenewal.sentAt)) this.#lastRenewal = renewal
+    return { kind: 'carried-out', index, version: version(String(index)), lease: renews ? renewal : null }
   }
 
   #asKeys(list: readonly KeyValue[]): Keys {
@@ -211,6 +219,7 @@ export class RaftTree implements Tree {
     )
   }
 
+  /** Tells the listener of the changes that other processes have made. `null` means that any key may have changed, as after a snapshot. */
   #onChange(changes: readonly KeyChange[] | null): void {
     const { prefix } = this.#identity
     const events = changes?.flatMap(({ key, before, after, session }) => {

@@ -74,7 +74,8 @@ export class TreeDcs implements Store {
     const stored = this.#viewOf(read.value)
     const view = this.#nameClaim?.judge(stored) ?? stored
     if (!this.#lock || view.leader?.name !== this.#name) return { kind: 'done', value: view }
-    // The leader key names this member, but the conditions of its election have not been verified since the write.
+    // The leader key names this member, but the conditions of its election have not been verified since the write. The conditions are that the keys
+    // on which the election was decided still have the same versions.
     if (this.#lock.isUnproven) {
       const proof = await this.#lock.verifyElectionBasis(budget)
       // A condition of the election no longer held, so `verifyElectionBasis` has just released the lock, which the view still shows.
@@ -90,6 +91,7 @@ export class TreeDcs implements Store {
     return { kind: 'done', value: view }
   }
 
+  /** Reads the keys of a Citus formation, which has one numbered folder for each group. */
   async loadGroups(budget: Budget): Promise<StoreOutcome<ReadonlyMap<number, ClusterView>>> {
     const read = await this.#tree.readAll(budget)
     if (read.kind !== 'done') return read
@@ -120,6 +122,7 @@ export class TreeDcs implements Store {
     return this.#tree.losesSessions === true
   }
 
+  /** Whether the DCS stores the lock and `status` in one object, so that a renewal can write both. `atomic` lists such groups of keys. */
   get renewalTakesStatus(): boolean {
     const { atomic } = this.#tree
     return atomic !== 'tree' && atomic.some((group) => group.includes(KEYS.leader) && group.includes(KEYS.status))
@@ -168,6 +171,7 @@ export class TreeDcs implements Store {
     const outcome = await this.#writeMember(data, budget)
     const version = outcome.kind === 'done' ? outcome.value : null
     const after = this.#ownMemberKey()
+    // The key's session is known only if the cache already shows this very write.
     const session = after?.version === version ? after.session : null
     this.#nameClaim?.recordMemberWrite(memberDataFrom(data), before, version === null ? null : { version, session })
     return outcome.kind === 'done' ? DONE : outcome
@@ -184,6 +188,7 @@ export class TreeDcs implements Store {
     return reason === null ? null : { kind: 'refused', reason }
   }
 
+  /** Writes the member key. If its content is unchanged, only its lease is prolonged, unless the key is no longer held. */
   async #writeMember(data: JsonObject, budget: Budget): Promise<StoreOutcome<Version | null>> {
     const key = `${KEYS.members}${this.#name}`
     const known = this.#storedIfSame(key, data)
@@ -309,6 +314,7 @@ export class TreeDcs implements Store {
     if (this.#storedIfSame(key, document)) return DONE
     const notOurs: StoreOutcome = { kind: 'refused', reason: 'the leader key is not ours' }
     let condition: Condition = { kind: 'text', key: KEYS.leader, text: this.#name }
+    // `beyond` lists the conditions that this DCS cannot check atomically with a write of `key`.
     if (splitConditions(this.#tree.atomic, key, [condition]).beyond.length > 0) {
       const { copy } = this.#tree
       const read = copy ? ({ kind: 'done', value: copy } as const) : await this.#tree.readAll(budget)
@@ -321,6 +327,7 @@ export class TreeDcs implements Store {
   }
 }
 
+/** The condition that the key still has the version `seen`. With `null` the write is unconditional. */
 function unlessChanged(key: string, seen: Version | null): Write['when'] {
   return seen === null ? ALWAYS : [[unchangedSince(key, seen)]]
 }

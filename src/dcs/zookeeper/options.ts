@@ -13,7 +13,7 @@ export interface ServerAddress {
   readonly port: number
 }
 
-/** The parsed section `zookeeper` or `exhibitor` (spec dcs.md 3.5, 3.6). */
+/** The parsed section `zookeeper` or `parseExhibitor` (spec dcs.md 3.5, 3.6). */
 export interface ZooKeeperOptions {
   readonly servers: readonly ServerAddress[] | ExhibitorOptions
   /** The prefix of each path, such as `/chroot`. It may be empty. */
@@ -24,6 +24,7 @@ export interface ZooKeeperOptions {
   readonly credentials: readonly { readonly scheme: string; readonly credential: string }[]
 }
 
+/** Exhibitor is a supervisor of ZooKeeper. Its hosts are polled for the list of the ZooKeeper servers. */
 export interface ExhibitorOptions {
   readonly hosts: readonly string[]
   readonly port: number
@@ -42,34 +43,34 @@ const ANYBODY: AclEntry = { permissions: 31, scheme: 'world', id: 'anyone' }
 export function parseZooKeeperOptions(section: JsonObject, name: 'zookeeper' | 'exhibitor'): ZooKeeperOptionsOutcome {
   const reader = new SectionReader(section, name, DEFAULT_PORT)
   const { servers, chroot } =
-    name === 'exhibitor' ? { servers: exhibitor(section, reader), chroot: '' } : ensemble(section, reader)
+    name === 'exhibitor' ? { servers: parseExhibitor(section, reader), chroot: '' } : parseEnsemble(section, reader)
   const tls = parseBool(section['use_ssl']) === true
   const options: ZooKeeperOptions = {
     servers,
     chroot,
     tls: tls ? { files: reader.tls(), verify: parseBool(section['verify']) ?? true } : null,
-    acl: rights(section['set_acls'], reader),
+    acl: parseAcl(section['set_acls'], reader),
     credentials: credentials(section['auth_data'], reader),
   }
   return reader.problems.length > 0 ? { kind: 'problems', problems: reader.problems } : { kind: 'options', options }
 }
 
 /** Reads `host1:2181,host2,[::1]:2181/chroot`, or a list of such addresses. */
-function ensemble(
+function parseEnsemble(
   section: JsonObject,
   reader: SectionReader,
 ): { readonly servers: readonly ServerAddress[]; readonly chroot: string } {
   const items = reader.texts('hosts').map((item) => /^([^/]*)(.*)$/s.exec(item) ?? [])
-  const folders = new Set(items.map(([, , path = '']) => path.replace(/\/+/g, '/').replace(/\/$/, '')).filter(Boolean))
-  if (folders.size > 1) reader.addProblem('hosts', `names several chroot paths: ${[...folders].join(', ')}`)
-  const servers = items.flatMap(([, address = '']) => server(address, reader))
+  const chroots = new Set(items.map(([, , path = '']) => path.replace(/\/+/g, '/').replace(/\/$/, '')).filter(Boolean))
+  if (chroots.size > 1) reader.addProblem('hosts', `names several chroot paths: ${[...chroots].join(', ')}`)
+  const servers = items.flatMap(([, address = '']) => parseServer(address, reader))
   if (servers.length === 0 && reader.problems.length === 0) {
     reader.addProblem('hosts', `${textForm(section['hosts'] ?? null)} names no server, such as db1:2181`)
   }
-  return { servers, chroot: [...folders][0] ?? '' }
+  return { servers, chroot: [...chroots][0] ?? '' }
 }
 
-function server(text: string, reader: SectionReader): ServerAddress[] {
+function parseServer(text: string, reader: SectionReader): ServerAddress[] {
   const [, bracketed, name, port] = /^(?:\[([^\]]+)\]|([^:[\]]+))(?::(\d+))?$/.exec(text) ?? []
   const host = bracketed ?? name ?? (isIP(text) === 6 ? text : undefined)
   const number = port === undefined ? DEFAULT_PORT : Number(port)
@@ -78,18 +79,21 @@ function server(text: string, reader: SectionReader): ServerAddress[] {
   return []
 }
 
-function exhibitor(section: JsonObject, reader: SectionReader): ExhibitorOptions {
+function parseExhibitor(section: JsonObject, reader: SectionReader): ExhibitorOptions {
   const hosts = reader.texts('hosts')
   if (hosts.length === 0) reader.addProblem('hosts', 'names no host that Exhibitor runs on')
   const port = parseInteger(section['port'] ?? null)
-  const isGood = port !== undefined && isPort(port)
-  if (!isGood) reader.addProblem('port', `'${textForm(section['port'] ?? null)}' is not a port number`)
+  const isValidPort = port !== undefined && isPort(port)
+  if (!isValidPort) reader.addProblem('port', `'${textForm(section['port'] ?? null)}' is not a port number`)
   const seconds = parseInteger(section['poll_interval'] ?? null) ?? DEFAULT_POLL_S
-  return { hosts, port: isGood ? port : 0, pollMs: Math.max(1, seconds) * 1000 }
+  return { hosts, port: isValidPort ? port : 0, pollMs: Math.max(1, seconds) * 1000 }
 }
 
-/** A principal without a scheme is the subject of a client certificate. */
-function rights(value: Json | undefined, reader: SectionReader): readonly AclEntry[] {
+/**
+ * Reads `set_acls`, which maps principals (`scheme:id`) to permissions. A principal without a scheme is the subject of a client certificate. If the
+ * setting is missing or empty, anybody may do anything.
+ */
+function parseAcl(value: Json | undefined, reader: SectionReader): readonly AclEntry[] {
   if (!isTruthy(value)) return [ANYBODY]
   if (!isObject(value)) {
     reader.addProblem('set_acls', `${textForm(value)} is not a mapping of principals to lists of permissions`)

@@ -57,6 +57,7 @@ export class FastFailover implements FastFailoverHooks {
   }
 
   beforeCycle(): Promise<void> {
+    // Once the guard is no longer bound, a loss of the key counts as `earlier`: the facts that this cycle gathers are newer than that loss.
     if (this.#keyLost !== null && !this.#primary.isBound) this.#keyLost = 'earlier'
     // Arming begins at once. The first cycle after a promotion may wait for standbys, and if this host is lost before it has armed, the
     // failover takes `ttl`.
@@ -78,6 +79,7 @@ export class FastFailover implements FastFailoverHooks {
     this.#published.isNew = false
   }
 
+  /** Answers another member. With `leaving` a voter tells the primary that its agent is about to exit. The other requests are those to a voter. */
   receive(request: PeerLeaseRequest): PeerLeaseAnswer {
     return request.kind === 'leaving' ? this.#primary.voterLeaves(request.ticket) : this.#replica.receive(request)
   }
@@ -116,6 +118,9 @@ export class FastFailover implements FastFailoverHooks {
     return this.#replica.awaitFenceCheck(signal)
   }
 
+  /**
+   * Whether PostgreSQL may be started as a primary. The guard must be disarmed first, and the leader key must not have been lost with a peer lease.
+   */
   async allowsLaunch(): Promise<boolean> {
     if (!(await this.#primary.disarm('PostgreSQL is starting', this.#deadline()))) return false
     // In pause an operator may start a primary without the lock.
@@ -168,7 +173,10 @@ export class FastFailover implements FastFailoverHooks {
     return outcome
   }
 
-  /** Wraps each renewal of the lock, so that none succeeds on a leader key that the voters have revoked. */
+  /**
+   * Wraps each renewal of the lock, so that none succeeds on a leader key that the voters have revoked. While the guard is bound, a renewal may not
+   * create a missing key. If it is refused, it is repeated after the disarm, and may then create the key if this member's lease still runs.
+   */
   async gateRenewal(
     budget: Budget,
     renew: (mayCreate: boolean) => Promise<StoreOutcome<Lease>>,
@@ -182,8 +190,9 @@ export class FastFailover implements FastFailoverHooks {
   }
 
   /**
-   * A renewal may only prolong the DCS session, which outlives a revocation of the leader key. That is enough for the running server that the
-   * peer lease guards, but not for starting or promoting a server.
+   * A renewal may only prolong the DCS session, which outlives a revocation of the leader key. That is enough for the running server that the peer
+   * lease guards, but not for starting or promoting a server. So a guard that has failed is disarmed first, and after an earlier loss of the key, the
+   * key is written anew to prove that it is this member's.
    */
   async #confirmRenewal(budget: Budget): Promise<StoreOutcome> {
     const { guardFailure: lapse } = this.#primary

@@ -44,6 +44,7 @@ export async function mayHaveSuccessor(
     reportAwaited(null)
     if (hasSuccessor) return true
     if (!needsProof) return false
+    // No member was promoted. But the leader key of an inherited epoch may have been lost during the wait, so its disarm must succeed once more.
     if (areAllKnown && silent.length === 0) return epoch.isInherited && (await epoch.disarmAgain()) !== 'disarmed'
     if (signal.aborted || elapsedMs(since, clock.now()) > c.memory.settings.ttlMs) return true
     const who = silent.join(', ') || 'the DCS to list all members'
@@ -59,6 +60,7 @@ export async function mayHaveSuccessor(
 interface Answers {
   /** Another member is a primary, or on a later timeline. */
   readonly hasSuccessor: boolean
+  /** The members whose timeline is not known, because they did not tell it or could not be asked. */
   readonly silent: readonly string[]
   /**
    * Whether the list of members is complete. A list that lacks a member of the epoch, or has no other member, may also lack one that joined

@@ -74,6 +74,8 @@ async function examineStandby(c: RebuildScope): Promise<CycleResult | null> {
   const { memory, postgres } = c
   const follows = isLocked(c.view) && !holdsLock(c) && postgres.role === 'replica' && postgres.state === 'running'
   const seen = follows ? await observeServer(c) : null
+  // `wanted` says where this standby's WAL ends and whom to ask for more; its `end` is `null` while the server is starting or fails to start. There
+  // is no request if the standby does not wait for WAL, has no leader to ask, or must be rewound first.
   const wanted = walSearchRequest(c, seen)
   if (!wanted) {
     const receivesWal = seen !== null && isReceivingWal(seen)
@@ -87,6 +89,7 @@ async function examineStandby(c: RebuildScope): Promise<CycleResult | null> {
   return actOnSearch(c, wanted)
 }
 
+/** Returns since when the standby has been stuck. Another leader or another end of its WAL starts that time anew, and drops the earlier findings. */
 function recordStuck({ memory, clock, postgres }: RebuildScope, { leader, end }: WalSearchRequest): Stuck {
   const known = memory.rebuild.stuck
   if (known?.leader === upstreamName(leader) && known.end === end) return known
@@ -136,6 +139,7 @@ function searchIfDue(c: RebuildScope, wanted: WalSearchRequest, stuck: Stuck): v
   const { isSearching, found } = memory.rebuild
   const last = found?.at ?? stuck.since
   const patienceMs = Math.max(FIRST_SEARCH_AFTER.loops * c.settings.loopWaitMs, FIRST_SEARCH_AFTER.leastMs)
+  // The pause is half the time for which the standby had been stuck at the last search, within its two limits.
   const pauseMs = Math.max(patienceMs, Math.min(elapsedMs(stuck.since, last) / 2, SEARCH_PAUSE_MAX_MS))
   if (isSearching || elapsedMs(last, clock.now()) < pauseMs) return
   change(memory, { isSearching: true })
@@ -147,9 +151,13 @@ function searchIfDue(c: RebuildScope, wanted: WalSearchRequest, stuck: Stuck): v
   })
 }
 
+/**
+ * Turns the last search into the problem that `status` shows. If the WAL is gone and the verdict allows it, claims the turn and begins the rebuild.
+ */
 async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<CycleResult | null> {
   const { memory, clock } = c
   const { found, logged } = memory.rebuild
+  // `judged` is the result of the last comparison of this member's WAL with the leader's.
   const judged = memory.divergence.judged?.verdict
   // If this standby has more WAL than the leader, or does not receive WAL that its source still has, removed WAL is not why it is stuck. That is
   // remembered, because a leader that has lost WAL writes other records at the same positions, and soon seems to have all of this member's WAL.
@@ -161,6 +169,7 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
   }
   const { wal } = found
   if (wal.kind !== 'removed') {
+    // `isLeftBehind`: this replica has WAL beyond the point where the cluster left its timeline, so it needs a rewind.
     const rewindObstacle = memory.report.isLeftBehind ? memory.divergence.obstacle : null
     change(memory, {
       claim: null,
@@ -173,10 +182,13 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
     change(memory, { claim: null, problem: null })
     return null
   }
+  // `replaceable`: the leader has all of this member's WAL. `superseded`: the leader is on a later timeline, which forked after this member's
+  // position. With any result but `replaceable`, a rebuild keeps the old data.
   const data = found.data ?? (await proveDataReplaceable(c, wanted, wal))
   if (memory.rebuild.found === found) change(memory, { found: { ...found, data } })
   const facts = rebuildFacts(c, wanted, wal, data)
   const verdict = judgeRebuild(facts)
+  // If automatic rebuilds are off, `status` advises a new copy by hand in those two cases.
   const isCopyAdvised =
     verdict.kind === 'refused' && verdict.refusal === 'off' && (data === 'replaceable' || data === 'superseded')
   const reason = data === 'superseded' ? 'earlier_timeline' : 'new_copy_helps'
@@ -225,6 +237,7 @@ async function rebuild(
     // This reason is reported only if the replica still lacks WAL afterwards.
     const reason =
       'reason' in outcome ? outcome.reason : isCopied ? 'the new copy lacks WAL too' : 'it failed; see the log'
+    // An outcome with a `reason` means that the copy was ruled out, and the data are unchanged.
     const keptData = keepsOldData && !('reason' in outcome)
     change(memory, {
       ...NOT_STUCK,

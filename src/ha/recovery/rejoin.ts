@@ -41,8 +41,8 @@ export async function rejoin(c: RejoinScope, facts: Facts): Promise<CycleResult>
 }
 
 /**
- * Leaves a stopped server alone in a pause, because the DBA may be working on its files. Only a server that this agent has stopped for a rewind
- * is started again.
+ * Leaves a stopped server alone in a pause, because the DBA may be working on its files. Only a server that this agent has stopped for a rewind is
+ * started again: one that is rewound already, or whose repair need not wait for the end of the pause.
  */
 export async function leaveStopped(c: RejoinScope, facts: Facts): Promise<CycleResult> {
   // `idle`: this member still holds the leader lock, although its server is not running.
@@ -52,6 +52,7 @@ export async function leaveStopped(c: RejoinScope, facts: Facts): Promise<CycleR
   return isRewinding ? rejoin(c, facts) : result('paused-not-running')
 }
 
+/** Returns `null` unless the data are those of a crashed primary. The result then says whether pg_rewind can be used here. */
 async function findCrash({ dataDirectory, recovery, sql, log, signal }: RejoinScope): Promise<RepairProgress['crash']> {
   const control = await dataDirectory.controlData(signal)
   log.info(`The control file says: ${control?.clusterState ?? 'nothing that can be read'}`)
@@ -61,6 +62,7 @@ async function findCrash({ dataDirectory, recovery, sql, log, signal }: RejoinSc
   return { canRewind: (await recovery.rewindObstacle(signal)) === null }
 }
 
+/** Starts the server in recovery. That holds for the owner of the lock too, which is promoted afterwards unless it leads a standby cluster. */
 async function startAsStandby(c: RejoinScope): Promise<CycleResult> {
   const { settings, memory } = c
   const hasLock = holdsLock(c)
@@ -74,6 +76,7 @@ async function startAsStandby(c: RejoinScope): Promise<CycleResult> {
   // A server that is about to be promoted has no upstream.
   const upstream = hasLock && role === 'replica' ? null : chooseUpstream(c, { isStart: true })
   const timeoutMs = (hasLock && settings.primaryStartTimeoutMs) || null
+  // No `sync` key applies to a standby, so the `synchronous_standby_names` from its time as a primary is cleared.
   if (!hasLock && syncMode(settings) !== 'off') await resetNames(c, 'release commits')
   recordStartRequested(memory)
   return beginOrBusy(c, longAction('start-replica'), startingResult, async (signal) => {

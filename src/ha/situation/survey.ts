@@ -37,12 +37,14 @@ export interface Survey extends Facts, SiteDetails {
   readonly obstacle?: Obstacle
 }
 
+/** Translates the DCS's answer to a renewal into the fact `lock`. */
 const RENEWALS = { done: 'renewed', refused: 'lost', unknown: 'unknown' } as const
 
 export async function survey(c: Cycle): Promise<Survey> {
   const { settings, postgres } = c
   await handlePauseAndResume(c)
-  // Fast failover may have suspended the primary's server. A query would then only run into its time limit, while the lease ends.
+  // Fast failover may have suspended the primary's server; `awaitedBeforeResuming` then names the members whose answers it needs to resume. A query
+  // of a suspended server would only run into its time limit, while the lease ends.
   const isSuspended = (): boolean => holdsLock(c) && !!c.fastFailover?.awaitedBeforeResuming()
   const condition: ServerCondition = isSuspended()
     ? { server: 'suspended' }
@@ -94,6 +96,8 @@ async function examineProcess(c: Cycle): Promise<ServerCondition | null> {
   const isFree = !isStuck && !action
   if (isFree && c.settings.paused) postgres.syncStateWithProcess('stopped')
   else if (isFree && isStarting(postgres.state)) await c.lifecycle.resolveStarting(c.signal)
+  // `beaten`: there is a sign of another cluster, so this member must abandon its bootstrap. `isOpening`: the server is starting, as the leader or as
+  // a primary. `isDownAgain`: the agent has ordered a start (`start.order`), and no server runs, although the data need no repair.
   const server = conditionOfProcess({
     isStuck,
     isBusy: action !== null,
@@ -104,6 +108,7 @@ async function examineProcess(c: Cycle): Promise<ServerCondition | null> {
   return server && (server === 'busy' && action ? { server, action } : { server })
 }
 
+/** Finds the server's condition from its data directory, when its processes and the long action have not decided it. */
 async function examineFiles(c: Cycle): Promise<ServerCondition> {
   const { postgres } = c
   if (isStarting(postgres.state)) c.log.info('Still starting up as a standby.')
@@ -114,6 +119,7 @@ async function examineFiles(c: Cycle): Promise<ServerCondition> {
   // With `partner_site`, the server may have to stay down, because the other site may have been promoted.
   const site = isEmpty || !standing.obstacle ? await examineSite(c) : null
   if (site) return { ...site, isEmpty }
+  // For usable data, this writes their system identifier to the `initialize` key if that has none.
   const obstacle = await admitData(c, standing)
   if (obstacle) return { server: 'unusable', obstacle }
   if (await leavesManualRecoveryAlone(c)) return { server: 'restoring' }
@@ -157,7 +163,10 @@ async function renewOrRunForLock(c: Cycle, server: Facts['server']): Promise<Fac
   return RENEWALS[answer]
 }
 
-/** A paused agent neither starts nor promotes a server unasked, so it must not keep the lock from a member that the DBA promotes. */
+/**
+ * Whether the holder of the lock should renew it. It should not while its server is in a condition in which it cannot lead. A paused agent neither
+ * starts nor promotes a server unasked, so it must not keep the lock from a member that the DBA promotes.
+ */
 async function hasUseForLock(
   c: ServerScope & Pick<Cycle, 'name' | 'view' | 'settings' | 'log'>,
   server: Facts['server'],
@@ -172,9 +181,15 @@ async function hasUseForLock(
   if (isRequestedInPause && prePromote !== 'failed') return true
   // A winner that waits for its standbys goes on. Without the lock, no member would be promoted until the cluster is resumed.
   if (c.memory.sync.catchUp !== null || (await isPrimary(c))) return true
+  // What remains is a standby in a pause. That is normal for a standby leader, which keeps the lock unless a pending request names it as the
+  // candidate.
   return settings.standbyCluster !== null && pendingRequest(c.view.failover)?.candidate !== c.name
 }
 
+/**
+ * The role of the local server. Only a `running` server is queried. A busy one has the role that the agent has recorded, and any other counts as a
+ * standby.
+ */
 async function roleOf(
   c: ServerScope & Pick<Cycle, 'settings' | 'log'>,
   known: Pick<Facts, 'server' | 'lock'>,

@@ -17,7 +17,7 @@ export interface SyncReadiness {
    * names.
    */
   readonly ignoredSince: Instant | null
-  /** The `sync` key that this primary last accepted or tried to write. */
+  /** The voters and the quorum of the `sync` key that this primary last accepted or tried to write. */
   readonly key: Key | null
   /** A write of the `sync` key had an unknown outcome, and can still arrive until the DCS has answered a later one. */
   readonly isWriteOpen: boolean
@@ -51,5 +51,6 @@ export interface CatchUp {
   readonly since: Instant
   /** When a standby last appeared or received WAL. */
   readonly movedAt: Instant
+  /** How far each standby has received this leader's WAL, by its name. */
   readonly reached: Readonly<Record<string, Lsn>>
 }

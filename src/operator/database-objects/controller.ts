@@ -64,11 +64,12 @@ export class DatabaseController {
     return this.#queue.run(signal)
   }
 
-  onClusterEvent(object: JsonObject, isLost: boolean): void {
+  /** Makes a cluster's Databases due when it changes. `isUnmanaged`: the cluster is deleted, or this operator does not manage it. */
+  onClusterEvent(object: JsonObject, isUnmanaged: boolean): void {
     const key = keyOf(referenceOf(object))
     const { uid, generation } = mapAt(object, 'metadata')
     const rest = JSON.stringify([uid, generation, textAt(object, 'status', 'PostgresClusterStatus')])
-    const seen = isLost ? undefined : { primary: textAt(object, 'status', 'currentPrimary'), rest }
+    const seen = isUnmanaged ? undefined : { primary: textAt(object, 'status', 'currentPrimary'), rest }
     const before = this.#clusters.get(key)
     if (isDeepStrictEqual(before, seen)) return
     // A statement on a primary that has lost power would occupy its worker until the timeout.
@@ -92,6 +93,7 @@ export class DatabaseController {
     if (this.#databases.get(key)?.version === version) return
     const cluster = keyOf(clusterOf(object))
     this.#databases.set(key, { object: { namespace, name }, cluster, version, retryMs: RETRY_MS.first })
+    // A Database whose status does not cover its `spec` yet goes into the queue's lane `progress`, so that it does not wait for routine checks.
     this.wake({ namespace, name }, isGenerationObserved(object) ? 'routine' : 'progress')
   }
 
@@ -121,13 +123,14 @@ export class DatabaseController {
     }
   }
 
+  /** @returns the pause before the next attempt, or `null` if none is needed */
   async #reconcile(named: ObjectName, signal: AbortSignal): Promise<number | null> {
     const { clock, log } = this.#deps
     const scope = { ...this.#deps, budget: budgetOf(clock, RECONCILE_MS, signal) }
     const known = this.#databases.get(keyOf(named))
     try {
       const object = await readObject({ ...scope, namespace: named.namespace }, DATABASE, named.name)
-      // No watch reports what was deleted between two watches.
+      // A deletion between two watches causes no event, so a missing Database is forgotten here, unless an event has renewed its entry meanwhile.
       if (!object && this.#databases.get(keyOf(named)) === known) this.#forget(keyOf(named))
       const state = object && (await this.#stateOf(scope, object))
       if (!object || !state || signal.aborted) return null
@@ -147,9 +150,11 @@ export class DatabaseController {
     const { namespace, name } = named
     if (!this.#deps.namespaces.some((watched) => watched === '' || watched === namespace)) {
       const reason = `the operator does not watch the namespace ${namespace}, which spec.cluster names`
+      // If the status already covers this `spec`, it is left alone: an operator that watches that namespace may have written it.
       return isGenerationObserved(object) ? null : refused(reason)
     }
     const cluster = await readObject({ ...scope, namespace }, { apiVersion: API_VERSION, kind: 'postgresql' }, name)
+    // A cluster that exists but is not in `#clusters` is not managed by this operator.
     return cluster && !this.#clusters.has(keyOf(named)) ? null : reconcileDatabase(scope, object, cluster)
   }
 }

@@ -93,9 +93,11 @@ export async function reconcileStatefulSet(
   const { api, log, settings, budget } = scope
   const claims = await readClaims(scope)
   if (typeof claims === 'string') return failed(claims)
+  // Where the operator has grown the volumes beyond the manifest's size, the grown size counts.
   const manifest = { ...scope.manifest, spec: withSizesInForce(scope.manifest.spec, claims) }
   const reference = statefulSetOf(manifest)
   const replicas = before ? replicasOf(before) : Math.max(size, podCount(pods, manifest.name))
+  // A StatefulSet that is being deleted, as for its recreation below, is left alone until it is gone.
   if (before && textAt(before, 'metadata', 'deletionTimestamp') !== '') return done({ replicas, revision: null })
   const template = templateOf(before, pods)
   const generated = statefulSet(manifest, settings, {
@@ -109,6 +111,7 @@ export async function reconcileStatefulSet(
   })
   // While a WAL volume is being added, `withoutOldPods` makes the selector exclude the pods that lack it.
   const unannotated = withoutOldPods(withNewestDefaults(generated, manifest, settings, template), before, pods)
+  // The digest leaves the images out, so that the revisions that differ from this template only by their images can be recognized.
   const digest = createHash('sha256')
     .update(JSON.stringify(withoutImages(mapAt(unannotated, 'spec', 'template'))))
     .digest('hex')
@@ -118,8 +121,9 @@ export async function reconcileStatefulSet(
     return failed(
       `spec.volume.subPath is "${folder}": expected "${dataFolder(template)}", where the data of the members are`,
     )
-  const inUse = whyWalVolumeStays(manifest.spec, claims)
-  if (inUse !== null) return failed(inUse)
+  const walVolumeRefusal = whyWalVolumeStays(manifest.spec, claims)
+  if (walVolumeRefusal !== null) return failed(walVolumeRefusal)
+  // A changed template gets all checks only if the cluster has members and is to keep some. An `obstacle` is the text of a failure, or a wait.
   const isChange = before !== null && !hasTemplate(before, digest, imagesOf(unannotated))
   const finding =
     isChange && Math.min(replicas, manifest.spec.instances) > 0
@@ -189,9 +193,11 @@ async function checkChange(
   const templates = { template: mapAt(wanted, 'spec', 'template'), before: mapAt(before, 'spec', 'template') }
   const trials = await pruneTrialPods(scope, templates.template)
   if (typeof trials === 'string') return { ...NOTHING_FOUND, obstacle: trials }
+  // The quota must have room for so many pods of the new template, in exchange for the present pods.
   const successors = Math.min(replicasOf(before), scope.manifest.spec.instances)
   // The quota is not checked again while trial pods exist, because they use part of it themselves, and it had room when they were created.
   const exchange = Object.keys(trials).length > 0 ? null : { old: pods, successors }
+  // The second claim template is that of the WAL volume. It is checked only while no such claim exists yet.
   const [, newWalClaim] = claims.some(({ kind }) => kind === 'wal')
     ? []
     : listAt(wanted, 'spec', 'volumeClaimTemplates')

@@ -54,6 +54,7 @@ export class TeamDirectory {
    */
   async roster(owner: string): Promise<Roster> {
     const { settings } = this.#deps
+    // A text in place of the mappings says why the `PostgresTeam` objects could not be listed.
     const mappings = settings.enable_postgres_team_crd
       ? await this.#mappings.get('', () => this.#listPostgresTeams())
       : null
@@ -97,9 +98,11 @@ export class TeamDirectory {
       const request = { method: 'GET', url: `${base}/teams/${encodeURIComponent(team)}`, headers } as const
       const limits = { ...this.#budget(), maxBodyBytes: BODY_MAX }
       const first = await this.#http.request(request, limits)
+      // `stale`: the server had already closed the kept-alive connection, so the request is sent once more.
       const answer = first.kind === 'failed' && first.stale ? await this.#http.request(request, limits) : first
       if (answer.kind === 'failed') throw new Error(answer.reason)
-      // The token is masked, because the cluster's status quotes the body.
+      // The token is masked, because the cluster's status quotes the body. A token of fewer than 8 characters is not, because it could match ordinary
+      // text.
       return readTeamAnswer(answer.status, token.length < 8 ? answer.body : answer.body.replaceAll(token, '***'))
     } catch (error) {
       return { kind: 'failed', reason: errorText(error) }
@@ -109,6 +112,7 @@ export class TeamDirectory {
   /** @returns an empty string if there is no such Secret */
   async #readToken(): Promise<string> {
     const { api, settings } = this.#deps
+    // The setting is `name` or `namespace/name`.
     const [name = '', namespace = settings.operator_namespace] = settings.oauth_token_secret_name
       .split('/')
       .toReversed()
@@ -131,6 +135,7 @@ class ExpiringCache<T> {
 
   get(key: string, find: () => Promise<T>): Promise<T> {
     const now = this.#clock.now()
+    // The map is in the order of insertion, so the expired entries come first.
     for (const [old, { at }] of this.#entries) {
       if (elapsedMs(at, now) < TEAMS_VALID_MS) break
       this.#entries.delete(old)

@@ -78,9 +78,11 @@ export async function reconcileMajorVersion(
 ): Promise<UpgradeOutcome> {
   const { store, seen, step } = situation
   const record = recordOf(store)
+  // `generationInForce` is the side of the record, old or new, whose data the cluster uses in the present phase.
   const majorVersion = record ? String(generationInForce(record).major) : seen.majorVersion
   const previousMajorVersion = record && !isInPlaceUpgradeOver(record) ? String(record.old.major) : null
   const unchanged = { step, failure: null, majorVersion, previousMajorVersion }
+  // There is nothing to do while the data's version is unknown, or if it is the manifest's and no upgrade is unfinished.
   if (majorVersion === null || (previousMajorVersion === null && majorVersion === scope.manifest.spec.version))
     return unchanged
   const facts = await gatherFacts(scope, situation, record)
@@ -91,6 +93,7 @@ export async function reconcileMajorVersion(
     ...unchanged,
     step: { kind: 'wait', reason: verdict?.reason ?? 'the leader does not answer' } as const,
   }
+  // `write` is the next upgrade record to store. Without one, the upgrade is waiting for something, or the leader has not answered.
   if (!verdict?.write) return isStepSafeInUpgrade(step, record, seen.pods.length) ? unchanged : waiting
   scope.log.info(`${scope.manifest.namespace}/${scope.manifest.name}: ${verdict.reason}`)
   return {
@@ -137,7 +140,10 @@ async function gatherFacts(
   }
 }
 
-/** Runs ANALYZE once for the upgraded data, whose planner statistics are missing. Returns why that is not done yet, or `null`. */
+/**
+ * Runs ANALYZE for the upgraded data, whose planner statistics are missing, unless that has just succeeded. Returns why it is not done yet, or
+ * `null`. An operator without database access skips it.
+ */
 async function ensureStatistics(
   scope: ReconcileScope,
   { store, seen: { leader }, passwords }: ClusterSituation,
@@ -154,10 +160,12 @@ async function ensureStatistics(
 
 const isStrict = ({ configuration }: DcsConfigObject): boolean => isTruthy(configuration['synchronous_mode_strict'])
 
+/** Returns why this cluster cannot be upgraded in place now, or `null`. */
 function obstacleOf({ spec }: Manifest, { store, seen }: ClusterSituation): string | null {
   if (spec.standby)
     return 'a standby cluster is not upgraded. Upgrade its source, then delete this cluster and create it again'
   if (seen.isPaused) return 'the cluster is paused'
+  // These agents are too old to suspend strict mode for the time after the upgrade in which no replica can confirm commits.
   const older = seen.pods.filter(
     ({ agentVersion }) => agentVersion && isVersionBelow(agentVersion, SUSPENDS_STRICT_MODE),
   )
@@ -176,6 +184,7 @@ async function obstacleOfWalG({ api, budget, manifest }: ReconcileScope): Promis
   return whyVersionsShareArchive(await readRepositoryVariables(scope, mapAt(set, 'spec', 'template')))
 }
 
+/** Returns why the upgrade needs the user's consent by annotation, or `null` if the operator's settings permit upgrades. */
 function whyConsentIsNeeded({ settings: { major_version_upgrade_mode: mode } }: ReconcileScope): string | null {
   return mode === 'manual' || mode === 'full' ? null : `the setting major_version_upgrade_mode is ${mode}`
 }

@@ -33,6 +33,7 @@ export async function readLocalWal(
 ): Promise<LocalWal | null> {
   const path = walFolder(dataDirectory.path)
   const names = (await readdir(path)).sort()
+  // Only the names of whole segments match, so `.partial` files, history files and backup labels are left out.
   const files = names.filter((name) => /^[0-9A-F]{8}000[0-9A-F]{5}00000[0-9A-F]{3}$/.test(name))
   if (!control && files.length === 0) return null
   const segmentBytes = Number(control?.items['Bytes per WAL segment']) || (await stat(join(path, files[0] ?? ''))).size
@@ -41,6 +42,7 @@ export async function readLocalWal(
   const segments: Segment[] = []
   for (const name of files) {
     const begin = lsn(segmentStart(name, segmentBytes))
+    // A segment that begins before `knownEnd` needs no check. A later one counts only if its first page was written under its present name.
     if (begin < knownEnd || (await isWritten(join(path, name), begin)))
       segments.push({ name, timeline: timeline(Number.parseInt(name.slice(0, 8), 16)), begin })
   }
@@ -49,7 +51,8 @@ export async function readLocalWal(
     timeline: one,
     history: (await dataDirectory.timelineHistory(one))?.switches ?? [],
   })
-  // The control file of a standby learns of a timeline switch only with the next restartpoint.
+  // The control file of a standby learns of a timeline switch only with the next restartpoint. So the timeline of the newest segment counts instead
+  // of the recorded one, if it forked from that one at or after `knownEnd`.
   const newest = await ancestryOf(segments.at(-1)?.timeline ?? recorded)
   const hasSwitched = newest.history.some((line) => line.timeline === recorded && line.switchpoint >= knownEnd)
   const own = hasSwitched ? newest : await ancestryOf(recorded)
@@ -59,7 +62,7 @@ export async function readLocalWal(
   return { ...own, path, pageBytes, segmentBytes, segments, historyFiles, knownEnd }
 }
 
-/** Where the pages end that were written without a gap from `from` on. */
+/** Returns the LSN of the first page at or after `from` that was not written, that is, the end of the unbroken pages. */
 export async function endOfWrittenPages(wal: LocalWal, from: Lsn): Promise<Lsn> {
   const { pageBytes } = wal
   const segments = runsFrom(wal, from).flatMap((run) => run.segments)
@@ -92,6 +95,7 @@ async function isWritten(path: string, page: Lsn, offset = 0): Promise<boolean> 
  * one call of pg_waldump can read no more than that.
  */
 export function runsFrom(wal: LocalWal, start: Lsn): readonly SegmentRun[] {
+  // A span is the range of this server's WAL on one timeline. The last one has no end.
   const spans = spansFrom(wal, start)
   return spans.flatMap((span, i) => {
     const end = span.to ?? Number.POSITIVE_INFINITY

@@ -56,6 +56,7 @@ export class GuardSessions {
     const config = this.#context.config()
     const keywords = upstreamKeywords({ kind: 'member', member }, rewindUser(config), config)
     if (!keywords) return 'it has no address for PostgreSQL'
+    // The passwords stay out of psql's command line, which other users can see.
     const { password: _password, sslpassword: _sslpassword, ...shown } = keywords
     const version = this.#sql.serverVersion
     const name = `Patroni guard ${randomUUID()}`
@@ -78,6 +79,7 @@ export class GuardSessions {
     return typeof row['mark'] === 'string' ? { kind: 'seen', mark: row['mark'] } : { kind: 'unknown' }
   }
 
+  /** On a standby: ends the guard's session, so that it can deliver no more echoes. */
   async terminate({ pid, name }: EchoSession, signal: AbortSignal): Promise<void> {
     if (!hasEnded(pid)) await this.#sql.query(TERMINATE, [pid, name], signal)
   }
@@ -85,9 +87,11 @@ export class GuardSessions {
   /** This psql keeps the agent's priority, and outlives it. Without a terminal it exits at an error, and never reconnects. */
   async #startPsql(name: string, conninfo: string, env: Readonly<Record<string, string>>): Promise<Psql | string> {
     const { commands, clock } = this.#context
+    // psql prints the PID of its backend, which shows that the login has worked, and then runs the statements from its standard input.
     const args = ['-XAtqw', '-v', 'ON_ERROR_STOP=1', '-c', 'SELECT pg_catalog.pg_backend_pid()', '-f', '-', conninfo]
     const psql = spawn(commands.path('psql'), args, { detached: true, env: childEnvironment(process.env, env) })
     psql.unref()
+    // A detached process has its own scheduling group, whose priority is raised so that a busy host does not delay the echoes.
     raiseAutogroup(psql.pid)
     let errorOutput = ''
     const firstLine = new Promise<number | string>((resolve) => {

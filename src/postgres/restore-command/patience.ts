@@ -22,7 +22,7 @@ export interface ArchiveSkipState {
 /** The initial state: the archive is in use, and none of its time limit is spent. */
 export const INITIAL_SKIP_STATE: ArchiveSkipState = { waitedMs: 0, quietMs: 0, fruitlessSkips: 0, skip: null }
 
-/** Whether no call of restore_command counts against the archive. */
+/** Whether the archive has its full time limit: it is in use, and neither a wait nor an earlier skip counts against it. */
 export function isFull({ waitedMs, fruitlessSkips, skip }: ArchiveSkipState): boolean {
   return waitedMs === 0 && fruitlessSkips === 0 && skip === null
 }
@@ -65,6 +65,7 @@ export function limitMs({ fruitlessSkips }: ArchiveSkipState, { need, timeoutMs 
   return need === 'beside a leader' ? timeoutMs * 2 ** fruitlessSkips : timeoutMs
 }
 
+/** Adds one sample to the state. A skip begins when the calls have used up the time limit, and normally ends after `SKIP_MS`. */
 export function nextSkipState(before: ArchiveSkipState, sample: RestoreSample): ArchiveSkipState {
   const { elapsedMs, need, isCalling, hasDelivered, hasReplayed, isStreaming, isPromoting } = sample
   const fruitlessSkips = need === 'beside a leader' ? before.fruitlessSkips : 0
@@ -75,6 +76,7 @@ export function nextSkipState(before: ArchiveSkipState, sample: RestoreSample): 
     const waitedMs = hasDelivered || quietMs >= QUIET_RESET_MS ? 0 : before.waitedMs + (isCalling ? elapsedMs : 0)
     if (isCalling && waitedMs >= limit)
       return { ...INITIAL_SKIP_STATE, fruitlessSkips, skip: { forMs: 0, limitMs: limit } }
+    // After `SKIP_MS` without a call, the earlier skips no longer lengthen the limit.
     return { waitedMs, quietMs, fruitlessSkips: quietMs >= SKIP_MS ? 0 : fruitlessSkips, skip }
   }
   // The skip ends early if the time limit has grown, which means that the standby needs the archive more than when the skip began.

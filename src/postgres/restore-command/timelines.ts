@@ -42,7 +42,7 @@ export class ArchivedTimelines {
   /** The highest timeline that was found in the archive beyond the cluster's own. */
   #newest: Timeline | null = null
   /** The archive is known to have this server's own history file for this timeline. */
-  #confirmed: Timeline | null = null
+  #confirmedTimeline: Timeline | null = null
 
   constructor(parts: TimelineParts) {
     this.#parts = parts
@@ -52,17 +52,18 @@ export class ArchivedTimelines {
     return this.#newest
   }
 
+  /** Checks the archive until the signal aborts: every few cycles, and as soon as the server or the cluster's timelines have changed. */
   async run(cluster: () => ClusterTimelines, signal: AbortSignal): Promise<void> {
     const { clock, settings, log, server } = this.#parts
-    let last = { facts: '', cycles: 0 }
+    let lastCheck = { facts: '', cycles: 0 }
     for (;;) {
       await clock.sleep(Math.max(1000, settings().loopWaitMs), signal)
       if (signal.aborted) return
       const facts = JSON.stringify([server.identity, server.state, server.role, cluster()])
-      const every = server.role === 'primary' ? PRIMARY_CYCLES : STANDBY_CYCLES
+      const cyclesBetweenChecks = server.role === 'primary' ? PRIMARY_CYCLES : STANDBY_CYCLES
       // The archive is asked only every few cycles, so `foreign_timeline` can take that long to appear.
-      if (facts === last.facts && ++last.cycles < every) continue
-      last = { facts, cycles: 0 }
+      if (facts === lastCheck.facts && ++lastCheck.cycles < cyclesBetweenChecks) continue
+      lastCheck = { facts, cycles: 0 }
       await this.#checkArchive(cluster, signal).catch((error: unknown) =>
         log.warning(`The timelines in the archive cannot be checked: ${errorText(error)}`),
       )
@@ -75,11 +76,13 @@ export class ArchivedTimelines {
     const command = valueOf(files.inForce.recoveryConf, 'restore_command')
     if (!command) return void problems.report('foreign_timeline', null)
     const wal = walFolder(config().postgresql.dataDir)
+    // The server's own timeline is that of the newest history file in `pg_wal`. Timeline 1 has no such file.
     const own = timeline(Number.parseInt((await historyFiles(wal)).at(-1) ?? '1', 16))
     if (server.role === 'primary') await this.#checkOwnHistory(command, wal, own, signal)
     else problems.report('timeline_collision', null)
     const current = primaryTimeline(cluster())
     const later = await this.#findLaterTimeline(command, current ?? own, signal)
+    // The cluster's timeline is read again, because a promotion in this cluster during the search may have archived the later one.
     const isForeign = later !== null && current !== null && current === primaryTimeline(cluster())
     const text = isForeign
       ? `the archive has ${historyFileName(later)}, but this cluster is on timeline ${current}. Another server, such as a restored copy, archives to the same place. A restore to the latest timeline would follow that server`
@@ -100,14 +103,15 @@ export class ArchivedTimelines {
     return first
   }
 
+  /** Reports `timeline_collision` if the archived history file of this primary's timeline differs from the one in `pg_wal`. */
   async #checkOwnHistory(command: string, wal: string, own: Timeline, signal: AbortSignal): Promise<void> {
-    if (own === 1 || own === this.#confirmed) return
+    if (own === 1 || own === this.#confirmedTimeline) return
     const { problems, log } = this.#parts
     const archived = await this.#archivedSwitchPoints(command, own, signal)
     if (!archived) return
     if (archived === switchPoints(await textOf(join(wal, historyFileName(own))))) {
       problems.report('timeline_collision', null)
-      if (await this.#archivePlaceholders(command, wal, signal)) this.#confirmed = own
+      if (await this.#archivePlaceholders(command, wal, signal)) this.#confirmedTimeline = own
       return
     }
     const text = `another server has archived its own timeline ${own}: ${historyFileName(own)} differs from this primary's. A restore or a replica may replay that server's WAL. Move its files out of the archive, and take a new backup`
@@ -134,7 +138,10 @@ export class ArchivedTimelines {
     return isComplete
   }
 
-  /** @returns `null`: the archive delivers none; empty: the file is a placeholder for a skipped timeline ID */
+  /**
+   * Fetches a timeline's history file and returns its switch points: `null` if it is not delivered, and an empty text for the placeholder of a
+   * skipped ID.
+   */
   async #archivedSwitchPoints(command: string, id: Timeline, signal: AbortSignal): Promise<string | null> {
     const fetched = await fetchFromArchive(this.#parts, { command, name: historyFileName(id) }, textOf, signal)
     return fetched.kind === 'delivered' ? switchPoints(fetched.value) : null
@@ -146,6 +153,7 @@ function primaryTimeline(cluster: ClusterTimelines): Timeline | null {
   return typeof cluster !== 'string' && cluster.hasPrimary ? cluster.current : null
 }
 
+/** Reduces a history file to its timelines and switch LSNs, as one text by which two such files can be compared. */
 function switchPoints(history: string): string {
   return asWritten(parseTimelineHistory(history))
     .map((one) => `${one.timeline} ${one.switchpoint}`)

@@ -49,9 +49,9 @@ export class UpstreamQueries {
     const inRecovery = await this.#askRecovery(upstream, signal)
     if (inRecovery instanceof NoAnswer) return unreachable(inRecovery)
     if (inRecovery) return { kind: 'in-recovery' }
-    const stream = { ...replication, replication: 'true', options: OPTIONS }
+    const replicationKeywords = { ...replication, replication: 'true', options: OPTIONS }
     const found = await this.#inSession(
-      stream,
+      replicationKeywords,
       async (query): Promise<RewindSource> => {
         const system = await query('IDENTIFY_SYSTEM')
         const { timeline, lsn } = parseIdentifySystem(system)
@@ -63,6 +63,7 @@ export class UpstreamQueries {
       },
       signal,
     )
+    // The server has already said that it is not in recovery, which the caller learns even if the replication session fails.
     return found instanceof NoAnswer ? { ...unreachable(found), answered: 'as a primary' } : found
   }
 
@@ -218,6 +219,7 @@ class NoAnswer extends Error {
     this.sqlState = sqlState
   }
 
+  /** The same failure, with `what` put before its message. */
   of(what: string): NoAnswer {
     return new NoAnswer(`${what}: ${this.message}`, this)
   }
@@ -252,7 +254,7 @@ function parseIdentifySystem(rows: readonly SqlRow[]): { readonly timeline: Time
   return { timeline, lsn }
 }
 
-/** The content comes as text or as bytes, by version. */
+/** Parses the answer to TIMELINE_HISTORY, whose content is text or bytes, depending on the PostgreSQL version. */
 function historyOf(rows: readonly SqlRow[]): TimelineSwitch[] {
   const content = rows[0]?.['content']
   const text = content instanceof Uint8Array ? Buffer.from(content).toString('utf8') : content

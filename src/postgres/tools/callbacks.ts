@@ -12,6 +12,7 @@ import { splitShellWords } from './shell-words.ts'
 /** Runs the user's callbacks in the background. */
 export class CallbackRunner implements Callbacks {
   readonly #context: Pick<Context, 'config' | 'log'>
+  /** `on_reload` has its own runner, so that a reload never kills the script of a start, a stop or a role change. */
   readonly #reloads: SerialRunner
   readonly #others: SerialRunner
   /** Whether any callback but `on_reload` has been due since the agent started, even if no script is configured for it. */
@@ -33,8 +34,8 @@ export class CallbackRunner implements Callbacks {
       this.#context.log.error(`callback ${name}: ${split.problem}: ${command}`)
       return
     }
-    const slot = name === 'on_reload' ? this.#reloads : this.#others
-    slot.run([...split.words, name, role === 'promoted' ? 'primary' : role, scope])
+    const runner = name === 'on_reload' ? this.#reloads : this.#others
+    runner.run([...split.words, name, role === 'promoted' ? 'primary' : role, scope])
   }
 }
 
@@ -60,6 +61,7 @@ class SerialRunner {
     this.#next = argv
     const running = this.#running
     if (!running) return this.#begin()
+    // The process has not started or is gone already. The event of its end starts the next callback.
     if (!running.identity) return
     if (this.#killMode === 'politely') signalProcess(running.identity.pid, 'SIGTERM')
     killTree(running.identity)

@@ -10,6 +10,7 @@ import { type SqlRow, textColumn } from '../connection/sql.ts'
 export interface RetainingSlot {
   readonly name: string
   readonly type: 'physical' | 'logical'
+  /** The slot's `restart_lsn`, from which it retains WAL. */
   readonly position: Lsn
   readonly isActive: boolean
   /** The slot is temporary, or a copy that PostgreSQL synchronizes, so the agent cannot change it. */
@@ -27,6 +28,7 @@ export interface WalUsers {
   readonly replayed: Lsn
   /** The redo point of the last checkpoint or restartpoint. */
   readonly redo: Lsn
+  /** `wal_keep_size`, or `wal_keep_segments` in bytes before PostgreSQL 13. */
   readonly keepBytes: number
   /**
    * Whether unarchived WAL has to be kept. That also holds for a standby that does not archive, because a restartpoint would remove what it left
@@ -53,6 +55,7 @@ export const WAL_USERS = `SELECT r AS in_recovery,
     FROM pg_get_replication_slots() s) s) AS slots
 FROM pg_is_in_recovery() r`
 
+/** Reads the row of `WAL_USERS`. Slots that retain no WAL, because they have no `restart_lsn` or are invalidated, are left out. */
 export function readWalUsers(row: SqlRow): WalUsers {
   const inRecovery = row['in_recovery'] === true
   const replayed = parseLsn(row['replayed']) ?? ZERO_LSN
@@ -60,7 +63,9 @@ export function readWalUsers(row: SqlRow): WalUsers {
   const rows = Array.isArray(row['slots']) ? (row['slots'] as SqlRow[]) : []
   // With `*` and too few standbys, commits wait for the next one that connects.
   const awaitsAny = standbys?.hasStar && rows.filter((slot) => slot['synchronous']).length < standbys.count
-  const awaited = [
+  // A primary waits for these slots even while their standbys are away: every physical slot in the case above, the slots of the members in
+  // `synchronous_standby_names`, and those in `synchronized_standby_slots`.
+  const awaitedSlots = [
     ...(awaitsAny ? rows.filter((slot) => slot['slot_type'] !== 'logical').map((slot) => slot['slot_name']) : []),
     ...(standbys?.members ?? []).map(slotName),
     ...(textColumn(row, 'standby_slots').toLowerCase().match(/\w+/g) ?? []),
@@ -76,7 +81,7 @@ export function readWalUsers(row: SqlRow): WalUsers {
         position,
         isActive: slot['active'] === true,
         isManagedByPostgres: slot['temporary'] === true || (inRecovery && slot['synced'] === true),
-        isAwaited: slot['synchronous'] === true || (!inRecovery && awaited.includes(name)),
+        isAwaited: slot['synchronous'] === true || (!inRecovery && awaitedSlots.includes(name)),
       },
     ]
   })

@@ -18,13 +18,11 @@ const GAP_BLOCKS = 3
 const RELATION_FILE = /^(global|base\/\d+|pg_tblspc\/\d+\/PG_\d+_\d+\/\d+)\/\d+(_fsm|_vm)?(\.\d+)?$/
 
 /**
- * The query that builds the list. It groups the buffers into `stretches` and those into `files`, which it ranks by
- * their mean usage count (`heat`).
- *
- * pg_buffercache shows the buffers of all databases. Its function is declared in a transaction that is never committed,
- * so that no dump, upgrade or standby sees it. In the select list it streams its rows; in FROM it would write them to a
- * temporary file. From PostgreSQL 19 on it collects them in any case, so work_mem must hold about 100 bytes for each
- * buffer.
+ * The query that builds the list. It groups the buffers into `stretches` and those into `files`, which it ranks by their mean usage count (`heat`).
+ * `rank` is the room that a file and all hotter ones take, so the list is cut off by it. Forks below 3 are the main fork, the free space map and the
+ * visibility map; 1663 and 1664 are the tablespaces `pg_default` and `pg_global`. pg_buffercache shows the buffers of all databases. Its function is
+ * declared in a transaction that is never committed, so that no dump, upgrade or standby sees it. In the select list it streams its rows; in FROM it
+ * would write them to a temporary file. From PostgreSQL 19 on it collects them in any case, so work_mem must hold about 100 bytes for each buffer.
  */
 export const LIST_HOT_BLOCKS = `BEGIN READ WRITE;
 SELECT set_config('work_mem', (setting::int8 / 10)::text, true) FROM pg_settings WHERE name = 'shared_buffers'
@@ -52,6 +50,7 @@ FROM ranked, pg_control_system()`
 export interface HotFile {
   /** Relative to the data directory. */
   readonly path: string
+  /** The file's entries, in the form that the top of this file describes. */
   readonly entries: Buffer
 }
 

@@ -49,6 +49,7 @@ export async function installedVersion(): Promise<string | null> {
   return null
 }
 
+/** Returns why a PgBouncer with this `--version` output cannot use the lookup, or `null` if it can. */
 export function whyNoLookup(version: string | null): string | null {
   const [name, major, minor] = /PgBouncer (?:version )?(\d+)\.(\d+)/i.exec(version ?? '') ?? []
   if (name === undefined) return '"pgbouncer --version" gives no version, and pgbouncer.lookup needs 1.19 or later'
@@ -71,7 +72,8 @@ export function withLookup(iniPath: string, text: string, present: ReadonlyMap<s
   return text.replace(section, (head) => `${head}${missing}`)
 }
 
-const nameIn = (line: string): string | undefined => /^\s*"((?:[^"]|"")*)"/.exec(line)?.[1]?.replaceAll('""', '"')
+/** The role name in a line of `auth_file`, which has the form `"name" "password"`. */
+const roleInLine = (line: string): string | undefined => /^\s*"((?:[^"]|"")*)"/.exec(line)?.[1]?.replaceAll('""', '"')
 
 /**
  * Gives the lookup role its line in `auth_file`, and leaves the other lines alone. The line has the password itself, because PgBouncer cannot log
@@ -88,14 +90,18 @@ export async function putLookupLine(
   const lines = found ? (await readFile(path, 'utf8')).split('\n') : []
   const wanted = `"${ROLE}" "${password.replaceAll('"', '""')}"`
   const isPrivate = found !== null && (found.mode & 0o007) === 0
-  if (isPrivate && lines.findLast((line) => nameIn(line) === ROLE) === wanted) return false
-  const others = lines.filter((line) => nameIn(line) !== ROLE).join('\n')
+  if (isPrivate && lines.findLast((line) => roleInLine(line) === ROLE) === wanted) return false
+  const others = lines.filter((line) => roleInLine(line) !== ROLE).join('\n')
   const text = `${others}${others === '' || others.endsWith('\n') ? '' : '\n'}${wanted}\n`
   await putFile(path, text, isPrivate ? found.mode & 0o777 : 0o600, isPrivate ? found : owner)
   return true
 }
 
-/** @param config the answer to SHOW CONFIG */
+/**
+ * Checks that the running PgBouncer has the lookup's settings and that the lookup works. It warns of each role of the database that also has a line
+ * in `auth_file`, because PgBouncer prefers that line.
+ * @param config the answer to SHOW CONFIG
+ */
 export async function checkLookup(
   socket: string,
   lookup: Lookup,
@@ -110,7 +116,7 @@ export async function checkLookup(
     )
   const authFile = setting(config, 'auth_file') ?? ''
   const listed = isAbsolute(authFile) ? await readFile(authFile, 'utf8').catch(() => '') : ''
-  const names = listed.split('\n').flatMap((line) => nameIn(line) ?? [])
+  const names = listed.split('\n').flatMap((line) => roleInLine(line) ?? [])
   try {
     return (await rolesFoundByLookup(socket, lookup, names))
       .filter((name) => name !== ROLE)
@@ -125,7 +131,10 @@ export async function checkLookup(
   }
 }
 
-/** Calls the function through PgBouncer, with PgBouncer's own login. @returns the names that it knows */
+/**
+ * Calls the SQL function of `auth_query` through PgBouncer, as the lookup role.
+ * @returns the roles that the function finds, among `names` and the lookup role
+ */
 async function rolesFoundByLookup(
   socket: string,
   { password }: Lookup,

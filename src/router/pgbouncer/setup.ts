@@ -20,6 +20,7 @@ export const COPY_SUFFIX = '.before-matriarch'
 export interface SetupRequest {
   /** The path of `pgbouncer.ini`. */
   readonly main: string
+  /** The new content of `pgbouncer.ini`, for a PgBouncer that is not set up yet. */
   readonly text: string
   readonly pooler: PoolerConfig
   readonly primary: Pick<Target, 'host' | 'port'>
@@ -40,22 +41,26 @@ export async function setUpPooler(
 ): Promise<readonly string[]> {
   const { include, lookup } = pooler
   if (!existsSync(main)) throw new Error(`${main} does not exist: install PgBouncer`)
-  const before = await readFile(main)
-  const found = await readIniFiles(main, include)
-  if (!found?.includesOurs && found?.databases.length !== 0) {
-    const why = found ? `has the database ${found.databases[0]?.name}` : 'includes a file that cannot be read'
+  const originalBytes = await readFile(main)
+  const existingIni = await readIniFiles(main, include)
+  // `includesOurs`: `pgbouncer.ini` already includes the router's file. Otherwise it is replaced, which is allowed only if it is known to list no
+  // database.
+  if (!existingIni?.includesOurs && existingIni?.databases.length !== 0) {
+    const why = existingIni
+      ? `has the database ${existingIni.databases[0]?.name}`
+      : 'includes a file that cannot be read'
     throw new Error(`${main} ${why}, and is not replaced. Edit it as "matriarch router print pgbouncer" shows`)
   }
-  const user = found.includesOurs ? null : await userOf(main)
+  const user = existingIni.includesOurs ? null : await userOf(main)
   const obstacle = user && (await whyCannotStart(user, owner.uid, dirname(pooler.socket)))
   if (obstacle) throw new Error(`nothing was changed: PgBouncer runs as ${user.name}. ${obstacle} See docs/routing.md`)
   const tooOld = lookup && whyNoLookup(await versionOf())
   if (tooOld) throw new Error(`nothing was changed: ${tooOld}`)
-  const authFile = found.includesOurs ? (found.authentication.get('auth_file') ?? '') : AUTH_FILE
+  const authFile = existingIni.includesOurs ? (existingIni.authentication.get('auth_file') ?? '') : AUTH_FILE
   if (lookup && !isAbsolute(authFile))
     throw new Error(`nothing was changed: pgbouncer.lookup needs an auth_file with an absolute path in ${main}`)
-  const present = before.toString()
-  const amended = found.includesOurs && lookup ? withLookup(main, present, found.authentication) : present
+  const present = originalBytes.toString()
+  const amended = existingIni.includesOurs && lookup ? withLookup(main, present, existingIni.authentication) : present
   const written: string[] = []
   if (lookup && (await putLookupLine(authFile, lookup, owner))) written.push(authFile)
   if (!existsSync(include)) {
@@ -65,13 +70,13 @@ export async function setUpPooler(
     written.push(include)
   }
   const { mode, uid, gid } = await stat(main)
-  if (found.includesOurs) {
+  if (existingIni.includesOurs) {
     if (amended === present) return written
     await putFile(main, amended, mode & 0o777, { uid, gid })
     return [...written, main]
   }
   const backupCopy = `${main}${COPY_SUFFIX}`
-  await putFile(backupCopy, before, mode & 0o777, { uid, gid })
+  await putFile(backupCopy, originalBytes, mode & 0o777, { uid, gid })
   await putFile(main, text, mode & 0o777, { uid, gid })
   return [...written, backupCopy, main]
 }

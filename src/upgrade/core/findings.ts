@@ -1,6 +1,7 @@
 /*
- * Turns the facts about a cluster and the new major version into the findings of `upgrade check`. Each `of…` function judges one subject. `stops`
- * makes an error, which blocks the upgrade, and `caveat` makes a warning.
+ * Turns the facts about a cluster and the new major version into the findings of `upgrade check`. Each `of…` function judges one subject. `blocker`
+ * makes an error, which blocks the upgrade, and `caveat` makes a warning. Both take the database (`null` for the whole cluster), the text and the
+ * remedies.
  */
 import { capacityFindings, inPlaceLockFindings, inPlaceOriginFindings } from './capacity.ts'
 import type { DatabaseFacts, InPlaceFacts, SourceFacts, TargetFacts, TrialError } from './facts.ts'
@@ -67,11 +68,13 @@ export function findingsInPlace(source: SourceFacts, target: TargetFacts, more: 
   ]
 }
 
+/** Judges the new version: it must be newer and installed, and a trial restore of the schema on it must not have failed. */
 function ofTarget(source: SourceFacts, target: TargetFacts): readonly Finding[] {
-  const own = Math.floor(source.version / 10_000)
-  if (own >= target.major)
-    return [blocker(null, `The cluster has PostgreSQL ${own} already`, ['Name a newer one: --to'])]
-  if (own < 10) return [blocker(null, `PostgreSQL ${own} cannot replicate tables`, ['Use pg_upgrade itself'])]
+  const currentMajor = Math.floor(source.version / 10_000)
+  if (currentMajor >= target.major)
+    return [blocker(null, `The cluster has PostgreSQL ${currentMajor} already`, ['Name a newer one: --to'])]
+  if (currentMajor < 10)
+    return [blocker(null, `PostgreSQL ${currentMajor} cannot replicate tables`, ['Use pg_upgrade itself'])]
   if (target.kind === 'missing')
     return [
       blocker(null, `PostgreSQL ${target.major} is not installed on this host: ${target.searched.join(', ')}`, [
@@ -145,6 +148,7 @@ function ofTruncate({ name, referredByPartitioned }: DatabaseFacts): readonly Fi
   ]
 }
 
+/** Warns of indexes on text that would be out of order, because the version of ICU or of the C library differs on the new side. */
 function ofCollation(source: SourceFacts, target: TargetFacts, todo: string): readonly Finding[] {
   if (target.kind === 'missing') return []
   const found: Finding[] = []
@@ -174,6 +178,7 @@ function ofCollation(source: SourceFacts, target: TargetFacts, todo: string): re
   return found
 }
 
+/** Judges the settings and the sessions of the whole server, for a logical upgrade. */
 function ofServer(source: SourceFacts): readonly Finding[] {
   const found: Finding[] = []
   if (source.walLevel !== 'logical')
@@ -216,6 +221,7 @@ function ofCommonBlockers(source: SourceFacts): readonly Finding[] {
   return found
 }
 
+/** Judges the objects of one database that logical replication cannot carry, or carries wrongly. */
 function ofDatabase(database: DatabaseFacts): readonly Finding[] {
   const { name, tablesWithoutKey, largeObjects, unloggedTables, materializedViews, eagerTriggers, subscriptions } =
     database
@@ -298,6 +304,7 @@ function ofPolicies({ name, forcedPolicies }: DatabaseFacts, target: TargetFacts
   ]
 }
 
+/** Finds functions in indexes, constraints and generated columns that rely on `search_path`. `actor` names what will run them without it. */
 function ofSearchPath(
   { name, pathFunctions }: DatabaseFacts,
   severity: Finding['severity'],
@@ -324,6 +331,7 @@ function ofExtensions({ name, extensions }: DatabaseFacts, target: TargetFacts):
   return found
 }
 
+/** Warns of extensions that create tables or run jobs by themselves during a logical upgrade. */
 function ofJobs({ name, extensions }: DatabaseFacts): readonly Finding[] {
   const found: Finding[] = []
   const managers = extensions.filter((extension) => PARTITION_MANAGERS.includes(extension))

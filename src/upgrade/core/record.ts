@@ -18,7 +18,7 @@ export interface UpgradeRecord {
   /** The cluster that has the clients. During a cutover or rollback, it is the one that they are leaving. */
   readonly clients: Side
   /**
-   * A cutover or a rollback is under way. `matriarchctl` closes the cluster that has the clients, and neither cluster opens to them until it
+   * A cutover or a rollback is under way. `matriarchctl` closes the cluster that has the clients, and neither cluster opens to them until the move
    * ends.
    */
   readonly isMoving: boolean
@@ -39,7 +39,7 @@ export interface UpgradeRecord {
 /** How a cutover or rollback treats transactions that are open at the poolers. */
 export interface OpenTransactionPolicy {
   readonly waitMs: number
-  /** Transactions that are still open after `waitMs` are terminated. If this is false, they make the cutover or rollback be called off. */
+  /** Transactions that are still open after `waitMs` are terminated. If this is false, the cutover or rollback is called off instead. */
   readonly endsThem: boolean
 }
 
@@ -120,6 +120,8 @@ export function isOpen({ clients, isMoving }: UpgradeRecord, side: Side): boolea
 
 /** Returns the `step` since which the cluster that does not serve the clients has been closed to them. */
 export function closedSince({ step, clientsSince = step }: UpgradeRecord): number {
+  // That cluster was closed when the last completed move began, one step before the clients arrived. Without `clientsSince`, that move is assumed to
+  // be the latest change.
   return clientsSince - 1
 }
 

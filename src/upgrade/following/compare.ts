@@ -27,7 +27,8 @@ const UNREPLICATED_TABLES = `SELECT format('rows of %s are not followed', class.
     WHERE srrelid = class.oid AND subname = '${UPGRADE_ROLE}' AND srsubstate = 'r')`
 
 /**
- * Compares the two clusters of a logical upgrade, except for their rows.
+ * Compares the two clusters of a logical upgrade, except for their rows. `databases` are those that the upgrade replicates, and `agents` the roles
+ * that each cluster's agents create by themselves.
  * @param there the cluster that serves the clients
  * @param here the subscribing cluster
  */
@@ -37,6 +38,7 @@ export async function compareSides(
   { databases, agents }: { readonly databases: readonly string[]; readonly agents: readonly string[] },
 ): Promise<readonly Differences[]> {
   const [versionThere, versionHere] = await Promise.all([versionOf(there), versionOf(here)])
+  // Compares the objects of one database, or with `null` those of the whole cluster, such as roles.
   const compare = async (database: string | null, sql: (version: number) => string): Promise<Differences | null> => {
     const where = database ?? MAINTENANCE_DATABASE
     const [one, other] = await Promise.all([
@@ -49,14 +51,16 @@ export async function compareSides(
     const pairs = lookalikes(onlyThere, onlyHere)
     const probes = pairs.map(([first, second]) => [first.probe ?? '', second.probe ?? ''] as const)
     const verdicts = await areDefinitionsEqual(versionThere > versionHere ? there : here, where, probes)
-    const same = new Set(pairs.filter((_, i) => verdicts[i]).flat())
+    const equalDefinitions = new Set(pairs.filter((_, i) => verdicts[i]).flat())
     const lines = (all: readonly Definition[]): readonly string[] =>
-      all.filter((own) => !same.has(own)).map(({ line }) => line)
+      all.filter((own) => !equalDefinitions.has(own)).map(({ line }) => line)
     return differencesOf(database, lines(onlyThere), lines(onlyHere))
   }
   const found = [await compare(null, (version) => clusterDefinitions(agents, version))]
-  const newer = texts(await there.rows(MAINTENANCE_DATABASE, DATABASES)).filter((name) => !databases.includes(name))
-  for (const name of newer)
+  const addedDatabases = texts(await there.rows(MAINTENANCE_DATABASE, DATABASES)).filter(
+    (name) => !databases.includes(name),
+  )
+  for (const name of addedDatabases)
     found.push(differencesOf(name, [`rows of database ${name}, which is newer than the upgrade`], []))
   for (const database of new Set([...databases, ...(await sharedTemplates(there, here))]))
     found.push(await compare(database, () => databaseDefinitions(agents)))
@@ -64,7 +68,7 @@ export async function compareSides(
   return found.filter((one) => one !== null)
 }
 
-/** @returns a line for each table that the subscription on this server does not know */
+/** @returns a line for each table that the subscription on this server does not know, or has not finished copying */
 export async function unreplicatedTables(server: Server, database: string): Promise<readonly string[]> {
   return texts(await server.rows(database, UNREPLICATED_TABLES))
 }

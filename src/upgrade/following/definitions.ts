@@ -10,11 +10,13 @@ import { UPGRADE_ROLE } from './side.ts'
 // can print both sides' SQL again (reprint.ts).
 
 export const USER_SCHEMA = `nspname !~ '^pg_' AND nspname NOT IN ('information_schema', '${UPGRADE_ROLE}')`
+/** Objects with a lower OID were made by initdb. */
 const FIRST_USER_OID = 16384
 
 /** Leaves out objects that are part of an extension or of another object, because they follow from the definition of that extension or object. */
 const standsAlone = (catalog: string, oid: string, kinds = `'e', 'i'`): string =>
   `${oid} NOT IN (SELECT objid FROM pg_depend WHERE classid = '${catalog}'::regclass AND objsubid = 0 AND deptype IN (${kinds}))`
+/** Builds SQL that joins the items of an array in an order that does not depend on the locale. */
 const sorted = (array: string): string =>
   `(SELECT string_agg(item::text, ', ' ORDER BY item::text COLLATE "C") FROM unnest(${array}) AS item)`
 /** Hashes a text that is long or may be secret. It avoids md5(), which raises an error in FIPS mode. */
@@ -22,10 +24,12 @@ export const digest = (text: string, length = 12): string =>
   `left(encode(sha256(convert_to(${text}, getdatabaseencoding())), 'hex'), ${length})`
 const roleName = (oid: string): string => `CASE ${oid} WHEN 0 THEN 'PUBLIC' ELSE ${oid}::regrole::text END`
 const collation = (oid: string): string => `(SELECT collname FROM pg_collation WHERE oid = ${oid})`
+/** Builds SQL for an array of an index's predicate and of its columns that are expressions. */
 const indexExpressions = (oid: string): string => `(SELECT pg_get_expr(indpred, indrelid) || ARRAY(
     SELECT pg_get_indexdef(indexrelid, place, false) FROM generate_series(1, indnatts) AS place WHERE indkey[place - 1] = 0)
   FROM pg_index WHERE indexrelid = ${oid})`
 
+/** The WITH clause on which the queries below build: the user's schemas, relations, functions and types. Invalid indexes are left out. */
 const OBJECTS = `schemas AS (SELECT oid FROM pg_namespace WHERE ${USER_SCHEMA}),
   relations AS (SELECT oid AS id, oid::regclass::text AS name, * FROM pg_class WHERE relnamespace IN (TABLE schemas)
     AND ${standsAlone('pg_class', 'oid', `'e'`)} AND oid NOT IN (SELECT indexrelid FROM pg_index WHERE NOT indisvalid)),
@@ -207,7 +211,10 @@ export const SEMANTIC_SETTINGS = `SELECT lower(name) AS name, coalesce((SELECT s
 const PARAMETER_PRIVILEGES = `UNION ALL SELECT format('parameter %s: %s granted to %s%s', parname, privilege_type, ${roleName('grantee')},
     CASE WHEN is_grantable THEN ' with grant option' END) FROM pg_parameter_acl, aclexplode(paracl)`
 
-/** Selects the roles, their settings, and the databases. Passwords and the values of settings appear only as digests. */
+/**
+ * Selects the roles, their settings, and the databases. Passwords and the values of settings appear only as digests. The passwords of the `agents`
+ * roles are not compared. `datconnlimit` is -2 for a database whose DROP was interrupted.
+ */
 export function clusterDefinitions(agents: readonly string[], version: number): string {
   return `SELECT format('role %I (%s, password %s)', rolname,
       (SELECT string_agg(concat_ws(' ', substr(key, 4), nullif(value, 'true')), ', ' ORDER BY key COLLATE "C")

@@ -44,6 +44,7 @@ const LIMIT_MS = 60_000
 /** Selects the settings from other files than the agent's own. In its own file, the agent already leaves out what a version does not know. */
 const USER_SETTINGS = `SELECT format('%s = %L', name, setting) FROM pg_catalog.pg_file_settings
   WHERE sourcefile <> current_setting('config_file') AND name !~ '^(data_directory|hba_file|ident_file|hosts_file)$' ORDER BY seqno`
+/** Matches the errors with which pg_upgrade says that it could not connect to a server. */
 const NO_LOGIN = /^pg_upgrade: (?:connection to (?:server|database)|could not connect)/
 
 /**
@@ -66,11 +67,13 @@ export async function prepareNewCluster(
   const trial = join(place.path, 'trial.conf')
   await writeFile(trial, await queryText(USER_SETTINGS), { mode: 0o600 })
   const argv = [join(target.binDir, 'postgres'), '-C', 'port', '-D', place.newData, `--config-file=${trial}`]
-  const tried = await runTool(argv, { limitMs: LIMIT_MS, signal, env: { LC_ALL: 'C' }, reasonAt: /\bparameter "/ })
-  if (tried.kind === 'failed')
+  const trialRun = await runTool(argv, { limitMs: LIMIT_MS, signal, env: { LC_ALL: 'C' }, reasonAt: /\bparameter "/ })
+  if (trialRun.kind === 'failed')
     throw new Error(
-      `PostgreSQL ${target.major} refuses a setting; SELECT * FROM pg_file_settings says where it is: ${tried.reason}`,
+      `PostgreSQL ${target.major} refuses a setting; SELECT * FROM pg_file_settings says where it is: ${trialRun.reason}`,
     )
+  // pg_upgrade starts a server of each version. These get `old.conf` and `new.conf`, which have the cluster's settings in a form that the version
+  // accepts, and the access files that initdb has just made.
   const settings = await serverSettings(server)
   const servers = { old: { ...old, dataDir }, new: { ...target, dataDir: place.newData } }
   for (const [name, one] of Object.entries(servers))
@@ -118,6 +121,7 @@ function logsOf({ place }: PreparedUpgrade): Promise<readonly string[]> {
   return logFiles([place.path], place.newData)
 }
 
+/** Runs pg_upgrade with the files that `prepareNewCluster` has written. Returns why it failed, or `null`. */
 function pgUpgrade(
   { place, old, target, superuser }: PreparedUpgrade,
   more: Pick<PgUpgradeRun, 'options' | 'env' | 'watch'>,

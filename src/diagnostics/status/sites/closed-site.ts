@@ -18,7 +18,10 @@ function rejoinRemedy({ scope }: Site, text: string): FoundWay {
   })
 }
 
-/** The agents of 5.4 and earlier ignore `keep_open`, so only the removal of the section opens them. */
+/**
+ * Proposes `partner_site.keep_open`, with which a site takes writes whatever its partner's role. The agents of 5.4 and earlier ignore it, so they
+ * open the site only if the section `partner_site` is removed.
+ */
 function keepOpenRemedy({ scope }: Site, condition: string): FoundWay {
   return proposeRemedy('edit_config', `${condition}, open this site; agents before 5.5 need --set partner_site=null.`, {
     command: commandLine`matriarchctl edit-config ${scope} --set partner_site.keep_open=true`,
@@ -27,8 +30,8 @@ function keepOpenRemedy({ scope }: Site, condition: string): FoundWay {
 }
 
 /**
- * A promotion does not show which site has the clients' newest commits, so a check comes first. The field `command` is that of earlier releases,
- * because scripts may rely on it.
+ * A promotion does not show which site has the clients' newest commits, so a check comes first. The advice's single `command` stays the rejoin, as in
+ * earlier releases, because scripts may rely on it.
  */
 export function replacedSiteAdvice(site: Site): Advice {
   const check = proposeRemedy(
@@ -68,7 +71,8 @@ export function siteWouldCloseProblem(facts: ClusterFacts): FoundProblem | null 
   const { view, settings } = facts
   const report = leaderOf(facts)?.report.otherSite
   if (!report || settings.standbyCluster || settings.clusterSwap || isKeptOpen(view.config?.document ?? {})) return null
-  // `closure` is why a restart would close the site, or `null` if it would not. An older leader omits it, and then a lasting fault stands in for it.
+  // `closure` is why a restart would close the site, or `null` if it would not. An older leader omits it, and then one of two lasting faults stands
+  // in for it: the partner lives but does not tell its role (`unasked`), or it is a primary too.
   const { closure, fault } = report
   const isSuspect = fault?.isLasting && (fault.cause === 'unasked' || fault.cause === 'two_primaries')
   if (closure === null || (closure === undefined && !isSuspect)) return null
@@ -98,6 +102,7 @@ export function unguardedSite(facts: ClusterFacts): FoundProblem | null {
   const document = view.config?.document ?? {}
   const risk = 'so this site would take writes beside a promoted partner (split-brain)'
   if (parsePartnerSite(document['partner_site']) === null) {
+    // Without `partner_site`, only the slot that is kept for a standby cluster shows that there is a second site.
     if (!(OTHER_SITE_SLOT in settings.permanentSlots)) return null
     const text = `there is a slot ${OTHER_SITE_SLOT} but no partner_site, ${risk}`
     const ways = [

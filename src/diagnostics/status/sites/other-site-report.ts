@@ -78,13 +78,19 @@ export function otherSiteState(report: OtherSiteReport | null, isStandbySite: bo
   return { name, role, leader, lag, text }
 }
 
+/**
+ * Describes the other site's role and leader. With the fault `silent` nothing answers there, and with `other_data` it has another system identifier.
+ */
 function roleWords({ role, leader, fault }: OtherSiteReport, isStandbySite: boolean): string {
-  const led = leader === null ? 'leader unknown' : `led by ${leader}`
-  if (role === 'unknown') return fault?.cause === 'silent' ? 'no answer' : `cannot be asked, ${led}`
+  const leaderText = leader === null ? 'leader unknown' : `led by ${leader}`
+  if (role === 'unknown') return fault?.cause === 'silent' ? 'no answer' : `cannot be asked, ${leaderText}`
   if (role === 'standby' && isStandbySite) return 'only standbys answer'
-  return `${role}, ${led}${fault?.cause === 'other_data' ? ', with other data' : ''}`
+  return `${role}, ${leaderText}${fault?.cause === 'other_data' ? ', with other data' : ''}`
 }
 
+/**
+ * Says how far the standby site is behind. A `bound` means that the figures rest on the other site's last known position; "at least 0" says nothing.
+ */
 function lagWords(lag: SiteLag | null, isStandbySite: boolean): string {
   if (!lag || (lag.bound === 'at_least' && lag.bytes === 0)) return 'the lag is unknown'
   const bound = lag.bound === null ? '' : `${lag.bound.replace('_', ' ')} `

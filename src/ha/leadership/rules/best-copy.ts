@@ -28,9 +28,11 @@ export const betterCopyStarts: RaceRule = {
   prevents: 'A member takes over with less WAL, a second before the member that has all of it is up.',
   judge(facts) {
     const { answers, position, startSeenAt, now } = facts
-    // With synchronous replication a member that may race has every commit.
+    // `startSeenAt` is when this member first saw another that is about to start. With synchronous replication a member that may race has every
+    // commit, so it does not wait.
     if (position === null || startSeenAt === null || isSyncActive(facts)) return null
-    // A leader that has just given up the lock is being replaced, and the failover does not wait while it reads its WAL.
+    // A leader that has just given up the lock is being replaced, and the failover does not wait while it reads its WAL. After an outage of the whole
+    // cluster, the last leader is waited for like any member.
     const replaced = facts.mayFollowFullOutage ? null : formerLeader(facts)
     // `startsFrom` is set for a member whose agent is about to start its server: the WAL position, or `null` if that is not read yet. While
     // `isMeasuring`, the real end of its WAL may be later. A member that the `failsafe` key leaves out cannot lead, so it is not waited for.
@@ -66,7 +68,7 @@ export function compareWithRivals(facts: RaceFacts, rivals: readonly KnownMember
 
 /**
  * Chooses how long this member waits after it has lost the comparison. A wait for a member that should take the lock (`lostTo`) has a limit. A wait
- * for a running primary, or for WAL or votes that this member lacks, has none.
+ * for a running primary, or for WAL or votes that this member lacks, has none. `gaveWayAt` is when this member first left the lock to a better one.
  */
 function waitAfterLosing({ because, lostTo }: Comparison & { readonly won: false }, facts: RaceFacts): Ruling {
   if (lostTo === 'primary') return waitWithoutEnd('living primary', because)
@@ -97,10 +99,12 @@ export function comparisonWithRivals(
     timeline: position.timeline,
     priority: failoverPriority(tags),
     quorum: isQuorumActive(facts) ? view.sync : null,
+    // The highest timeline that a leader has reserved in the DCS.
     reserved: view.status.timeline ?? null,
     syncLeader,
     formerLeader: syncLeader ?? former,
-    // Priorities and sites only break ties between members that no operator has named.
+    // A `barred` member wins no tie by its priority or its site. If a request names this member, that holds for all others. Otherwise it holds for
+    // those that are unlikely to take the lock.
     barred: facts.request?.candidate === name ? answers.map((peer) => peer.name) : unlikelyWinners(facts),
     siteRanks: siteRanks(facts),
   }

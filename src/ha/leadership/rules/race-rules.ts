@@ -3,7 +3,8 @@
  * lacks commits or could not lead safely. contests.ts puts them in order for each kind of election.
  *
  * Each rule says what it `prevents`. Its `judge` returns `null` to let the member go on, `standBack` to leave the lock to others, or a wait.
- * `withPolling` asks for the next cycle sooner than `loop_wait`.
+ * `waitAtMost` names a wait with a time limit and says when it began, and `waitWithoutEnd` names one without a limit. `withPolling` asks for the
+ * next cycle sooner than `loop_wait`.
  */
 import { clusterTimeline } from '../../../cluster/keys/history.ts'
 import { isSyncMember } from '../../../cluster/keys/sync-state.ts'
@@ -88,12 +89,18 @@ export const primaryWithoutAgent: Rule<Pick<RaceFacts, 'unattended' | 'settings'
   },
 }
 
-/** Until its lease must have ended, a lease guard may still stop the server. A server that outlives that time has shown that it has none. */
+/**
+ * Whether the server is suspected only because its lease may still run, and that time is not over. Until then a lease guard may still stop it. A
+ * server that outlives that time has shown that it has no guard.
+ */
 function isWithinLease({ sign, suspectedMs }: UnattendedServer, settings: RaceFacts['settings']): boolean {
   return sign === 'lease-may-run' && suspectedMs < waitLimitMs('old lease', settings)
 }
 
-/** An agent that answers reports the role of its server itself. A server that is stopped or about to start is expected to be silent. */
+/**
+ * Whether the server's own agent accounts for it, which counts only for the weakest sign, `lease-may-run`. An agent that answers reports the role of
+ * its server itself. A server that is stopped or about to start (`startsFrom`) is expected to be silent.
+ */
 function isAgentInCharge({ name, sign, role }: UnattendedServer, answers: RaceFacts['answers']): boolean {
   const agent = answers.find((peer) => peer.name === name)
   if (sign !== 'lease-may-run' || !agent) return false
@@ -121,7 +128,7 @@ export const primaryWithLease: typeof primaryWithoutAgent = {
       const because = `${name} still is a primary without an agent; if its lease guard does not stop it, start its agent, or stop it`
       return withPolling(now, waitWithoutEnd('living primary', because, info(text)))
     }
-    // A leader that is cut off has not heard that its session has ended.
+    // A leader that is cut off has not heard that its session has ended. So a silent server is waited for too, while its lease may still run.
     if (!isSlow && !(role === 'unknown' && hasLeaseLeft)) return null
     const text = `Primary (${name}) was there a moment ago without an answer of its agent, and its lease may run too: waiting, at most ttl`
     const because = `${name} was a primary a moment ago, and its lease may not have ended`
@@ -129,7 +136,10 @@ export const primaryWithLease: typeof primaryWithoutAgent = {
   },
 }
 
-/** A standby passes on only what it has seen itself, so two standbys cannot keep each other waiting. */
+/**
+ * A standby's answer names the primary that it has recently seen running (`seesPrimary`). It passes on only what it has seen itself, so two standbys
+ * cannot keep each other waiting.
+ */
 const primarySeenByOthers: RaceRule = {
   name: 'a primary that another standby still reaches is left alone',
   // Example: primary A runs on without its agent. B streams from it and waits. C is cut off from A, but not from B.
@@ -137,7 +147,8 @@ const primarySeenByOthers: RaceRule = {
   judge({ answers, unattended, revokedLeader, now }) {
     const isStopped = unattended?.role === 'not-running' || unattended?.role === 'standby'
     const known = unattended && (isStopped || isAgentInCharge(unattended, answers)) ? [unattended.name] : []
-    // A revoked leader only counts as stopped, and was not asked.
+    // `revokedLeader` is the former leader whose server fast failover has just fenced. It counts as stopped without having been asked, so another
+    // standby's sighting of it still counts.
     const accountedFor = [...known, ...stoppedAmong(answers)].filter((name) => name !== revokedLeader)
     const witness = answers
       .filter((peer) => peer.kind === 'reachable')
@@ -288,7 +299,7 @@ export const currentTimeline: RaceRule = {
   },
 }
 
-/** A member on an older timeline lacks what the primaries after it have acknowledged. Tools match the text for the log. */
+/** A member on an older timeline lacks what the primaries after it have acknowledged. Users' tools match the log line, so its wording must stay. */
 export function behindTimeline(own: number, known: number, note: (text: string) => LogLine): Ruling {
   const text = `My timeline ${own} is behind last known cluster timeline ${known}`
   return standBack(`its timeline ${own} is behind timeline ${known} of the cluster`, note(text))

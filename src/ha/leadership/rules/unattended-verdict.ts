@@ -32,6 +32,7 @@ export interface Evidence {
   readonly now: Instant
 }
 
+/** The suspect does not tell its role, but this standby has received WAL from it since the last cycle, and weak signs count. */
 const hasSentWal = (e: Evidence): boolean => e.role === 'unknown' && !e.ignoresWeakSigns && e.isSender && e.isReceiving
 
 interface SignOfLife {
@@ -60,6 +61,7 @@ const SIGNS: readonly SignOfLife[] = [
   },
 ]
 
+/** A server may take writes unless it has answered as a standby, or nothing listens at its address. */
 export const mayWrite = (role: ProbedRole): boolean => role !== 'standby' && role !== 'not-running'
 
 /** @returns the fact for the election, and what the next cycle has to remember; `suspect` is `null` once the server is known to take no writes */
@@ -77,9 +79,11 @@ export function judgeUnattended(evidence: Evidence): {
       name,
       sign,
       role,
+      // The server does not tell its role now, but it was a primary before, or WAL still arrives.
       isSlow: role === 'unknown' && (isPrimary || evidence.isReceiving),
       silentMs: elapsedMs(heardAt, now),
       suspectedMs: elapsedMs(since, now),
+      // `leaseUntil` is the latest end of the suspect's lease. It is set only if the DCS has ended that member's session early.
       hasLeaseLeft: leaseUntil !== undefined && now < leaseUntil,
     },
     suspect: mayWrite(role) ? { ...suspect, isPrimary, hasSentWal: hasSentWal(evidence), heardAt } : null,

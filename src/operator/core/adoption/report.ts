@@ -51,6 +51,7 @@ function section(title: string, { blockers, changes, ignored }: Effects): string
   return `${title}\n${(lines.length > 0 ? lines : ['no findings']).map((line) => `  ${line}\n`).join('')}`
 }
 
+/** Sorts the findings on the operator's settings. Each of `refusals` begins with its key, and that key is not listed as ignored too. */
 function settingFindings({ settings, problems, unknown, refusals }: SettingsOutcome): Effects {
   const isRefused = (key: string): boolean => refusals.some((line) => line.startsWith(`${key} `))
   return {
@@ -82,14 +83,18 @@ function clusterFindings(
   const noLogin = hasTeams(settings) ? whyNoLogin(settings, manifest.spec) : null
   const set = find('StatefulSet', manifest.name)
   const template = mapAt(set, 'spec', 'template')
-  const store = set ? whyPodsUseOtherDcs([{ ...template, metadata: { name: `${manifest.name}-0` } }], settings) : null
+  // The check takes pods, so the template stands in for the first one.
+  const dcsMismatch = set
+    ? whyPodsUseOtherDcs([{ ...template, metadata: { name: `${manifest.name}-0` } }], settings)
+    : null
+  // The TLS defaults are derived from the existing template alone, without any pods.
   const connections = { before: template, pods: [], hadRestTls: null }
   const pods = set
     ? podChanges(withTlsDefaults(manifest, settings, connections), settings, set)
     : { blockers: [], changes: ['the input has no StatefulSet of this name: its pods were not compared'] }
   return {
     blockers: [
-      ...(store === null ? [] : [store]),
+      ...(dcsMismatch === null ? [] : [dcsMismatch]),
       ...spiloImage('spec.dockerImage', manifest.spec.image ?? ''),
       ...pods.blockers,
     ],
@@ -102,6 +107,7 @@ function clusterFindings(
   }
 }
 
+/** Returns a blocker if the image is Zalando's Spilo, which has Patroni instead of Matriarch. */
 function spiloImage(key: string, image: string): readonly string[] {
   return /(^|\/)spilo[^/]*$/.test(image) ? [`${key} is ${image}: expected Matriarch's image`] : []
 }

@@ -23,6 +23,7 @@ const count = (minimum: number, maximum?: number): JsonObject => ({
   minimum,
   ...(maximum === undefined ? {} : { maximum }),
 })
+/** The schema of an object with these properties. The API server keeps the fields that are not listed. */
 const map = (properties: JsonObject, required: readonly string[] = []): JsonObject => ({
   type: 'object',
   'x-kubernetes-preserve-unknown-fields': true,
@@ -41,6 +42,7 @@ const VOLUME = map(
   ['size'],
 )
 const RESOURCES = map({ requests: AMOUNTS, limits: AMOUNTS })
+/** A reference to one key of a Secret or a ConfigMap. */
 const SECRET_KEY = map({ name: text, key: text }, ['name', 'key'])
 const WORD = { ...text, pattern: BACKUP_PATTERNS.word.source }
 const BACKUP = map({
@@ -192,6 +194,7 @@ export function clusterDefinition(): JsonObject {
             column('Volume', '.spec.volume.size'),
             column('Age', '.metadata.creationTimestamp', 'date'),
             column('Writable', '.status.conditions[?(@.type=="Writable")].status'),
+            // A column with priority 1 is shown only by `kubectl get -o wide`.
             { ...column('Reason', '.status.reason'), priority: 1 },
           ],
           schema: {

@@ -17,6 +17,7 @@ export const REST_FILES = {
  */
 const SCHEME = 'operator.matriarch/rest-scheme'
 
+/** What a pod's specification gains for TLS on the REST API. */
 interface RestTls {
   readonly scheme: 'http' | 'https'
   readonly volumes: readonly JsonObject[]
@@ -62,7 +63,7 @@ export function poolerRestTls({ name, spec }: Manifest): RestTls {
   }
 }
 
-/** Switches probes of the REST API to HTTPS. Otherwise the kubelet would restart the container for ever. */
+/** Switches probes of the REST API to HTTPS. Otherwise they would fail, and the kubelet would restart the container for ever. */
 export function withRestProbes(container: JsonObject, { spec }: Manifest): JsonObject {
   if (!spec.pod.secureConnections) return container
   const secured = ([key, probe]: [string, Json]): [string, Json] => {

@@ -36,6 +36,7 @@ function classifyPods(
     ordinal(pod) < replicas &&
     !volumes.every((volume) => listAt(pod, 'spec', 'volumes').some((one) => textAt(one, 'name') === volume))
   return {
+    // The first claim template is that of the data, and a second one that of the WAL.
     stalling: volumes.length < 2 ? [] : pods.filter(lacksVolume),
     surplus: pods.filter((pod) => ordinal(pod) >= replicas),
     missing: Array.from({ length: replicas }, (_, i) => i).filter((i) => !pods.some((pod) => ordinal(pod) === i)),
@@ -52,7 +53,10 @@ const exclusionsOf = (set: JsonObject | null): readonly Json[] => listAt(set, 's
 export function withoutOldPods(wanted: JsonObject, before: JsonObject | null, pods: readonly JsonObject[]): JsonObject {
   const { stalling, missing } = classifyPods(wanted, pods)
   const hasWal = listAt(wanted, 'spec', 'volumeClaimTemplates').length > 1
+  // The selector needs no exclusion once every pod exists and has the WAL volume.
   if (!hasWal || stalling.length + missing.length === 0) return wanted
+  // The old pods are excluded by their revisions. An exclusion that the StatefulSet already has is kept as it is, because each change of the selector
+  // would recreate the StatefulSet.
   const values = [...new Set(stalling.map((pod) => textAt(pod, 'metadata', 'labels', REVISION)))].filter(Boolean).sort()
   const inForce = exclusionsOf(before).filter((one) => textAt(one, 'key') === REVISION)
   const matchExpressions =
@@ -76,6 +80,7 @@ export function manualPodWork(set: JsonObject, pods: readonly JsonObject[]): Man
   }
 }
 
+/** Builds the claims and the pod of one member, with the names and labels that the StatefulSet controller would give them. */
 function memberObjects(set: JsonObject, ordinal: number): readonly JsonObject[] {
   const [namespace, name] = [textAt(set, 'metadata', 'namespace'), `${textAt(set, 'metadata', 'name')}-${ordinal}`]
   const template = mapAt(set, 'spec', 'template')
