@@ -84,6 +84,7 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   return outcome
 }
 
+/** Names the situation and runs its duty (`does`), unless one of the duty's prior checks (`unless`) ends it with a result. */
 async function doDuty(c: Cycle, facts: Survey): Promise<CycleResult> {
   const situation = situationOf(facts)
   endExpiredState(c, facts, situation)

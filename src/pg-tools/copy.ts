@@ -57,9 +57,9 @@ export async function whyNotEnoughSpace(
  * Starts the server and waits until recovery has ended.
  * @returns the reason why the server did not start, or `null` once it accepts connections
  */
-export async function startCopy(place: CopyServer, clock: Clock, signal: AbortSignal): Promise<string | null> {
-  const { dataDir, binDir, logFile } = place
-  await writeSettings(place)
+export async function startCopy(server: CopyServer, clock: Clock, signal: AbortSignal): Promise<string | null> {
+  const { dataDir, binDir, logFile } = server
+  await writeSettings(server)
   const words = ['-D', dataDir, '-l', logFile, '-w', '-t', '3600', '-o', '-c hot_standby=off', 'start']
   const started = await runTool([join(binDir, 'pg_ctl'), ...words], {
     limitMs: 3_700_000,
@@ -130,11 +130,11 @@ export function copySettings({
 }
 
 /** Appends the settings, because the last line for a parameter wins. */
-async function writeSettings(place: CopyServer): Promise<void> {
-  const { dataDir, accessFile } = place
+async function writeSettings(server: CopyServer): Promise<void> {
+  const { dataDir, accessFile } = server
   await appendFile(
     join(dataDir, 'postgresql.conf'),
-    `\n# This is a copy, made from a backup.\n${printSettings(copySettings(place))}`,
+    `\n# This is a copy, made from a backup.\n${printSettings(copySettings(server))}`,
   )
   await writeFile(join(dataDir, 'pg_ident.conf'), '', { flag: 'a' })
   if (accessFile === null) await ensureAccessRule(dataDir)

@@ -133,6 +133,7 @@ export interface CopyRequest {
   readonly source: Upstream | null
   /** Only pg_basebackup is used, from exactly this source, as for a `reinit` from the leader. */
   readonly basebackupOnly?: boolean
+  /** The replica methods to try instead of the configured ones. */
   readonly methods?: readonly string[]
   /**
    * The files in the data directory are about to be deleted or overwritten. The source must then answer as a server of their database, even for

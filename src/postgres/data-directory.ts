@@ -100,8 +100,8 @@ export class LocalDataDirectory implements DataDirectory {
   }
 
   /**
-   * Deletes the data. `note()` is the marker file of unfinished work. It is written first, so that after a kill the next agent deletes the rest
-   * instead of using it.
+   * Deletes the data. `note()` is the marker file of unfinished work. It first marks the directory as an unfinished copy, so that after a kill the
+   * next agent deletes the rest instead of using it.
    */
   async remove(): Promise<void> {
     const { log, note, problems } = this.#context

@@ -88,8 +88,8 @@ async function setUp(config: RouterConfig, path: string, iniPath: string): Promi
     primary,
     owner,
   })
-  // Only the first setup changes settings that need a restart of PgBouncer. It is recognized by the copy of the
-  // original file that it leaves.
+  // Only the first setup changes settings that need a restart of PgBouncer. It is recognized by the copy of the original file that it leaves. After a
+  // later setup with `lookup`, by which PgBouncer gets passwords from the server, a restart of the router is enough.
   const isLookupOnly = first.pooler.lookup && !written.some((file) => file.endsWith(COPY_SUFFIX))
   const next = isLookupOnly ? 'Restart the router, which reloads PgBouncer' : 'Restart PgBouncer'
   process.stdout.write(written.length > 0 ? `Wrote ${written.join(', ')}. ${next}\n` : `${iniPath} is set up already\n`)
@@ -165,7 +165,7 @@ async function run({ name, log: logConfig, clusters, listen }: RouterConfig, pat
     for (const router of routers) router.signOff()
   })
   const server = listen && announcementServer(routers.map(({ announcing }) => announcing))
-  // If the server for Patroni's stop announcements fails, the router goes on, because routing does not depend on it.
+  // Members that run Patroni announce their stop to this HTTP server. If it fails, the router goes on, because routing does not depend on it.
   server?.on('error', (error) => log.error(`Patronis cannot say here that they stop: ${error.message}`))
   if (listen) server?.listen(listen)
   await Promise.all(routers.map((router) => router.run(end.signal)))

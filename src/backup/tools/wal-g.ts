@@ -88,6 +88,7 @@ export class WalG implements BackupTool {
     for (let id = Math.min(...used); id <= last + TIMELINES_AHEAD; id++) {
       const read = await readArchived(restore, `${timelineHex(timelineOf(id))}.history`, null, signal)
       if (read.kind === 'failed') return read.reason
+      // The output is empty if the archive lacks the file.
       if (read.output === '') continue
       found.set(timelineOf(id), read.output)
       last = Math.max(last, id)
@@ -140,6 +141,7 @@ export class WalG implements BackupTool {
     const settings = {
       ...WITHOUT_REPLICA_SETTINGS,
       archive_mode: 'off',
+      // If the archive has a known gap after this backup, recovery is told that it ends at that segment (`gapAt`).
       restore_command: strictRestoreCommand(this.name, this.#command, this.stanza, backup.gapAt),
       ...target(until),
       ...(timeline === undefined ? {} : { recovery_target_timeline: String(timeline) }),

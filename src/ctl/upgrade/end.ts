@@ -96,9 +96,9 @@ async function markFinished(
   // An earlier run has got this far, and this one repeats the cleanup.
   if (record.isFinished) return record
   await review(record)
-  const last = { ...record, step: record.step + 1, isFinished: true }
-  await writeUpgradeSection(session, scope, config, last, printUpgradeRecord(last))
-  return last
+  const finished = { ...record, step: record.step + 1, isFinished: true }
+  await writeUpgradeSection(session, scope, config, finished, printUpgradeRecord(finished))
+  return finished
 }
 
 /**
@@ -106,9 +106,9 @@ async function markFinished(
  * number of the upgrade, which routers remember.
  */
 function makeOrdinaryCluster(session: Session, scope: string, record: UpgradeRecord, routedAs: string): Promise<void> {
-  return withSide(session, scope, async ({ server, applyRecord: follow }) => {
-    // `follow` has the agent open the cluster to the clients that still wait. In case the agent is down, this command then opens the cluster itself.
-    await follow()
+  return withSide(session, scope, async ({ server, applyRecord }) => {
+    // `applyRecord` has the agent open the cluster to the clients that still wait. In case the agent is down, this command then opens it itself.
+    await applyRecord()
     if (await sideState(server)) await setSide(server, { step: record.step, isOpen: true })
     await removeUpgradeObjects(server)
     const { config } = (await readSnapshot(session, scope, null)).groups[0].view

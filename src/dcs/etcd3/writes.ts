@@ -11,7 +11,7 @@ import { type HeldLease, isKeepAliveConfirmed, type OwnLease } from './lease.ts'
 import { asChange } from './reading.ts'
 import { encode, type Header } from './wire.ts'
 
-/** The components that a member has and a client lacks. */
+/** The components that an agent has, and that a client such as `matriarchctl` lacks. */
 interface MemberParts {
   readonly mirror: Mirror
   readonly lease: OwnLease
@@ -56,7 +56,7 @@ export class Writes {
   async deleteAll(budget: Budget): Promise<WriteOutcome> {
     const mirror = this.#member?.mirror
     const keys = [...(mirror?.cache.keys.keys() ?? [])]
-    const ends = keys.map((key) => mirror?.ownWrites.begin(key, null))
+    const endOwnWrites = keys.map((key) => mirror?.ownWrites.begin(key, null))
     try {
       const outcome = await this.#gateway.call('/kv/deleterange', rangeOfPrefix(this.#prefix), budget, 'persist')
       if (outcome.kind !== 'answer') return toWriteOutcome(failed(outcome))
@@ -64,7 +64,7 @@ export class Writes {
       for (const key of keys) mirror?.applyOwnWrite({ key, revision, to: null })
       return { kind: 'applied', version: null, lease: null }
     } finally {
-      for (const end of ends) end?.()
+      for (const end of endOwnWrites) end?.()
     }
   }
 
@@ -76,7 +76,7 @@ export class Writes {
     const id = held?.id ?? null
     const { to, effort } = write
     const key = this.#prefix + write.key
-    const done = this.#member?.mirror.ownWrites.begin(write.key, to?.text ?? null)
+    const endOwnWrite = this.#member?.mirror.ownWrites.begin(write.key, to?.text ?? null)
     try {
       // `when` lists alternative sets of conditions, of which one must hold. An empty set always holds, so no transaction is needed.
       if (write.when.some((conditions) => conditions.length === 0)) {
@@ -104,7 +104,7 @@ export class Writes {
       }
       return { kind: 'not-applied', present: present && asChange(this.#prefix, present).to, lease }
     } finally {
-      done?.()
+      endOwnWrite?.()
     }
   }
 

@@ -35,7 +35,9 @@ export interface Parts {
  * while the agent goes on calling `session.keepAlive`, so an agent that hangs loses its keys.
  */
 export class ZooKeeperTree implements Tree {
+  /** ZooKeeper may end a session before its timeout, without the leader noticing. */
   readonly losesSessions = true
+  /** One write can check any keys of the tree atomically. */
   readonly atomic = 'tree'
   readonly #parts: Parts
 
@@ -43,6 +45,7 @@ export class ZooKeeperTree implements Tree {
     this.#parts = parts
   }
 
+  /** The keys that are known without a request, or `null` if nothing certain is known. */
   get copy(): Keys | null {
     const { mirror } = this.#parts
     return mirror?.ready ? mirror.cache.keys : null
@@ -54,12 +57,12 @@ export class ZooKeeperTree implements Tree {
   }
 
   start(signal: AbortSignal): Promise<StartOutcome> {
-    const { clock, log, timing, session, mirror, pollExhibitor: follow } = this.#parts
+    const { clock, log, timing, session, mirror, pollExhibitor } = this.#parts
     return waitForStore('zookeeper', { clock, log, timing: timing.now }, signal, async (budget) => {
       const connection = await session.connected(budget, 'persist')
       if (typeof connection === 'string') return { kind: 'stopped', reason: connection }
       mirror?.start()
-      follow()
+      pollExhibitor()
       return { kind: 'ready' }
     })
   }
@@ -107,12 +110,12 @@ export class ZooKeeperTree implements Tree {
   async write(write: Write, budget: Budget): Promise<WriteOutcome> {
     const { mirror, writer, session } = this.#parts
     // The mirror is told of this write, so that it does not report it as another client's change.
-    const done = mirror?.ownWrites.begin(write.key, write.to?.text ?? null)
+    const endOwnWrite = mirror?.ownWrites.begin(write.key, write.to?.text ?? null)
     if (write.to?.onSession) session.keepAlive()
     try {
       return await writer.write(write, budget)
     } finally {
-      done?.()
+      endOwnWrite?.()
     }
   }
 
@@ -125,8 +128,8 @@ export class ZooKeeperTree implements Tree {
     if (!mirror) return { kind: 'not-held' }
     session.keepAlive()
     if (!held.always && mirror.ready) {
-      const now = mirror.cache.get(held.key)
-      if (now?.text !== held.text || now.session !== this.session) return { kind: 'not-held' }
+      const cached = mirror.cache.get(held.key)
+      if (cached?.text !== held.text || cached.session !== this.session) return { kind: 'not-held' }
       return { kind: 'kept', lease: session.lease(clock.now()) }
     }
     const kept = await writer.confirmOwnership(held, budget)
@@ -156,6 +159,7 @@ export class ZooKeeperTree implements Tree {
     }
   }
 
+  /** The DCS has shown that the mirror is outdated, so the next read must not use it. */
   contradict(why: string): void {
     this.#parts.mirror?.contradict(why)
   }

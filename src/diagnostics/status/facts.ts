@@ -13,8 +13,8 @@ import type { ServerRole } from '../../ports/postgres-recovery.ts'
 import { type MemberReport, readReport } from './reading/report.ts'
 
 /*
- * The facts from which `matriarchctl status` and the dashboard are derived. One member, the `teller`, collects them from the DCS and by asking
- * every member. A member is "heard" if its agent has answered, and "silent" otherwise.
+ * The facts from which `matriarchctl status` and the dashboard are derived. One member, the `teller`, collects them from the DCS and by asking every
+ * member. A member is "silent" if its agent has not answered.
  */
 
 /** A member with its answer, or with the reason why it gave none. */
@@ -131,8 +131,8 @@ export function followsHistory(facts: ClusterFacts, report: MemberReport, leader
  * member's name.
  */
 export function primariesWithoutAgent(facts: ClusterFacts): readonly string[] {
-  const heard = new Set(answeringMembers(facts).map(({ name }) => name))
-  const strays = (facts.strayPrimaries ?? []).filter(({ name, isNamesake }) => isNamesake || !heard.has(name))
+  const answering = new Set(answeringMembers(facts).map(({ name }) => name))
+  const strays = (facts.strayPrimaries ?? []).filter(({ name, isNamesake }) => isNamesake || !answering.has(name))
   return strays.map(({ name, address, isNamesake }) => `${isNamesake ? 'a second ' : ''}${name} at ${address}`)
 }
 

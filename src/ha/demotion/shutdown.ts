@@ -1,11 +1,10 @@
 /**
- * An agent that is told to exit stops PostgreSQL, and no cycle runs any more meanwhile. A leader's lock must not expire
- * during a long shutdown checkpoint, when a replica may still lack commits. Nor should it stay until `ttl` has passed.
- * So the shutdown renews the lock itself, provided that `primary_stall_timeout` limits a stop that hangs. It releases
- * the lock once a successor has that checkpoint or the server has stopped.
+ * An agent that is told to exit stops PostgreSQL, and no cycle runs any more meanwhile. A leader's lock must not expire during a long shutdown
+ * checkpoint, when a replica may still lack commits. Nor should it stay until `ttl` has passed. So the shutdown renews the lock itself, provided that
+ * `primary_stall_timeout` limits a stop that hangs. It releases the lock once a successor has that checkpoint or the server has stopped.
  *
- * In failsafe mode the other members may have promised this primary not to take the lock for one `ttl`. The shutdown
- * sends them a farewell, which releases them from that promise.
+ * In failsafe mode the other members may have given this primary their consent, a pledge not to take the lock for one `ttl`. The shutdown sends them
+ * a farewell, which ends that consent.
  */
 import { EMPTY_VIEW, isLocked, lockOwner } from '../../cluster/keys/view.ts'
 import { primaryStopLimitMs } from '../../cluster/settings/settings.ts'
@@ -70,13 +69,13 @@ export async function shutdown(ha: ShutdownScope, signal: AbortSignal): Promise<
   }
   // This replica was not allowed to join the cluster, so its PostgreSQL is left as it is.
   if (memory.bootstrap.joinAborted) return
-  const leader = isOrSeemsLeader(ha)
-  const staysForSuccessor = leader ? memory.settings.failsafeMode : awaitsSuccessor(ha)
+  const wasLeader = isOrSeemsLeader(ha)
+  const staysForSuccessor = wasLeader ? memory.settings.failsafeMode : awaitsSuccessor(ha)
   // A synchronous standby announces its stop, and waits a while for the leader to take it out of the `sync` key, so that no commit waits for it.
-  if (!leader && postgres.isAlive()) recordAgentStopping(memory)
+  if (!wasLeader && postgres.isAlive()) recordAgentStopping(memory)
   await awaitSyncStandbyRelease(ha, signal)
   // Even if no server runs, the agent must disable the watchdog, release the lock and publish its last member key.
-  await stopServer(ha, leader, signal)
+  await stopServer(ha, wasLeader, signal)
   if (staysForSuccessor) await waitForSuccessor(ha, signal)
 }
 
@@ -109,18 +108,18 @@ async function renewUntil(ha: StoreReader & Pick<Ha, 'fence'>, end: AbortSignal,
 }
 
 /** Stops PostgreSQL. A leader releases its lock early if a successor has the shutdown checkpoint, and otherwise once the server has stopped. */
-async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSignal): Promise<void> {
+async function stopServer(ha: ShutdownScope, wasLeader: boolean, signal: AbortSignal): Promise<void> {
   const { memory, lifecycle, postgres, fence, log } = ha
   const view = memory.store.view ?? EMPTY_VIEW
   const { role } = postgres
   let released = false
-  const checkpointed = new AbortController()
+  const renewals = new AbortController()
   let renewing = Promise.resolve()
   const endRenewals = (): Promise<void> => {
-    checkpointed.abort()
+    renewals.abort()
     return renewing
   }
-  // A primary in failsafe mode that has just read the free lock no longer counts as the leader, but the promises to it still hold.
+  // A primary in failsafe mode that has just read the free lock no longer counts as the leader, but the consents to it still hold.
   const hasFailsafeConsent = openFailsafeConsents(ha) !== null
   // The farewell (farewell.ts) runs concurrently with the release of the lock, so that neither a silent DCS nor a
   // silent member delays the other.
@@ -133,7 +132,7 @@ async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSigna
     // writes.
     postgres.setRole('demoted')
     farewell ??= sayFarewell(ha, checkpoint, signal)
-    if (!leader) return true
+    if (!wasLeader) return true
     await endRenewals()
     if (!(await successorHasCheckpoint(newCycle(ha, view, signal), checkpoint))) {
       await writeLastLsn({ ...ha, signal }, previous)
@@ -143,7 +142,7 @@ async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSigna
     await deleteLock(ha, signal, previous)
     return true
   }
-  const stallLimitMs = leader ? stopStallLimitMs(memory.settings) : null
+  const stallLimitMs = wasLeader ? stopStallLimitMs(memory.settings) : null
   const stopped = await lifecycle.stop(
     {
       mode: 'fast',
@@ -155,9 +154,9 @@ async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSigna
       stallLimitMs,
       onSafePoint: () => fence.disable(),
       beforeSignal: async () => {
-        if (stallLimitMs !== null) renewing = renewUntil(ha, checkpointed.signal, signal)
+        if (stallLimitMs !== null) renewing = renewUntil(ha, renewals.signal, signal)
       },
-      ...(leader || hasFailsafeConsent ? { onShutdownCheckpoint: onCheckpointWritten } : {}),
+      ...(wasLeader || hasFailsafeConsent ? { onShutdownCheckpoint: onCheckpointWritten } : {}),
     },
     signal,
   )
@@ -170,11 +169,11 @@ async function stopServer(ha: ShutdownScope, leader: boolean, signal: AbortSigna
     )
     return farewell
   }
-  if ((leader || hasFailsafeConsent) && !released) {
+  if ((wasLeader || hasFailsafeConsent) && !released) {
     // If killed processes still hang in I/O, the data directory is not read, and the lock is released without a shutdown position.
     const positions = postgres.hasKilledProcesses ? null : await endOfShutdown(ha, signal)
     if (positions) farewell ??= sayFarewell(ha, positions.checkpoint, signal)
-    if (leader) await deleteLock(ha, signal, positions?.previous ?? null)
+    if (wasLeader) await deleteLock(ha, signal, positions?.previous ?? null)
   }
   endFailsafeOutage(ha)
   await Promise.all([publishMember(ha, signal), farewell])

@@ -61,7 +61,7 @@ export async function letClientsWaitForShutdown(
   // `coordinator.isThere` is true on a Citus worker.
   if (!asksRouters && !coordinator.isThere) return
   if (memory.settings.paused || !isLeader(ha) || postgres.role !== 'primary') return
-  if (!isLockInForce(ha)) return
+  if (!canHandOverLock(ha)) return
   const leaseLeftMs = (): number => elapsedMs(clock.now(), memory.lease.until)
   await runUntilLockIsLost(ha, signal, async (untilLockLost) => {
     // A checkpoint now shortens the shutdown checkpoint, during which clients wait.
@@ -118,8 +118,11 @@ async function endWhenLockIsLost(ha: LockWatcher, ending: AbortController): Prom
   }
 }
 
-/** Whether this member may still count on its lock. If not, another member leads already or no member can, so holding the clients gains nothing. */
-function isLockInForce({ memory, name: self }: Pick<Ha, 'name' | 'memory'>): boolean {
+/**
+ * Whether the lock is this member's or free, and belongs to this member's database. If not, another member leads already or no member can, so holding
+ * the clients gains nothing.
+ */
+function canHandOverLock({ memory, name: self }: Pick<Ha, 'name' | 'memory'>): boolean {
   const { view } = memory.store
   if (!view || (lockOwner(view) ?? self) !== self) return false
   // If the `initialize` key has the system identifier of another database, every agent exits, so no member can take over.

@@ -1,8 +1,8 @@
 /**
- * In fast failover, each replica (a voter) answers the primary's heartbeats with a promise not to revoke the leader key for a short time. The
- * primary's peer lease rests on these promises. With `fast_failover_agent_grace`, the primary's lease guard keeps that lease while the primary's
- * agent sends no heartbeats. It does so with echoes: queries in a session on each voter's PostgreSQL. The voter's agent does not receive these, so it
- * polls that session in `pg_stat_activity`. A changed `state_change` (the mark) counts as a heartbeat, and prolongs the promise.
+ * In fast failover, each replica (a voter) answers the primary's heartbeats with a promise not to revoke the leader key for a short time (the
+ * timeout). The primary's peer lease rests on these promises. With `fast_failover_agent_grace`, the primary's lease guard keeps that lease while the
+ * primary's agent sends no heartbeats. It does so with echoes: queries in a session on each voter's PostgreSQL. The voter's agent does not receive
+ * these, so it polls that session in `pg_stat_activity`. A changed `state_change` (the mark) counts as a heartbeat, and prolongs the promise.
  *
  * Invariant: the lease from this voter ends before its promise does, unless the session has changed since the last poll. The guard counts an answer
  * only while that lease runs. So a poll that begins after the lease and finds no change proves that no echo will ever count again. Marks are only
@@ -17,7 +17,7 @@ import type { Vote } from './vote.ts'
 /** While heartbeats arrive, a poll only shows that the session exists and that PostgreSQL answers. */
 const AT_REST_MS = 5000
 /** Without heartbeats the voter polls four times per timeout, because a change prolongs the promise from the moment at which it is seen. */
-const LOOKS_PER_TIMEOUT = 4
+const POLLS_PER_TIMEOUT = 4
 
 type Scope = Pick<PeerLeaseContext, 'clock' | 'signal' | 'echoes' | 'log'>
 
@@ -86,8 +86,8 @@ export class EchoWatch {
       vote = this.#vote.current()
     ) {
       if (clock.now() >= leaseOverAt(vote) && !this.mayHoldLease(vote)) break
-      const waitMs = Math.ceil(elapsedMs(clock.now(), this.#nextLookAt(vote)))
-      await (waitMs > 0 ? clock.sleep(waitMs, signal) : this.#look())
+      const waitMs = Math.ceil(elapsedMs(clock.now(), this.#nextPollAt(vote)))
+      await (waitMs > 0 ? clock.sleep(waitMs, signal) : this.#poll())
     }
     this.#isRunning = false
   }
@@ -96,27 +96,27 @@ export class EchoWatch {
    * When the next poll is due. It is the earliest of: a quarter of the timeout without news, the regular poll, and the deciding poll at the end of
    * the lease.
    */
-  #nextLookAt(vote: Vote): Instant {
+  #nextPollAt(vote: Vote): Instant {
     const silentSince = this.#state === 'seen' ? Math.max(this.#lastHeartbeatAt, this.#triedAt) : this.#triedAt
     const decidingPollAt = this.#triedAt < leaseOverAt(vote) ? leaseOverAt(vote) : Number.POSITIVE_INFINITY
     return Math.min(
-      silentSince + vote.timeoutMs / LOOKS_PER_TIMEOUT,
+      silentSince + vote.timeoutMs / POLLS_PER_TIMEOUT,
       this.#triedAt + AT_REST_MS,
       decidingPollAt,
     ) as Instant
   }
 
   /** Polls once. If the mark has changed, an echo has come since the last poll that saw the session, and the promise is prolonged. */
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { clock, signal, echoes } = this.#c
     this.#triedAt = clock.now()
-    const look = await echoes.inspect(this.session, signal)
+    const found = await echoes.inspect(this.session, signal)
     if (this.#state === 'gone') return
-    this.#state = look.kind
-    if (look.kind === 'gone') this.close()
-    if (look.kind !== 'seen') return
-    if (look.mark !== this.#mark && clock.now() < this.#endsAt) this.#vote.prolong(this.#seenAt)
-    this.#mark = look.mark
+    this.#state = found.kind
+    if (found.kind === 'gone') this.close()
+    if (found.kind !== 'seen') return
+    if (found.mark !== this.#mark && clock.now() < this.#endsAt) this.#vote.prolong(this.#seenAt)
+    this.#mark = found.mark
     this.#seenAt = this.#triedAt
   }
 }

@@ -5,6 +5,7 @@
  * A replica that misses heartbeats cannot tell a lost primary from a broken link. If it deleted the leader key on its own, a second primary could
  * start beside the first. So each acknowledged heartbeat is a promise to wait, and a revocation needs the consent of so many voters that the rest
  * cannot renew the peer lease. Each such lease is an epoch, and a voter recognizes it by the ticket that it gave the primary when it enrolled.
+ * To give the lease up (disarm), the primary asks its voters to release it, or rewrites the leader key.
  *
  * Invariant: a voter consents only after its promise has ended, and deletes only the version of the leader key that a heartbeat has named.
  */
@@ -25,7 +26,7 @@ import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
 import { AGENT_RESTART_MS, DCS_REPEAT_MS, DCS_RESTORE_MIN_MS, echoesEndMs, GUARD_SHARE, peerTiming } from './timing.ts'
 import { judgeRequest, mayBeOutvoted, newVote, type Vote, voteAfterEcho } from './vote.ts'
 
-/** A voter acts on consents only within this time. A DCS that is restored later may show the old version of the leader key again. */
+/** A voter acts on consents only within this time, which is shorter than any restore of the DCS. A restore could bring back the old key version. */
 const REVOKE_WITHIN_MS = DCS_RESTORE_MIN_MS
 /** A voter that has stalled past the end of its promise gives the old primary this long to show that it runs. */
 const PROBE_MS = 100
@@ -48,7 +49,10 @@ export class ReplicaSide {
   #watchedTicket: string | null = null
   #revokedTicket: string | null = null
   #revocation: Revocation | null = null
-  /** Probes whether the silent primary's PostgreSQL was really suspended. */
+  /**
+   * Probes whether the silent primary's PostgreSQL was really suspended. The check `isUnfenced` if the server has answered after it should have been.
+   * It `showsLife` in that case too, and also if the server has answered or sent WAL since the last probe.
+   */
   #lastFenceCheck: FenceCheck | null = null
   /** Watches the queries (echoes) by which the primary's lease guard can renew the lease while its agent is silent. */
   #echoWatch: EchoWatch | null = null
@@ -178,8 +182,8 @@ export class ReplicaSide {
   }
 
   /**
-   * Gives up the vote before this agent exits. A restarted agent could not release the primary from the lease, and if the voters are also the
-   * DCS, the primary could then not disarm.
+   * Gives up the vote before this agent exits. A restarted agent has forgotten its vote, and so could not release the primary. If the voters are also
+   * the DCS, the primary may be unable to rewrite the leader key too, and would have no way to disarm.
    * Invariant: the vote is released by the same rule as on the primary's request, so never after a consent, and no consent follows.
    * Returns when the primary no longer counts on this voter, or would have noticed its silence.
    */
@@ -215,8 +219,12 @@ export class ReplicaSide {
   }
 
   /**
-   * Waits for the heartbeats of one epoch to end. As the end of its promise nears, the voter probes the primary and prepares the leader race. After
-   * that end it tries to revoke the leader key.
+   * Watches one epoch until it is released, revoked or replaced. Each heartbeat moves the end of the promise, and each turn of the loop acts by the
+   * time to that end:
+   * - Long before it, the voter sleeps. Once two heartbeats are missing, it begins the check of the primary's PostgreSQL.
+   * - Shortly before it, the voter prepares the leader race and probes that server.
+   * - After it, the voter only waits if its time to revoke has run out, the cluster is paused, or an echo may still hold the lease.
+   * - Otherwise it tries to revoke the leader key, again and again.
    */
   async #watchHeartbeats(ticket: string): Promise<void> {
     const { clock, signal, memory } = this.#c
@@ -283,8 +291,8 @@ export class ReplicaSide {
   }
 
   /**
-   * How long before the end of the promise the race is prepared. `#watchHeartbeats` sleeps from then until that end, so the limit keeps it from
-   * missing a gap in the heartbeats that begins meanwhile.
+   * How long before the end of the promise the race is prepared. `#watchHeartbeats` sleeps from then until that end, and heartbeats may return and
+   * stop again meanwhile. So the time is capped at `SILENT_SHARE` of the timeout, after which such a new gap needs attention.
    */
   #prepareRaceMs({ timeoutMs }: Vote): number {
     return Math.min(withDistance(PREPARE_RACE_MS, 'request', this.#c.peers), timeoutMs * SILENT_SHARE)

@@ -52,8 +52,8 @@ export function isOverdue({ openSince }: ProbeState, now: Instant): boolean {
 }
 
 /**
- * Subtracts the time in which the agent could not run from each stall whose only evidence is late answers. Such a stall is dropped unless the answer
- * is overdue in the remaining time too.
+ * Notes how long the agent could not run (`starvedMs`) in each stall whose only evidence is late answers, which extends that stall's deadline. Such a
+ * stall is dropped unless the answer is overdue without that time too.
  */
 export function discountStarvation(
   findings: readonly StallSign[],
@@ -85,8 +85,8 @@ export function needsDiskProbe({ io }: Signals, { at, disk, isPrimary }: Sample)
 }
 
 /**
- * Whether the other members should try to connect to this primary. They do if its postmaster sleeps while the agent's test connection is overdue, or
- * if it answers its agent while its standbys have stopped replying (`replies`).
+ * Whether the other members should try to connect to this primary. They do if its postmaster is idle (state S) while the agent's test connection is
+ * overdue, or if it answers its agent while its standbys have stopped replying (`replies`).
  */
 export function needsPeerProbe({ replies }: Signals, sample: Sample): boolean {
   const { at, connection, process, disk } = sample
@@ -98,8 +98,8 @@ export function needsPeerProbe({ replies }: Signals, sample: Sample): boolean {
 }
 
 /**
- * Adds the result of the other members' attempts to connect to this primary. An earlier failure stands if none answered. Any other result but a
- * failure restarts the time without replies.
+ * Adds the result of the other members' attempts to connect to this primary. An earlier failure stands if none answered. Otherwise, unless all have
+ * failed, the primary counts as reachable (`reach`), and the time without replies begins anew.
  * @param peersFail every member that answered has just failed to connect; `null`: none answered
  */
 export function withPeerProbeResult(signals: Signals, peersFail: boolean | null, at: Instant): Signals {

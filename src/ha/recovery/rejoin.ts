@@ -35,6 +35,7 @@ export async function rejoin(c: RejoinScope, facts: Facts): Promise<CycleResult>
   const repair = await repairDivergence(c, 'stopped', {
     crash: await findCrash(c),
     leads,
+    // Crash recovery adds WAL on the old timeline, so the repair asks this just before it runs one.
     mayAddWal: async (signal) => (await checkWalBeforeStart(c, 'crash recovery', signal)).mayRecover,
   })
   return repair ?? startAsStandby(c)

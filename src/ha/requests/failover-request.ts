@@ -34,6 +34,7 @@ export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | nul
   const request = pendingRequest(view.failover)
   // In a pause, a lock holder whose server is no primary leaves the request alone.
   if (!request || (settings.paused && !(await isPrimary(c)))) return null
+  // The `order` is the request in the form that `scheduleOrder` judges: when it is due, and whether its conditions hold.
   const order = handoverOrder(request, name, settings.paused)
   const verdict = scheduleOrder(c, order)
   // The request is scheduled for later (`wait`), or it is a scheduled one and the cluster is paused (`hold`).
@@ -122,6 +123,7 @@ function failoverTerms(c: Pick<Cycle, 'settings' | 'postgres'>, seen: Observatio
  */
 async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation | null): Promise<boolean> {
   const { signal } = c
+  // A gentle switchover is refused if it would end a client's transaction.
   const { gentle } = request
   // A leader that is still in recovery may be ahead of every replica, and its stop would write no shutdown checkpoint to prove otherwise.
   if (seen?.inRecovery && !c.settings.standbyCluster) {

@@ -68,7 +68,8 @@ const LIFETIMES: readonly Lifetime[] = [
     lastsWhile: (now) => !['following', 'elected', 'standby leader'].includes(now.situation),
     ends: [forgetFirstCheckpoint],
   },
-  // A silent DCS ends the present round of questions to the partner site, which may be promoted unnoticed during the outage.
+  // A silent DCS ends the present round of questions to the partner site, which may be promoted unnoticed during the outage. So a member that was the
+  // primary until recently also records the outage.
   { lastsWhile: (now) => now.lock !== 'unknown', ends: [endPartnerQuestions, endOrdinaryFailover, recordDcsOutage] },
   // A standby cluster need not watch whether its partner was promoted.
   { lastsWhile: (now) => !now.isStandbyCluster, ends: [endInquiry, endPartnerWatch] },

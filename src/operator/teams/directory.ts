@@ -30,6 +30,7 @@ export class TeamDirectory {
   readonly #deps: Deps
   readonly #http: HttpClient
   readonly #answers: ExpiringCache<TeamAnswer>
+  /** This cache and `#token` hold one value each, under the key `''`. */
   readonly #mappings: ExpiringCache<TeamMappings | string>
   readonly #token: ExpiringCache<string>
 

@@ -51,6 +51,12 @@ export async function searchWal(parts: Parts, request: WalSearchRequest, signal:
   }
 }
 
+/**
+ * Finds the position from which the standby needs WAL, and asks the servers for the segment there:
+ * - If a server has it, the standby can stream. The exception is a segment in which a new timeline begins, which the agent may have to fetch.
+ * - If a server gives no clear answer, the result is `unknown`.
+ * - If all have removed it, the archive is asked. If that delivers it, the next segment is searched for too, and otherwise the result is `removed`.
+ */
 async function search(
   parts: Parts,
   { leader, upstream, end }: WalSearchRequest,
@@ -68,16 +74,14 @@ async function search(
   // A running standby needs the WAL from `end`, where its own ends. For a starting one `end` is `null`, and it needs the first segment that pg_wal
   // lacks after the start of its recovery.
   const from = end ?? firstAbsent(wal, ancestry, (await backupStart(dataDirectory.path)) ?? control.redoLsn)
-  // The record that replay waits for may begin in one segment and end in the next, so both are searched for. The result
-  // is `offered` if a server streams the WAL, `archived` if the standby can get it as a file, and `removed` if the
-  // servers lack it and the archive has not delivered it.
+  // The record that replay waits for may begin in one segment and end in the next, so both are searched for.
   for (const at of [from, lsn(from + wal.segmentBytes)]) {
     const segment = segmentAt(at, ancestry, wal.segmentBytes)
     const askForSegment = (one: Segment) => askSources(parts, upstream ? [upstream, leader] : [leader], one, signal)
     const sourceAnswer = await askForSegment(segment)
     // A string means that all sources have removed the segment. Otherwise a source offers it, or the outcome is unknown.
     if (typeof sourceAnswer !== 'string') {
-      // The second segment is reached only if the archive has delivered the first.
+      // The archive has delivered the first segment, and nothing shows that the second is missing, so the standby can go on.
       if (at !== from) return { kind: 'archived' }
       // The WAL receiver asks for the timeline that replay is on, which may end within the segment.
       // `timeline` is the one at `from`, and `fork` is the position at which the segment's newer timeline begins.
@@ -86,16 +90,17 @@ async function search(
       const fork = spans.find((span) => span.timeline === segment.timeline)?.from
       if (sourceAnswer.kind !== 'offered' || end === null || timeline === segment.timeline || !fork) return sourceAnswer
       // If the source has this segment only for the newer timeline, it cannot stream the older one, so the agent fetches the newer file.
-      const own = await askForSegment({ ...segment, timeline })
-      if (typeof own !== 'string') return own
+      const olderAnswer = await askForSegment({ ...segment, timeline })
+      if (typeof olderAnswer !== 'string') return olderAnswer
       const bytes = wal.segmentBytes
       // `name` is the standby's own file in which its WAL ends.
       const last = spansFrom(ancestry, lsn(end - 1))[0]?.timeline ?? timeline
       const name = segmentName(timelineHex(last), Math.floor((end - 1) / bytes), bytes)
       const failure = await fetchForkSegment(parts, leader, { ...segment, fork, bytes, own: { name, end } }, signal)
-      return failure === null ? { kind: 'archived' } : { kind: 'unknown', reason: `${own}, and ${failure}` }
+      return failure === null ? { kind: 'archived' } : { kind: 'unknown', reason: `${olderAnswer}, and ${failure}` }
     }
     const archive = restoreCommand === '' ? null : await askArchive(parts, restoreCommand, leader, segment, signal)
+    // `true`: the archive has the segment. Otherwise `archive` says why it may have the segment after all, or is `null` if it does not.
     if (archive === true) continue
     // An upper bound for the WAL that this standby has in pg_wal.
     const bound = {
@@ -158,6 +163,7 @@ async function askSources(
     const session = { connect_timeout: '3', ...keywords, replication: 'true' }
     const answer = await queryOnce(parts, session, { sql, limitMs: ANSWER_LIMIT_MS }, signal)
     if (answer.kind === 'rows') return { kind: 'unknown', reason: `timeline ${timeline} of ${name} has ended` }
+    // The agent closes the connection at the first WAL data, so a success looks like a lost connection with this reason.
     if (answer.kind === 'unreachable' && answer.reason === SENDS_WAL) return { kind: 'offered', by: name }
     sourceAnswer = `${name}: ${failureText(answer)}`
     if (answer.kind !== 'error' || answer.sqlState !== REMOVED) return { kind: 'unknown', reason: sourceAnswer }
@@ -179,10 +185,12 @@ async function askArchive(
   const archivedFile = row && nullableText(row, 'name')
   if (!archivedFile || !/^[0-9A-F]{8}[0-9A-Za-z.]*$/.test(archivedFile))
     return `${upstreamName(leader)} names no file that it has archived`
-  // As a control, restore_command is run for a file that the leader is known to have archived.
-  const control = await tryRestore(parts, command, archivedFile, signal)
-  if (control !== true)
-    return control || `restore_command also fails for ${archivedFile}, which ${upstreamName(leader)} has archived`
+  // A file that the leader is known to have archived shows whether restore_command works at all.
+  const knownFileResult = await tryRestore(parts, command, archivedFile, signal)
+  if (knownFileResult !== true)
+    return (
+      knownFileResult || `restore_command also fails for ${archivedFile}, which ${upstreamName(leader)} has archived`
+    )
   return (await tryRestore(parts, command, name, signal)) || null
 }
 

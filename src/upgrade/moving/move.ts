@@ -62,9 +62,16 @@ const OUTCOME_LIMIT_MS = 20_000
 class Obstacle extends Error {}
 
 /**
- * Makes a cutover or a rollback (a move). It holds the clients, waits until the other cluster has all that they have written, and lets them
- * continue there. If anything fails before the upgrade record says that they have moved, they continue where they were. If anything fails
- * afterwards, the agents complete the move.
+ * Makes a cutover or a rollback (a move). It holds the clients, waits until the other cluster has all that they have written, and lets them continue
+ * there. If anything fails before the upgrade record says that they have moved, they continue where they were. If anything fails afterwards, the
+ * agents complete the move.
+ *
+ * The timed steps are:
+ * - `record` and `ready`: write that the move has begun, and have the other cluster apply that.
+ * - `hold` and `close`: have the clients' cluster apply it too, which makes them wait, and wait for their last write.
+ * - `drain`: wait until the other cluster has that write.
+ * - `turn`: reverse the replication, and copy the sequences.
+ * - `record` and `open`: write that the clients have moved, and have the other cluster admit them.
  */
 export async function moveClients(move: Move, stored: StoredRecord): Promise<MoveOutcome> {
   const { clock, tree, sides, limitMs } = move
@@ -80,43 +87,44 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
 
   let heldSince = clock.now()
   const steps: MoveStep[] = []
-  const step = async <T>(name: string, work: Promise<T>): Promise<T> => {
+  const timed = async <T>(name: string, work: Promise<T>): Promise<T> => {
     const began = clock.now()
     const result = await work
     steps.push({ name, tookMs: elapsedMs(began, clock.now()) })
     return result
   }
-  // `patience` tells the agent how long to wait for open transactions, and whether to terminate them then. `step` numbers the versions of the record.
+  // `patience` tells the agent how long to wait for open transactions, and whether to terminate them then. `begun.step` numbers the versions of the
+  // record.
   const begun = { ...moveBegun(record), patience: { waitMs: Math.ceil(limitMs / 2), endsThem: move.endsTransactions } }
   try {
-    const written = await step(
+    const written = await timed(
       'record',
       withDcsBudget(move, (budget) => writeRecord(tree, stored, begun, budget)),
     )
     if (written.kind === 'refused')
       return { kind: 'called off', reason: 'another client has changed the configuration of the cluster: try again' }
     if (written.kind === 'unknown') throw new Obstacle(`the DCS does not answer: ${written.reason}`)
-    const begunStored = await step('ready', prepareHold(move, to, begun))
+    const begunStored = await timed('ready', prepareHold(move, to, begun))
     heldSince = clock.now()
     const deadline = later(heldSince, limitMs)
-    const holdProblem = await step('hold', from.applyRecord())
+    const holdProblem = await timed('hold', from.applyRecord())
     if (holdProblem !== null) throw new Obstacle(holdProblem)
-    const position = await step('close', awaitLastWrite(move, from.primary, begun.step, deadline))
-    await step(
+    const position = await timed('close', awaitLastWrite(move, from.primary, begun.step, deadline))
+    await timed(
       'drain',
       Promise.all([
         awaitCatchUp(move, from.primary, { position, record, deadline }),
         checkLeadersUnchanged(from.primary, to.primary),
       ]),
     )
-    await step(
+    await timed(
       'turn',
       Promise.all([
         reverseReplication(from.primary, to.primary, begun),
         copySequences(from.primary, to.primary, begun),
       ]),
     )
-    const done = await step(
+    const done = await timed(
       'record',
       withDcsBudget(move, (budget) => writeRecord(tree, begunStored, moveDone(begun), budget)),
     )
@@ -129,7 +137,7 @@ export async function moveClients(move: Move, stored: StoredRecord): Promise<Mov
       return { kind: 'called off', reason: error.message }
     }
   }
-  const problem = await step('open', to.applyRecord())
+  const problem = await timed('open', to.applyRecord())
   const heldMs = elapsedMs(heldSince, clock.now())
   // The cluster that clients have left begins to subscribe only after they have had time to log in to the other one.
   await clock.sleep(SETTLE_MS, move.signal)
@@ -147,10 +155,10 @@ async function prepareHold(move: Move, to: MovingSide, begun: UpgradeRecord): Pr
   if (problem !== null) throw new Obstacle(problem)
   // The new record has woken the agents of the old cluster, and their work should end before clients are held.
   await move.clock.sleep(SETTLE_MS, move.signal)
-  const own = await withDcsBudget(move, (budget) => readRecord(move.tree, budget))
-  if (own.kind !== 'done') throw new Obstacle(`the DCS does not answer: ${own.reason}`)
-  if (own.value?.record.step !== begun.step) throw new Obstacle('an agent or another command has aborted it')
-  return own.value
+  const stored = await withDcsBudget(move, (budget) => readRecord(move.tree, budget))
+  if (stored.kind !== 'done') throw new Obstacle(`the DCS does not answer: ${stored.reason}`)
+  if (stored.value?.record.step !== begun.step) throw new Obstacle('an agent or another command has aborted it')
+  return stored.value
 }
 
 /** @returns the reason why one cluster's leader has not applied the upgrade record, or `null` if both have */

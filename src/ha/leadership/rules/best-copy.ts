@@ -1,7 +1,7 @@
 /**
  * Standbys stop at different positions when their primary is lost, and the one that is promoted decides which commits survive. So a candidate
- * compares itself with the members that answer. Without synchronous replication it also waits a bounded time for a member that is about to start
- * and may have more WAL.
+ * compares itself with the members that answer. Without synchronous replication it also waits a bounded time for a member that is about to start and
+ * may have more WAL. A "copy" here is one member's data, and the best copy has the most WAL.
  */
 import { isSyncMember } from '../../../cluster/keys/sync-state.ts'
 import { failoverPriority } from '../../../cluster/keys/tags.ts'
@@ -93,7 +93,7 @@ export function comparisonWithRivals(
   if (position === null) return null
   const answers = facts.answers.filter((answer) => rivals.some((rival) => rival.name === answer.name))
   const syncLeader = isSyncActive(facts) ? view.sync.leader : null
-  const ballot: CandidateFacts = {
+  const candidate: CandidateFacts = {
     name,
     lsn: position.lsn,
     timeline: position.timeline,
@@ -110,9 +110,12 @@ export function comparisonWithRivals(
   }
   const considered = answers.map((peer): Considered => {
     const detail = peer.kind === 'unreachable' ? {} : { lsn: peer.lsn, timeline: peer.timeline, ownLsn: position.lsn }
-    return { member: peer.name, verdict: peerVerdict(peer, ballot), detail }
+    return { member: peer.name, verdict: peerVerdict(peer, candidate), detail }
   })
-  return { result: compareCandidate(ballot, answers), considered: [...considered, ...leftOutOfTheRace(facts, rivals)] }
+  return {
+    result: compareCandidate(candidate, answers),
+    considered: [...considered, ...leftOutOfTheRace(facts, rivals)],
+  }
 }
 
 /** The journal's entries for the members that were not asked, because they have the tag `nofailover` or are not synchronous. */
