@@ -12,6 +12,7 @@ import { type Path, parseYaml, type RepeatedKey } from './yaml/yaml.ts'
 
 /** One of the places that the local configuration was merged from, in the order of merging. */
 export interface Source {
+  /** The variable `PATRONI_CONFIGURATION` holds a whole document, and counts as a `file` whose path is that name. */
   readonly origin: { readonly kind: 'file'; readonly path: string } | { readonly kind: 'environment' }
   readonly document: JsonObject
   /** The paths of names and secrets that YAML reads differently from how they are written. */
@@ -84,7 +85,10 @@ export function asWritten(local: LocalConfiguration): JsonObject {
   return local.secrets?.written ?? local.document
 }
 
-/** Refuses an empty configuration and the reserved member name (spec configuration.md 2.1, last paragraph). */
+/**
+ * Refuses an empty configuration and the reserved member name (spec configuration.md 2.1, last paragraph).
+ * @param missingPath the path from the command line if nothing exists there, and otherwise `null`
+ */
 export function minimalProblems(document: JsonObject, missingPath: string | null): Problem[] {
   if (Object.keys(document).length === 0) {
     const missing = missingPath === null ? [] : [problem(`configuration file ${missingPath} does not exist`)]

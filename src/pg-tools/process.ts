@@ -54,7 +54,7 @@ export interface Supervision {
    * Otherwise it lasts until the child itself has exited, even if it hangs on a disk.
    */
   readonly ownGroup: boolean
-  /** Is called once, before the pid can be reused by another process. */
+  /** Called once when the child has started, before its pid can be reused. It returns the means to signal the child. */
   readonly started: (pid: number) => ProcessSignaller
 }
 
@@ -68,7 +68,7 @@ export async function runProcess(
   if (signal.aborted) return { code: null, stdout: '', stderr: '', failure: 'cancelled' }
   const child = start(argv, options, supervision.ownGroup)
   if (typeof child === 'string') return notStarted(child)
-  const started = child.pid === undefined ? null : supervision.started(child.pid)
+  const signaller = child.pid === undefined ? null : supervision.started(child.pid)
   const takeOutput = (line: string): boolean => {
     onOutputLine?.(line)
     return true
@@ -82,7 +82,7 @@ export async function runProcess(
   child.stdin?.on('error', () => {}) // A write error means that the process ended without reading all input. Its exit code says why.
   child.stdin?.end(options.stdin)
 
-  const end = await waitForEnd(child, started, signal, supervision)
+  const end = await waitForEnd(child, signaller, signal, supervision)
   if ('error' in end) return notStarted(end.error)
   const drained = new AbortController()
   // With `onOutputLine` the wait for the end of the output is longer, because a caller that counts lines must get the last ones even on a busy host.
@@ -96,8 +96,8 @@ export async function runProcess(
     supervision.clock.sleep(OUTPUT_GRACE_MS, drained.signal),
   ])
   drained.abort()
-  // After a stall of this process, the timer can fire before output that waits in the pipe. Waiting two turns of the event loop lets Node.js read the
-  // pipe first.
+  // If this process got no CPU for a while, the timer can fire before the output in the pipe has been read. Waiting two turns of the event loop lets
+  // Node.js read the pipe first.
   for (let turn = 0; turn < 2; turn++) await setImmediate()
   child.stdout?.destroy()
   child.stderr?.destroy()
@@ -136,7 +136,7 @@ type End = { readonly code: number | null } | { readonly error: string }
 /** Waits until the child has ended, as `ownGroup` defines it. An abort sends SIGTERM, and SIGKILL after the grace period. */
 function waitForEnd(
   child: ChildProcess,
-  started: ProcessSignaller | null,
+  signaller: ProcessSignaller | null,
   signal: AbortSignal,
   supervision: Supervision,
 ): Promise<End> {
@@ -148,10 +148,10 @@ function waitForEnd(
       resolve(end)
     }
     const stop = async (): Promise<void> => {
-      started?.terminate()
+      signaller?.terminate()
       await supervision.clock.sleep(TERMINATION_GRACE_MS, finished.signal)
       if (finished.signal.aborted) return
-      started?.kill()
+      signaller?.kill()
       if (supervision.ownGroup) finish({ code: null })
     }
     const cancel = (): void => void stop()

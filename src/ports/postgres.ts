@@ -68,7 +68,10 @@ export interface ServerLifecycle {
   cancelStart(): Promise<void>
   /** Ends the wait for a server that has been launched, so that the pending start returns `starting` now. The server is not touched. */
   endStartWait(): void
-  /** Asks a server in the state `starting` whether it is up, and updates the state. If the server is now `running`, the pending callback fires. */
+  /**
+   * Asks a server in the state `starting` whether it is up, and updates the state. If the server is now `running`, the callback of that start, such
+   * as `on_start`, fires.
+   */
   resolveStarting(signal: AbortSignal): Promise<void>
   /** Restarts a primary's crash recovery if it has made no progress during the recent calls of this method. */
   repeatHungRecovery?(): void
@@ -124,8 +127,8 @@ export interface StopRequest {
   /** The server counts as stopped as soon as no process can run again, even if some still exist: see `hasKilledProcesses`. */
   readonly untilFenced?: boolean
   /**
-   * Whether the cluster takes no writes until this stop ends, in which case the archiver gets little time. Without it, that is assumed if
-   * `forRestart` is set.
+   * Whether the cluster takes no writes until this stop ends, in which case the archiver gets little time. The default is true for a stop with
+   * `forRestart`, and false otherwise.
    */
   readonly blocksWrites?: () => boolean
   /** This is awaited just before the server is told to stop, and must end by itself. */

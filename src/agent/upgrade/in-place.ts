@@ -62,22 +62,25 @@ interface Parts {
 }
 
 /** How long the leader waits for every replica to confirm that it has the new binaries and will not take over. */
-const PROMISE_LIMIT_MS = 30_000
+const CONFIRMATION_LIMIT_MS = 30_000
 const POLL_MS = 1000
 /** The tags of the replica that keeps the old data for a rollback. The leader retains no WAL for it, and no reader is sent to it. */
 const WAY_BACK_TAGS: Tags = { nostream: true, nofailover: true, noloadbalance: true }
 
 /**
- * Does this member's duty in a major upgrade with pg_upgrade (an in-place upgrade). The upgrade record in the DCS has the phase, and `dutyOf`
- * derives the duty from it:
- * 1. The leader prepares an empty cluster of the new version (`prepare`).
- * 2. Each replica confirms that it has the new binaries and will not take over (`promise`).
- * 3. The leader stops its server and runs pg_upgrade (`convert`), and starts as the primary again (`lead`).
- * 4. One replica can keep the old data for a rollback (the way back), and the others copy the leader anew.
+ * Does this member's duty in a major upgrade with pg_upgrade (an in-place upgrade). The upgrade record in the DCS has the phase, and `dutyOf` derives
+ * the duty from it:
+ * 1. In the phase `preparing`, the leader makes an empty cluster of the new version (`prepare`) in a work directory (`UpgradeFolder`).
+ * 2. In `converting`, each replica confirms that it has the new binaries and will not take over (`promise`). The leader then stops its server, moves
+ * its data into the work directory and runs pg_upgrade (`convert`). Up to here the upgrade can be called off.
+ * 3. In `starting`, the leader moves the new data into place (`settle files`), and starts as the primary again (`lead`).
+ * 4. In `upgraded`, one replica can keep the old data for a rollback (the way back). The others delete theirs, and copy the leader.
  *
- * The duty `serve` means that there is nothing to do. A `Generation` is the old or the new version with its system identifier (`system`). Except
- * for the preparation, the work runs as the long action, so meanwhile the cycle renews the lock and the member key, and neither starts nor promotes
- * the server.
+ * The duty `serve` means that there is nothing to do. A `Generation` is the old or the new version with its system identifier (`system`). The one *in
+ * force* is the new one from `starting` on, and the old one before that and in a rollback.
+ *
+ * Except for the preparation, the work runs as the long action, so meanwhile the cycle renews the lock and the member key, and neither starts nor
+ * promotes the server.
  */
 export class InPlaceUpgrade {
   readonly #parts: Parts
@@ -88,7 +91,7 @@ export class InPlaceUpgrade {
   /** The empty cluster that `#prepare` has made, with its system identifier and the time at which it was ready. */
   #prepared: (PreparedUpgrade & { readonly system: string | null; readonly at: Instant }) | null = null
   /** This run of the agent has stopped the primary for pg_upgrade. */
-  #hasStopped = false
+  #hasStoppedPrimary = false
   #isWayBack = false
   /**
    * The last check found neither an upgrade record nor an upgrade's work directory. The check is then not repeated until a record appears, because it
@@ -222,8 +225,8 @@ export class InPlaceUpgrade {
       if (ha.problems.report('upgrade_stuck', problem && `the in-place upgrade is blocked: ${problem}`))
         log.error(`Upgrade in place: ${problem}`)
       // The loop waits for news only if neither the duty nor the upgrade record has changed.
-      const isSame = !isNew && ha.memory.store.view?.config?.version === c?.view.config?.version
-      if (isSame) await awaitDcsEvent(ha, POLL_MS, signal, ['config', 'leader', 'members'])
+      const isUnchanged = !isNew && ha.memory.store.view?.config?.version === c?.view.config?.version
+      if (isUnchanged) await awaitDcsEvent(ha, POLL_MS, signal, ['config', 'leader', 'members'])
     }
   }
 
@@ -302,7 +305,7 @@ export class InPlaceUpgrade {
       const old = await this.#programs.find(record.old, signal)
       const target = await this.#programs.find(record.new, signal)
       const place = new UpgradeFolder(this.#dataDir)
-      // This clears up the work directory of an earlier attempt, if there is one.
+      // This clears up the work directory of an earlier attempt, if there is one. With `null`, that attempt's new cluster is discarded.
       await place.moveDataBack(null, ha.clock, signal)
       await place.make()
       this.#meter.report('initdb and checks')
@@ -311,15 +314,16 @@ export class InPlaceUpgrade {
       const prepared = await prepareNewCluster(server, dataDir, { place, old, target, logDir }, signal)
       const login = this.#parts.login()
       // `record.unchecked`: the upgrade was begun without `upgrade check`, so the trial restore of the schema is made here, with this login.
-      const untried = await checkCluster(
+      const whyNoSchemaTrial = await checkCluster(
         server,
         prepared,
         { login: record.unchecked ? login : null, parameters },
         signal,
       )
-      if (untried !== null) log.warning(`Upgrade in place: the schema restore was not tested: ${untried}`)
-      const unchecked = await checkAgainstRunningServer(prepared, { ...login, dataDir }, signal)
-      if (unchecked !== null) log.warning(`Upgrade in place: pg_upgrade --check cannot log in: ${unchecked}`)
+      if (whyNoSchemaTrial !== null)
+        log.warning(`Upgrade in place: the schema restore was not tested: ${whyNoSchemaTrial}`)
+      const whyNoLogin = await checkAgainstRunningServer(prepared, { ...login, dataDir }, signal)
+      if (whyNoLogin !== null) log.warning(`Upgrade in place: pg_upgrade --check cannot log in: ${whyNoLogin}`)
       const system = await peekSystemIdentifier(place.newData)
       this.#prepared = { ...prepared, system, at: ha.clock.now() }
       return () => ({ phase: 'converting', old: { ...record.old, binDir: old.binDir }, new: { ...record.new, system } })
@@ -330,14 +334,14 @@ export class InPlaceUpgrade {
 
   /**
    * Stops the primary and runs pg_upgrade, once every other member has confirmed that it is `ready`. Until then it does nothing, and after
-   * `PROMISE_LIMIT_MS` it calls the upgrade off. `record.kept` is the replica that keeps the old data.
+   * `CONFIRMATION_LIMIT_MS` it calls the upgrade off. `record.kept` is the replica that keeps the old data.
    */
   async #convert(c: Cycle, record: InPlaceRecord): Promise<void> {
     const prepared = this.#prepared
     const unconfirmed = c.view.members
       .map(({ name }) => name)
       .filter((name) => ![c.name, ...record.ready].includes(name))
-    if (!prepared || (unconfirmed.length > 0 && elapsedMs(prepared.at, c.clock.now()) < PROMISE_LIMIT_MS)) return
+    if (!prepared || (unconfirmed.length > 0 && elapsedMs(prepared.at, c.clock.now()) < CONFIRMATION_LIMIT_MS)) return
     this.#prepared = null
     await this.#runPhase(record, c.signal, async () => {
       if (unconfirmed.length > 0) throw new Error(`these members are busy or do not answer: ${unconfirmed.join(', ')}`)
@@ -345,7 +349,8 @@ export class InPlaceUpgrade {
       await checkSlots(this.#parts.server)
       this.#meter.report('stopping PostgreSQL')
       await stopServer(c)
-      this.#hasStopped = true
+      this.#hasStoppedPrimary = true
+      // This is the role of a member without data, and the data are about to leave the data directory.
       c.postgres.setRole('uninitialized')
       if (record.kept !== null) await awaitRollbackReplica(c, record.kept)
       const end = await endOfWal(c)
@@ -381,9 +386,10 @@ export class InPlaceUpgrade {
     if (c.postgres.isAlive()) return
     await this.#selectBinaries(record)
     await reloadDataIdentity(c)
+    // The member has data again, and no server runs on them.
     c.postgres.setRole('demoted')
-    const restartsOldPrimary = this.#hasStopped && !isIrreversible
-    this.#hasStopped = false
+    const restartsOldPrimary = this.#hasStoppedPrimary && !isIrreversible
+    this.#hasStoppedPrimary = false
     if (restartsOldPrimary) await startPrimary(c)
   }
 

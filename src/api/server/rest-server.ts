@@ -53,7 +53,7 @@ export class RestServer {
     const { pageFile = installedPage(process.argv[1]) } = parts
     // Of the three kinds of `control`, only `matriarch observe` has a `reader`, and only a running agent has `status`.
     const { version } = 'reader' in control ? control.reader.status() : 'status' in control ? control.status() : control
-    const transport: RestServerState = {
+    const common: RestServerState = {
       version,
       clock,
       log,
@@ -69,15 +69,16 @@ export class RestServer {
       isStatusOnly: false,
       waiting: new Set(),
     }
+    // An agent that waits to start gets only the `common` state. The others also report on a server, whose status query the `Observer` shares.
     const serviceOf = <Control extends ReadingControl>(given: Control): Service<Control> => ({
-      ...transport,
+      ...common,
       control: given,
       observer: new Observer(given, clock),
       statusText: new StatusText(),
       dashboard: new Dashboard(),
     })
     if ('reader' in control) this.#service = { ...serviceOf(control.reader), routes: control.routes }
-    else this.#service = 'status' in control ? serviceOf(control) : { ...transport, agent: control }
+    else this.#service = 'status' in control ? serviceOf(control) : { ...common, agent: control }
   }
 
   start(): Promise<StartOutcome> {
@@ -107,6 +108,7 @@ export class RestServer {
     this.#service.isStopping = true
     const closed = closeServer(this.#listener)
     this.#protocol?.retire()
+    // `waiting` has an `AbortController` for each request that waits for something.
     for (const abort of waiting) abort.abort(new Error('the REST server stops'))
     const grace = clock.deadline(later(clock.now(), graceMs))
     await Promise.race([closed, clock.sleep(graceMs, grace.signal)])
@@ -149,7 +151,7 @@ export class RestServer {
     const oldAddress = old?.listening ? addressOf(old) : null
     const isSamePort = oldAddress?.kind === 'listening' && oldAddress.port === parseListen(config.listen)?.port
     if (outcome.kind === 'failed' && outcome.isTaken && old && isSamePort) {
-      // The bind may have failed because of this server's own old socket: `*:8008` and `192.0.2.1:8008` cannot be bound at the same time.
+      // The address is in use (`isTaken`), perhaps by this server's own old socket: `*:8008` and `192.0.2.1:8008` cannot be bound at the same time.
       old.close()
       outcome = await listen(config.listen, options)
       if (outcome.kind === 'failed') {

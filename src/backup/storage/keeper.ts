@@ -30,7 +30,7 @@ import {
 
 /**
  * `matriarchctl backups --setup` must put the same repository settings, with their secrets, on every member, but the DCS must not hold secrets. So
- * the DCS has only their hash (`backup.storage_id`), and members pass the settings to each other over the REST API.
+ * the DCS has only their hash, the storage ID (`backup.storage_id`), and members pass the settings to each other over the REST API.
  *
  * Invariant: pgBackRest's file gets only the storage settings that have that hash. So a setup takes effect only when that ID is written, and a
  * refused or killed setup has changed no file. A member gets the settings themselves from its existing file, from the check that `backups --setup`
@@ -109,8 +109,8 @@ export class StorageKeeper implements BackupStorageApi {
     const local = known.find((one) => one && storageId(one) === plan.storageId)
     const storage = local ?? (await this.#fetch(plan.storageId, facts))
     if (typeof storage === 'string') return storage
-    // Storage settings from another member are tested before they are written. `backups --setup` has not checked this host, and a directory that
-    // is not mounted here would become a second repository.
+    // Storage settings from another member are tested before they are written. `backups --setup` has not checked this host, and a directory that is
+    // not mounted here would become a second repository. `required` makes the trial fail unless the repository has the stanza.
     const trial = { storage, file, stanza, source, systemIdentifier }
     const obstacle = local
       ? await fileObstacle(file, source.dataDir)
@@ -131,6 +131,7 @@ export class StorageKeeper implements BackupStorageApi {
     const refusals: string[] = []
     for (const { name, apiUrl } of peers) {
       const reply = await withBudget(clock, ASK_LIMIT_MS, signal, (budget) => ask(apiUrl, request, budget))
+      // A string in place of the settings means that there are none.
       const storage = reply.kind === 'answered' ? parseStorage(parseJson(reply.body)) : ''
       if (typeof storage !== 'string' && storageId(storage) === id) return storage
       // Only the body of a 409 is quoted, because any other body may hold secrets.
@@ -193,12 +194,17 @@ export class StorageKeeper implements BackupStorageApi {
     const file = configFileIn(folder, stanza)
     const trial = { storage, file, stanza, source, systemIdentifier, timeline: isInUse ? undefined : timeline }
     const refusal = await this.#serialized(() => this.#step(request, trial, signal)).catch(errorText)
-    // If the request has the installed settings, their salt is returned. That is safe, because the caller has shown that it knows every secret. With
-    // the same salt, a repeated `backups --setup` computes the same storage ID, and so does not cancel a running backup.
+    // The storage ID is hashed with a random salt, so that the secrets cannot be guessed from it. If the request has the installed settings, their
+    // salt is returned. That is safe, because the caller has shown that it knows every secret. With the same salt, a repeated `backups --setup`
+    // computes the same storage ID, and so does not cancel a running backup.
     const salt = this.#installed?.salt ?? ''
     return refusal ?? (storageId({ ...storage, salt }) === this.#installedId ? { salt } : {})
   }
 
+  /**
+   * Returns why the step has failed, or `null`. The second argument of `tryRepository` says whether the stanza may be missing, is created, or must
+   * exist.
+   */
   async #step({ step, members }: JsonObject, trial: RepositoryTrial, signal: AbortSignal): Promise<string | null> {
     const { name } = this.#parts.facts()
     switch (textForm(step)) {

@@ -133,14 +133,16 @@ export function sharedWalEnd(
 ): Lsn {
   const records = switchesIn(history)
   const possibleForks = (ownHistory ?? []).flatMap((switched) => {
-    const left = records.find((record) => record.timeline === switched.timeline)
+    const clusterSwitch = records.find((record) => record.timeline === switched.timeline)
     // `written` is the switchpoint before the correction for a later PITR.
-    const differs = left && (left.written ?? left.switchpoint) !== (switched.written ?? switched.switchpoint)
-    return differs ? [left.switchpoint, switched.switchpoint] : []
+    const differs =
+      clusterSwitch &&
+      (clusterSwitch.written ?? clusterSwitch.switchpoint) !== (switched.written ?? switched.switchpoint)
+    return differs ? [clusterSwitch.switchpoint, switched.switchpoint] : []
   })
   if (own !== UNKNOWN_TIMELINE && own < clusterTimeline(history)) {
-    const left = records.findLast((record) => record.timeline <= own) ?? records[0]
-    if (left) possibleForks.push(left.switchpoint)
+    const clusterSwitch = records.findLast((record) => record.timeline <= own) ?? records[0]
+    if (clusterSwitch) possibleForks.push(clusterSwitch.switchpoint)
   }
   return possibleForks.reduce((least, end) => (end < least ? end : least), position)
 }

@@ -65,7 +65,7 @@ function prefixed(prefix: string, value: Json, indent: number, layout: Layout): 
 }
 
 function entryLines(key: string, value: Json, indent: number, layout: Layout): string[] {
-  // A key over several lines or longer than 128 characters needs the long form `? key`.
+  // A key over several lines or of 128 characters or more gets the long form `? key`.
   if (key.includes('\n') || key.length >= 128)
     return [
       ...prefixed('? ', key, indent, layout),

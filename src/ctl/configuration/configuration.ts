@@ -69,7 +69,8 @@ export async function loadConfiguration(request: ConfigurationRequest): Promise<
   const { configFile, dcsUrl, env, files = realFiles } = request
   const environment = readEnvironment(env)
   const toolFile = defaultConfigFile(request)
-  // If the user has named a file or a DCS in any way, the agent's file on this machine is not consulted.
+  // If the user has named a file or a DCS in any way, the agent's file on this machine is not consulted. The tool's default file counts as named
+  // unless it is known to be missing.
   const isSourceGiven =
     configFile !== null ||
     dcsUrl !== null ||
@@ -86,6 +87,7 @@ export async function loadConfiguration(request: ConfigurationRequest): Promise<
     throw new CtlError(problem ? printProblem(problem) : `${path} can not be understood`)
   }
   const withStore = (document: JsonObject): JsonObject => (dcsUrl === null ? document : withDcsUrl(document, dcsUrl))
+  // `readable` lacks the secrets whose files could not be read. `withUnreadSecrets` adds a getter for each, which throws.
   const [readable, unread] = [withStore(loaded.local.document), unreadSecretsOf(loaded.local)]
   const config = settingsFrom(withUnreadSecrets(readable, unread), readable, request.insecure)
   return {

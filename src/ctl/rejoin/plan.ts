@@ -88,8 +88,9 @@ export function ownBlockers({ view, settings }: Group, file: JsonObject): readon
 }
 
 /**
- * Refuses `--force` without `--host`, unless this site is closed. Each site's `partner_site` names the other, so the command would also succeed in
- * the site that is to be kept. No timeline history shows which site is the live one, because a trial promotion and a real one look the same.
+ * Refuses `--force` without `--host`, unless this site is closed, which its members report as `site_replaced`. Each site's `partner_site` names the
+ * other, so the command would also succeed in the site that is to be kept. No timeline history shows which site is the live one, because a trial
+ * promotion and a real one look the same.
  */
 export function forceWithoutHostBlockers({ members }: ClusterView, { host }: PartnerSite): readonly string[] {
   if (members.some(({ data }) => data.problems.some(({ code }) => code === 'site_replaced'))) return []
@@ -125,7 +126,8 @@ export function partnerBlockers(
   leader: PartnerAnswer | null,
   upgrade: InPlaceRecord | string | null = null,
 ): readonly string[] {
-  // The partner must have this cluster's system identifier, or, after a proven upgrade or rollback, the one that its upgrade record names.
+  // The partner must have this cluster's system identifier, or, after a proven upgrade or rollback, that of the version which its upgrade record says
+  // is in use (`generationInForce`).
   const system =
     upgrade === null || typeof upgrade === 'string' ? expectedSystem(view) : generationInForce(upgrade).system
   const unproven =
@@ -215,7 +217,7 @@ export function upgradedDocument(
   const { system, major } = generationInForce(record)
   const section = { ...sectionOf(standby, 'standby_cluster'), rejoined: [], upgraded: { system, replaces } }
   const withRecord = withInPlaceRecord({ ...standby, standby_cluster: section }, record)
-  // From PostgreSQL 19 on, the same number of locks needs twice the `max_locks_per_transaction`.
+  // From PostgreSQL 19 on, the same number of locks needs twice the `max_locks_per_transaction`. A value that the user has set stays as it is.
   return needsMoreLocks(record.old.major, major) ? withDoubledLocks(withRecord, 'default only') : withRecord
 }
 

@@ -23,7 +23,7 @@ import type { MemberApi, Session } from '../session.ts'
 import { askAgents } from '../status/ask.ts'
 import { type MemberAddress, readJournals } from '../why/journals.ts'
 
-/** No request to a member outlasts this. */
+/** All requests to the members end within this time after the collection began. */
 export const REPORT_MS = 120_000
 /** The bundle has the journals of this many days. */
 const DAYS = 7

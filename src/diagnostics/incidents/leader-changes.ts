@@ -8,8 +8,8 @@ import type { Incident, Request } from './story.ts'
  * one incident, which reaches back to its first cause and forward to its consequences. Any journal may be missing or may have lost its end in a
  * crash, so what the other members saw fills in.
  *
- * `isStep(event, kind, what)` tests whether an event is a certain journal step. In the step `saw leader`, `detail.from` and `detail.to` are the old
- * and the new owner of the leader key, and `to` is `null` if the key is gone.
+ * An acquisition is also called a `taking`. `isStep(event, kind, what)` tests whether an event is a certain journal step. In the step `saw leader`,
+ * `detail.from` and `detail.to` are the old and the new owner of the leader key, and `to` is `null` if the key is gone.
  */
 
 /** Events up to this long after the lock was taken belong to the change of leader, such as the promotion and the replicas' rejoining. */
@@ -86,14 +86,14 @@ export function causesOf({ events, leaders, anchor }: Incident): readonly Journa
 
 /** Lists the acquisitions by time: those that members journalled themselves, and those that only other members saw. */
 function acquisitionsIn(events: readonly JournalEvent[]): readonly Acquisition[] {
-  const own = events.filter(isLockTaking).map((event) => ({ at: event.at, member: event.member, event }))
+  const selfReported = events.filter(isLockTaking).map((event) => ({ at: event.at, member: event.member, event }))
   const seen = events.flatMap((event): Acquisition[] => {
     const member = isStep(event, 'saw', 'leader') ? textOf(event.detail.to) : null
-    const isKnown = own.some((one) => one.member === member && Math.abs(one.at - event.at) < CONSEQUENCE_MS)
+    const isKnown = selfReported.some((one) => one.member === member && Math.abs(one.at - event.at) < CONSEQUENCE_MS)
     return member === null || isKnown || isLeaderFoundAtStart(events, event) ? [] : [{ at: event.at, member, event }]
   })
-  const all = [...own, ...seen].sort((one, other) => one.at - other.at)
-  return all.filter((one, i) => own.includes(one) || !isSameAcquisition(all[i - 1], one, events))
+  const all = [...selfReported, ...seen].sort((one, other) => one.at - other.at)
+  return all.filter((one, i) => selfReported.includes(one) || !isSameAcquisition(all[i - 1], one, events))
 }
 
 /**
@@ -112,14 +112,14 @@ function isSameAcquisition(
 }
 
 /** Whether the event only records the leader that an agent found at its start, which is no change of leader. */
-function isLeaderFoundAtStart(events: readonly JournalEvent[], look: JournalEvent): boolean {
-  const before = events.findLast(
+function isLeaderFoundAtStart(events: readonly JournalEvent[], sighting: JournalEvent): boolean {
+  const preceding = events.findLast(
     (event) =>
-      event.member === look.member &&
-      event.at < look.at &&
+      event.member === sighting.member &&
+      event.at < sighting.at &&
       (isStep(event, 'did', 'start agent') || isStep(event, 'saw', 'leader') || isLockTaking(event)),
   )
-  return before !== undefined && isStep(before, 'did', 'start agent')
+  return preceding !== undefined && isStep(preceding, 'did', 'start agent')
 }
 
 /**
@@ -140,17 +140,20 @@ export function leaderChanges(events: readonly JournalEvent[]): Incident[] {
     // not cause this change of leader.
     const isSeenAsReplica =
       lastHealthy !== undefined && previous?.member !== former && roleInCycle({ rule: lastHealthy.what }) === 'follows'
-    const signs = isSeenAsReplica ? before.filter((event) => !isPossibleOnReplica(event)) : before
+    const possibleCauses = isSeenAsReplica ? before.filter((event) => !isPossibleOnReplica(event)) : before
     // The new leader journals the switchover or failover request in the cycle in which it takes the lock, so the rest of that cycle is searched too.
     const { cycle, member } = taking.event
-    const own = events.filter((event) => event.cycle === cycle && event.member === member && event.at > taking.at)
-    const request = requestIn([...before, ...own], taking.member, former)
+    const restOfCycle = events.filter(
+      (event) => event.cycle === cycle && event.member === member && event.at > taking.at,
+    )
+    const request = requestIn([...before, ...restOfCycle], taking.member, former)
     // A bootstrap is not the cause of this change if the DCS has had a leader since, even if no journal shows that leader taking the lock.
-    const ledAt = before.findLast((event) => isStep(event, 'saw', 'last leader'))?.at ?? 0
+    const leaderSeenAt = before.findLast((event) => isStep(event, 'saw', 'last leader'))?.at ?? 0
     // The incident's cause is the first fault of the former leader since it was last healthy, or the beginning of a bootstrap (`win initialize`).
-    const cause = signs.find(
+    const cause = possibleCauses.find(
       (event) =>
-        event.at >= healthyAt && (isStep(event, 'did', 'win initialize') ? event.at >= ledAt : isCause(event, former)),
+        event.at >= healthyAt &&
+        (isStep(event, 'did', 'win initialize') ? event.at >= leaderSeenAt : isCause(event, former)),
     )
     const from = request ? Math.min(request.from, taking.at) : (cause?.at ?? taking.at)
     return {
@@ -169,10 +172,10 @@ export function leaderChanges(events: readonly JournalEvent[]): Incident[] {
     const other = untilNext.find((event) => event.at > taking.at && beginsOtherIncident(event, taking.member, former))
     const within = untilNext.filter((event) => !other || event.at < other.at)
     const until = Math.max(within.findLast(isNotable)?.at ?? 0, taking.at)
-    const own = within.filter(({ at }) => at <= until)
-    const isNew = own.some((event) => isStep(event, 'did', 'win initialize'))
+    const incidentEvents = within.filter(({ at }) => at <= until)
+    const isBootstrap = incidentEvents.some((event) => isStep(event, 'did', 'win initialize'))
     return {
-      kind: isNew ? 'bootstrap' : request?.action === 'switchover' ? 'switchover' : 'failover',
+      kind: isBootstrap ? 'bootstrap' : request?.action === 'switchover' ? 'switchover' : 'failover',
       from,
       until,
       subject: former ?? taking.member,
@@ -180,8 +183,9 @@ export function leaderChanges(events: readonly JournalEvent[]): Incident[] {
       anchor: taking.event,
       request,
       askedBy,
+      // None of the events is from the former leader's journal.
       isFormerSilent: former !== null && !events.some(({ member }) => member === former),
-      events: own,
+      events: incidentEvents,
     }
   })
 }
@@ -206,14 +210,14 @@ function requestIn(
   ) {
     const { action, candidate } = accepted.detail
     // The leader checks the candidates (an event of the kind `considered`) just before it accepts the request, so the incident begins there.
-    const look = before.find(
+    const candidateCheck = before.find(
       ({ kind, member, at }) =>
         kind === 'considered' && member === accepted.member && at >= accepted.at - CANDIDATE_CHECK_MS,
     )
     const kind = action === 'switchover' ? 'switchover' : 'failover'
     const askedBy = switchoverAsker(before, accepted.at)
     const request = { at: accepted.at, action: kind, candidate: textOf(candidate) } as const
-    return { request, askedBy, from: look?.at ?? accepted.at }
+    return { request, askedBy, from: candidateCheck?.at ?? accepted.at }
   }
   // Otherwise the newest request counts that any member saw and that fits this change of leader. One that names the leader is a switchover.
   const lastAt = before.at(-1)?.at ?? 0
@@ -253,6 +257,7 @@ function switchoverAsker(before: readonly JournalEvent[], at: number): string | 
  */
 function beginsOtherIncident(event: JournalEvent, leader: string, former: string | null): boolean {
   if (loserOf(event) === leader) return true
+  // The member was a healthy replica a cycle earlier, so this is not the demotion of the former leader.
   if (isStep(event, 'did', 'demote') && wasFollowing(event)) return true
   if (event.member === leader && (isStoreSilent(event) || isStep(event, 'did', 'demote'))) return true
   if (isStep(event, 'did', 'stop PostgreSQL for shutdown')) return event.member !== former || !isRelease(event)
@@ -260,8 +265,8 @@ function beginsOtherIncident(event: JournalEvent, leader: string, former: string
   if (isStep(event, 'decided', 'refuse request') || isDismissedRequest(event)) return true
   if (isStep(event, 'saw', 'PostgreSQL is not running'))
     return event.member === leader && event.detail.holdsLock === true
-  const isOfAgent = isStep(event, 'did', 'start agent') || isStep(event, 'saw', 'lease guard struck')
-  return isOfAgent && event.member !== former
+  const isAgentOrGuardEvent = isStep(event, 'did', 'start agent') || isStep(event, 'saw', 'lease guard struck')
+  return isAgentOrGuardEvent && event.member !== former
 }
 
 /**

@@ -13,9 +13,9 @@ import { withStalls } from './stalls.ts'
 import type { Incident, IncidentKind } from './story.ts'
 
 /*
- * Groups the members' merged journal events into the incidents (stories) of `matriarchctl why`. Changes of leader are found first, and the
- * remaining events form minor incidents. Later passes regroup these where they were really planned work, a stall or an outage of all hosts. An
- * anchor is an event that can give an incident its kind.
+ * Groups the members' merged journal events into the incidents (stories) of `matriarchctl why`. Changes of leader are found first, and the remaining
+ * events form minor incidents. Later passes regroup these where they were really planned work, a stall or an outage of all hosts. An anchor is an
+ * event that can give an incident its kind. Where there are several, `Incident.anchor` is the one that has given it.
  */
 
 /** Minor events of one member within this time form one incident. */
@@ -42,8 +42,8 @@ function incidentsIn(events: readonly JournalEvent[]): readonly Incident[] {
 }
 
 /**
- * Marks an incident whose first event is from a member that had missed reads of the DCS, because the incident then began earlier than it
- * seems.
+ * Sets `isSeenLate` on an incident whose first event is from a member that had missed reads of the DCS, because the incident then began earlier than
+ * it seems.
  */
 function withLateStartFlag(story: Incident, events: readonly JournalEvent[]): Incident {
   const first = story.events.find((event) => event.at === story.from && isStep(event, 'saw', 'leader'))
@@ -216,6 +216,7 @@ function minorStories(
       anchor,
       request: null,
       askedBy: kind === 'restart' ? restartAsker(events, anchor) : null,
+      // None of the events is from the subject's own journal.
       isFormerSilent: !events.some(({ member }) => member === subject),
       events: near.filter(({ at }) => at <= until),
     }

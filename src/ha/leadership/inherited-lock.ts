@@ -52,6 +52,7 @@ const LATER_LEADER_RULES: readonly Rule<InheritedLockFacts>[] = [
   },
 ]
 
+/** A promotion needs more: in a synchronous mode the `sync` key must name this member, and no other member may have more WAL. */
 const INHERITED_LOCK_RULES: readonly Rule<InheritedLockFacts>[] = [
   synchronousStandby,
   ...LATER_LEADER_RULES,

@@ -23,7 +23,7 @@ type ReplaceScope = CopyScope & Pick<Ha, 'recovery'>
 interface ReplaceOptions {
   /** The copy is made with pg_basebackup, whatever other replica methods are configured. */
   readonly basebackupOnly?: boolean
-  /** The old data are kept for good. If they cannot be kept, no copy is made. */
+  /** The old data are set aside, and the agent never deletes them. If they cannot be kept, no copy is made. */
   readonly keepsOldData?: boolean
   /** This is asked just before the server is stopped, because the checks before that may take as long as a base backup. */
   readonly isStillDue?: () => Promise<boolean>
@@ -34,7 +34,10 @@ export type Replacement =
   /** The data are unchanged. `refused`: the copy was ruled out by a check that is too costly to be repeated in each cycle. */
   | { readonly kind: 'obstacle' | 'refused'; readonly reason: string }
 
-/** Replaces the data with a new copy, unless the source cannot deliver one or the old data must stay (docs/data-safety.md). */
+/**
+ * Replaces the data with a new copy, unless the source cannot deliver one or the old data must stay (docs/data-safety.md). It checks the source,
+ * decides what becomes of the old data, stops the server, saves the diverged WAL, sets the old data aside if they stay, and copies.
+ */
 export async function replaceData(
   ha: ReplaceScope,
   source: Upstream,
@@ -78,7 +81,8 @@ export async function replaceData(
 }
 
 /**
- * Makes a new copy for data that must be neither started nor rewound, and keeps the old ones.
+ * Makes a new copy, and keeps the old data, if those are suspect: they have a file that a crash may have left, and must be neither started nor
+ * rewound.
  * @returns `null`: no copy can be made now. The start that follows is refused, and reports why
  */
 export async function replaceSuspectData(
@@ -157,9 +161,11 @@ export function journalDiscardedWal(c: Pick<Ha, 'memory' | 'journal'>, by: strin
 }
 
 /**
- * Saves and reports the commits that only this stopped server has, before its data are overwritten. The rejoin goes on even if that fails,
- * because a cluster without its replica risks more commits than these. It runs before a rewind, before a new copy, and for both
- * `remove_data_directory_*` settings.
+ * Saves and reports the commits that only this stopped server has, before its data are overwritten. The rejoin goes on even if that fails, because a
+ * cluster without its replica risks more commits than these. It runs before a rewind, before a new copy, and for both `remove_data_directory_*`
+ * settings.
+ * @param by the step or setting that discards the WAL, for the report
+ * @param isUnreplayed no divergence is known, so WAL is saved only if the leader names a fork that this standby's control file has not passed
  */
 export async function saveDivergedWal(
   ha: Pick<Ha, 'memory' | 'recovery' | 'journal' | 'log'>,
@@ -169,7 +175,8 @@ export async function saveDivergedWal(
   isUnreplayed = false,
 ): Promise<void> {
   const { finding } = ha.memory.divergence
-  // The fork that a comparison has found is used only if that comparison was with this leader.
+  // The fork that a comparison has found is used only if that comparison was with this leader. `numberUsedTwice` means that the two have different
+  // histories under one timeline ID.
   const found = finding?.name === upstreamName(leader) ? finding : null
   const known = { knownFork: found?.fork ?? null, numberUsedTwice: found?.numberUsedTwice ?? false }
   const report = await ha.recovery.saveDivergedWal(

@@ -150,8 +150,8 @@ function isUsable({ isQuorum }: Pick<Policy, 'isQuorum'>, { voters, quorum }: Ke
 }
 
 /**
- * The goal when no standby streams. As long as commits go on waiting for the last synchronous standbys, those miss no commit and can still be
- * elected.
+ * The goal when no standby can be synchronous, as when none streams. As long as commits go on waiting for the last synchronous standbys, those miss
+ * no commit and can still be elected.
  * @returns `null` if the key and the setting stay as they are
  */
 function goalWithoutStandbys({ key, setting, barred, isStrict, awaitsStandbys }: SyncFacts): Setting | null {

@@ -14,9 +14,9 @@ const LOST_STALL_MS = 500
 
 export type StandbyCondition =
   | { readonly kind: 'healthy' }
-  /** The standby has stalled, and is chosen only if there are too few others. */
+  /** The standby has stalled, and gives way to another. It is synchronous again only if there are too few others. */
   | { readonly kind: 'replaced' }
-  /** The standby has stalled for so long that it counts as disconnected. */
+  /** The standby has stalled for so long that it is dropped even without a replacement, as if it were disconnected. */
   | { readonly kind: 'removed' }
   /** The standby has caught up after a stall, and stays second choice until `until`. */
   | { readonly kind: 'probation'; readonly until: Instant }
@@ -37,7 +37,7 @@ export interface StandbySample {
   readonly name: string
   /** The position that commits wait for: written, flushed or replayed, by `synchronous_commit`. */
   readonly lsn: Lsn
-  /** It is in `synchronous_standby_names`. */
+  /** The standby is named in `synchronous_standby_names`. */
   readonly isListed: boolean
 }
 

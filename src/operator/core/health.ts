@@ -66,7 +66,9 @@ const REPORT_LAG_MS = 300_000
  * Builds the health conditions. Backup failures come from the member keys, which the operator watches. A backup condition becomes true only on the
  * evidence of the leader's last report in `status.backup`. A cluster without backups shows a backup condition only while that is false, and
  * `CrashFree` too is shown only while it is false.
- * @param previous the current status
+ * It first finds the failures that the pods report. Where there is none, the verdict comes from `status.backup`, or is `Unknown` while the leader
+ * cannot vouch for it (`leaderUnknown`).
+ * @param previous the status before this reconcile
  */
 export function healthConditions(facts: HealthFacts, previous: JsonObject): readonly Condition[] {
   const { leader = null, configuration = null } = facts
@@ -100,11 +102,11 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
   const hasOtherWriter = pods.some(({ problems }) => problems.some(({ code }) => OTHER_WRITER_CODES.includes(code)))
   const gap = falseIfReported(pods, 'ArchiveGap', (code) => WINDOW_CODES.includes(code))
   const windowFailure = hasOtherWriter ? gap : unlessFirstBackup(gap)
-  const withoutFailure = (verdict: Verdict): Verdict | null => (makesBackups ? (leaderUnknown ?? verdict) : null)
+  const ifMakesBackups = (verdict: Verdict): Verdict | null => (makesBackups ? (leaderUnknown ?? verdict) : null)
   const verdicts: readonly (readonly [string, Verdict | null])[] = [
-    [ARCHIVING, archivingFailure ?? withoutFailure(archiving(backupStatus))],
+    [ARCHIVING, archivingFailure ?? ifMakesBackups(archiving(backupStatus))],
     [BACKUP, backupFailure ?? (makesBackups ? lastBackup(backupStatus, leaderUnknown) : null)],
-    [WINDOW, windowFailure ?? withoutFailure(recoveryWindow(backupStatus, archivingFailure !== null))],
+    [WINDOW, windowFailure ?? ifMakesBackups(recoveryWindow(backupStatus, archivingFailure !== null))],
     [PROBLEM_FREE, otherProblems(facts, pods, previous)],
     [CRASH_FREE, falseIfReported(pods, 'BackendCrashed', (code) => code === 'backend_crashed')],
   ]
@@ -187,9 +189,9 @@ function lastBackup(backupStatus: JsonObject, leaderUnknown: Verdict | null): Ve
     : ['True', 'BackupCompleted', `backup ${label} was completed at ${textAt(backupStatus, 'lastFinishedAt')}`]
 }
 
-function recoveryWindow(backupStatus: JsonObject, isStalled: boolean): Verdict {
+function recoveryWindow(backupStatus: JsonObject, isArchivingFailing: boolean): Verdict {
   if (textAt(backupStatus, 'last') === '') return notReported(backupStatus, 'there is no backup yet')
-  if (isStalled) return ['False', 'WindowClosed', 'PITR cannot reach new commits while WAL is not archived']
+  if (isArchivingFailing) return ['False', 'WindowClosed', 'PITR cannot reach new commits while WAL is not archived']
   const window = mapAt(backupStatus, 'recoveryWindow')
   const isOpen = valueAt(window, 'isOpen')
   if (isOpen === undefined) return notReported(backupStatus, 'the leader has not checked the WAL archive')

@@ -31,11 +31,16 @@ const FAILOVER_RELOAD_WINDOW_MS = 300
 /**
  * Applies the configuration to PostgreSQL's files and, if it runs, to the server (spec configuration.md 7.4). It also sets
  * `synchronous_standby_names`, and tracks the settings that wait for a restart.
- * A change can arrive while the server starts, is being restored, or still has the files of an earlier agent. The change is then postponed
- * (phase.ts), and `afterObservation` applies it once the server answers. Two steps can be postponed: `apply` applies a change, and `join` takes over the
- * settings of a running server that this agent has not started.
- * Each write has a reason, such as a `change` that was asked for or a `repair` of a difference, by which `writeScopeFor` decides whether a pause allows it.
- * `isReadElsewhere` means that the server was started with another `config_file` than the agent's.
+ *
+ * A change can arrive while the server starts or is being restored, and a server may still have the files of an earlier agent. The work is then
+ * postponed (phase.ts), and `afterObservation` does it once the server answers. Two steps can be postponed: `apply` applies a change, and `join`
+ * adopts the settings of a running server that this agent has not started.
+ *
+ * Each write has a reason, by which `writeScopeFor` decides whether a pause allows it: a `change` was asked for, a `repair` undoes another program's
+ * edit, and a `takeover` prepares a promotion.
+ *
+ * `files.inForce` has the parameters that the agent wants now, and `files.recompute` derives them from the configuration again. `state.written` has
+ * those that are in postgresql.conf. `state.isReadElsewhere` means that the server was started with another `config_file` than the agent's.
  */
 export class Configuration implements ServerConfiguration {
   readonly #parts: RunningParts
@@ -49,7 +54,7 @@ export class Configuration implements ServerConfiguration {
   /** The configuration load time for which the agent last asked the server about pending restarts. */
   #pendingRestartAskedFor: string | null = null
   /** Whether `adopt` has ended. Its own queries are observations too, and must not start the work of `afterObservation`. */
-  #isAdopted = false
+  #hasAdoptEnded = false
   #lastInRecoveryAt: Instant | null = null
   /** A cycle passes the same observation to `afterObservation` many times. These are the last ones for which two of its checks have read the disk. */
   #versionCheckedFor: Observation | null = null
@@ -72,6 +77,7 @@ export class Configuration implements ServerConfiguration {
    */
   get pendingRestart(): PendingRestart {
     const { pendingRestart, lastGood, installed } = this.#files
+    // `heartbeat` is the HA cycle's connection, which knows the version of the running server.
     const { heartbeat } = this.#parts.sql
     const update = heartbeat.isOpen ? installed.pendingRestart(heartbeat.serverVersion) : {}
     return { ...update, ...pendingRestart, ...lastGood.pendingRestart }
@@ -189,7 +195,7 @@ export class Configuration implements ServerConfiguration {
     return true
   }
 
-  /** Takes over a server that ran before this agent, and looks after the configuration from now on. */
+  /** Adopts a server that ran before this agent, and looks after the configuration from now on. */
   async adopt(signal: AbortSignal): Promise<void> {
     const { server } = this.#parts
     this.#postpone('join')
@@ -200,12 +206,19 @@ export class Configuration implements ServerConfiguration {
       await this.#files.removeLegacyHbaBlock()
       await this.#resumePostponed(signal)
     }
-    this.#isAdopted = true
+    this.#hasAdoptEnded = true
   }
 
-  /** Called with each observation of the cycle. It takes a postponed step, and finds what ALTER SYSTEM or another program has changed. */
+  /**
+   * Called with each observation of the cycle. It leaves a manual recovery alone, and during a failover it only passes the observation to
+   * `#commitRelease`. Otherwise it has four stages:
+   * 1. It adopts the running server's settings, if that step (`join`) was postponed.
+   * 2. It records the parameters as the last good ones, and looks for overrides by ALTER SYSTEM.
+   * 3. It applies a postponed change. Once no step is postponed, it repairs the placeholder and the settings that HA depends on.
+   * 4. It reports the pending restarts, and the edits of the files that have no effect.
+   */
   async afterObservation(seen: Observation, signal: AbortSignal): Promise<void> {
-    if (!this.#isAdopted) return
+    if (!this.#hasAdoptEnded) return
     const { server } = this.#parts
     const { postmasterStartTime, configurationLoadedAt: loadedAt = null, inRecovery } = seen
     if (inRecovery) this.#lastInRecoveryAt = seen.at
@@ -224,7 +237,7 @@ export class Configuration implements ServerConfiguration {
     if (!this.#state.postponed && inRecovery === (server.role === 'replica')) await this.#checkPlaceholder(seen, signal)
     // `#overrides` has looked for ALTER SYSTEM. `#drift` repairs edits of the settings that HA depends on, and `edits` reports edits without effect.
     if (!this.#state.postponed) await this.#drift.check(seen, this.#recovery.isKeptInPause, signal)
-    await this.#checkPendingAfterReload(loadedAt, signal)
+    await this.#checkAfterReload(loadedAt, signal)
     const { edits, inForce } = this.#files
     const { phase, isReadElsewhere, written } = this.#state
     if (phase.name === 'managed' && !isReadElsewhere && loadedAt !== null)
@@ -260,8 +273,9 @@ export class Configuration implements ServerConfiguration {
   }
 
   /**
-   * Sets or clears the placeholder in a standby's `synchronous_standby_names`, and changes no other parameter. The placeholder is a name that no
-   * standby has, so that commits wait from the first moment of a promotion. In a pause postgresql.conf stays as it is.
+   * Sets or clears the placeholder in a standby's `synchronous_standby_names`. The placeholder is a name that no standby has, so that commits wait
+   * from the first moment of a promotion. It has a file of its own, which postgresql.conf includes. postgresql.conf is rewritten only if that include
+   * is outdated, and not in a pause.
    * @returns whether the files were checked and needed no change
    */
   async #updatePlaceholder(signal: AbortSignal): Promise<boolean> {
@@ -322,8 +336,9 @@ export class Configuration implements ServerConfiguration {
     files.edits.forgetFiles()
     await this.#overrides.checkAtAgentStart(signal)
     await this.#updatePlaceholder(signal)
-    this.#takeOverSyncNames(valueOf(this.#state.written, SYNC_NAMES))
-    // A primary that has no synchronous_standby_names in strict mode has acknowledged commits without a standby, which has to be reported.
+    this.#inheritSyncNames(valueOf(this.#state.written, SYNC_NAMES))
+    // If no names were inherited, the primary runs without synchronous_standby_names. In strict mode it may then have acknowledged commits without a
+    // standby, which is recorded as an override with an empty value.
     if (this.#mustInheritSyncNames() && this.#parts.settings().synchronousModeStrict)
       this.#state.setSyncOverride(this.#state.syncOverride ?? '')
     files.recompute()
@@ -340,17 +355,18 @@ export class Configuration implements ServerConfiguration {
   }
 
   /**
-   * Asks for pending restarts after any reload, because the agent does not otherwise learn of ALTER SYSTEM or of changes in included files.
+   * Runs once after each start or reload, whoever caused it. It asks for pending restarts, because the agent does not otherwise learn of ALTER SYSTEM
+   * or of changes in included files. Then it restores the configured access rules, or looks for values that PostgreSQL has refused.
    * @param loadedAt when the server last read its files
    */
-  async #checkPendingAfterReload(loadedAt: string | null, signal: AbortSignal): Promise<void> {
+  async #checkAfterReload(loadedAt: string | null, signal: AbortSignal): Promise<void> {
     if (loadedAt === null || loadedAt === this.#pendingRestartAskedFor) return
     if (this.#parts.server.state !== 'running' || this.#state.customBootstrap) return
-    const asked = await this.#askPendingRestart(signal)
-    if (!asked) return
+    const reported = await this.#askPendingRestart(signal)
+    if (!reported) return
     const known = this.#state.pendingRestart
     this.#pendingRestartAskedFor = loadedAt
-    this.#state.recordPendingRestart(asked)
+    this.#state.recordPendingRestart(reported)
     this.#logOtherPendingRestarts(known)
     // After a failed start, the server was started with the last access rules that it had accepted. Now that it runs, it gets the configured ones.
     const runsWithOldAccessRules = this.#state.accessRules === 'last accepted'
@@ -399,7 +415,7 @@ export class Configuration implements ServerConfiguration {
       log.warning('The configuration was not applied: the server does not report for which standbys it waits')
       return
     }
-    this.#takeOverSyncNames(live?.get(SYNC_NAMES)?.setting)
+    this.#inheritSyncNames(live?.get(SYNC_NAMES)?.setting)
     files.recompute()
     // Two kinds of settings are left out: hot_standby, which each start decides on, and the recovery settings, which the HA cycle applies.
     const verdicts = (await files.plan(signal)).filter(({ name }) => name !== 'hot_standby' && !isRecoverySetting(name))
@@ -425,8 +441,8 @@ export class Configuration implements ServerConfiguration {
     const before = await configurationLoadedAt(sql, signal)
     if (!this.#reload()) return
     await waitForLoad(sql, before, clock, signal)
-    // The agent may have started this server with higher limits than are configured. From here on, the server's answer covers those pending restarts
-    // too.
+    // The agent may have started this server with higher limits, such as `max_connections`, than are configured, and has listed them as pending
+    // restarts by itself. From here on, the server's answer covers them.
     this.#state.forgetRaisedLimits()
     this.#pendingRestartAskedFor = await configurationLoadedAt(sql, signal)
     this.#state.replacePendingRestart((await this.#askPendingRestart(signal)) ?? expected)
@@ -475,7 +491,7 @@ export class Configuration implements ServerConfiguration {
   }
 
   /** Keeps the running primary's `synchronous_standby_names` (`live`), if this agent has not chosen any yet. */
-  #takeOverSyncNames(live: string | undefined): void {
+  #inheritSyncNames(live: string | undefined): void {
     if (this.#mustInheritSyncNames() && live) this.#state.chooseSyncNames(live)
   }
 }

@@ -18,7 +18,7 @@ interface Snapshot {
 
 /**
  * The replicated state machine of the built-in Raft, a small key-value store. A key's version is the index of the log entry that wrote it, and a key
- * may be bound to a lease that deletes it on expiry. Client sessions make a retried transaction take effect only once.
+ * may be bound to a lease, whose expiry deletes the key. Client sessions make a retried transaction take effect only once.
  *
  * The same entries give the same state on every member, because time enters only through the leader's `expire` commands.
  */
@@ -32,10 +32,10 @@ export class KeyValues {
 
   /** @param snapshot the result of `snapshot` after the entry `index` */
   constructor(snapshot: string | null = null, index = 0) {
-    const image = snapshot ? parseSnapshot(snapshot) : null
-    this.#keys = new Map(image?.keys.map((kv) => [kv.key, kv]))
-    this.#leases = new Map(image?.leases)
-    this.#sessions = new Sessions(image?.sessions)
+    const state = snapshot ? parseSnapshot(snapshot) : null
+    this.#keys = new Map(state?.keys.map((kv) => [kv.key, kv]))
+    this.#leases = new Map(state?.leases)
+    this.#sessions = new Sessions(state?.sessions)
     this.#history = new History(index)
     this.#index = index
   }
@@ -67,13 +67,13 @@ export class KeyValues {
   }
 
   snapshot(): string {
-    const image: Snapshot = {
+    const state: Snapshot = {
       format: 1,
       keys: [...this.#keys.values()],
       leases: [...this.#leases],
       sessions: this.#sessions.snapshot(),
     }
-    return JSON.stringify(image)
+    return JSON.stringify(state)
   }
 
   /** @param text `null` for an entry that holds no command */
@@ -95,9 +95,9 @@ export class KeyValues {
         const { session, request, answeredBelow } = command
         // A request that was applied before gets its earlier result again. `unknown` means that its session does not exist. The client has the
         // answers to all requests below `answeredBelow`, so their results may be forgotten.
-        const before = this.#sessions.find(session, request)
-        if (before === 'unknown') return { kind: 'no-session' }
-        if (before !== 'new') return before
+        const earlier = this.#sessions.find(session, request)
+        if (earlier === 'unknown') return { kind: 'no-session' }
+        if (earlier !== 'new') return earlier
         const result = this.#transact(index, session, command.transaction)
         this.#sessions.recordResult(session, { number: request, answeredBelow }, result, index)
         return result
@@ -169,7 +169,7 @@ export class KeyValues {
 }
 
 function parseSnapshot(text: string): Snapshot {
-  const image = JSON.parse(text) as Snapshot
-  if (image.format !== 1) throw new Error(`a snapshot of format ${String(image.format)} cannot be read`)
-  return image
+  const state = JSON.parse(text) as Snapshot
+  if (state.format !== 1) throw new Error(`a snapshot of format ${String(state.format)} cannot be read`)
+  return state
 }

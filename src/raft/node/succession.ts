@@ -82,6 +82,7 @@ export class Succession {
     const successor = this.#successorInEffect
     if (successor === null) return null
     const { id } = raft.status
+    // A member is dismissed if the successor does not list it.
     if (!isDismissed({ id, group, successor })) return null
     return `matriarchctl recover has replaced this member's Raft group, so it stays out and runs no PostgreSQL. It may hold commits that the cluster lacks. To take it back, run on ${successor.members.map(addressOf)[0]}: matriarchctl raft add ${addressOf(id)}`
   }
@@ -111,7 +112,7 @@ export class Succession {
     return this.#successorInEffect === null || (this.nextGroup !== null && CATCH_UP_REPLIES.includes(body.kind))
   }
 
-  /** @returns `null` if the request is not about the replacement of a group, so that `Service` has to answer it */
+  /** @returns `null` if the request is not about the replacement of a group, so that the caller has to answer it */
   answer(body: JsonObject): Promise<JsonObject> | null {
     switch (typeof body['do'] === 'string' ? body['do'] : '') {
       case 'successor':
@@ -169,6 +170,7 @@ export class Succession {
   #peersToAsk(isStart: boolean): readonly string[] {
     const { driver, partners, isConnected } = this.#deps
     const { id, leader, membership, followers } = driver.replica.raft.status
+    // Without a group ID, this member cannot tell whether a successor replaces its group.
     if (driver.replica.group === null) return []
     const asksAllPeers = isStart || leader === null || this.#successorInEffect !== null
     const peers = asksAllPeers

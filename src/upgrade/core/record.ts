@@ -45,7 +45,7 @@ export interface OpenTransactionPolicy {
 
 /**
  * The section `upgrade` in the new cluster, which names the cluster that has the upgrade record. After the upgrade, the cluster that serves the
- * clients has a section of this form.
+ * clients keeps a section of this form, so that routers still find it under the name that they know.
  */
 export interface UpgradePointer {
   /** The scope of the old cluster. After the upgrade, it is the name that routers know. */

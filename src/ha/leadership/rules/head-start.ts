@@ -1,7 +1,8 @@
 /**
  * Election rules that make this member wait briefly, so that a better rival can take the free lock first. A rival is better if it has libraries or
- * collation versions that this member lacks, or if it does not answer but has published more WAL. The wait has a time limit, because the cluster
- * would stay without a primary if that rival never took the lock.
+ * collation versions that this member lacks, or if it is silent (does not answer) but its member key shows more WAL. Other rules call `headStart`
+ * with their own test of what is better. The wait has a time limit, because the cluster would stay without a primary if that rival never took the
+ * lock.
  */
 import { failoverPriority, isNofailover } from '../../../cluster/keys/tags.ts'
 import { defectsAsLeader, takeoverDefectsText } from '../../../cluster/reports/fitness.ts'
@@ -83,7 +84,10 @@ export const silentCopyGoesFirst: RaceRule = {
   },
 }
 
-/** In asynchronous mode, the name of a promotable standby that does not answer, although its member key shows more WAL than this member has. */
+/**
+ * In asynchronous mode, the name of a promotable standby that does not answer, although its member key shows more WAL than this member has. A peer
+ * that is `stopped` is not silent, because its agent has answered.
+ */
 function silentStandbyAhead(facts: RaceFacts): string | undefined {
   const { position, view, answers, settings } = facts
   if (position === null || isSyncActive(facts) || settings.standbyCluster) return undefined

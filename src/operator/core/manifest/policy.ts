@@ -16,8 +16,8 @@ import { amountOf } from './quantity.ts'
 import type { FieldProblem } from './reader.ts'
 
 /**
- * Applies to a manifest the limits and defaults that the operator's settings give all clusters. A negative `max_instances`, group ID or
- * `spilo_fsgroup` means "not set".
+ * Applies to a manifest the limits and defaults that the operator's settings give all clusters. A negative `max_instances`, `spilo_runasgroup` or
+ * `spilo_fsgroup` means "not set", and so does a `spilo_runasuser` below 1.
  */
 export function applyOperatorPolicy(manifest: Manifest, settings: Settings): ManifestOutcome {
   const { spec, notes: dropped } = withoutForbidden(manifest.spec, settings)
@@ -92,7 +92,7 @@ function withoutForbidden(spec: ClusterSpec, settings: Settings): { spec: Cluste
     allowed([user], !protectedRoles.includes(user[0]), `spec.users.${user[0]} (it is in protected_role_names)`),
   )
   // Pod templates refer to the Secrets of the system users, the pooler and the exporter, so those keep their default names.
-  const others = usersOf({ ...spec, users: new Map(users), pooler: null })
+  const applicationUsers = usersOf({ ...spec, users: new Map(users), pooler: null })
   const system = [
     settings.super_username,
     settings.replication_username,
@@ -101,7 +101,7 @@ function withoutForbidden(spec: ClusterSpec, settings: Settings): { spec: Cluste
   const userSecrets = [...spec.userSecrets].flatMap(([user, secret]) =>
     allowed(
       [[user, secret] as const],
-      !system.includes(user) && rightsOf(others.get(user) ?? ['nologin']).includes('login'),
+      !system.includes(user) && rightsOf(applicationUsers.get(user) ?? ['nologin']).includes('login'),
       `spec.userSecrets.${user} (expected a user of the application)`,
     ),
   )
@@ -195,7 +195,7 @@ function secretNameClashes(manifest: Manifest, settings: Settings): readonly Fie
   const logins = [...usersOf(manifest.spec)].flatMap(([user, flags]) =>
     rightsOf(flags).includes('login') ? [user] : [],
   )
-  const owners = new Map<string, string>()
+  const firstUserOf = new Map<string, string>()
   const defaultSecrets = [settings.super_username, settings.replication_username, ...logins].map(
     (user) => ['spec.users', user, secretOf(manifest, user, settings)] as const,
   )
@@ -203,8 +203,8 @@ function secretNameClashes(manifest: Manifest, settings: Settings): readonly Fie
     name === null ? [] : [['spec.userSecrets', user, name] as const],
   )
   return [...defaultSecrets, ...namedSecrets].flatMap(([key, user, secret]) => {
-    const first = owners.get(secret) ?? user
-    owners.set(secret, first)
+    const first = firstUserOf.get(secret) ?? user
+    firstUserOf.set(secret, first)
     const message = `has ${first} and ${user}, who would share the password in the Secret ${secret}: rename one`
     return first === user ? [] : [{ key, message }]
   })

@@ -34,7 +34,7 @@ export interface GrowthVerdict {
   readonly size: string
   /** This volume has caused the growth. */
   readonly cause: FillingVolume | null
-  /** Warnings about volumes that fill up and do not grow. They contain no figures, because those would change the status in each reconcile. */
+  /** Warnings about volumes that fill up and do not grow. They quote no measurement, because that would change the status in each reconcile. */
   readonly warnings: readonly string[]
 }
 

@@ -1,6 +1,8 @@
 /*
  * A changed `spec.postgresql.version` starts a major upgrade in place. The leader's agent runs pg_upgrade, while one replica (`kept`) keeps the old
- * data as the way back. The operator steers this by writing the upgrade record in the DCS, and this file decides what it writes next.
+ * data as the way back. The operator steers this by writing the upgrade record in the DCS, and this file decides what it writes next. The record's
+ * phases go from `preparing` through `converting`, `starting` and `upgraded` to `finished`. An abort ends in `called off`, and a rollback goes
+ * through `returning` to `returned`.
  */
 import {
   canBeCalledOff,
@@ -72,8 +74,8 @@ export function judgeUpgrade(facts: UpgradeFacts): UpgradeVerdict {
   const { record, wanted } = facts
   if (!record || isInPlaceUpgradeOver(record)) return wanted === facts.running ? { kind: 'nothing' } : begin(facts)
   if (record.phase === 'returning') return underWay(`${record.kept} takes over with PostgreSQL ${record.old.major}`)
-  // Once the new version has been in force, the old version in the manifest asks for a rollback. Before that, any version but the new one aborts the
-  // upgrade without a loss.
+  // From the phase `starting` on, the old version in the manifest asks for a rollback. Before that, any version but the new one aborts the upgrade
+  // without a loss.
   if (!canBeCalledOff(record)) return wanted === record.old.major ? goBack(facts, record) : finish(facts, record)
   if (wanted === record.new.major)
     return underWay(`${record.leader} is ${record.phase} its data for PostgreSQL ${wanted}`)

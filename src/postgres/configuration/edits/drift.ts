@@ -23,9 +23,9 @@ import { editedHaSettings } from './edits.ts'
 const WAIT_MS = 1500
 /** For this long after a reload, the server may still show the old `synchronous_standby_names`. */
 const RELOAD_MS = 1000
-/** The pause before a repair is repeated. It doubles up to `LONGEST_PAUSE_MS` while the difference remains. */
-const FIRST_PAUSE_MS = 2000
-const LONGEST_PAUSE_MS = 60_000
+/** The time before a repair is repeated. It doubles up to `LONGEST_BACKOFF_MS` while the difference remains. */
+const FIRST_BACKOFF_MS = 2000
+const LONGEST_BACKOFF_MS = 60_000
 
 /**
  * Repairs the configuration of a running server after another program has changed its files. An edit that is reloaded and undone between two cycles
@@ -38,7 +38,7 @@ export class ConfigurationDrift {
   #isBusy = false
   /**
    * The last attempt at a repair, which is kept as long as a difference remains. `stamps` is the fingerprint (`fileFingerprint`) of postgresql.conf
-   * after that attempt.
+   * after that attempt, and `pauseMs` is the backoff, which ends at `againAt`.
    */
   #attempt: { readonly stamps: string; readonly pauseMs: number; readonly againAt: Instant } | null = null
 
@@ -62,10 +62,18 @@ export class ConfigurationDrift {
     await withBudget(clock, WAIT_MS, signal, (budget) => Promise.race([work, aborted(budget.signal)]))
   }
 
+  /**
+   * The check has three stages:
+   * 1. It finds the differences. An edit of a setting that HA depends on, a missing access file and a wrong `synchronous_standby_names` need a
+   * repair. Other edits are tolerated, and become `notes` in the report.
+   * 2. It only reports, if the cluster is paused, nothing needs a repair, or the standby's upstream is not chosen yet.
+   * 3. Otherwise it repairs, with a backoff.
+   */
   async #check(seen: Observation, isRecoveryKept: boolean): Promise<void> {
     const { clock, files, log, settings } = this.#parts
     const main = mainFilePath(files.config())
-    // `state` says how postgresql.conf compares with what the agent last wrote, and `editedForHa` lists the changed settings on which HA depends.
+    // `state` says how postgresql.conf compares with what the agent last wrote, and is `changed` if the text differs. `editedForHa` lists the changed
+    // settings on which HA depends.
     const [state, editedForHa] = await files.managed.serialized(async () => {
       const found = await files.managed.stateOf(main)
       if (found !== 'changed') return [found, []] as const
@@ -78,20 +86,20 @@ export class ConfigurationDrift {
       await files.accessEdits.overwrittenEditsText(),
       toleratedEdits.length > 0 ? toleratedEditsText(toleratedEdits) : null,
     ]
-    const broken = [
+    const harmedFiles = [
       ...(editedForHa.length > 0 ? [`${basename(main)} (${editedForHa.slice(0, 3).join(', ')})`] : []),
       ...missing,
     ]
-    const edit = broken.length > 0 ? `another program has changed ${broken.join(' and ')}` : null
+    const harmfulEdit = harmedFiles.length > 0 ? `another program has changed ${harmedFiles.join(' and ')}` : null
     const namesMismatch = this.#syncNamesMismatch(seen)
-    const difference = edit ?? namesMismatch
+    const difference = harmfulEdit ?? namesMismatch
     // During a pause the agent may write nothing, so it only reports the difference.
     if ((await files.writeScopeFor('repair')) === 'nothing') {
       const unrepaired = difference ?? (isRecoveryKept ? "the standby's recovery settings are not the agent's" : null)
       return this.#report(unrepaired && `${unrepaired}. It is repaired when the pause ends`, ...notes)
     }
     // `unknown`: this agent has not written the file yet. `touched`: it has the agent's text, but the server may have loaded another in between.
-    const isIntact = edit === null && state !== 'unknown' && state !== 'touched'
+    const isIntact = harmfulEdit === null && state !== 'unknown' && state !== 'touched'
     // Until the agent has chosen a standby's upstream, writing postgresql.conf would remove the present one.
     const lacksUpstream = seen.inRecovery && (files.state.recovery === null || files.state.hasInheritedFile)
     if (lacksUpstream || (isIntact && namesMismatch === null)) {
@@ -107,7 +115,7 @@ export class ConfigurationDrift {
     try {
       await this.#repair(difference !== null || state === 'touched')
     } finally {
-      const pauseMs = last ? Math.min(2 * last.pauseMs, LONGEST_PAUSE_MS) : FIRST_PAUSE_MS
+      const pauseMs = last ? Math.min(2 * last.pauseMs, LONGEST_BACKOFF_MS) : FIRST_BACKOFF_MS
       this.#attempt = { stamps: await stamps(), pauseMs, againAt: later(clock.now(), pauseMs) }
     }
   }

@@ -36,8 +36,12 @@ export async function firstStartFaults(config: Config, settings: ClusterSettings
   return found.reduce((fewest, faults) => (faults.length < fewest.length ? faults : fewest))
 }
 
-async function faultsAs(role: Role, general: Config, settings: ClusterSettings): Promise<readonly LatentFault[]> {
-  const config = { ...general, postgresql: forRole(general.postgresql, role).postgresql }
+async function faultsAs(
+  role: Role,
+  configForAllRoles: Config,
+  settings: ClusterSettings,
+): Promise<readonly LatentFault[]> {
+  const config = { ...configForAllRoles, postgresql: forRole(configForAllRoles.postgresql, role).postgresql }
   const version = dataDirectoryVersion(config.postgresql.dataDir)
   const main = await readText(mainFilePath(config))
   if (main === null || version === 0)
@@ -56,7 +60,7 @@ async function faultsAs(role: Role, general: Config, settings: ClusterSettings):
     [...settingsIn(text)]
       .filter(([name, value]) => !name.startsWith('include') && isLost(name, value))
       .map(([name]) => name)
-  // A postgresql.conf that no agent wrote loses nothing, because the agent keeps it as postgresql.base.conf.
+  // A postgresql.conf that no agent wrote, and so lacks `HEADER`, loses nothing, because the agent keeps it as postgresql.base.conf.
   const inMain = main.startsWith(HEADER) ? [...lostIn(main), ...addedIncludes(main, config)] : []
   // Of postgresql.auto.conf, only the recovery settings are at risk.
   const inAuto = lostIn(await readText(autoConfPath(config))).filter(isRecoverySetting)
@@ -101,8 +105,8 @@ function lostSettingTest(
   { parameters, recoveryConf }: WantedParameters,
   settings: ClusterSettings,
 ): (name: string, value: string) => boolean {
-  // Patroni and Matriarch both set the following parameters by themselves, so their lines are no edits. Nor do the lines of `isEnforced` parameters
-  // matter, because the command line overrides them.
+  // Patroni and Matriarch both set the following parameters by themselves, as they do a standby's upstream and recovery target (`isChosenByAgent`),
+  // so their lines are no edits. Nor do the lines of `isEnforced` parameters matter, because the command line overrides them.
   const setByAgents = [
     'hba_file',
     'ident_file',
