@@ -32,7 +32,7 @@ export interface ExplainRequest {
 }
 
 const SECRET = /^(password|keyfile_password|key_password|token|sslpassword|auth|auth_data)$/
-/** The agent copies these keys into the section for its own use, so they are not shown. */
+/** The agent copies these keys into the section `postgresql` for its own use, so they are not shown. */
 const DERIVED = /^postgresql\.(name|scope|retry_timeout|citus)(\.|$)/
 const NEEDS_SERVER_RESTART = new Set(
   (
@@ -50,6 +50,7 @@ export function explainSettings({ config, local, dynamic, dynamicOrigin }: Expla
     journal: { dir, size },
     diverged_wal: { dir: config.divergedWal.dir },
   })
+  // These are all settings in force. A section of the member's configuration takes the place of the dynamic section of the same name.
   const known = mergePatch(defaults, { ...dynamic, ...config.document })
   return leaves(known, []).flatMap(({ path, value }) => {
     const key = path.join('.')
@@ -101,7 +102,7 @@ function originOf(
 }
 
 /** Sections that are in force whether they are written or not. `defaultsOf` makes an exception of `bootstrap`. */
-const ALWAYS = [
+const ALWAYS_IN_FORCE = [
   'log',
   'restapi',
   'ctl',
@@ -121,12 +122,11 @@ function defaultsOf(document: JsonObject): JsonObject {
     const [first = '', ...names] = path.replace(`${DYNAMIC}.`, '').split('.')
     const isDynamic = path.startsWith(`${DYNAMIC}.`)
     const isSectionInForce =
-      names.length === 0 || first in document || (ALWAYS.includes(first) && first !== 'bootstrap')
+      names.length === 0 || first in document || (ALWAYS_IN_FORCE.includes(first) && first !== 'bootstrap')
     // A path with `<name>` is only a pattern. The defaults of cluster-wide server parameters depend on the server's version, and are already in the
     // document. Those of `standby_cluster` are not shown.
-    const isWithoutEffect =
-      path.includes('<') || names[0] === 'parameters' || (isDynamic && first === 'standby_cluster')
-    if (value === undefined || isWithoutEffect || !isSectionInForce) return known
+    const isLeftOut = path.includes('<') || names[0] === 'parameters' || (isDynamic && first === 'standby_cluster')
+    if (value === undefined || isLeftOut || !isSectionInForce) return known
     return mergePatch(known, nested([first, ...names], value))
   }, {})
 }

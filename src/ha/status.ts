@@ -53,7 +53,7 @@ async function currentStatus(c: StatusScope, hasHistory = false): Promise<Status
     slots: slots && permanentOnly ? onlyPermanent(c, slots) : slots,
     retainSlots: slots ? retainedSlots(c, Object.keys(slots)) : [],
     ...withSlotRecords(currentSlotRecords(c, seen)),
-    ...usedTimelines(c, c.view.status, seen.timeline),
+    ...highestTimelineField(c, c.view.status, seen.timeline),
     ...followedTimelineField(followedTimeline(c, seen)),
     ...lastFailovers(c.view.status),
     // A winner that fails before its promotion ends has not moved the cluster to its site.
@@ -71,8 +71,9 @@ export function currentSlotRecords(
 }
 
 /**
- * Builds `status.leader`, the record of the last leader. Only a primary writes its own name there, because readers conclude from the record that
- * `status.timeline` is kept up to date. A standby cluster does not keep that timeline up to date, so it has no such record.
+ * Builds `status.leader`, the record of the last leader, which the DCS stores as `last_leader`. Only a primary writes its own name there, because
+ * readers conclude from the record that `status.timeline` is kept up to date. A standby cluster does not keep that timeline up to date, so it has no
+ * such record.
  */
 function lastLeader(c: StatusScope, seen: Observation): Pick<Status, 'leader'> {
   const isPrimary = !seen.inRecovery || c.postgres.role === 'promoted'
@@ -142,10 +143,10 @@ function positionBeforePromotion({ view, settings }: Pick<Cycle, 'view' | 'setti
 /**
  * Returns the field `timeline` of the `status` key: the highest timeline that was used or reserved. It is left out if there was never a promotion.
  */
-function usedTimelines({ memory }: Pick<Ha, 'memory'>, known: Status, own: Timeline): Pick<Status, 'timeline'> {
+function highestTimelineField({ memory }: Pick<Ha, 'memory'>, stored: Status, own: Timeline): Pick<Status, 'timeline'> {
   // `highestCredible` ignores a recorded timeline that is implausibly far above the server's. `reserved` is the ID chosen for this member's
   // promotion.
-  const seen = own === UNKNOWN_TIMELINE ? (known.timeline ?? own) : highestCredible(own, [known.timeline])
+  const seen = own === UNKNOWN_TIMELINE ? (stored.timeline ?? own) : highestCredible(own, [stored.timeline])
   const highest = timeline(Math.max(seen, memory.promotion.reserved ?? UNKNOWN_TIMELINE))
   return highest > 1 ? { timeline: highest } : {}
 }
@@ -157,7 +158,7 @@ function usedTimelines({ memory }: Pick<Ha, 'memory'>, known: Status, own: Timel
 function followedTimeline({ view, settings }: StatusScope, seen: Observation): Timeline | undefined {
   const { standbyCluster, clusterSwap } = settings
   // A site that a swap (a planned exchange of the sites' roles) has demoted streams its own last timeline from the partner, and a rollback of the
-  // swap promotes it from that timeline.
+  // swap promotes it from that timeline. So nothing new is recorded during a swap.
   const receiver = seen.walReceiver?.status === 'streaming' && !clusterSwap ? seen.walReceiver : null
   if (standbyCluster?.host && receiver?.sender && parsePartnerSite(view.config?.document['partner_site'])) {
     const [sender] = serversOf(receiver.sender)
@@ -194,21 +195,21 @@ export async function writeLastLsn(
   const { view, lockedView } = ha.memory.store
   // If the DCS cannot be read now, `lockedView`, the last view that had a leader, stands in for the current one.
   const last = view ?? lockedView
-  const known = last?.status
+  const stored = last?.status
   // The logical slots are recorded anew from the data directory. `hasRecordedSlots` below tells the next leader that these records are complete.
   const reading = last && ha.slots?.recordsAtShutdown?.({ view: last, settings: ha.memory.settings })
   const records = reading && (await inTime(ha.clock, SLOT_FILES_MS, reading))
   const status: Status = {
     lastLsn,
     shutdownLsn: lastLsn,
-    slots: known?.slots ?? null,
-    retainSlots: known?.retainSlots ?? [],
-    ...withSlotRecords(records ?? known?.logicalSlots),
-    ...usedTimelines(ha, known ?? NO_STATUS, UNKNOWN_TIMELINE),
-    ...followedTimelineField(known?.followedTimeline),
-    ...lastFailovers(known ?? NO_STATUS),
-    ...currentSiteField(known?.currentSite),
-    ...(known?.leader ? { leader: { ...known.leader, ...(records && { hasRecordedSlots: true }) } } : {}),
+    slots: stored?.slots ?? null,
+    retainSlots: stored?.retainSlots ?? [],
+    ...withSlotRecords(records ?? stored?.logicalSlots),
+    ...highestTimelineField(ha, stored ?? NO_STATUS, UNKNOWN_TIMELINE),
+    ...followedTimelineField(stored?.followedTimeline),
+    ...lastFailovers(stored ?? NO_STATUS),
+    ...currentSiteField(stored?.currentSite),
+    ...(stored?.leader ? { leader: { ...stored.leader, ...(records && { hasRecordedSlots: true }) } } : {}),
   }
   const outcome = await withDcsBudget(ha, (budget) => ha.dcs.writeStatus(status, budget))
   if (outcome.kind !== 'done') ha.log.warning(`Failed to publish the last WAL position: ${outcome.reason}`)

@@ -69,7 +69,10 @@ export class Provisioning {
   changes = 0
   readonly failures: string[] = []
 
-  /** @param work returns the number of changes that it made */
+  /**
+   * @param subject is put before the error's text; `''` puts nothing there
+   * @param work returns the number of changes that it made
+   */
   async attempt(subject: string, work: () => Promise<number | undefined>): Promise<void> {
     try {
       const changed = (await work()) ?? 0
@@ -81,7 +84,9 @@ export class Provisioning {
 }
 
 /**
- * Creates the manifest's users and databases that the leader lacks, and gives the users the passwords of their Secrets.
+ * Creates the manifest's users and databases that the leader lacks, and gives the users the passwords of their Secrets. It works in this order:
+ * roles, databases and passwords; role memberships; the objects inside each database; the settings of rotated login roles; the pooler's access to the
+ * databases of `Database` objects.
  * @param passwords by user name
  */
 async function syncDatabases(
@@ -118,8 +123,8 @@ async function syncDatabases(
     for (const provision of [...lockOutInheritedPooler(spec), ...membershipProvisions(spec, settings)])
       await work.attempt(provision.make, () => applyProvisions(client, [provision]))
     await provisionEachDatabase(spec, access, client, work)
-    // The settings of each user are copied to its rotated login role again, because a prepared database may just have changed the user's search
-    // path.
+    // The settings of each user are copied to its rotated login role again, because an entry of `preparedDatabases` may just have changed the user's
+    // search path.
     for (const user of usersOf(spec).keys()) {
       const login = rotatedLoginOf(user)
       if (login) await work.attempt(`user ${user}`, () => applyProvisions(client, copyUserAttributes(user, login)))
@@ -137,9 +142,9 @@ async function syncDatabases(
 export async function setPassword(client: Client, login: string, password: string, stored: string): Promise<number> {
   if (password === '' || isPasswordOf(stored, password)) return 0
   // The statement carries a SCRAM verifier rather than the password, because the server may log it.
-  const secret = scramSecret(password)
-  if (secret === null) throw new Error(`the Secret of ${login} has a password with characters outside of ASCII`)
-  await client.query(`ALTER ROLE ${quoteIdentifier(login)} PASSWORD ${quoteLiteral(secret)}`)
+  const verifier = scramSecret(password)
+  if (verifier === null) throw new Error(`the Secret of ${login} has a password with characters outside of ASCII`)
+  await client.query(`ALTER ROLE ${quoteIdentifier(login)} PASSWORD ${quoteLiteral(verifier)}`)
   return 1
 }
 
@@ -157,9 +162,9 @@ async function provisionEachDatabase(
   // The databases of `Database` objects are left to `admitPooler`: their teams can make sessions in them fail, which must not fail the cluster. The
   // facts are read after the list, so that they include a `Database` which has just been created.
   const facts = await serverFacts(client, await readRoles(client))
-  const others = rows.filter(({ datname }) => !holderOfDatabase(facts, datname))
+  const databasesWithoutObject = rows.filter(({ datname }) => !holderOfDatabase(facts, datname))
   const wanted = [
-    ...(pooler ? others.map(({ datname }) => [datname, [poolerLookup(pooler)]] as const) : []),
+    ...(pooler ? databasesWithoutObject.map(({ datname }) => [datname, [poolerLookup(pooler)]] as const) : []),
     ...prepared.map((database) => [database.name, preparedProvisions(database)] as const),
   ]
   for (const [name, provisions] of wanted) {
@@ -238,7 +243,7 @@ export async function serverFacts(client: Client, roles: readonly Role[]): Promi
 }
 
 /** Whether the stored SCRAM verifier matches the password. Without this check the password would be set, logged and replicated in each reconcile. */
-function isPasswordOf(secret: string, password: string): boolean {
-  const salt = /^SCRAM-SHA-256\$4096:([^$]+)\$/.exec(secret)?.[1]
-  return salt !== undefined && scramSecret(password, Buffer.from(salt, 'base64')) === secret
+function isPasswordOf(verifier: string, password: string): boolean {
+  const salt = /^SCRAM-SHA-256\$4096:([^$]+)\$/.exec(verifier)?.[1]
+  return salt !== undefined && scramSecret(password, Buffer.from(salt, 'base64')) === verifier
 }

@@ -53,7 +53,7 @@ export async function adopt(argv: readonly string[]): Promise<number> {
   }
 }
 
-/** `owner` is the user of the data directory, and `connection` leads to the running server, if there is one. */
+/** `owner` is the operating system user that owns the data directory, and `connection` leads to the running server, if there is one. */
 interface InspectedHost {
   readonly facts: Facts
   readonly owner: ServerOwner
@@ -89,12 +89,12 @@ async function planAndRun(found: InspectedHost, { network, dryRun, yes }: AdoptO
   return 0
 }
 
-function nextStepsText({ file, agentRuns, hasService, joins }: Facts, restarts: boolean): string {
+function nextStepsText({ file, agentRuns, hasService, joins }: Facts, needsRestart: boolean): string {
   if (agentRuns) return 'Done.\n'
   const { document, path } = file
   const [cluster, name] = [textForm(document['scope'] ?? ''), textForm(document['name'] ?? '')]
   const first = hasService ? 'Done. See: matriarchctl list\n' : `Done. Now start the agent: matriarch ${path}\n`
-  const restart = restarts ? `When it suits you: matriarchctl restart ${cluster} ${name}\n` : ''
+  const restart = needsRestart ? `When it suits you: matriarchctl restart ${cluster} ${name}\n` : ''
   const next = joins
     ? isObject(document['raft'])
       ? 'When all hosts have joined, run `matriarch adopt` once more on each: it names the others in its file.\n'
@@ -113,36 +113,39 @@ async function confirm(): Promise<boolean> {
   }
 }
 
-/** Gathers the facts for the plan. `present` is this host's configuration file, if there is one, and `other` is that of `--join`. */
+/**
+ * Gathers the facts for the plan. `ownConfig` is this host's configuration file, if there is one, and `other` is the file of another member, which
+ * `--join` names.
+ */
 async function inspectHost(options: AdoptOptions): Promise<InspectedHost> {
   const path = resolve(options.config)
-  const present = await readDocument(path)
+  const ownConfig = await readDocument(path)
   const other = options.join === null ? null : await readDocument(options.join)
   if (options.join !== null && !other) throw new Error(`${options.join} is missing`)
-  const running = runningDirectory(options.dataDir, present)
-  const dataDir = running ?? options.dataDir ?? dataDirOf(present ?? other ?? {})
+  const runningDir = runningDirectory(options.dataDir, ownConfig)
+  const dataDir = runningDir ?? options.dataDir ?? dataDirOf(ownConfig ?? other ?? {})
   const owner = new ServerOwner(await ownerOf(dataDir))
   const hasService = await startsAgentWith(path)
   // From here on, the command runs as the owner of the data directory.
   owner.become()
   throwIfRefused(whyDataVersionIsTooOld(dataDir))
 
-  const connection = running === null ? null : connectLocally(running, owner.name)
+  const connection = runningDir === null ? null : connectLocally(runningDir, owner.name)
   try {
-    const server = connection && running !== null ? await findServer(running, connection) : null
-    const agentRuns = present !== null && (await agentReport(present)) !== null
+    const server = connection && runningDir !== null ? await findServer(runningDir, connection) : null
+    const agentRuns = ownConfig !== null && (await agentReport(ownConfig)) !== null
     // If this host's agent runs already, it has joined, and `--join` is only being repeated.
     const joins = other !== null && !agentRuns
-    const knownConfig = other ?? present
+    const knownConfig = other ?? ownConfig
     // The cluster is looked up only where something can answer: the running agents, or an external DCS.
     const cluster =
       knownConfig && (joins || agentRuns || isExternalStore(knownConfig)) ? await findCluster(knownConfig) : null
-    const document = present ?? newDocument(options, { server, dataDir, other, cluster })
-    const needsLookupByNewFile = !present && !joins && isExternalStore(document)
+    const document = ownConfig ?? newDocument(options, { server, dataDir, other, cluster })
+    const needsLookupByNewFile = !ownConfig && !joins && isExternalStore(document)
     const facts: Facts = {
       server,
       data: (await inspectDataDirectory(dataDir)).kind === 'empty' ? 'empty' : 'there',
-      file: { path, isThere: present !== null, document },
+      file: { path, isThere: ownConfig !== null, document },
       cluster: needsLookupByNewFile ? await findCluster(document) : cluster,
       joins,
       agentRuns,
@@ -170,9 +173,9 @@ async function readDocument(path: string): Promise<JsonObject | null> {
 const dataDirOf = (document: JsonObject): string => textForm(sectionAt(document, 'postgresql')['data_dir'] ?? '')
 
 /** Returns the data directory of the running server to adopt, or `null` if none runs. */
-function runningDirectory(given: string | null, present: JsonObject | null): string | null {
+function runningDirectory(given: string | null, ownConfig: JsonObject | null): string | null {
   const running = runningDataDirectories()
-  const wanted = given ?? (present && running.length > 1 ? dataDirOf(present) : null)
+  const wanted = given ?? (ownConfig && running.length > 1 ? dataDirOf(ownConfig) : null)
   if (wanted !== null) return running.find((one) => one === resolve(wanted)) ?? null
   if (running.length > 1)
     throw new Error(`several PostgreSQL servers run here. Choose one by --data-dir: ${running.join(', ')}`)

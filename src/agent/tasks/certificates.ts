@@ -76,11 +76,12 @@ export class CertificateKeeper implements CertificateApi {
   /** The files that the agent's configuration names, as they were at the last reload. */
   #configuredFiles = NOTHING
   /**
-   * The files that PostgreSQL's settings name; `null` until the server has been asked. `load` is the value of `#serverConfigVersion()` at that time.
+   * The files that PostgreSQL's settings name; `null` until the server has been asked. `load` identifies the server's start or reload that they
+   * belong to: it is the value of `#serverConfigVersion()` when the server was asked.
    */
   #serverFiles: (Snapshot & { readonly load: string }) | null = null
   /** The files that need no reload, and so are read again for each check. */
-  #clientFiles = NOTHING
+  #filesWithoutReload = NOTHING
   readonly #changes = new Mutex()
 
   constructor(parts: Parts) {
@@ -102,7 +103,7 @@ export class CertificateKeeper implements CertificateApi {
     this.#configuredFiles = loaded
     // If the agent's configuration names PostgreSQL's certificate, that is more recent than the server's last answer.
     if (loaded.uses.some(isPostgresCertificate)) this.#serverFiles = null
-    await this.#readClientFiles()
+    await this.#rereadFilesWithoutReload()
     this.#reportProblems()
   }
 
@@ -119,7 +120,7 @@ export class CertificateKeeper implements CertificateApi {
   async #check(signal: AbortSignal): Promise<TaskOutcome> {
     const load = this.#serverConfigVersion()
     if (load !== null && load !== this.#serverFiles?.load) await this.#askServer(load, signal)
-    await this.#readClientFiles()
+    await this.#rereadFilesWithoutReload()
     this.#reportProblems()
     return {}
   }
@@ -138,8 +139,8 @@ export class CertificateKeeper implements CertificateApi {
     }
   }
 
-  async #readClientFiles(): Promise<void> {
-    this.#clientFiles = await snapshotOf(
+  async #rereadFilesWithoutReload(): Promise<void> {
+    this.#filesWithoutReload = await snapshotOf(
       [],
       trustFiles(this.#parts.document()).filter(({ needsReload }) => !needsReload),
     )
@@ -148,11 +149,11 @@ export class CertificateKeeper implements CertificateApi {
   #reportProblems(): void {
     const { clock, problems, log } = this.#parts
     // Once the server has named its certificate, that replaces the one in the agent's configuration.
-    const own = {
+    const configured = {
       ...this.#configuredFiles,
       uses: this.#configuredFiles.uses.filter((use) => !(this.#serverFiles && isPostgresCertificate(use))),
     }
-    const verdicts = [own, this.#serverFiles ?? NOTHING, this.#clientFiles].flatMap(
+    const verdicts = [configured, this.#serverFiles ?? NOTHING, this.#filesWithoutReload].flatMap(
       ({ uses, trusted, texts }): readonly CertificateVerdict[] => [
         judgeCertificates(uses, texts, clock.wallMs()),
         judgeTrustFiles(trusted, texts, clock.wallMs()),

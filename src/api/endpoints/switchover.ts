@@ -44,21 +44,23 @@ export const failover: Handler = (request, call) => serveManualRequest('failover
 type Body = Parameters<typeof parseBody>[0]
 
 /** Serves `POST /switchover` and `POST /failover`, on any member (spec rest-api.md 13.1). */
-async function serveManualRequest(asked: ManualAction, requestBody: Body, call: Call): Promise<ApiResponse> {
+async function serveManualRequest(calledAs: ManualAction, requestBody: Body, call: Call): Promise<ApiResponse> {
   const body = parseBody(requestBody, 'required')
   if (body.kind === 'bad') return badRequest(call, body)
   const raw = rawRequest(body.object)
   const shown = [raw.leader, raw.candidate, raw.scheduledAt].map((value) => textForm(value === '' ? null : value))
-  call.log.info(`received ${asked} request with leader=${shown[0]} candidate=${shown[1]} scheduled_at=${shown[2]}`)
-  return checkAndWrite(asked, raw, call, false)
+  call.log.info(`received ${calledAs} request with leader=${shown[0]} candidate=${shown[1]} scheduled_at=${shown[2]}`)
+  return checkAndWrite(calledAs, raw, call, false)
 }
 
 /**
  * Checks the request against a fresh view, has the candidates warm their caches if that is configured, and then writes the request.
- * @param isWarm the candidates have already loaded the primary's hot blocks into their caches. That takes seconds, so all checks run again afterwards
+ * @param calledAs the endpoint that was called. A `failover` that names a leader is handled as a switchover
+ * @param isWarm the candidates have already loaded the primary's hot blocks into their caches. That takes seconds, so the checks, except for the test
+ * of the logins, run again afterwards
  */
 async function checkAndWrite(
-  asked: ManualAction,
+  calledAs: ManualAction,
   raw: ReturnType<typeof rawRequest>,
   call: Call,
   isWarm: boolean,
@@ -67,17 +69,17 @@ async function checkAndWrite(
   if (!view) return storeUnavailable()
   const settings = settingsOf(view, call.status)
   const { paused } = settings
-  const checked = checkRequest(asked, raw, { paused, wallMs: call.clock.wallMs() })
+  const checked = checkRequest(calledAs, raw, { paused, wallMs: call.clock.wallMs() })
   if (checked.kind === 'refused') return text(checked.status, checked.text)
   const { request } = checked
-  if (request.action !== asked && !isWarm)
+  if (request.action !== calledAs && !isWarm)
     call.log.warning('The failover request names a leader, so it is handled as a switchover')
 
   // A switchover first tests the replication logins to the possible new leaders. For a scheduled one, the leader does that when it is due.
   const triesLogins = request.action === 'switchover' && !request.scheduledAt && !isWarm
   // Of a scheduled request only the named site is checked now, because the members' state can change before it is due.
   const [refusal, successors] = await Promise.all([
-    request.scheduledAt ? (unknownSite(view, request)?.text ?? null) : obstacle(view, settings, request, call),
+    request.scheduledAt ? (unknownSite(view, request)?.text ?? null) : whyImpossibleNow(view, settings, request, call),
     triesLogins ? call.control.checkSuccessors(view, failoverKeyOf(request), call.signal) : null,
   ])
   if (refusal !== null) return text(412, refusal)
@@ -85,16 +87,16 @@ async function checkAndWrite(
   // The login test has picked a particular candidate, so the request is checked again with that name in it.
   if (successors?.kind === 'name') {
     call.log.warning(`Switching over to ${successors.candidate}: ${successors.because}`)
-    return checkAndWrite(asked, { ...raw, candidate: successors.candidate }, call, false)
+    return checkAndWrite(calledAs, { ...raw, candidate: successors.candidate }, call, false)
   }
-  if (isWarm || !settings.warmsStandbys || asked === 'failover' || request.scheduledAt)
+  if (isWarm || !settings.warmsStandbys || calledAs === 'failover' || request.scheduledAt)
     return writeAndAwait(view, request, call)
   await prewarmCandidates(view, request, call)
-  return checkAndWrite(asked, raw, call, true)
+  return checkAndWrite(calledAs, raw, call, true)
 }
 
 /** Explains why the request cannot succeed now, or returns `null` if it can (spec rest-api.md 13.2). */
-async function obstacle(
+async function whyImpossibleNow(
   view: ClusterView,
   settings: ClusterSettings,
   request: ManualRequest,
@@ -145,7 +147,10 @@ async function writeAndAwait(before: ClusterView, request: ManualRequest, call: 
   }
 }
 
-/** Follows the request in the DCS until it is decided, and reads the view at every change (spec rest-api.md 13.3). */
+/**
+ * Follows the request in the DCS until it is decided, and reads the view at every change (spec rest-api.md 13.3). Once the new leader has the lock,
+ * it polls that leader until it takes writes, quickly at first. `noWritesWarning` is empty until the first of those polls.
+ */
 async function awaitOutcome(
   request: ManualRequest,
   leaderBefore: string | null,

@@ -37,8 +37,8 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
   const run = (words: readonly string[], options: ToolOptions): Promise<ToolOutcome> =>
     runTool([...command, `--stanza=${stanza}`, ...words], options)
   const quiet = ['--log-level-console=off', '--log-level-stderr=warn']
-  // Runs `repo-ls` or `repo-get` in the WAL archive of the present database. `onlyRepository` is set if a backup must be read from one particular
-  // repository, as while another is broken.
+  // Runs `repo-ls` or `repo-get` in the WAL archive of the present database, which the `Repository`, the parsed output of `info`, identifies.
+  // `onlyRepository` is set if a backup must be read from one particular repository, as while another is broken.
   const runInArchive = (
     { database, databaseId, backups }: Repository,
     verb: string,
@@ -111,7 +111,7 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
       const read = backupLogReader(onAmount)
       const levels = ['--log-level-console=detail', '--log-level-stderr=warn']
       const outcome = await run([...levels, ...serverOptions(source), ...words], {
-        // Each line feeds the progress report. The INFO and DETAIL lines are then left out of the outcome.
+        // Each line feeds the progress report. Returning true leaves the INFO and DETAIL lines out of the outcome.
         onOutputLine: (line) => {
           read(line)
           return /\b(?:INFO|DETAIL): /.test(line)
@@ -121,9 +121,10 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
         env: { ...password(source), ...(await sessionEnvironmentOf(source.dataDir)) },
         inBackground: true,
       })
-      const isRefused = outcome.kind === 'failed' && outcome.reason.includes('must be run on the repository host')
+      const needsRepositoryHost =
+        outcome.kind === 'failed' && outcome.reason.includes('must be run on the repository host')
       // `elsewhere`: the backups of this cluster have to be started on a dedicated repository host.
-      return isRefused ? { kind: 'elsewhere' } : outcome
+      return needsRepositoryHost ? { kind: 'elsewhere' } : outcome
     },
     fetch: (backup, into, signal) =>
       run([...quiet, `--pg1-path=${into}`, ...setOptions(backup), 'restore'], { limitMs: TRANSFER_LIMIT_MS, signal }),

@@ -84,7 +84,7 @@ export default defineCommand({
     if (plan.leaving !== null && !force && !(await confirm(terminal, question)))
       throw new CtlError('Nothing was changed')
     // The steps are ordered so that a killed run can be repeated. The leaving host is removed from the Raft group first, while the pg_hba rules still
-    // name it. The new host's files are written last.
+    // name it, so that a repeated run still finds that host. The new host's files are written last.
     for (const voter of plan.leavingVoters) await changeRaftGroup(session, 'remove', voter)
     if (!isSameValue(plan.dynamic, facts.dynamic))
       await storeConfig(session, { cluster, group: null }, plan.dynamic, view.config.version)
@@ -105,6 +105,7 @@ function requestOf(action: string, first: string, second: string | null): Omit<M
   return { leaving: action === 'add' ? null : canonicalAddress(first), joining }
 }
 
+/** The new host, with the directory that is written for it and its certificate. */
 interface Joining {
   readonly host: Host
   readonly directory: string

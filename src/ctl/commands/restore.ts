@@ -1,7 +1,7 @@
 /**
  * `matriarchctl restore` restores a backup beside the leader's data directory, pauses the cluster, swaps the two directories and resumes. The
- * replicas then rewind or get a new copy. A marker file, the restore note, records the target and how far the run has come, so that the same command
- * can continue after an interruption.
+ * replicas then rewind or get a new copy. A marker file records the recovery target and how far the run has come, so that the same command can
+ * continue after an interruption.
  */
 
 import { rm } from 'node:fs/promises'
@@ -104,12 +104,14 @@ export default defineCommand({
   },
 })
 
+/** The leader on this host: `own` is its local configuration, and `target` its address for REST calls, which is no recovery target. */
 interface Leader {
   readonly own: LocalMember
   readonly target: Target
 }
 
 interface RestoreOrder {
+  /** The backup to restore, and where its recovery ends. */
   readonly origin: RestorePlan
   /** The command-line options that choose the recovery target, as text. A repeated run compares them with those of the interrupted run. */
   readonly asked: string
@@ -134,16 +136,16 @@ async function continueInterrupted(
   targetOptions: string,
 ): Promise<Leader | null> {
   const { dataDir, name } = localMember
-  const note = await readRestoreMarker(dataDir)
-  if (!note) return null
-  if (isRunning(note))
+  const marker = await readRestoreMarker(dataDir)
+  if (!marker) return null
+  if (isRunning(marker))
     throw new CtlError(
-      `Another restore runs as process ${note.pid}. If that is no restore, delete ${restoreMarkerFile(dataDir)}`,
+      `Another restore runs as process ${marker.pid}. If that is no restore, delete ${restoreMarkerFile(dataDir)}`,
     )
   // `hasPaused` and `hasResumed` record what the earlier run did to the cluster. A pause after that run has resumed is the DBA's.
-  if (note.hasResumed && (await readGroup(session, cluster)).settings.paused)
+  if (marker.hasResumed && (await readGroup(session, cluster)).settings.paused)
     throw new CtlError('The cluster is paused, and not by the earlier restore: matriarchctl resume')
-  if (note.target !== targetOptions && note.hasPaused && (await readGroup(session, cluster)).settings.paused)
+  if (marker.target !== targetOptions && marker.hasPaused && (await readGroup(session, cluster)).settings.paused)
     throw new CtlError('An interrupted restore has paused the cluster. Run it again with the same target')
   const isSwapped = await completeSwap(dataDir)
   const group = await readGroup(session, cluster)
@@ -152,7 +154,7 @@ async function continueInterrupted(
   // The earlier run is taken up if it had the same target and had come as far as the pause. This member must still have the lock, or the lock must be
   // free in a pause, in which no other member takes it.
   const isResumable =
-    note.target === targetOptions && note.hasPaused && (owner === name || (owner === null && group.settings.paused))
+    marker.target === targetOptions && marker.hasPaused && (owner === name || (owner === null && group.settings.paused))
   if (isResumable) {
     if (!member) throw new CtlError(`Start the agent of ${name}, and run this command again`)
     // `target` is the member to which REST calls go, not the recovery target.
@@ -257,7 +259,10 @@ async function restoreBeside(
     throw new CtlError(`Nothing was changed: the copy in ${place.dataDir} does not stop`)
 }
 
-/** Resumes the cluster and then waits for the replicas, which rewind only after the pause has ended. */
+/**
+ * Resumes the cluster and then waits for the replicas, which rewind only after the pause has ended. `state` describes the restored data for the last
+ * message.
+ */
 async function resumeAndAwaitReplicas(
   session: Session,
   cluster: string,
@@ -266,12 +271,12 @@ async function resumeAndAwaitReplicas(
 ): Promise<void> {
   await rm(`${restoreStagingDir(own.dataDir)}.log`, { force: true })
   if (target.group.settings.backup) await backUp(session, target)
-  const note = await readRestoreMarker(own.dataDir)
+  const marker = await readRestoreMarker(own.dataDir)
   // Replicas that Patroni or an older agent runs could rewind wrongly after a PITR, so they get a new copy. This is done even if the cluster is not
   // paused: if the DBA has ended the pause of a failed run, such a replica may already have rewound.
-  const copied = note?.hasResumed ? [] : await copyOlderReplicas(session, await readGroup(session, cluster))
+  const copied = marker?.hasResumed ? [] : await copyOlderReplicas(session, await readGroup(session, cluster))
   await resume(session, cluster)
-  if (note) await writeRestoreMarker(own.dataDir, { ...note, hasResumed: true })
+  if (marker) await writeRestoreMarker(own.dataDir, { ...marker, hasResumed: true })
   await applyStrictModeChoice(session, cluster, { group: target.group.number, suspends })
   const began = session.clock.now()
   const areBack = await awaitReplicas(session, await readGroup(session, cluster), copied)
@@ -281,7 +286,7 @@ async function resumeAndAwaitReplicas(
     target.group.number,
     elapsedMs(began, session.clock.now()),
   )
-  // While the note stays, a repeated command continues this restore instead of beginning another.
+  // While the marker stays, a repeated command continues this restore instead of beginning another.
   if (areBack && canCommit) await removeRestoreMarker(own.dataDir)
   const rest = canCommit ? 'not every replica follows yet' : 'commits wait for a synchronous standby'
   const done = `${cluster} is ${state}`
@@ -306,9 +311,9 @@ async function resume(session: Session, cluster: string): Promise<void> {
 async function pauseIfStillLeader(session: Session, cluster: string, { name, group }: Target): Promise<void> {
   const options = { cluster, group: group.number, wait: true }
   await setPause(session, true, options)
-  const now = (await readSnapshot(session, cluster, group.number)).groups[0]
-  if (!now.settings.paused) throw new CtlError('Nothing was changed: the cluster could not be paused')
-  if (lockOwner(now.view) === name) return
+  const pausedGroup = (await readSnapshot(session, cluster, group.number)).groups[0]
+  if (!pausedGroup.settings.paused) throw new CtlError('Nothing was changed: the cluster could not be paused')
+  if (lockOwner(pausedGroup.view) === name) return
   await setPause(session, false, options)
   throw new CtlError(`Nothing was changed: ${name} is not the leader any more. Run this on the host of the new leader`)
 }

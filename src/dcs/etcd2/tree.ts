@@ -28,10 +28,12 @@ type Attempt =
 
 /**
  * The DCS adapter for version 2 of etcd's API (spec dcs.md 3.3). That API has neither transactions nor sessions. So a key that should end with its
- * agent (`onSession`) gets a TTL of its own, which `prolong` prolongs, and the alternative conditions of a write are tried one request after another. An
- * agent reads from `mirror`, a cache that a watch keeps current. A client such as `matriarchctl` has none, and writes no TTL.
+ * agent (`onSession`) gets a TTL of its own, which `prolong` prolongs, and the alternative conditions of a write are tried one request after another.
+ * An agent reads from `mirror`, a cache that a watch keeps current. A client such as `matriarchctl` has none, and writes no TTL. So a test for
+ * `mirror` also asks whether this process is an agent.
  */
 export class Etcd2Tree implements Tree {
+  /** Callers must expect that the leader key can vanish before its TTL is over, without the leader noticing. */
   readonly losesSessions = true
   /** No keys can be changed together in one transaction. */
   readonly atomic = []
@@ -39,7 +41,7 @@ export class Etcd2Tree implements Tree {
   readonly #parts: Parts
   /**
    * Here every renewal changes the version of the leader key. Fast failover deletes that key by its version, so it has to tell renewals from
-   * rewrites.
+   * rewrites, by which the leader withdraws its permission for that deletion.
    */
   readonly #rewrites: Rewrites
   /** This member is bootstrapping: it has written the empty `initialize` key, and prolongs it together with its member key. */
@@ -274,7 +276,10 @@ export class Etcd2Tree implements Tree {
     }
   }
 
-  /** Reads the key after its conditions have failed. If it already has the new value, an attempt whose answer was lost may have written it. */
+  /**
+   * Reads the key after its conditions have failed. If it already has the new value, an attempt whose answer was lost (`doubtful`) may have written
+   * it. `lives` says that the key has a TTL, which this agent may prolong.
+   */
   async #resolveFailedWrite(
     { key, to }: Write,
     { lives, doubtful }: { readonly lives: boolean; readonly doubtful: boolean },

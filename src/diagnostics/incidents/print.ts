@@ -38,33 +38,34 @@ const TITLES: Readonly<Record<Incident['kind'], string>> = {
 }
 
 /**
- * Returns the heading: what happened, when and to whom. `leaders` has the former and the new leader, and is `null` if the leader has not changed.
- * `isSeenLate` means that the incident began at an unknown time before its first event.
+ * Returns the heading: what happened, when and to whom. `leaders` has the former and the new leader, and is `null` if the leader has not changed. The
+ * heading then names `subject`, the member whose role or state has changed. `isSeenLate` means that the incident began at an unknown time before its
+ * first event.
  */
-export function incidentTitle(story: Incident): string {
-  const { from, leaders, subject, outage } = story
+export function incidentTitle(incident: Incident): string {
+  const { from, leaders, subject, outage } = incident
   // The title of an outage says "after", because the only known time is that of the last journal record, and the members went down later.
-  const when = `${outage ? 'after' : story.isSeenLate ? 'before' : 'at'} ${printSeconds(from)}`
+  const when = `${outage ? 'after' : incident.isSeenLate ? 'before' : 'at'} ${printSeconds(from)}`
   // An outage that ended with the same leader, and without `matriarchctl recover` (`isRecovery`), is titled with the members that were down.
-  if (outage && !story.request?.isRecovery && (!leaders || leaders.after === subject))
+  if (outage && !incident.request?.isRecovery && (!leaders || leaders.after === subject))
     return `Outage ${when}: ${namesText(outage.members)}`
   const who = leaders
     ? leaders.before === null
       ? leaders.after
       : `${leaders.before} -> ${leaders.after}${leaders.before === leaders.after ? ' again' : ''}`
     : subject
-  return `${titleOf(story)} ${when}: ${who}`
+  return `${titleOf(incident)} ${when}: ${who}`
 }
 
 /** Special cases have a title of their own, and all others that of their kind. `anchor` is the event that defines the incident. */
-function titleOf(story: Incident): string {
-  if (story.request?.isRecovery) return 'Disaster recovery'
-  if (story.outage) return 'Outage and failover'
-  if (isStep(story.anchor, 'saw', 'backend crashed')) return 'Crash of a PostgreSQL process'
-  if (isSiteDemotion(story)) return 'Demotion of the site'
-  if (isLockRegainedUnexplained(story)) return 'Leader key lost and taken again'
-  if (isCleanHandover(story)) return 'Handover after a clean shutdown'
-  return isRunningPrimaryAdopted(story) ? 'Leader key taken by a running primary' : TITLES[story.kind]
+function titleOf(incident: Incident): string {
+  if (incident.request?.isRecovery) return 'Disaster recovery'
+  if (incident.outage) return 'Outage and failover'
+  if (isStep(incident.anchor, 'saw', 'backend crashed')) return 'Crash of a PostgreSQL process'
+  if (isSiteDemotion(incident)) return 'Demotion of the site'
+  if (isLockRegainedUnexplained(incident)) return 'Leader key lost and taken again'
+  if (isCleanHandover(incident)) return 'Handover after a clean shutdown'
+  return isRunningPrimaryAdopted(incident) ? 'Leader key taken by a running primary' : TITLES[incident.kind]
 }
 
 interface Step {
@@ -74,10 +75,10 @@ interface Step {
 }
 
 /** Returns the steps in order. A step that a member repeats is shown once. */
-function steps(story: Incident): Step[] {
+function steps(incident: Incident): Step[] {
   const lastTexts = new Map<string, string>()
-  return story.events.flatMap((event) => {
-    const text = isRedundant(event, story) ? null : stepWords(event)
+  return incident.events.flatMap((event) => {
+    const text = isRedundant(event, incident) ? null : stepWords(event)
     const topic = `${event.member} ${event.kind} ${event.what}`
     if (text === null || lastTexts.get(topic) === text) return []
     lastTexts.set(topic, text)
@@ -94,15 +95,15 @@ function isRedundant(event: JournalEvent, { leaders }: Incident): boolean {
   return kind === 'considered' && leaders !== null && member !== leaders.after && member !== leaders.before
 }
 
-export function incidentText(story: Incident): string {
-  const rule = decidingRule(story)
-  const width = Math.max(0, ...story.events.map(({ member }) => member.length))
-  const considered = consideredIn(story)
-  const { askedBy } = story
+export function incidentText(incident: Incident): string {
+  const rule = decidingRule(incident)
+  const width = Math.max(0, ...incident.events.map(({ member }) => member.length))
+  const considered = consideredIn(incident)
+  const { askedBy } = incident
   const lines = [
-    incidentTitle(story),
-    `  Why: ${reasonWords(story)}`,
-    ...lostCommitLines(story),
+    incidentTitle(incident),
+    `  Why: ${reasonWords(incident)}`,
+    ...lostCommitLines(incident),
     ...(askedBy === null ? [] : [`  Asked by: ${askedBy}`]),
     ...(rule ? [`  Rule: ${rule.rule} at ${rule.member} ("${rule.text}")`] : []),
     ...(considered.length > 0 ? ['  Considered:'] : []),
@@ -110,29 +111,29 @@ export function incidentText(story: Incident): string {
       ({ by, member, words, rule }) =>
         `    ${member} ${words}${rule ? ` [rule ${rule}]` : ''}${by === member ? '' : ` (as ${by} saw it)`}`,
     ),
-    ...storyTimes(story).map(({ what, ms, isLimit }) => `  ${isLimit ? 'Up to' : 'Took'} ${duration(ms)}: ${what}`),
+    ...storyTimes(incident).map(({ what, ms, isLimit }) => `  ${isLimit ? 'Up to' : 'Took'} ${duration(ms)}: ${what}`),
     '  Timeline:',
-    ...steps(story).map(({ at, member, text }) => `    ${clockTime(at)}  ${member.padEnd(width)}  ${text}`),
+    ...steps(incident).map(({ at, member, text }) => `    ${clockTime(at)}  ${member.padEnd(width)}  ${text}`),
   ]
   return `${lines.join('\n')}\n`
 }
 
 /** Returns the incident as JSON, with times in ISO 8601. */
-export function incidentDocument(story: Incident): JsonObject {
+export function incidentDocument(incident: Incident): JsonObject {
   return {
-    kind: story.kind,
-    from: new Date(story.from).toISOString(),
-    until: new Date(story.until).toISOString(),
-    subject: story.subject,
-    leader_before: story.leaders?.before ?? null,
-    leader_after: story.leaders?.after ?? null,
-    why: reasonWords(story),
-    diverged_wal: divergedWalIn(story),
-    asked_by: story.askedBy,
-    rule: decidingRule(story),
-    considered: consideredIn(story).map((one) => ({ ...one })),
-    took: storyTimes(story).map((one) => ({ ...one })),
-    timeline: steps(story).map(({ at, member, text }) => ({ at: new Date(at).toISOString(), member, text })),
+    kind: incident.kind,
+    from: new Date(incident.from).toISOString(),
+    until: new Date(incident.until).toISOString(),
+    subject: incident.subject,
+    leader_before: incident.leaders?.before ?? null,
+    leader_after: incident.leaders?.after ?? null,
+    why: reasonWords(incident),
+    diverged_wal: divergedWalIn(incident),
+    asked_by: incident.askedBy,
+    rule: decidingRule(incident),
+    considered: consideredIn(incident).map((one) => ({ ...one })),
+    took: storyTimes(incident).map((one) => ({ ...one })),
+    timeline: steps(incident).map(({ at, member, text }) => ({ at: new Date(at).toISOString(), member, text })),
   }
 }
 

@@ -103,6 +103,7 @@ export async function standDown(c: Cycle, { server, releasesLock }: Omit<Obstacl
   // A server that still runs may take writes, so the lock and the fence stay. The fence's deadline is no longer extended, so it kills the server.
   if (server === 'stop' && !(await stopServerWithoutData(c))) return false
   if (server === 'stop' || releasesLock) {
+    // The lease guard may know a server that the agent no longer finds, as after a move of its data directory. That one is killed first.
     if ((await c.fence.endLostServer?.()) === false) return false
     await c.fence.disable()
   }
@@ -126,9 +127,9 @@ async function stopServerWithoutData({
 
 /** Finds what the data directory holds. If it has files, the system identifier in pg_control shows whether they are a database. */
 async function readDisk(c: DiskScope): Promise<Disk> {
-  const found = await unlessDiskHangs(c, () => inspectAfterCleanup(c))
-  if (!found) return { kind: 'hanging' }
-  if (found.value) return found.value
+  const inspected = await unlessDiskHangs(c, () => inspectAfterCleanup(c))
+  if (!inspected) return { kind: 'hanging' }
+  if (inspected.value) return inspected.value
   const system = await c.dataDirectory.systemIdentifier(c.signal)
   setSystemIdentifier(c.memory, system)
   return isSystemIdentifier(system) ? { kind: 'database', system } : { kind: 'no database' }
@@ -146,6 +147,7 @@ async function inspectAfterCleanup(c: DiskScope): Promise<Disk | null> {
     const work = await markerGuard.cleanUp(await findReplacements(c))
     dataDirectory.forgetSystemIdentifier()
     content = await dataDirectory.inspect()
+    // `work` is the interrupted copy, rewind or bootstrap whose marker still forbids a start.
     if (work !== null && content.kind === 'present') return { kind: 'unfinished', work }
   }
   return content.kind === 'present' ? null : content
@@ -160,11 +162,12 @@ async function findReplacements(c: DiskScope): Promise<NewDataSource> {
   const { view, settings, signal } = c
   if (settings.paused || c.postgres.isAlive()) return 'hands off'
   const hasSystemId = isSystemIdentifier(view.initialize)
-  const own = await c.dataDirectory.systemIdentifier(signal)
-  const isForeign = hasSystemId && own !== null && own !== view.initialize
+  const ownSystemId = await c.dataDirectory.systemIdentifier(signal)
+  const isForeign = hasSystemId && ownSystemId !== null && ownSystemId !== view.initialize
   const member = holdsLock(c) ? null : leaderMember(view)
   // The source of a copy is the leader, or else the remote primary of a standby cluster.
   const source: Upstream | null = member ? { kind: 'member', member } : remoteMember(c)
+  // A replica method that needs no source server (`no_leader`) counts as a backup.
   const hasBackup = c.copies.needNoSource(settings)
   // A replica method that needs no source would not connect to the leader, so the leader is checked as a source for pg_basebackup.
   const options = { basebackupOnly: hasBackup }
@@ -199,6 +202,7 @@ async function registerSystemId(c: RegisterScope, system: string): Promise<boole
   const isPromotedRestore = control?.clusterState === 'shut down' && status.version === null && sync.version === null
   if (isPromotedRestore && (await c.recovery.readIncompleteWalMarker())?.kind === 'copy')
     await setIncompleteWalMarker(c, null)
+  // If the key has changed since this function began, nothing is written, and that counts as a refused write.
   const isRefused = c.view.initialize !== initialize || (await replaceInitialize(c, system)).kind === 'refused'
   // After a refused write, the cycle ends only if the DCS shows that another member has written another value.
   return !isRefused || !(await reloadView(c)) || [initialize, system].includes(c.view.initialize)

@@ -33,10 +33,7 @@ export type ElectionSources = SuccessorSearch &
   ServerScope &
   Pick<Cycle, 'identity' | 'fence' | 'dataDirectory' | 'recovery' | 'probes' | 'fastFailover'>
 
-/**
- * What this member knows without asking the others. `lockedView` is the last view that had a leader, corrected by the record of the last leader in
- * the `status` key. If this agent has never seen a leader, all members may have been down (`mayFollowFullOutage`).
- */
+/** Gathers what this member knows without asking the others. */
 export async function gatherOwnFacts(c: ElectionSources): Promise<OwnFacts> {
   const { view, settings, memory, name, identity, clock, fence } = c
   return {
@@ -47,7 +44,9 @@ export async function gatherOwnFacts(c: ElectionSources): Promise<OwnFacts> {
     now: clock.now(),
     server: await ownServer(c),
     request: requestInForce(c),
+    // This is the last view that had a leader, corrected by the record of the last leader in the `status` key.
     lockedView: withLastLeader(memory.store.lockedView, view),
+    // If this agent has never seen a leader, all members may have been down.
     mayFollowFullOutage: !isLocked(memory.store.lockedView ?? view),
     trust: memory.store.trust,
     freeSince: recordLockFreeSince(memory, clock.now()),
@@ -71,10 +70,10 @@ async function ownServer(c: ServerScope & Pick<Cycle, 'settings' | 'dataDirector
 /**
  * Gathers the facts for the race, the election for the free lock. The other members are asked in parallel and only once, so that all rules see the
  * same answers. They are asked again only if an old primary that was still running has ended meanwhile, because until then they may have received and
- * confirmed more WAL than they reported. `livingPrimary` is the server that may still take writes without the lock, and its `isPrimary` says that it
- * was really seen doing so.
+ * confirmed more WAL than they reported.
  */
 export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
+  // `livingPrimary` is a server that may still take writes without the lock. `isPrimary` says that it was seen as a primary, and not only suspected.
   const wasPrimaryRunning = livingPrimary(c)?.isPrimary
   const facts = await askAll(c, own)
   if (!wasPrimaryRunning || livingPrimary(c) !== null) return facts
@@ -83,15 +82,17 @@ export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promis
 }
 
 /**
- * Asks the other members, and meanwhile probes the old primary's server directly, in case it runs on without its agent (`unattended`). The times from
- * `memory.freeLock` are the starts of the election's waits, which `recordElectionWaits` then updates from the answers.
+ * Asks the other members, and meanwhile probes the old primary's server directly, in case it runs on without its agent (`unattended`). It then
+ * records in memory when each of the election's waits began, so that their time limits hold across cycles.
  */
 async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const position = await ownPosition(c)
+  // The first three are the starts of waits, as earlier cycles have recorded them. `returnedAt` is when this member regained the DCS after a long
+  // outage.
   const { primarySeen, startSeenAt, gaveWayAt, returnedAt } = c.memory.freeLock
   // A leader whose key fast failover has just revoked is suspended. It is not asked, and counts as stopped.
   const revokedLeader = c.fastFailover?.revokedLeader() ?? null
-  const before: RaceFacts = {
+  const unanswered: RaceFacts = {
     ...own,
     position,
     revokedLeader,
@@ -101,32 +102,36 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
     startSeenAt,
     gaveWayAt,
   }
-  const asking = askOthers(c, before)
-  const stopped = asking.then(stoppedAmong, () => [])
-  const [unattended, answers] = await Promise.all([probeSuspectedPrimary(c, stopped, own.request?.leader), asking])
+  const asking = askOthers(c, unanswered)
+  const stoppedMembers = asking.then(stoppedAmong, () => [])
+  const [unattended, answers] = await Promise.all([
+    probeSuspectedPrimary(c, stoppedMembers, own.request?.leader),
+    asking,
+  ])
   const now = c.clock.now()
   recordMemberTimelines(c.memory, answers)
+  // `doubt` is set if this member's own WAL may be incomplete.
   const { doubt } = c.memory.wal
   const facts = {
-    ...before,
+    ...unanswered,
     trust: c.memory.store.trust,
     now,
     unattended,
     answers,
     doubt: doubt && incompleteWalText(doubt),
   }
-  const found = {
+  const causesToWait = {
     isStandbyAhead: standbyToCatchUpFrom(facts) !== null,
     isDcsOutdated: whyDcsIsOutdated(facts) !== null,
   }
-  // Whether the lock was found free just after this member reached the DCS again. The very first read may come from a cache that still shows the old
-  // lock.
-  const wasCutOff = elapsedMs(returnedAt, own.freeSince) < own.settings.retryTimeoutMs
-  const mayFollowFullOutage = own.mayFollowFullOutage || (wasCutOff && isKnownStandbySilent(facts))
+  // A member that was cut off from the DCS cannot know what has happened meanwhile. If a standby is silent too, all members may have been down. The
+  // lock need not be free at the very first read after the return, because that may come from a cache that still shows the old lock.
+  const hasJustRegainedDcs = elapsedMs(returnedAt, own.freeSince) < own.settings.retryTimeoutMs
+  const mayFollowFullOutage = own.mayFollowFullOutage || (hasJustRegainedDcs && isKnownStandbySilent(facts))
   return {
     ...facts,
     mayFollowFullOutage,
-    ...recordElectionWaits(c.memory, answers, found, now),
+    ...recordElectionWaits(c.memory, answers, causesToWait, now),
     ...successionAfterSwitchover(facts),
   }
 }
@@ -146,8 +151,11 @@ export function successionAfterSwitchover(facts: RaceFacts): Pick<RaceFacts, 'su
 const AFTER_REVOCATION_MS = 300
 
 /**
- * Collects the other members' answers. A leader whose key fast failover has revoked is not asked, and is listed as stopped. For a switchover or a
- * manual failover (`request`), the wait ends as soon as the answers decide.
+ * Collects the other members' answers. A leader whose key fast failover has revoked is not asked, and is listed as stopped. The wait depends on the
+ * kind of election:
+ * - After such a revocation in quorum mode, a short first round suffices if enough voters answer in it.
+ * - In any other race, only the members that can decide it get the full time limit.
+ * - For a switchover or a manual failover (`request`), the wait ends as soon as the answers decide.
  * @param own the facts of the race, still without answers
  */
 async function askOthers(c: Asker, own: RaceFacts): Promise<readonly PeerStatus[]> {
@@ -162,11 +170,11 @@ async function askOthers(c: Asker, own: RaceFacts): Promise<readonly PeerStatus[
       const early = await askMembers(c, members, AFTER_REVOCATION_MS)
       if (haveEnoughVotersAnswered(own, early)) return [...early, ...revoked]
     }
-    // The former leader is usually lost, and waiting for its answer would prolong the outage.
+    // `others` normally includes the former leader. It is usually lost, and waiting for its answer would prolong the outage, so they all get little
+    // time.
     const deciding = awaitedMembers(own)
     const awaited = members.filter(({ name }) => deciding.includes(name))
     const others = members.filter((member) => !awaited.includes(member))
-    // Only the members that can decide get the full time limit.
     const answers = await Promise.all([askMembers(c, awaited), askMembers(c, others, FORMER_LEADER_MS)])
     return [...answers.flat(), ...revoked]
   }
@@ -202,11 +210,11 @@ function membersToAsk(own: RaceFacts): readonly PeerAddress[] {
 function awaitedMembers(own: RaceFacts): readonly string[] {
   const others = otherMembers(own)
   if (mustAskFailsafeMembers(own)) return others.map(({ name }) => name)
-  const counting = withEveryCommit(own, others).filter(
+  const eligible = withEveryCommit(own, others).filter(
     ({ name, isNofailover }) => !isNofailover || (isQuorumActive(own) && isVoter(own.view.sync, name)),
   )
   // If the DCS may have been restored from a snapshot, the `sync` key does not say which members have the commits.
-  return (own.trust.isConfirmed ? counting : others)
+  return (own.trust.isConfirmed ? eligible : others)
     .map(({ name }) => name)
     .filter((name) => name !== formerLeader(own))
 }

@@ -29,23 +29,23 @@ export const NOT_OUTDATED: OutdatedServer = { outage: null, isAsking: false, res
 const RESTART_AFTER_MS = 6000
 /** The same time for a standby that still replays, perhaps from the archive, or whose leader may need its vote for the promotion. */
 const LATEST_RESTART_AFTER_MS = 60_000
-/** The pause between test logins. After a failure it grows up to `maxMs`. */
+/** The interval between test logins. After a failure it grows up to `maxMs`. */
 const TEST_LOGIN = { everyMs: 2000, maxMs: 10_000 }
 /** An accepted login says nothing about the upstream after this time. */
 const FRESH_MS = 5000
 /** The backoff between restarts that have not made the standby stream. */
-const RESTART_PAUSE = { firstMs: 600_000, maxMs: 86_400_000 }
+const RESTART_BACKOFF = { firstMs: 600_000, maxMs: 86_400_000 }
 
 type Scope = ServerScope &
   Pick<Cycle, 'name' | 'view' | 'settings' | 'identity' | 'clock' | 'log' | 'wake' | 'alarm' | 'actions'> &
   Pick<Cycle, 'configuration' | 'recovery' | 'lifecycle'>
 
-function change(memory: Pick<Memory, 'outdated'>, changes: Partial<OutdatedServer>): void {
+function updateOutdated(memory: Pick<Memory, 'outdated'>, changes: Partial<OutdatedServer>): void {
   memory.outdated = { ...memory.outdated, ...changes }
 }
 
 /**
- * Restarts a standby that does not stream, and runs another version than the installed one. Call it outside pauses and elections.
+ * Restarts a standby that does not stream, and runs another version than the installed one. Do not call it in a paused cluster or during an election.
  * @param begun the result if a restart begins
  * @returns `null`: no restart has begun
  */
@@ -60,14 +60,14 @@ export async function restartOutdatedStandby(c: Scope, begun: CycleResult): Prom
     // The versions are unknown for a moment after each start, so their agreement alone does not end the backoff.
     const isCured =
       !versions && memory.outdated.restarts > 0 && (await observeServer(c))?.walReceiver?.status === 'streaming'
-    change(memory, { outage: null, ...(isCured ? { restarts: 0, restartNotBefore: LONG_AGO } : {}) })
+    updateOutdated(memory, { outage: null, ...(isCured ? { restarts: 0, restartNotBefore: LONG_AGO } : {}) })
     return null
   }
   const now = c.clock.now()
   const { restarts, restartNotBefore } = memory.outdated
   // The wait for a restart begins anew while replay is delayed or paused on purpose, during the backoff, and without a server to stream from.
   if (seen.replayDelayed || seen.replayPaused || now < restartNotBefore || !hasAddress(upstream)) {
-    change(memory, { outage: null })
+    updateOutdated(memory, { outage: null })
     return null
   }
   const outage = nextOutage(
@@ -76,13 +76,13 @@ export async function restartOutdatedStandby(c: Scope, begun: CycleResult): Prom
     maxLsn(seen.receivedLsn, seen.replayedLsn),
     now,
   )
-  change(memory, { outage })
-  if (!isRestartDue(outage, hasLeaderItsVotes(c), now)) {
+  updateOutdated(memory, { outage })
+  if (!isRestartDue(outage, isOwnVoteUnneeded(c), now)) {
     tryLoginIfDue(c, upstream, outage)
     return null
   }
-  const pauseMs = backoff(RESTART_PAUSE.firstMs, RESTART_PAUSE.maxMs, restarts)
-  change(memory, { outage: null, restarts: restarts + 1, restartNotBefore: later(now, pauseMs) })
+  const backoffMs = backoff(RESTART_BACKOFF.firstMs, RESTART_BACKOFF.maxMs, restarts)
+  updateOutdated(memory, { outage: null, restarts: restarts + 1, restartNotBefore: later(now, backoffMs) })
   c.log.warning(
     `Restarting PostgreSQL: it runs ${versions.old_value} while ${versions.new_value} is installed, and does not stream although ${outage.upstream} accepts its login`,
   )
@@ -100,7 +100,7 @@ export async function restartOutdatedStandby(c: Scope, begun: CycleResult): Prom
  * Whether the leader no longer needs this standby's vote. That is so once it is promoted, or only waits for its standbys to receive its WAL, which
  * needs this restart. The leader reports that wait as `clients_not_admitted`.
  */
-function hasLeaderItsVotes({ view }: Pick<Cycle, 'view'>): boolean {
+function isOwnVoteUnneeded({ view }: Pick<Cycle, 'view'>): boolean {
   const data = leaderMember(view)?.data
   return data?.role !== 'replica' || data.problems.some(({ code }) => code === 'clients_not_admitted')
 }
@@ -124,27 +124,29 @@ function nextOutage(
 
 /**
  * Whether to restart now. `accepted` is the current series of accepted test logins, and its last one must be recent. The short wait applies only if
- * the standby's WAL position has stood still meanwhile, and the leader no longer needs this standby's vote (`hasVotes`).
+ * the standby's WAL position has stood still meanwhile, and the leader no longer needs this standby's vote (`isVoteUnneeded`).
  */
-function isRestartDue({ accepted, stillSince }: StreamOutage, hasVotes: boolean, now: Instant): boolean {
+function isRestartDue({ accepted, stillSince }: StreamOutage, isVoteUnneeded: boolean, now: Instant): boolean {
   if (!accepted || elapsedMs(accepted.last, now) > FRESH_MS) return false
   const acceptedMs = elapsedMs(accepted.since, accepted.last)
   const stuckMs = Math.min(acceptedMs, elapsedMs(stillSince, accepted.last))
-  return acceptedMs >= LATEST_RESTART_AFTER_MS || (hasVotes && stuckMs >= RESTART_AFTER_MS)
+  return acceptedMs >= LATEST_RESTART_AFTER_MS || (isVoteUnneeded && stuckMs >= RESTART_AFTER_MS)
 }
 
-/** The login runs beside the cycle, because the upstream may be a lost host, and this member has to vote meanwhile. */
+/**
+ * The login runs beside the cycle, because the upstream may be a lost host, and this member has to vote meanwhile. `isAsking` is set while it runs.
+ */
 function tryLoginIfDue(c: Scope, upstream: Upstream, { nextTrialAt }: StreamOutage): void {
   const { memory, clock } = c
   const askedAt = clock.now()
   if (memory.outdated.isAsking) return
   if (askedAt < nextTrialAt) return c.alarm.set(nextTrialAt)
-  change(memory, { isAsking: true })
+  updateOutdated(memory, { isAsking: true })
   // The query for the timeline history serves as the test login. Its answer is a string if it has failed.
   void c.recovery.historyOf(upstream, c.signal).then((answer) => {
     const { outage } = memory.outdated
     const isSame = outage?.upstream === upstreamName(upstream)
-    change(memory, {
+    updateOutdated(memory, {
       isAsking: false,
       outage: isSame ? afterTestLogin(outage, typeof answer !== 'string', askedAt, clock.now()) : outage,
     })
@@ -156,8 +158,8 @@ function tryLoginIfDue(c: Scope, upstream: Upstream, { nextTrialAt }: StreamOuta
 function afterTestLogin(outage: StreamOutage, isAccepted: boolean, askedAt: Instant, now: Instant): StreamOutage {
   const { accepted, failures } = outage
   if (!isAccepted) {
-    const pauseMs = backoff(TEST_LOGIN.everyMs, TEST_LOGIN.maxMs, failures)
-    return { ...outage, accepted: null, failures: failures + 1, nextTrialAt: later(now, pauseMs) }
+    const backoffMs = backoff(TEST_LOGIN.everyMs, TEST_LOGIN.maxMs, failures)
+    return { ...outage, accepted: null, failures: failures + 1, nextTrialAt: later(now, backoffMs) }
   }
   const since = accepted && elapsedMs(accepted.last, askedAt) <= TEST_LOGIN.maxMs ? accepted.since : now
   return { ...outage, accepted: { since, last: now }, failures: 0, nextTrialAt: later(now, TEST_LOGIN.everyMs) }

@@ -29,7 +29,13 @@ import { mayEndInTornRecord } from './torn-fork.ts'
 const POLL_MS = 30
 const POLL_MAX_MS = 500
 
-/** Reconciles the `sync` key and `synchronous_standby_names` with the standbys that stream, once in each cycle of the leader. */
+/**
+ * Reconciles the `sync` key and `synchronous_standby_names` with the standbys that stream, once in each cycle of the leader:
+ * 1. Take the standbys that may lack acknowledged commits out of the key.
+ * 2. Observe the server, and choose the standbys that should be synchronous.
+ * 3. Write the key and the setting. A new setting takes a reload, and if PostgreSQL ignores that, the choice is dropped (`reloadDeadline`).
+ * 4. Wake the loop early if commits may be waiting for its next step.
+ */
 export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>): Promise<void> {
   const mode = syncMode(c.settings)
   if (mode === 'off') return disableSyncMode(c)
@@ -54,22 +60,23 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
   const policy = policyOf(c)
   const hasReloadTimedOut = c.clock.now() >= (reloadDeadline(c, seen.text) ?? Number.POSITIVE_INFINITY)
   const isCatchingUp = await reconcile(c, policy, hasReloadTimedOut ? NO_STANDBYS : seen.goal)
-  // If the server still has the placeholder after this cycle's writes, the loop wakes when the time for the reload is over.
-  const after = hasPlaceholder && !hasReloadTimedOut ? await observeServer(c) : null
-  const givesUpAt = after && reloadDeadline(c, after.synchronousStandbyNames)
+  // If the server has not yet reloaded the setting that replaces the placeholder, the loop wakes at the deadline for that reload.
+  const afterWrites = hasPlaceholder && !hasReloadTimedOut ? await observeServer(c) : null
+  const givesUpAt = afterWrites && reloadDeadline(c, afterWrites.synchronousStandbyNames)
   if (givesUpAt !== null) c.alarm.set(givesUpAt)
   await reportDelayedCommits(c, policy.isStrict && wantsNoStandby)
-  // The agent polls, because no event says that a standby has begun to stream or has caught up, and commits may be blocked until that standby is in
-  // `synchronous_standby_names`.
+  // `mayVoterReturn`: commits wait, and the key still names standbys that may reconnect. The agent polls, because no event says that a standby has
+  // begun to stream or has caught up, and commits may be blocked until that standby is in `synchronous_standby_names`.
   const mayVoterReturn = wantsNoStandby && hasPlaceholder && c.view.sync.voters.length > 0 && c.view.members.length > 1
   if (policy.awaitsStandbys) c.alarm.set(later(c.clock.now(), Math.min(POLL_MS + waitedMs / 4, POLL_MAX_MS)))
   else if (isCatchingUp || mayVoterReturn) c.alarm.set(later(c.clock.now(), CATCH_UP_MS))
 }
 
 /**
- * After an error in a configuration file, PostgreSQL ignores reloads, and a promoted standby keeps its placeholder. No standby can then
- * confirm a commit, so without strict mode this primary goes on as if it had none. The reload may only be slow, so it gets `retry_timeout` if
- * the standbys would have to leave the `sync` key. That time counts from this agent's own request, because another agent may have promoted the server.
+ * After an error in a configuration file, PostgreSQL ignores reloads, and a promoted standby keeps its placeholder. No standby can then confirm a
+ * commit, so without strict mode this primary goes on as if it had none. The reload may only be slow, so it gets `retry_timeout` if the standbys
+ * would have to leave the `sync` key. That time counts from this agent's own request, because another agent may have promoted the server. This
+ * function records its start in `ignoredSince`.
  * @returns when this primary gives up its standbys; `null`: no reload is outstanding, or strict mode forbids that
  */
 function reloadDeadline({ memory, settings, clock, view }: SyncScope, liveNames: string): Instant | null {
@@ -123,6 +130,11 @@ type Preparation = 'ready' | 'refused' | 'not enforced'
 /**
  * Writes the `sync` key and then `synchronous_standby_names` for the new primary's first commit. The member that the key names as leader can be
  * elected without votes, so the key must stop naming the former leader before this server acknowledges a commit.
+ * A new setting makes commits wait only once the checkpointer has read it, which a running restartpoint can delay. The evidence that it has done so
+ * is called the proof. The stages are:
+ * 1. Plan the key and the setting, and decide whether the promotion requires the proof.
+ * 2. Write the key, request the setting, and wait briefly for the proof.
+ * 3. Without the proof, postpone the promotion if it is required. Otherwise take all standbys out of the key, so that it promises nothing.
  */
 export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation> {
   if (syncMode(c.settings) === 'off') {
@@ -137,24 +149,24 @@ export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation
   const before = isSyncLeader(sync, c.name) ? { ...sync, voters: trusted.voters.names(), quorum: trusted.quorum } : sync
   // `key` is the new `sync` key, and `setting` the new `synchronous_standby_names`.
   const { key, setting } = planPromotion(policy, before, c.name)
-  // `wait` is the leader's wait for its standbys (admission/catch-up.ts). The time limit below counts from its start. A new
-  // `synchronous_standby_names` makes commits wait only once the checkpointer has read it.
-  const wait = catchUpWaitOf(c)
+  // The time limit below counts from when this leader began to wait for its standbys (admission/catch-up.ts), or from now if it has not.
+  const standbyWait = catchUpWaitOf(c)
   // Without strict mode a promotion waits at most `primary_start_timeout` for the checkpointer. Its commits then have one copy until the checkpointer
   // has read `synchronous_standby_names`.
-  const isPatient = isStrict || elapsedMs(wait.since, c.clock.now()) < c.settings.primaryStartTimeoutMs
+  const isPatient = isStrict || elapsedMs(standbyWait.since, c.clock.now()) < c.settings.primaryStartTimeoutMs
   const isProofRequired = isPatient && needsProofToPromote(c, await observeServer(c))
   // In quorum mode the write is skipped if the stored, the remembered and the planned key are the same.
-  const isWritten = isQuorum && isSyncKeyStored(c, trusted) && isSyncKeyStored(c, key)
-  if (!isWritten && (await writeSync(c, c.name, key.voters, key.quorum)) !== 'done') return 'refused'
-  const isTorn = setting.count > 0 && (await mayEndInTornRecord(c))
+  const isAlreadyStored = isQuorum && isSyncKeyStored(c, trusted) && isSyncKeyStored(c, key)
+  if (!isAlreadyStored && (await writeSync(c, c.name, key.voters, key.quorum)) !== 'done') return 'refused'
+  const mayBeTorn = setting.count > 0 && (await mayEndInTornRecord(c))
   const isNotEnforcedYet = setting.count > 0 && !willCommitsWait(c, await observeServer(c))
   c.configuration.expectStandbys(setting.count > 0)
   // If the WAL may end in an incomplete record, the placeholder makes every commit wait until the fork of the new timeline is known.
-  await requestNames(c, isTorn ? { names: new NameSet(), count: 1 } : setting)
+  await requestNames(c, mayBeTorn ? { names: new NameSet(), count: 1 } : setting)
   if (!isNotEnforcedYet || (await awaitEnforcement(c, isProofRequired))) return 'ready'
   if (isProofRequired) {
-    setStandbyCatchUp(c.memory, wait)
+    // The start of the wait is stored, so that the time limit does not begin anew in the next cycle.
+    setStandbyCatchUp(c.memory, standbyWait)
     return 'not enforced'
   }
   c.log.warning(

@@ -1,9 +1,8 @@
 /*
- * A clone or a standby cluster starts from another cluster's data. Before its pods exist, the operator checks that source and writes what they need
- * into Secrets: the `CLONE_…` variables, or the source's passwords. A `place` is the set of variables that locate a backup repository.
- *
- * A clone may also replace a deleted cluster of the same name, and then needs that cluster's repository for its own backups. The variables
- * `BACKUP_TAKE_OVER` and `BACKUP_ENDED_WRITER` tell its agent what is known about that former cluster.
+ * A clone or a standby cluster starts from the data of another cluster, its source or origin. Before its pods exist, the operator checks that source
+ * and writes what they need into Secrets: the `CLONE_…` variables, or the source's passwords. A `place` is the set of variables that locate a backup
+ * repository. A clone may also replace a deleted cluster of the same name, and then needs that cluster's repository for its own backups. The
+ * variables `BACKUP_TAKE_OVER` and `BACKUP_ENDED_WRITER` tell its agent what is known about that former cluster.
  */
 import { errorText } from '../../cluster/text/error-text.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -35,8 +34,11 @@ interface NewCluster {
 }
 
 /**
- * Gives the pods of a clone or a standby cluster what they need from their source, before they are created. A cluster that has its data needs no
- * source any more.
+ * Gives the pods of a clone or a standby cluster what they need from their source, before they are created. The stages are:
+ * 1. A new standby cluster gets the passwords of its source.
+ * 2. A cluster that has its data, or is no clone, needs no source, so a clone's Secret that is left over is deleted.
+ * 3. A new clone's source is checked, and asked to archive the WAL up to the recovery target.
+ * 4. The clone's Secret is written, with what is known about a deleted cluster of the same name.
  * @param ended the deleted cluster that had this namespace and name, if the operator has seen all its pods stop
  * @returns why the pods cannot be created yet, or `null` if they can
  */
@@ -82,8 +84,8 @@ export async function prepareOrigin(
     const goneAt = existing['BACKUP_TAKE_OVER'] ?? new Date(clock.wallMs() + LAST_WAL_MS).toISOString()
     const takeOver = (await replacesBackedUpCluster(cluster, clone)) ? { BACKUP_TAKE_OVER: goneAt } : {}
     const writer = (await endedWriter(cluster, ended)) ?? existing['BACKUP_ENDED_WRITER']
-    const all = { ...variables, ...takeOver, ...(writer === undefined ? {} : { BACKUP_ENDED_WRITER: writer }) }
-    await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, all)
+    const secretData = { ...variables, ...takeOver, ...(writer === undefined ? {} : { BACKUP_ENDED_WRITER: writer }) }
+    await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, secretData)
     return null
   } catch (error) {
     return errorText(error)
@@ -105,8 +107,9 @@ async function replacesBackedUpCluster(cluster: NewCluster, clone: CloneSpec): P
 }
 
 /**
- * Returns the last timeline and backup of the deleted cluster of this name. The agent compares them with its backup repository
- * (src/backup/core/writers.ts). A match can shorten the wait before the agent takes that repository over, but is never a permission to do so.
+ * Returns the last timeline and backup of the deleted cluster of this name, if that cluster wrote to the repository which the new one will use. The
+ * agent compares them with its backup repository (src/backup/core/writers.ts). A match can shorten the wait before the agent takes that repository
+ * over, but is never a permission to do so.
  */
 async function endedWriter(cluster: NewCluster, ended: Predecessor | null): Promise<string | null> {
   if (!ended) return null
@@ -117,22 +120,26 @@ async function endedWriter(cluster: NewCluster, ended: Predecessor | null): Prom
 
 /** Whether these variables locate the repository to which the new cluster will write its own backups. */
 async function isOwnRepository({ scope, manifest, settings }: NewCluster, former: Variables): Promise<boolean> {
-  const own = await readRepositoryVariables(scope, mapAt(wantedStatefulSet(manifest, settings), 'spec', 'template'))
-  return addressOf(own) === addressOf(former)
+  const ownPlace = await readRepositoryVariables(
+    scope,
+    mapAt(wantedStatefulSet(manifest, settings), 'spec', 'template'),
+  )
+  return addressOf(ownPlace) === addressOf(former)
 }
 
 /** A standby cluster has the roles of its source. If the source is a cluster in this namespace, the standby gets copies of its Secrets. */
 async function sharePasswords({ scope, manifest, settings }: NewCluster, host: string): Promise<void> {
   const [source = '', namespace = scope.namespace] = host.split('.')
-  const object = namespace === scope.namespace && source !== '' ? await readObject(scope, CLUSTER, source) : null
-  if (!object) return
+  const sourceCluster = namespace === scope.namespace && source !== '' ? await readObject(scope, CLUSTER, source) : null
+  if (!sourceCluster) return
   const system = [settings.super_username, settings.replication_username]
   for (const user of [...system, ...usersOf(manifest.spec).keys()]) {
     const name = secretOf(manifest, user, settings)
-    const own = manifest.spec.userSecrets.get(user)?.name
-    if ((await readObject(scope, SECRET, name)) || (own && (await readObject(scope, SECRET, own)))) continue
+    // A user that has a Secret already, under the usual name or under one that the manifest gives, keeps it.
+    const givenName = manifest.spec.userSecrets.get(user)?.name
+    if ((await readObject(scope, SECRET, name)) || (givenName && (await readObject(scope, SECRET, givenName)))) continue
     // The source may keep the password in a Secret that its manifest names. That one is used only if its annotation says that it is this user's.
-    const named = textAt(object, 'spec', 'userSecrets', user, 'name')
+    const named = textAt(sourceCluster, 'spec', 'userSecrets', user, 'name')
     const owner = named && textAt(await readObject(scope, SECRET, named), 'metadata', 'annotations', USER_ANNOTATION)
     const from = owner === user ? named : secretOf({ name: source }, user, settings)
     const data = withoutConnection(await readData(scope, 'Secret', from))
@@ -194,10 +201,10 @@ async function fromArchive(
   source: JsonObject | null,
 ): Promise<Variables | string> {
   // For a deleted source, the operator assumes the repository that this manifest would have under the source's name.
-  const set =
+  const statefulSetObject =
     (source && (await readObject(scope, { apiVersion: 'apps/v1', kind: 'StatefulSet' }, cluster))) ??
     wantedStatefulSet({ ...manifest, name: cluster }, settings)
-  const place = withGiven(await readRepositoryVariables(scope, mapAt(set, 'spec', 'template')), given)
+  const place = withGiven(await readRepositoryVariables(scope, mapAt(statefulSetObject, 'spec', 'template')), given)
   const isInEnvironment = manifest.spec.pod.env.some((entry) => textAt(entry, 'name').startsWith('CLONE_'))
   if (!hasAddress(place) && !isInEnvironment)
     return `spec.clone.cluster is ${cluster}, and no place of its backups is known: set spec.clone.backup or spec.clone.s3_wal_path`
@@ -205,10 +212,10 @@ async function fromArchive(
   if (place['WAL_BUCKET_SCOPE_SUFFIX'] === `/${manifest.uid}` && !('WALG_S3_PREFIX' in place))
     return `spec.clone.uid is missing: the path of the backups has the metadata.uid that ${cluster} had`
   // `given` are the repository settings in `spec.clone`. They may name another repository, which the source's status does not describe.
-  const known = Object.keys(given).length === 0 ? source : null
+  const describedSource = Object.keys(given).length === 0 ? source : null
   return (
-    versionMismatch(manifest, textAt(known, 'status', 'majorVersion')) ??
-    whyTargetIsTooEarly(target, textAt(known, 'status', 'backup', 'restorableFrom')) ??
+    versionMismatch(manifest, textAt(describedSource, 'status', 'majorVersion')) ??
+    whyTargetIsTooEarly(target, textAt(describedSource, 'status', 'backup', 'restorableFrom')) ??
     missingVolume(place, wantedStatefulSet(manifest, settings)) ??
     restoreVariables(place, target)
   )
@@ -253,8 +260,8 @@ function whyTargetIsTooEarly({ CLONE_TARGET_TIME: timestamp = '' }: Variables, f
 }
 
 /** Returns an error text if the repository's variables name a path that no volume of the new pods provides. */
-function missingVolume(place: Variables, set: JsonObject): string | null {
-  const [container] = listAt(set, 'spec', 'template', 'spec', 'containers')
+function missingVolume(place: Variables, statefulSetObject: JsonObject): string | null {
+  const [container] = listAt(statefulSetObject, 'spec', 'template', 'spec', 'containers')
   const path = unmountedPath(
     place,
     listAt(container, 'volumeMounts').map((mount) => textAt(mount, 'mountPath')),

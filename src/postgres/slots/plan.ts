@@ -1,9 +1,9 @@
 /*
  * Compares the server's replication slots with the wanted ones, and plans which to drop, create, advance or copy. A dropped logical slot costs its
- * consumer changes for good, so most of the rules say when such a slot must stay.
- *
- * The leader keeps a "record" of each permanent logical slot and failover slot in the DCS. A "gap" in a record says that the consumer cannot get
- * every change (gaps.ts). A "failover slot" is one that PostgreSQL itself synchronizes to the standbys, from version 17 on.
+ * consumer changes for good, so most of the rules say when such a slot must stay. The leader keeps a "record" of each permanent logical slot and
+ * failover slot in the DCS. A "gap" in a record says that the consumer cannot get every change (gaps.ts). A "failover slot" is one that PostgreSQL
+ * itself synchronizes to the standbys, from version 17 on. Every server that has a logical slot, including the primary, has a "copy" of it.
+ * `usableOnPrimary` gives a slot's record only if that shows a usable copy on the present primary.
  */
 import { roleClass } from '../../cluster/instance.ts'
 import { entryForSlot, hasSlotGap, isUpgradeSlot, type SlotRecords } from '../../cluster/keys/logical-slots.ts'
@@ -49,7 +49,10 @@ export interface PlanInput extends FailoverSlotFacts {
   readonly broken?: readonly string[]
   /** The view may be partial or outdated, so only a slot whose WAL is gone may be dropped. */
   readonly keepsAll?: boolean
-  /** For logical slots that are not in `slots`: those that once were (`configured`), and those that have been unused for too long (`expired`). */
+  /**
+   * For logical slots that the setting `slots` does not list: those that it once listed (`configured`), and those that have been unused for too long
+   * (`expired`).
+   */
   readonly unmanaged?: { readonly configured: ReadonlySet<string>; readonly expired: readonly string[] }
 }
 
@@ -100,14 +103,23 @@ function hasOtherLeader({ view, name }: SlotSituation): boolean {
   return owner !== null && owner !== name
 }
 
-/** Decides for one existing slot whether it is dropped. No step means that it stays without a report. */
+/**
+ * Decides for one existing slot whether it is dropped. A `leave-…` step keeps the slot and has that reported, and no step keeps it silently. The
+ * first case that applies decides:
+ * 1. a standby's logical slot just before the promotion, or a failover slot from the standby's time as the primary;
+ * 2. a slot whose definition has changed;
+ * 3. a slot that is left alone: in a pause, by `ignore_slots`, as an unconfigured failover slot, or as one of Citus;
+ * 4. a slot that is not wanted, which is dropped unless it may be the last copy or its consumer may return;
+ * 5. a wanted slot, which is dropped only if it is unusable.
+ */
 function dropOrKeepSteps(slot: SlotFact, input: PlanInput): SlotStep[] {
   const { situation, wanted, observation } = input
   const { settings, version } = situation
   // A lock holder that is not promoted yet keeps all logical slots, because they are about to be the primary's.
   if (slot.type === 'logical' && observation.inRecovery && awaitsPromotion(situation)) return []
   const isFailover = slot.type === 'logical' && slot.failover && version >= 170000
-  // A standby cluster gives its logical slots up, because nothing advances them there. A pause postpones the drop.
+  // A standby cluster gives its logical slots up, because nothing advances them there, except during a swap of two sites, which may be rolled back. A
+  // pause postpones the drop.
   if (isFailover && observation.inRecovery && givesUpLogicalSlots(settings))
     return settings.paused
       ? []
@@ -123,7 +135,7 @@ function dropOrKeepSteps(slot: SlotFact, input: PlanInput): SlotStep[] {
   // Citus drops the slots that it makes to move or split a shard.
   if (!observation.inRecovery && isSlotOfCitus(slot, situation.citusDatabase ?? null)) return []
   // A last copy always stays, but only the primary of a primary cluster reports it.
-  if (!want && isLastCopy(slot, input))
+  if (!want && mayBeLastCopy(slot, input))
     return observation.inRecovery || settings.standbyCluster ? [] : [{ kind: 'leave-last', name: slot.name }]
   if (!want && awaitsItsConsumer(slot, input)) return [{ kind: 'leave-unmanaged', name: slot.name }]
   if (!want)
@@ -150,7 +162,7 @@ function awaitsItsConsumer(slot: SlotFact, { situation, observation, unmanaged }
 function redefinitionSteps(slot: SlotFact, want: WantedSlot, input: PlanInput): SlotStep[] {
   const change = `from ${describeExisting(slot)} to ${describeWanted(want)}`
   const step = dropOrLeave(slot, `Dropping slot '${slot.name}': its definition changes ${change}`)
-  if (step.kind !== 'drop' || !isLastCopy(slot, input)) return [step]
+  if (step.kind !== 'drop' || !mayBeLastCopy(slot, input)) return [step]
   if (input.observation.inRecovery) return []
   if (want.kind === 'logical') return [{ ...step, successor: want }]
   // An entry that lacks `plugin` by mistake also counts as physical, so only an explicit `type: physical` replaces a logical slot.
@@ -162,7 +174,7 @@ function redefinitionSteps(slot: SlotFact, want: WantedSlot, input: PlanInput): 
  * Whether this may be the last copy of a configured logical slot. Only removing its entry gives such a slot up. A standby's copy is not the last
  * while the primary has the slot, or once the DCS no longer records it.
  */
-function isLastCopy(slot: SlotFact, { situation, observation, records }: PlanInput): boolean {
+function mayBeLastCopy(slot: SlotFact, { situation, observation, records }: PlanInput): boolean {
   const { settings } = situation
   if (slot.type !== 'logical' || givesUpLogicalSlots(settings) || !isConfiguredSlot(settings, slot.name)) return false
   if (!observation.inRecovery) return true
@@ -179,8 +191,8 @@ function dropIfUnusable(slot: SlotFact, { situation, observation, broken }: Plan
   }
   if (slot.walStatus !== 'lost') return []
   // A primary keeps a lost logical slot until its gap is acknowledged, because a new slot would let the consumer skip changes without an error.
-  const hidesGap = slot.type === 'logical' && !observation.inRecovery && !isUpgradeSlot(name)
-  return hidesGap && !isGapAcknowledged(situation.settings, name, slot.confirmedFlushLsn)
+  const dropWouldHideGap = slot.type === 'logical' && !observation.inRecovery && !isUpgradeSlot(name)
+  return dropWouldHideGap && !isGapAcknowledged(situation.settings, name, slot.confirmedFlushLsn)
     ? []
     : drop('with wal_status=lost')
 }

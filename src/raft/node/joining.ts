@@ -24,7 +24,7 @@ interface JoiningDeps {
   /** The ID of the group, should this member found it. */
   readonly newGroup: string
   readonly driver: Driver
-  /** Says why this member stays out after `matriarchctl recover` has replaced its group, or returns `null` if that is not the case. */
+  /** Says why this member is excluded: `matriarchctl recover` has replaced its group with one that leaves it out. Otherwise it returns `null`. */
   readonly dismissal: () => string | null
   /** Returns a signal that aborts at the next change of the leader, and when this member stops. */
   readonly leaderChange: () => AbortSignal
@@ -46,13 +46,14 @@ const ANSWER_MS = 1000
 const ROUNDS_BEFORE_ASKING = 10
 
 /**
- * Finds the group for a member without data. If any other member knows of a group, this one asks to be admitted there. If a majority of the
- * configured members has no data, the one with the lowest address founds the group with those that have answered, and the others join it. If only a
- * minority answers, no group is founded, because the silent members may already have one. A member with a log joins only the group of that log.
+ * Finds the group for an empty member, which is one without a Raft log. If another member reports a group with a leader, this one asks to be admitted
+ * there. If a majority of the configured members is empty and none reports a log, the lowest configured address founds the group with those that have
+ * answered. The others wait for that founder, even if it is silent. If only a minority answers, no group is founded, because the silent members may
+ * already have one. A member with a log joins only the group of that log.
  */
 export class Joining {
   readonly #deps: JoiningDeps
-  #hasEverArrived = false
+  #hasEverJoined = false
   #hasAskedToJoin = false
   /** Why this member hears no leader although it had joined, as `diagnoseMissingLeader` last found; `null`: no cause is known. */
   #leaderlessCause: string | null = null
@@ -61,22 +62,25 @@ export class Joining {
    * the same `self_addr`.
    */
   #addressesOfSelf: readonly string[] = []
-  #arrival: JoinProgress = { kind: 'on the way', reason: 'raft: no peer was asked yet' }
+  #progress: JoinProgress = { kind: 'on the way', reason: 'raft: no peer was asked yet' }
 
   constructor(deps: JoiningDeps) {
     this.#deps = deps
   }
 
   get arrival(): JoinProgress {
-    return this.#arrival
+    return this.#progress
   }
 
-  /** Whether this member has been a voter with a leader at any time since its start. */
+  /** Whether this member has `arrived` at any time since its start, be it as a founder, as a newcomer or as a returning voter. */
   get hasEverJoined(): boolean {
-    return this.#hasEverArrived
+    return this.#hasEverJoined
   }
 
-  /** Whether this member has asked a group for admission since its start. It is false for a founder, and for a member that already belonged. */
+  /**
+   * Whether this member is a newcomer: it has asked a group for admission since its start, whatever the answer. Unlike `hasEverJoined`, it is false
+   * for a founder, and for a member that already belonged.
+   */
   get hasJoined(): boolean {
     return this.#hasAskedToJoin
   }
@@ -88,12 +92,12 @@ export class Joining {
       const leaderChange = this.#deps.leaderChange()
       const reason = await this.#round(round, signal)
       if (reason === null) {
-        this.#hasEverArrived = true
-        this.#arrival = { kind: 'arrived' }
+        this.#hasEverJoined = true
+        this.#progress = { kind: 'arrived' }
         return
       }
-      if (this.#arrival.kind === 'on the way' && this.#arrival.reason !== reason) log.info(reason)
-      this.#arrival = { kind: 'on the way', reason }
+      if (this.#progress.kind === 'on the way' && this.#progress.reason !== reason) log.info(reason)
+      this.#progress = { kind: 'on the way', reason }
       await clock.sleep(ROUND_MS, leaderChange)
     }
   }
@@ -103,7 +107,7 @@ export class Joining {
     const { driver, id } = this.#deps
     const { raft } = driver.replica
     const { voters, learners } = raft.log.membership
-    const hasNoMembership = voters.length + learners.length === 0
+    const knowsNoMembers = voters.length + learners.length === 0
     const dismissal = this.#deps.dismissal()
     if (dismissal !== null) {
       // This member stays out, but still contacts the others now and then. That tells the group which has replaced its group that it is running
@@ -115,7 +119,7 @@ export class Joining {
     if (driver.failure !== null) return driver.failure
     // A voter only waits for a leader, and asks the others just once in `ROUNDS_BEFORE_ASKING` rounds. In between it repeats its last reason.
     if (voters.includes(id) && round % ROUNDS_BEFORE_ASKING !== ROUNDS_BEFORE_ASKING - 1)
-      return round > 0 && this.#arrival.kind === 'on the way' ? this.#arrival.reason : LEADERLESS.leader
+      return round > 0 && this.#progress.kind === 'on the way' ? this.#progress.reason : LEADERLESS.leader
     const { reports, foreign } = await this.#askMemberships(signal)
     const group = reports.find((report) => report.voters.length > 0 && report.leader !== null)
     // A group with a leader is joined. If any member, including this one, has a log but no leader, this one waits; `LEADERLESS` has the texts for
@@ -124,7 +128,7 @@ export class Joining {
     if (foreign.length > 0) return otherGroupText(id, foreign)
     const withLog = reports.filter((report) => report.voters.length > 0)
     if (withLog.length > 0) return LEADERLESS.group(addressesOf(withLog))
-    if (!hasNoMembership) return LEADERLESS.majority
+    if (!knowsNoMembers) return LEADERLESS.majority
     // The snapshot of a member that has founded the group may have arrived while this member was asking the others.
     return raft.log.lastIndex > 0 ? LEADERLESS.leader : this.#foundGroup(reports)
   }
@@ -140,7 +144,7 @@ export class Joining {
 
   /** Why this member takes no part in a group. `null` if it does, or if the cause is unknown. */
   get whyOutsideGroup(): string | null {
-    if (this.#arrival.kind === 'on the way') return this.#arrival.reason
+    if (this.#progress.kind === 'on the way') return this.#progress.reason
     return this.#deps.driver.replica.raft.leader === null ? this.#leaderlessCause : null
   }
 
@@ -168,7 +172,10 @@ export class Joining {
     return { reports: all.filter((report) => !foreign.includes(report)), foreign }
   }
 
-  /** Asks a member of the group to admit this one, unless it is a voter already. Returns what this member waits for next. */
+  /**
+   * Asks the member that has reported `group` to admit this one, unless it is a voter already. That member may forward the request once (`hops`), to
+   * its leader. Returns what this member waits for next.
+   */
   async #join(group: MembershipReport, signal: AbortSignal): Promise<string | null> {
     const { clock, call, id, driver } = this.#deps
     if (group.voters.includes(id)) return 'raft: waiting to hear from the leader'
@@ -182,7 +189,10 @@ export class Joining {
     return typeof failed === 'string' ? `raft: joining the group: ${failed}` : 'raft: joining the group'
   }
 
-  /** Founds the group if this member has the lowest address and a majority of the configured members is empty. @returns what it waits for next */
+  /**
+   * Founds the group if this member has the lowest configured address and a majority of the configured members is empty. @returns what it waits for
+   * next
+   */
   #foundGroup(reports: readonly MembershipReport[]): string {
     const { id, partners, driver, log, newGroup } = this.#deps
     const self = addressOf(id)

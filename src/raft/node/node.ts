@@ -37,7 +37,7 @@ type Attempt =
 const ATTEMPT_MS = 2000
 const RETRY_PAUSE_MS = 50
 const CHECK_EVERY_MS = 1000
-/** How long a leader that stops waits for its successor. */
+/** How long a leader that stops waits for the next leader. */
 const TRANSFER_MS = 500
 /** A member without a leader asks the others for the cause once in this many of its periodic checks (`#checkPeers`). */
 const EXPLAIN_EVERY_CHECKS = 6
@@ -47,7 +47,7 @@ const EXPLAIN_EVERY_CHECKS = 6
  * wires these parts together:
  * - `Driver` runs the Raft state machine on the real clock and disk, and `Mesh` has the connections to the other members.
  * - `Joining` finds or founds the group, and `RaftRequestHandler` answers the requests of members and clients.
- * - `Succession` keeps the member from going on with a group that `matriarchctl recover` has replaced.
+ * - `Succession` keeps the member from going on with a group that `matriarchctl recover` has replaced. The new group is the `Successor`.
  * - `Outsiders` remembers the members that have the log of another group.
  */
 export class RaftNode implements KeyAccess {
@@ -180,7 +180,7 @@ export class RaftNode implements KeyAccess {
     return this.#joining.arrival
   }
 
-  /** Whether the group took this member in since its start. */
+  /** Whether this member has asked a group for admission since its start. It is false for a founder, and for a member that already belonged. */
   get hasJoined(): boolean {
     return this.#joining.hasJoined
   }
@@ -301,6 +301,7 @@ export class RaftNode implements KeyAccess {
   /** Waits until this member has applied the entry at `index`. The wait also ends with the budget, or when a write to the local log is late. */
   async #untilApplied(index: number, budget: Budget): Promise<void> {
     await new Promise<void>((resolve) => {
+      // `late` is a signal that aborts when a write to the log takes too long.
       const ends = [budget.signal, this.#driver.late]
       const done = (): void => {
         for (const signal of ends) signal.removeEventListener('abort', done)
@@ -358,10 +359,10 @@ export class RaftNode implements KeyAccess {
   }
 
   async read(prefix: string, budget: Budget): Promise<ReadOutcome> {
-    const current = await this.whenCurrent(budget)
-    return current === null
+    const whyNotCurrent = await this.whenCurrent(budget)
+    return whyNotCurrent === null
       ? { kind: 'keys', keys: this.replica.kvs.withPrefix(prefix) }
-      : { kind: 'unknown', reason: current }
+      : { kind: 'unknown', reason: whyNotCurrent }
   }
 
   /**

@@ -1,10 +1,10 @@
 /**
- * The rules of an election that follows a switchover or a manual failover (also called an order). The other members
- * leave the lock to the operator's candidate. If that candidate cannot take it, the request is withdrawn, so that the
+ * The rules of an election that follows a DBA's request: a switchover or a manual failover. A manual failover that names its candidate is also called
+ * an order. The other members leave the lock to the request's candidate. If that candidate cannot take it, the request is withdrawn, so that the
  * cluster does not stay without a primary.
  *
- * In failsafe mode a primary goes on without the DCS if all members in the `failsafe` key consent. Each of them thereby
- * promises not to take the lock for `ttl`.
+ * In failsafe mode a primary goes on without the DCS if all members in the `failsafe` key consent. A consent binds the member not to take the lock
+ * for `ttl`.
  */
 import { actionName, type FailoverRequest } from '../../../cluster/keys/failover-request.ts'
 import { isSyncMember, isVoter } from '../../../cluster/keys/sync-state.ts'
@@ -43,10 +43,10 @@ export function orWithdrawsRequest(rule: RaceRule): RaceRule {
 }
 
 /**
- * A restarted agent may have forgotten that it promised a primary in failsafe mode not to lead, so even a manual failover waits for that promise to
- * end. But if this agent has since seen a member hold the lock, and that member says that it is no primary any more, no promise is left to keep. An
- * operator who stops a running leader must not wait then. `mayFollowFullOutage` is true if this agent has seen no leader, or may have missed one. A
- * leader whose key fast failover has revoked was not asked, so its entry in `answers` proves nothing.
+ * A restarted agent may have forgotten a failsafe consent that it gave, so even a manual failover waits until such a consent would have ended. But if
+ * this agent has since seen a member hold the lock, and that member says that it is no primary any more, no primary relies on the consent. A DBA who
+ * stops a running leader must not wait then. `mayFollowFullOutage` is true if this agent has seen no leader, or may have missed one. A leader whose
+ * key fast failover has revoked was not asked, so its entry in `answers` proves nothing.
  */
 export const awaitConsentEndOnFailover: RaceRule = {
   ...awaitFailsafeConsentEnd,

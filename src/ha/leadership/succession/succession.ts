@@ -96,18 +96,19 @@ function silentMembers(
   { view, name, absent = [] }: SuccessionQuestion,
   answers: readonly PeerStatus[],
 ): readonly Member[] {
-  const isSettled = (peer: PeerStatus): boolean => isReachable(peer) || (peer.stopped === true && !peer.unproven)
+  // An `unproven` member runs as a standby, but does not know where its WAL ends.
+  const hasClearAnswer = (peer: PeerStatus): boolean => isReachable(peer) || (peer.stopped === true && !peer.unproven)
   return view.members
     .filter((member) => member.name !== name && !absent.includes(member.name))
     .filter(({ data: { state } }) => state === 'running' || state === 'starting' || state === 'restarting')
-    .filter((member) => !answers.some((peer) => peer.name === member.name && isSettled(peer)))
+    .filter((member) => !answers.some((peer) => peer.name === member.name && hasClearAnswer(peer)))
 }
 
 /**
  * Narrows the members down in three stages:
  * 1. `prospects` is the election's own verdict on each member. A fit member `yields` if another would win with the present WAL positions.
  * 2. `successors` are the fit candidates that also have the WAL which the asking member demands.
- * 3. Of those, `leaders` can get the lock from the DCS, and under `writers` commits would resume too.
+ * 3. Of those, `leaders` can get the lock from the DCS, and are the result's `winners`. Under `writers` commits would resume too.
  */
 function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus[]): Succession {
   const { view, settings, name, request, becomes, voters = null } = question
@@ -125,11 +126,11 @@ function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus
     .filter(({ member, verdict }) => hasWinner && verdict === 'fit' && !hasFailed(member))
     .map(({ member }) => member)
   // A standby whose replay is delayed or paused (`replayWaits`) does not connect to a new leader, and so confirms none of its commits.
-  const following = answers.filter((peer) => isReachable(peer) && !peer.replayWaits).map((peer) => peer.name)
-  // The last argument is the member to leave out: the asking one, or none if that one becomes a standby.
+  const followers = answers.filter((peer) => isReachable(peer) && !peer.replayWaits).map((peer) => peer.name)
+  // The last argument of `previewStandbys` names the member to leave out. That is the asking one, or nobody (`''`) if that one becomes a standby.
   const standbysOf = (primary: string): readonly string[] =>
     previewStandbys({ settings, view: withoutNosyncOn(view, name) }, primary, becomes === 'standby' ? '' : name).filter(
-      (one) => one === name || following.includes(one),
+      (one) => one === name || followers.includes(one),
     )
   const { leaders, writers, obstacle } = outcomeOfHostLoss(
     { settings, leader: name, servers: [name], voters, successors, standbysOf },

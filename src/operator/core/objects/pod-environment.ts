@@ -124,7 +124,8 @@ function withAgentAccess(rules: readonly string[], settings: Settings): readonly
 }
 
 /**
- * Builds the environment of the PostgreSQL container. `spec.env` can override every variable except those that join the pods into a cluster.
+ * Builds the environment of the PostgreSQL container. `spec.env` can add variables, and override those for buckets and logins that come from the
+ * operator's settings. It cannot override `entries`, which set up the cluster, its TLS and a standby cluster's source.
  * @param spiloJson the value of `SPILO_CONFIGURATION`
  */
 export function podEnvironment(manifest: Manifest, settings: Settings, spiloJson: string): readonly Json[] {
