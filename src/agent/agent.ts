@@ -415,6 +415,7 @@ export class Agent {
 
   async #beforeCycle(): Promise<void> {
     await this.#fastFailover.beforeCycle()
+    // Despite its name, this may run at any time between cycles. It begins an upgrade step that is due, before the cycle can begin other work.
     await this.#inPlace.afterCycle()
     if (this.#guardEnded) await this.#journalGuardKill()
     if (this.#reloadAsked) await this.#unlessDiskStalled(() => this.#reload())
@@ -506,6 +507,7 @@ export class Agent {
       checkup: this.#checkups.serverJob,
       accessFiles: this.#checkups.accessFilesJob,
       warming: this.#warming.job,
+      // On the leader of a Citus coordinator, `notice` starts a reconciliation of `pg_dist_node` with the DCS.
       citusNodes: { run: () => this.#formation.notice() },
       logicalUpgrade: {
         run: () => {
@@ -587,7 +589,7 @@ export class Agent {
     if (local) for (const one of [store, this.#formation]) one.reload(config.store.section)
   }
 
-  /** Saves the dynamic configuration in the data directory, so that the agent can start without the DCS. */
+  /** Saves the dynamic configuration in the data directory. The next agent uses that copy until it has read the DCS, or if the DCS has lost it. */
   async #saveDynamic(): Promise<void> {
     const { server, settings, log } = this.#parts
     const { role } = server.ports.postgres

@@ -6,10 +6,14 @@ import { at } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
 import type { Group } from '../dcs/snapshot.ts'
 
+/** The backup setup that the user has asked for. */
 export interface Wanted {
+  /** A hash of the repository's settings. The settings themselves stay on the members, and only this goes into the DCS. */
   readonly storageId: string
+  /** The path of pgBackRest's configuration file, which the agents maintain. */
   readonly file: string
   readonly stanza: string
+  /** Whether a new replica first tries to restore a backup, before it copies another member. */
   readonly replicasFromBackup: boolean
 }
 
@@ -26,9 +30,11 @@ export function setupObstacle({ number, view, settings }: Group): string | null 
   if (settings.paused) return 'the cluster is paused: matriarchctl resume'
   if (settings.standbyCluster) return 'this is a standby cluster. Set up the backups of its primary cluster'
   const plan = settings.backup
-  const isByHand =
+  // The section `backup` has another tool, an external job, a repository number or a command of its own. `backups --setup` writes such a command too,
+  // but also a `storageId`. So only a section without that ID was written by hand.
+  const hasCustomSetup =
     plan && (plan.tool !== 'pgbackrest' || plan.isExternal || plan.repository || plan.command.join() !== plan.tool)
-  return isByHand && plan.storageId === undefined
+  return hasCustomSetup && plan.storageId === undefined
     ? 'the section backup is configured by hand, and is not replaced. To start over, remove it with matriarchctl edit-config'
     : null
 }
@@ -42,19 +48,19 @@ export function withBackups(dynamic: JsonObject, { storageId, file, stanza, repl
   const command = commandWith(file).join(' ')
   const tool = `${command} --stanza=${stanza}`
   const defaults = { ...SCHEDULE, ...('keep_days' in section ? {} : { keep_full: KEEP_FULL }) }
-  const isFirst = !('storage_id' in section)
+  const isFirstSetup = !('storage_id' in section)
   const listed = at(dynamic, ['postgresql', 'create_replica_methods'])
   const methods = Array.isArray(listed) && listed.length > 0 ? textItems(listed) : ['basebackup']
-  const hasMethod = !isFirst && methods.includes(METHOD)
+  const hasMethod = !isFirstSetup && methods.includes(METHOD)
   const hasTimeout = at(dynamic, ['postgresql', 'parameters', 'archive_timeout']) !== undefined
   const isAlways = at(dynamic, ['postgresql', 'parameters', 'archive_mode']) === 'always'
   return mergePatch(dynamic, {
-    backup: { ...(isFirst && defaults), ...section, command, storage_id: storageId },
+    backup: { ...(isFirstSetup && defaults), ...section, command, storage_id: storageId },
     postgresql: {
       parameters: {
         archive_mode: isAlways ? 'always' : 'on',
         archive_command: `${tool} archive-push "%p"`,
-        ...(isFirst && !hasTimeout && { archive_timeout: ARCHIVE_TIMEOUT }),
+        ...(isFirstSetup && !hasTimeout && { archive_timeout: ARCHIVE_TIMEOUT }),
       },
       recovery_conf: { restore_command: `${tool} archive-get %f "%p"` },
       ...((replicasFromBackup || hasMethod) && {

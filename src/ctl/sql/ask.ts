@@ -11,8 +11,8 @@ export interface Link {
 export type Rows = SqlRows['rows']
 
 /**
- * Runs one transaction on a connection of its own, with a deadline.
- * @param signal ends the wait early. A caller that has to clean up after Ctrl-C passes none
+ * Runs one transaction on a connection of its own. `ANSWER_MS` counts from the end of the login, for which the SQL client has its own limit.
+ * @param signal ends the wait for the answer, but not that for the login. A caller that has to clean up after Ctrl-C passes none
  */
 export async function askServer(
   { sql, clock }: Link,

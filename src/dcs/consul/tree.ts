@@ -54,6 +54,7 @@ export class ConsulTree implements Tree {
       const read = await this.readAll(budget)
       return read.kind === 'done' ? { kind: 'ready' } : { kind: 'stopped', reason: read.reason }
     }
+    // A session outcome `held` means that this agent has a live session.
     const session = await member.session.ensure(budget)
     if (session.kind !== 'held') return { kind: 'stopped', reason: session.reason }
     member.mirror.start()
@@ -68,7 +69,8 @@ export class ConsulTree implements Tree {
       return { kind: 'done', value: new Map([...read.value].filter(([key]) => isKnownKey(key))) }
     }
     const { mirror, source } = member
-    // While the watch covers only the urgent keys (`mustBeAsked`), it misses new WAL positions, so the keys are listed.
+    // In a quiet cluster the watch covers only the keys that must wake the HA loop, such as `leader` and `sync` (source.ts), and misses the members'
+    // new WAL positions. `mustBeAsked` says that this is so and the last listing is no longer fresh, so the keys are listed again.
     const isCurrent =
       (await mirror.whenCurrent(budget, timing.now.ttlMs)) && (!source.mustBeAsked || (await mirror.refresh(budget)))
     if (!isCurrent) return { kind: 'unknown', reason: mirror.trouble }
@@ -162,8 +164,8 @@ export class ConsulTree implements Tree {
   async #attempt(write: Write, conditions: readonly Condition[], budget: Budget): Promise<WriteOutcome> {
     const { gateway, prefix, member } = this.#parts
     const { key, to } = write
-    const cached = this.copy
-    let knownKeys = cached
+    const cachedAtStart = this.copy
+    let knownKeys = cachedAtStart
     // `deletesFirst`: the key is bound to another session, so the transaction deletes it first. `mayHaveApplied`: an
     // attempt's answer was lost.
     let deletesFirst = false
@@ -204,7 +206,8 @@ export class ConsulTree implements Tree {
       const verdict = readVerdict(answer, checks.length)
       if (verdict.kind === 'applied') return this.#applied(write, id, lease, verdict.revision)
       const isLast = round === MAX_ATTEMPTS
-      // `held` means that another session has the key, and `held-back` that the key's lock delay has not ended.
+      // Unlike a session's `held`, the verdict `held` means that another session has the key. `held-back` means that the key is in its lock delay,
+      // the time after the end of a session in which Consul gives that session's keys to nobody.
       if (verdict.kind === 'held' && !deletesFirst && !isLast) {
         deletesFirst = true
         continue
@@ -222,12 +225,12 @@ export class ConsulTree implements Tree {
         member?.session.forget(id)
         continue
       }
-      // A condition on a value was sent as a version from the cached keys. That version may have been outdated, even if the watch has updated
-      // the cache by now, so the keys are read from Consul for the next attempt.
+      // A condition on a value was sent as a version from `knownKeys`. The identity tests ask whether those keys came from the cache and not from
+      // `readAll`. If so, the version may have been outdated, so the next attempt reads the keys from Consul.
       if (
         textConditions.length > 0 &&
         knownKeys !== null &&
-        (knownKeys === cached || knownKeys === this.copy) &&
+        (knownKeys === cachedAtStart || knownKeys === this.copy) &&
         !isLast
       ) {
         knownKeys = null

@@ -8,7 +8,7 @@ import type { Incident, IncidentKind } from './story.ts'
 /**
  * In a stall a server runs but makes no progress, as on a hung disk. For `matriarchctl why`, this file decides from the journal whether a stall
  * caused a failover, only accompanied one, or is an incident (`Incident`) of its own. An incident's `subject` is the member that it is about, and its
- * `anchor` is its central event. Incidents are also called stories. A DCS outage that cost no primary its role is reported as a stall too.
+ * `anchor` is its central event. A DCS outage that cost no primary its role is reported as a stall too.
  */
 
 /** Stalls that begin within this time are one incident, as when a standby's disk hangs and commits wait for that standby. */
@@ -59,20 +59,20 @@ function episodesIn(events: readonly JournalEvent[]): readonly StallEpisode[] {
 }
 
 /** Adds each stall to the change of primary that it caused or accompanied. The other stalls become incidents of their own. */
-export function withStalls(stories: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
-  const all = [...stories]
+export function withStalls(incidents: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
+  const all = [...incidents]
   // Stalls that can cost a primary its role come first, because they move the beginning of their incidents, and so decide which other stalls belong
   // to those incidents.
   for (const episode of episodesIn(events).toSorted((a, b) => Number(b.isDisabling) - Number(a.isDisabling))) {
-    const story = all.find((one) => isCauseOf(episode, one)) ?? all.findLast((one) => accompanies(episode, one))
-    if (story) all[all.indexOf(story)] = withEpisode(story, episode, events)
-    else all.push(withEpisode(emptyStory(episode), episode, events))
+    const incident = all.find((one) => isCauseOf(episode, one)) ?? all.findLast((one) => accompanies(episode, one))
+    if (incident) all[all.indexOf(incident)] = withEpisode(incident, episode, events)
+    else all.push(withEpisode(emptyIncident(episode), episode, events))
   }
   return [...all, ...dcsStalls(all, events)]
 }
 
 /** Returns the DCS outages that no other incident reports, because the primary outlasted them. */
-function dcsStalls(stories: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
+function dcsStalls(incidents: readonly Incident[], events: readonly JournalEvent[]): readonly Incident[] {
   // A run is a series of unanswered DCS requests, each within `SAME_INCIDENT_MS` of the one before.
   const runs: [JournalEvent, ...JournalEvent[]][] = []
   for (const event of events.filter(isStoreSilent)) {
@@ -80,59 +80,60 @@ function dcsStalls(stories: readonly Incident[], events: readonly JournalEvent[]
     if (run && event.at - (run.at(-1)?.at ?? 0) <= SAME_INCIDENT_MS) run.push(event)
     else runs.push([event])
   }
-  const roleLosses = stories.filter(({ kind }) => LOST_ROLE.includes(kind))
+  const roleLosses = incidents.filter(({ kind }) => LOST_ROLE.includes(kind))
   return runs.flatMap((run): Incident[] => {
     const [began] = run
     const until = run.at(-1)?.at ?? began.at
-    if (roleLosses.some((story) => story.from <= until + SAME_INCIDENT_MS && story.until >= began.at)) return []
-    return [{ ...emptyStory({ began, from: began.at }), until, events: run }]
+    if (roleLosses.some((incident) => incident.from <= until + SAME_INCIDENT_MS && incident.until >= began.at))
+      return []
+    return [{ ...emptyIncident({ began, from: began.at }), until, events: run }]
   })
 }
 
-function isCauseOf({ began, ended, isDisabling }: StallEpisode, story: Incident): boolean {
-  const { kind, subject, anchor, from } = story
+function isCauseOf({ began, ended, isDisabling }: StallEpisode, incident: Incident): boolean {
+  const { kind, subject, anchor, from } = incident
   if (!isDisabling || began.member !== subject || !LOST_ROLE.includes(kind)) return false
   // The stall is the cause only if the primary was demoted or fenced, or a request replaced it. Otherwise its host was lost during the stall.
-  const steppedDown = story.events.some(
+  const steppedDown = incident.events.some(
     (one) =>
       one.member === subject &&
       one.at <= anchor.at &&
       (isStep(one, 'did', 'demote') || isStep(one, 'saw', 'lease guard struck')),
   )
   return (
-    (steppedDown || story.request !== null) &&
+    (steppedDown || incident.request !== null) &&
     began.at <= anchor.at &&
     (ended === null || ended.at >= from - CAUSE_GAP_MS)
   )
 }
 
 /** Whether a stall belongs to an incident without being its cause: it began close to another stall, or during a change of leader. */
-function accompanies({ from, began }: StallEpisode, story: Incident): boolean {
-  if (story.kind === 'stall') return Math.abs(from - story.from) <= SAME_INCIDENT_MS
-  if (story.kind === 'bootstrap' || !story.leaders || began.at < story.from) return false
+function accompanies({ from, began }: StallEpisode, incident: Incident): boolean {
+  if (incident.kind === 'stall') return Math.abs(from - incident.from) <= SAME_INCIDENT_MS
+  if (incident.kind === 'bootstrap' || !incident.leaders || began.at < incident.from) return false
   // A stall of the former leader counts until the incident ends. That of any other member counts only if it began by the time of the anchor, so that
   // a stall of the new primary is another incident.
-  return from <= (began.member === story.leaders.before ? story.until : story.anchor.at)
+  return from <= (began.member === incident.leaders.before ? incident.until : incident.anchor.at)
 }
 
-function emptyStory({ began, from }: Pick<StallEpisode, 'began' | 'from'>): Incident {
+function emptyIncident({ began, from }: Pick<StallEpisode, 'began' | 'from'>): Incident {
   const none = { leaders: null, request: null, askedBy: null, isFormerSilent: false, events: [] }
   return { ...none, kind: 'stall', from, until: began.at, subject: began.member, anchor: began }
 }
 
 /** Adds the events of a stall, and the agent's responses to it, to an incident. */
-function withEpisode(story: Incident, episode: StallEpisode, events: readonly JournalEvent[]): Incident {
+function withEpisode(incident: Incident, episode: StallEpisode, events: readonly JournalEvent[]): Incident {
   const { began, ended } = episode
-  const isStallIncident = story.kind === 'stall'
-  const lastAt = isStallIncident ? (ended?.at ?? Number.POSITIVE_INFINITY) + CAUSE_GAP_MS : story.until
+  const isStallIncident = incident.kind === 'stall'
+  const lastAt = isStallIncident ? (ended?.at ?? Number.POSITIVE_INFINITY) + CAUSE_GAP_MS : incident.until
   const reactions = events.filter(
     (one) => one.member === began.member && one.at >= began.at && one.at <= lastAt && isReaction(one),
   )
-  const merged = [...new Set([...story.events, began, ...reactions, ended ?? began])].sort((a, b) => a.at - b.at)
+  const merged = [...new Set([...incident.events, began, ...reactions, ended ?? began])].sort((a, b) => a.at - b.at)
   return {
-    ...story,
-    from: isStallIncident || isCauseOf(episode, story) ? Math.min(story.from, episode.from) : story.from,
-    until: isStallIncident ? (merged.at(-1)?.at ?? story.until) : story.until,
+    ...incident,
+    from: isStallIncident || isCauseOf(episode, incident) ? Math.min(incident.from, episode.from) : incident.from,
+    until: isStallIncident ? (merged.at(-1)?.at ?? incident.until) : incident.until,
     events: merged,
   }
 }
@@ -147,12 +148,12 @@ function isReaction(event: JournalEvent): boolean {
 }
 
 /** Describes the stalls that an incident is about or that cost the primary its role. Returns `null` if there were none. */
-export function stallReason(story: Incident): string | null {
-  if (isStoreSilent(story.anchor))
-    return `${namesText([...new Set(story.events.map(({ member }) => member))].sort())} got no answer from the DCS.`
-  const episodes = episodesIn(story.events).filter((one) => story.kind === 'stall' || isCauseOf(one, story))
+export function stallReason(incident: Incident): string | null {
+  if (isStoreSilent(incident.anchor))
+    return `${namesText([...new Set(incident.events.map(({ member }) => member))].sort())} got no answer from the DCS.`
+  const episodes = episodesIn(incident.events).filter((one) => incident.kind === 'stall' || isCauseOf(one, incident))
   if (episodes.length === 0) return null
-  const decision = story.events.findLast((event) => event.kind === 'decided' && isReaction(event))
+  const decision = incident.events.findLast((event) => event.kind === 'decided' && isReaction(event))
   const decided = decision ? [`${decision.member} ${stepWords(decision)}.`] : []
   return [...new Set(episodes.map(({ sentence }) => sentence)), ...decided].join(' ')
 }

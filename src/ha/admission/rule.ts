@@ -1,11 +1,14 @@
 /**
  * Decides when a leader that is not promoted yet may admit clients. Clients should see only commits that are replicated, but a primary shows every
  * commit in its WAL, also those that were still waiting for a standby. So in the synchronous modes a leader stays a hot standby until the other
- * members have its WAL (the catch-up). No acknowledged commit depends on this wait: `synchronous_standby_names` protects those. So the wait ends
- * whenever it could keep a standby from returning, for example if that standby needs a primary for its rewind.
+ * members have its WAL (the catch-up). No acknowledged commit depends on this wait: `synchronous_standby_names` protects those. So the wait may end
+ * without success: at its time limit, or at once if all awaited standbys need a primary first, as for a rewind.
  *
  * In *strict mode* (`minimumSync` above 0) commits wait even if no synchronous standby is left. The *voters* are the synchronous standbys that the
- * `sync` key names. The names of the waits, such as `further standbys`, select their time limits in src/cluster/reports/waits.ts.
+ * `sync` key names. There are three waits, whose time limits are in src/cluster/reports/waits.ts:
+ * - `further standbys` (`GRACE_MS`): one standby already has the WAL, or there is none to wait for outside strict mode.
+ * - `standbys` (`retry_timeout`): the usual wait outside strict mode. Strict mode uses it while none of the awaited standbys is ready.
+ * - `strict standbys` (`ttl`): the usual wait in strict mode.
  */
 
 import type { Member } from '../../cluster/keys/member.ts'
@@ -85,7 +88,7 @@ type CatchUpRule = (tally: Tally) => CatchUpVerdict | null
 const CATCH_UP_RULES: readonly CatchUpRule[] = [
   onlyDelayedReplicasLeft,
   synchronousStandbysHaveWal,
-  anyCopyAfterGrace,
+  anyHolderAfterGrace,
   standbysNeedPrimary,
   strictWaitStalled,
   waitTimedOut,
@@ -119,14 +122,14 @@ function synchronousStandbysHaveWal(tally: Tally): CatchUpVerdict | null {
  * After `GRACE_MS`, one standby with all of the leader's WAL is enough. While a standby that the `sync` key names is behind, that time starts
  * anew whenever a standby receives WAL.
  */
-function anyCopyAfterGrace(tally: Tally): CatchUpVerdict | null {
+function anyHolderAfterGrace(tally: Tally): CatchUpVerdict | null {
   const { view, holders, behind, stalledMs, waitedMs } = tally
   const isVoterBehind = behind.some(({ name }) => isVoter(view.sync, name))
   const end = { kind: 'replicated', because: `its WAL is on ${names(holders)}` } as const
   return holders.length === 0 ? null : waitUpTo('further standbys', isVoterBehind ? stalledMs : waitedMs, tally, end)
 }
 
-/** Ends the wait if all awaited standbys need a rewind or a copy. Both repairs need a primary, so waiting for them would be a deadlock. */
+/** Ends the wait if all awaited standbys need a rewind or a base backup. Both need a primary, so waiting for them would be a deadlock. */
 function standbysNeedPrimary({ awaited, end }: Tally): CatchUpVerdict | null {
   if (awaited.length === 0 || !awaited.every((one) => one.state === 'empty' || hasDiverged(one, end))) return null
   return { kind: 'give up', because: `${names(awaited)} must first be rewound or copied from a primary` }
@@ -157,14 +160,16 @@ function tallyOf(facts: CatchUpFacts): Tally {
   const isStrict = minimumSync(facts.settings) > 0
   const hasLeaderWal = ({ lsn, timeline }: Standby): boolean =>
     timeline === end?.timeline && lsn !== null && lsn >= end.lsn
-  // Without strict mode, counting the copy of a delayed replica would make the first commits wait for it.
+  // A delayed replica that has the leader's WAL counts only in strict mode. Otherwise it could bring about the verdict `replicated`, after which the
+  // new primary keeps its synchronous standbys until they connect (catch-up.ts). A delayed replica connects late, and commits would wait meanwhile.
   const delayed = standbys.filter((one) => one.state === 'delayed' && !(isStrict && hasLeaderWal(one)))
   const awaited = standbys.filter((one) => one.state !== 'silent' && !delayed.includes(one))
   const holders = awaited.filter(hasLeaderWal)
   const behind = awaited.filter((one) => !hasLeaderWal(one))
   const leftOut = new NameSet([facts.name, ...delayed.map(({ name }) => name)])
   const voters = sync.voters.filter((voter) => !leftOut.has(voter))
-  // The key's leader counts too, because it is a former primary. If the key names no other usable voter, any standby counts.
+  // A former primary that the `sync` key still names as leader counts like a voter, because the new primary inherits it as one (src/ha/sync/plan.ts).
+  // If the key names no usable voter, any standby counts.
   const countsAsSynchronous = ({ name }: Standby): boolean =>
     voters.length === 0 || isVoter(sync, name) || isSyncLeader(sync, name)
   // A commit needs the confirmations of all voters but `quorum`, which is 0 outside quorum mode. Delayed replicas and this leader cannot give one.

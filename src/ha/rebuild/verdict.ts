@@ -55,14 +55,17 @@ function isRebuildable(data: ReplacementProof): data is keyof typeof REBUILDABLE
   return data in REBUILDABLE
 }
 
-/** For data that no rebuild may replace, `adviceOn` warns that they may be the real data, and says to copy them first. */
+/**
+ * For data that no rebuild may replace, `adviceOn` warns that they may be the real data, and says to copy them first. Its second argument is the
+ * advice for `replaceable` data. This file never calls it for those, and so passes ''.
+ */
 function rebuildAdvice(data: ReplacementProof, setting: 'on' | 'off'): string {
   return isRebuildable(data) ? REBUILDABLE[data][setting] : adviceOn(data, '')
 }
 
 /**
- * The reasons why a standby whose WAL is gone is not rebuilt. The first one that applies counts. Risks to the data come first, so that
- * `off` and the later reasons, which lead to a new copy, are reported only for data that a new copy may replace.
+ * The reasons why a standby whose WAL is gone is not rebuilt. The first one that applies counts, so the risks to the data come first. The reasons
+ * from `off` on advise or announce a new copy, and `status` must not do that while such a risk exists.
  */
 const REFUSALS = {
   'archive may have it': ({ wal }) =>

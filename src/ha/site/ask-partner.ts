@@ -52,11 +52,11 @@ async function readOwnSiteFacts(
     recorded: view.history,
     local: control && { timeline: last, switches },
     checkpointMs: localTimeMs(control?.items['Time of latest checkpoint'] ?? ''),
-    // `reserved` is the highest timeline that a leader of this site has reserved, and `followed` the last that this site has streamed from the
-    // partner.
+    // The highest timeline that a leader of this site has reserved.
     reserved: view.status.timeline ?? 0,
-    // Until a swap (a planned exchange of the sites' roles) is finished, the partner may not have followed this site, and may have been promoted from
-    // the same timeline.
+    // `followed` is the last timeline that this site has streamed from the partner. A fork of the two histories on that timeline is explained by this
+    // site's own promotion, and so does not suggest a takeover by the partner. During a swap (a planned exchange of the sites' roles) that
+    // explanation does not count: the partner may not stream from this site yet, and may have been promoted from the same timeline.
     followed: settings.clusterSwap ? null : (view.status.followedTimeline ?? null),
     // The other system identifiers that this cluster has had or gets through a major upgrade.
     otherSystems: upgradeSystems(view.config?.document ?? {}).filter((system) => system !== view.initialize),
@@ -78,7 +78,8 @@ async function askServer(
     (accepts) => (acceptsConnections = accepts),
     () => false,
   )
-  // `rewindSource` logs in to the server and asks for its role. The timeline history is fetched only if the answer makes it necessary.
+  // Nothing is rewound here. `rewindSource` is used because it asks what is needed: whether the server is a primary, and if so its timeline and
+  // history. If the server runs but gives no history, as a standby does, `historyOf` asks for it.
   const [own, source] = await Promise.all([ownFacts, recovery.rewindSource(upstream, signal)])
   if (source.kind === 'unreachable') onFailure(address, source.reason)
   const historyAnswer = needsHistory({ source, acceptsConnections }) ? await recovery.historyOf(upstream, signal) : null

@@ -53,8 +53,9 @@ export function expectsStandbys(c: Leader & Pick<Cycle, 'memory' | 'clock'>): bo
 
 /**
  * Whether this standby may be promoted only once it is proven that its commits will wait for standbys. Strict mode (`minimumSync` above 0) always
- * needs that proof. Otherwise it is needed if this member would have standbys, except for a placeholder that an earlier agent has set (`unproven`).
- * Such a placeholder is nearly always in force, and the `sync` key names no standby until that is proven.
+ * needs that proof. Otherwise it is needed if this member would have standbys, with one exception: `unproven` means that the placeholder was already
+ * set when this agent first saw the checkpointer, as after a restart of the agent. The checkpointer has nearly always read such a placeholder, and
+ * after the promotion the `sync` key names no standby until that is proven.
  */
 export function needsProofToPromote(c: Leader, seen: Observation | null): boolean {
   return minimumSync(c.settings) > 0 || (hasOtherStandbys(c) && seen?.syncDoubt !== 'unproven')

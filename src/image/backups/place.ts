@@ -15,7 +15,10 @@ export interface Container {
 }
 
 export interface ArchiveRequest extends Container {
-  /** The names of the archive's variables begin with this. It is empty for this cluster's own archive. */
+  /**
+   * The names of the archive's variables begin with this. It is empty for this cluster's own archive. It is unrelated to a `_PREFIX` at the end of a
+   * variable's name, which means a URL or a directory (`WALG_S3_PREFIX`), or a text before the scope (`WAL_BUCKET_SCOPE_PREFIX`).
+   */
   readonly prefix: '' | 'CLONE_' | 'STANDBY_'
   /** The cluster that writes to the archive. */
   readonly scope: string
@@ -47,7 +50,10 @@ export interface Bucket {
   readonly isDerived: boolean
 }
 
-/** For each cloud, the variables that name only a bucket (`buckets`), and those that give a whole URL (`prefixes`) and take precedence. */
+/**
+ * For each cloud, the variables that name only a bucket (`buckets`), and those that give a whole URL (`prefixes`, WAL-G's term). A URL takes
+ * precedence.
+ */
 const CLOUDS = [
   { kind: 's3', buckets: ['WAL_S3_BUCKET'], prefixes: ['WALG_S3_PREFIX', 'WALE_S3_PREFIX'] },
   { kind: 'gs', buckets: ['WAL_GS_BUCKET', 'WAL_GCS_BUCKET'], prefixes: ['WALG_GS_PREFIX', 'WALE_GS_PREFIX'] },
@@ -76,14 +82,15 @@ export function readBucket(variables: Variables, request: ArchiveRequest): Bucke
 }
 
 /**
- * Returns Spilo's default path, `/spilo/PREFIXscopeSUFFIX`. Without a variable for it, the prefix is the namespace and a dash, except in `default`.
+ * Returns Spilo's default path: `/spilo/`, then the scope between the values of `WAL_BUCKET_SCOPE_PREFIX` and `WAL_BUCKET_SCOPE_SUFFIX`. The first
+ * defaults to the namespace and a dash, or to nothing in the namespace `default`.
  */
 function derivedPath(variables: Variables, { prefix, scope }: ArchiveRequest): string {
   const ofPod = variables.text('DCS_ENABLE_KUBERNETES_API') && variables.text('POD_NAMESPACE')
   const namespace = variables.text('NAMESPACE') ?? ofPod ?? 'default'
-  const before =
+  const scopePrefix =
     variables.textEvenIfEmpty(`${prefix}WAL_BUCKET_SCOPE_PREFIX`) ?? (namespace === 'default' ? '' : `${namespace}-`)
-  return `/spilo/${before}${scope}${variables.text(`${prefix}WAL_BUCKET_SCOPE_SUFFIX`) ?? ''}`
+  return `/spilo/${scopePrefix}${scope}${variables.text(`${prefix}WAL_BUCKET_SCOPE_SUFFIX`) ?? ''}`
 }
 
 /** Returns the directory of an archive on a file system, or `null` if none is set. */

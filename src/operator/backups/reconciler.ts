@@ -33,8 +33,9 @@ interface Repository {
 }
 
 const NO_CLUSTER = 'spec.cluster.name names no cluster in this namespace'
+/** The interval while a Backup is unfinished and there is a leader. */
 const RUNNING_POLL_MS = 2000
-/** The interval while there is no leader or no report, a backup runs, or the repository has none yet. */
+/** The interval while an unfinished Backup has no leader, or the leader gives no report, is busy, or lists no backup yet. */
 const UNSETTLED_POLL_MS = 15_000
 /**
  * The backup report is polled this often while the recovery window ends before the present. No member key changes when the window reaches the

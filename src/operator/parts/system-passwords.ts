@@ -35,7 +35,8 @@ export async function readApplied({ api, manifest, budget }: ReconcileScope): Pr
 
 /**
  * Pods read their passwords from the Secret `NAME.applied`, so it has to exist before them. If it was deleted, it is filled again from the users'
- * Secrets. If no member runs yet, the volumes may hold data with other passwords, so the record is marked for a check.
+ * Secrets. If no member runs yet, the volumes may hold data with other passwords, so the record gets the mark `isUnchecked`, which
+ * `applySystemPasswords` clears.
  * @returns what went wrong
  */
 export async function recordFirstPasswords(
@@ -65,13 +66,17 @@ async function hasOwnPasswords({ api, manifest, settings, budget }: ReconcileSco
 export interface PasswordState {
   /** `NAME.applied` has got a new password. */
   readonly isChanged: boolean
-  /** Why the operator cannot log in, although no change of a Secret is pending. Pods may still be replaced, because a newer image may cure that. */
+  /** Why the operator cannot log in, although no new edit of a Secret waits. Pods may still be replaced, because a newer image may cure that. */
   readonly lockout: string | null
 }
 
 /**
- * Applies the Secrets of the system users: first to the server, then to the Secret `NAME.applied`. That Secret counts the edits, and a higher count
- * replaces the pods. If the server may have other passwords than those on record, this also sets them again.
+ * Brings the server's passwords, and then their record in the Secret `NAME.applied`, in line with the Secrets of the system users. One login to the
+ * leader (`ensureServerPasswords`) serves three jobs:
+ * - An *edit* of a Secret goes to the server. The record counts the edits, and a higher count replaces the pods.
+ * - A *check* compares the server's passwords with a record that is marked `isUnchecked`, and then clears that mark.
+ * - A *repair* sets the passwords again where a check finds others, or the primary refuses its replicas. If the operator's own login is refused, the
+ *   leader's agent first sets the superuser's password.
  * @param areMembersCurrent every member pod has the current template, and so the passwords on record
  */
 export async function applySystemPasswords(
@@ -82,37 +87,41 @@ export async function applySystemPasswords(
   report: Pick<Report, 'createEvent'>,
 ): Promise<Outcome<PasswordState>> {
   const { manifest, log } = scope
+  // Stage 1: find out whether an edit, a check or a repair is due.
   const after = appliedAfter(before, wanted, areMembersCurrent)
   const changes = after.memberChanges + after.poolerChanges
   const isNewEdit = before !== null && changes > before.memberChanges + before.poolerChanges
   // A change is refused during a pause, because no pod is replaced then, and the replicas would be left with the old password.
   if (isNewEdit && isPaused) return failed('a Secret of a system user has changed: resume the cluster to apply it')
-  // A Secret has been edited at some time, now or earlier.
-  const isEdited = changes > 0
+  const wasEverEdited = changes > 0
   const isLeaderHealthy = leader !== null && members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true
-  // A new password has to reach the server before the record, so nothing changes until there is a healthy leader.
-  if (managesRoles(scope) && isEdited && !isLeaderHealthy) return done({ isChanged: false, lockout: null })
+  // A new password has to reach the server before the record. After the first edit the server is compared again and again, because a failover can
+  // undo a change. So from then on nothing is recorded without a healthy leader.
+  if (managesRoles(scope) && wasEverEdited && !isLeaderHealthy) return done({ isChanged: false, lockout: null })
   const canSetPasswords = managesRoles(scope) && isLeaderHealthy
   const areRefused = areReplicasRefused(members ?? [], pods)
   // The server's passwords are in doubt if the record was never checked against the data, or if the primary refuses its replicas.
   const mayDifferOnServer = canSetPasswords && !isPaused && (before?.isUnchecked === true || areRefused)
+  // If the members take their passwords from elsewhere, the Secrets do not say what the server should have.
   const mayRepair = mayDifferOnServer && !(await hasOwnPasswords(scope))
-  const task = { before, wanted, isEdited, mayRepair, areRefused }
-  // `isChecked`: the operator has logged in and compared the passwords, or need not because the members take theirs from elsewhere.
+  const task = { before, wanted, isEdited: wasEverEdited, mayRepair, areRefused }
+  // Stage 2: log in, and set the passwords that differ. `isChecked`: the operator has compared them, or need not because of `hasOwnPasswords`.
   const { failure, isChecked } =
-    canSetPasswords && (isEdited || mayRepair)
+    canSetPasswords && (wasEverEdited || mayRepair)
       ? await ensureServerPasswords(scope, { ...task, leader, agent: agents.get(leader.name) }, report)
       : { failure: null, isChecked: mayDifferOnServer }
-  // If only the repair has failed, the reconciliation goes on, and reports that as `lockout`.
+  // A failed check or repair does not end the reconciliation, unless a new edit waits too. It is returned as `lockout`.
   if (failure !== null && (isNewEdit || !mayRepair)) return failed(failure)
+  // Stage 3: write the record, if it differs from the stored one. `after` never has the mark `isUnchecked`, and `updateSecret` keeps the entries that
+  // it is not given. So the mark remains if `data` omits it, and only an explicit 'false' clears it.
   const name = appliedSecret(manifest.name)
-  const uncheckedMark = before?.isUnchecked && !isChecked ? { isUnchecked: before.isUnchecked } : {}
+  const remainingMark = before?.isUnchecked && !isChecked ? { isUnchecked: before.isUnchecked } : {}
   const data = { ...printApplied(after), ...(before?.isUnchecked && isChecked ? { isUnchecked: 'false' } : {}) }
   const stored = await ensureSecret(scope, name, () => data)
   if (typeof stored === 'string') return failed(stored)
   if (isNewEdit)
     log.info(`${manifest.namespace}/${manifest.name}: a system password has changed; its pods are replaced`)
-  const updateError = isDeepStrictEqual(parseApplied(stored), { ...after, ...uncheckedMark })
+  const updateError = isDeepStrictEqual(parseApplied(stored), { ...after, ...remainingMark })
     ? null
     : await updateSecret(scope, name, data)
   return updateError === null ? done({ isChanged: isNewEdit, lockout: failure }) : failed(updateError)

@@ -13,7 +13,7 @@ const PORTION_MS = 20_000
 /**
  * Analyzes some of the tables, because pg_upgrade leaves the planner without statistics. A failure appears in the status, and the user can finish the
  * upgrade in spite of it.
- * @returns why some tables are left, or `null` if none is
+ * @returns why some tables are left, or `null` if each has been tried without an error. A table that `SKIP_LOCKED` passes over causes no error.
  */
 export async function gatherStatistics(access: LeaderLogin, clock: Clock): Promise<string | null> {
   const end = later(clock.now(), PORTION_MS)

@@ -34,7 +34,7 @@ import { givenUpText, holderName, retentionText } from './words.ts'
 export interface WalKeeperHost {
   /** The cluster as the agent last read it. */
   readonly cluster: () => Cluster
-  /** A rewind, a copy or a restore may be changing the files. */
+  /** Whether a long action other than a start runs. It may be a repair of the data (a rewind, a copy or a restore), which changes the files. */
   readonly isRepairing: () => boolean
   /** Whether the member that had this slot was removed from the cluster, and so needs no WAL. */
   readonly isOfRemovedMember?: (slot: string) => boolean
@@ -70,8 +70,8 @@ type Parts = Pick<Context, 'clock' | 'log' | 'problems' | 'config' | 'commands'>
 const FASTEST_BYTES_PER_MS = 500_000
 const MIN_PAUSE_MS = 250
 const STATEMENT_LIMIT_MS = 5000
-const REPAIR_LIMIT_MS = 600_000
-/** The backoff after a repair that has freed nothing. Each such attempt is logged. */
+const REMEDY_LIMIT_MS = 600_000
+/** The backoff after a remedy that has freed nothing. Each such attempt is logged. */
 const PAUSES_MS = { first: 1000, most: 30_000 }
 
 const TERMINATE_CONSUMER =
@@ -82,8 +82,8 @@ const ADVANCE = 'SELECT pg_replication_slot_advance($1, $2::pg_lsn)'
 const TERMINATION_MS = 100
 
 /**
- * Keeps WAL from filling its disk, at which PostgreSQL would crash. When space is short, it "gives up" the slots that `judgeWalSpace` names: it drops a
- * logical slot, and advances a physical one. It then forces a checkpoint. It also keeps a "reserve", a filler file in `pg_wal` that it shrinks when
+ * Keeps WAL from filling its disk, at which PostgreSQL would crash. When space is short, it "gives up" the slots that `judgeWalSpace` names: it drops
+ * a logical slot, and advances a physical one. It then forces a checkpoint. It also keeps a "reserve", a filler file in `pg_wal` that it shrinks when
  * the disk is full, so that the server can recover.
  *
  * It works beside the HA cycle and on a connection of its own, because a small disk fills within `loop_wait`, and a disk that hangs must hold up
@@ -103,11 +103,14 @@ export class WalKeeper implements GivenUpSlots {
   readonly #slotStandstills = new Standstills()
   /** Physical slots that were given up, with the position to which they were advanced. An entry stays until its consumer has passed that. */
   readonly #advanced = new Map<string, Lsn>()
-  /** Repairs that run (`againAt` is `null`), or that changed nothing and back off. */
-  readonly #repairs = new Map<string, { readonly againAt: Instant | null; readonly failures: number }>()
+  /** Remedies that run (`againAt` is `null`), or that changed nothing and back off. */
+  readonly #remedies = new Map<string, { readonly againAt: Instant | null; readonly failures: number }>()
   #lastFacts: WalFacts | null = null
-  /** Whether the agent has archived all the WAL that it can since the last check. With `archive_library` it can archive none. */
-  #hasArchivedAll = false
+  /**
+   * Whether `#archive` has ended without a failure since the last check. That includes archiving nothing because there is no `archive_command`, as
+   * with `archive_library`.
+   */
+  #hasArchivedWhatItCan = false
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -155,9 +158,9 @@ export class WalKeeper implements GivenUpSlots {
     if (this.#retention && server.state !== 'running') this.#retention = { ...this.#retention, roomBytes: null }
     const verdict = isWalLarge && server.state === 'running' ? await this.#reclaimSpace(disk, host) : null
     host.onSample({ ...disk, walBytes, reserveBytes: reserved, retention: this.#retention })
-    const hasArchivedAll = this.#hasArchivedAll
-    this.#hasArchivedAll = false
-    if (disk.freeBytes < disk.segmentBytes) await this.#onFullDisk(disk, verdict, host, hasArchivedAll)
+    const hasArchivedWhatItCan = this.#hasArchivedWhatItCan
+    this.#hasArchivedWhatItCan = false
+    if (disk.freeBytes < disk.segmentBytes) await this.#onFullDisk(disk, verdict, host, hasArchivedWhatItCan)
     else if ((isWalLarge || disk.freeBytes < 2 * bytes) && server.state === 'running') this.#keepReserve(disk, reserved)
     if (verdict?.needsCheckpoint) this.#checkpoint(disk, host.signal)
     return disk.freeBytes
@@ -195,7 +198,7 @@ export class WalKeeper implements GivenUpSlots {
       const isGapPublished =
         entryForSlot(facts.view.status.logicalSlots, name)?.gap || isGapAcknowledged(facts.settings, name, position)
       if (isGapPublished || !expendable.includes(holder))
-        await this.#attemptRepair(`Giving up slot ${name}`, () => this.#giveUp(holder, facts, host.signal))
+        await this.#attemptRemedy(`Giving up slot ${name}`, () => this.#giveUp(holder, facts, host.signal))
       else host.wake()
     }
     return verdict
@@ -215,7 +218,7 @@ export class WalKeeper implements GivenUpSlots {
     if (problems.report('wal_retained', text)) log.warning(String(text))
     for (const [name, at] of this.#advanced)
       if (!users.slots.some((slot) => slot.name === name && slot.position <= at)) this.#advanced.delete(name)
-    // Only the leader reports slots that were given up, because it may still have the WAL that a standby has given up.
+    // Only the leader reports slots that were given up. If a standby gives one up, its consumer may still get that WAL from the leader.
     const isLeader = lockOwner(view) === config().name
     const missed = [...this.#advanced.keys()].filter((name) => !host.isOfRemovedMember?.(name))
     problems.report('slot_given_up', isLeader ? givenUpText(missed) : null)
@@ -245,8 +248,8 @@ export class WalKeeper implements GivenUpSlots {
 
   /** Starts a checkpoint in the background. It has helped only if the oldest segment is gone afterwards. */
   #checkpoint(before: WalDisk, signal: AbortSignal): void {
-    void this.#attemptRepair('A checkpoint to make room for WAL', async () => {
-      if ((await this.#parts.sql.checkpoint(signal, REPAIR_LIMIT_MS)) === 'failed') return 'it failed'
+    void this.#attemptRemedy('A checkpoint to make room for WAL', async () => {
+      if ((await this.#parts.sql.checkpoint(signal, REMEDY_LIMIT_MS)) === 'failed') return 'it failed'
       const after = await readWalDisk(this.#directory)
       if (after && least(after.segments) !== least(before.segments)) return null
       return `PostgreSQL removed no segment${this.#lastFacts?.users.inRecovery ? ": a standby waits for the primary's next checkpoint" : ''}`
@@ -257,7 +260,7 @@ export class WalKeeper implements GivenUpSlots {
   #keepReserve({ freeBytes, segmentBytes }: WalDisk, reserved: number): void {
     const bytes = RESERVE_SEGMENTS * segmentBytes
     if (reserved >= bytes || freeBytes < bytes + 3 * segmentBytes) return
-    void this.#attemptRepair(`Writing the reserve ${RESERVE_FILE}`, () =>
+    void this.#attemptRemedy(`Writing the reserve ${RESERVE_FILE}`, () =>
       makeReserve(this.#directory, bytes).then(() => null),
     )
   }
@@ -270,20 +273,22 @@ export class WalKeeper implements GivenUpSlots {
     disk: WalDisk,
     verdict: WalVerdict | null,
     host: WalKeeperHost,
-    hasArchivedAll: boolean,
+    hasArchivedWhatItCan: boolean,
   ): Promise<void> {
     const cluster = host.cluster()
     const unarchived = await firstUnarchived(this.#directory, disk)
-    if (unarchived !== null && !this.#hasArchiver && !hasArchivedAll) {
+    if (unarchived !== null && !this.#hasArchiver && !hasArchivedWhatItCan) {
       if (cluster.settings.paused || host.isRepairing()) return
       // The checks go on while archive_command takes its time.
-      return void this.#attemptRepair('Archiving the WAL of the stopped primary', () => this.#archive(host))
+      return void this.#attemptRemedy('Archiving the WAL of the stopped primary', () => this.#archive(host))
     }
+    // Once the agent has archived what it can, the rest does not count as retained. With `archive_library` only a running server can archive it, and
+    // that server needs the reserve to start.
     const facts = this.#lastFacts && {
       ...this.#lastFacts,
       ...cluster,
       disk,
-      unarchived: hasArchivedAll ? null : unarchived,
+      unarchived: hasArchivedWhatItCan ? null : unarchived,
     }
     // The reserve stays if the archiver or a permanent slot retains WAL, because the released space would only be filled again.
     if (facts && !verdict?.needsCheckpoint && isWalRetentionStuck(facts)) return
@@ -301,7 +306,10 @@ export class WalKeeper implements GivenUpSlots {
     return state === 'running' && role === 'primary'
   }
 
-  /** A primary that cannot start for lack of space comes up as a standby, which has no archiver unless `archive_mode` is `always`. */
+  /**
+   * Whether PostgreSQL's own archiver runs. If a primary cannot start for lack of space, the agent starts it as a standby
+   * (src/ha/failures/stopped-leader.ts), and a standby archives only if `archive_mode` is `always`.
+   */
   get #hasArchiver(): boolean {
     return (
       this.#takesWrites || (this.#parts.server.state === 'running' && this.#lastFacts?.users.archivesAsStandby === true)
@@ -313,27 +321,27 @@ export class WalKeeper implements GivenUpSlots {
     const shouldContinue = (): boolean => !this.#hasArchiver && !isRepairing()
     // The temporary directory may be on the disk that is full.
     const snapshots = { places: scratchDirectories(), mayReadInPlace: () => this.#parts.server.state !== 'running' }
-    const isDone = await withBudget(this.#parts.clock, REPAIR_LIMIT_MS, signal, (budget) =>
+    const isDone = await withBudget(this.#parts.clock, REMEDY_LIMIT_MS, signal, (budget) =>
       archiveReadySegments(this.#parts, budget.signal, shouldContinue, snapshots),
     )
-    this.#hasArchivedAll = isDone
+    this.#hasArchivedWhatItCan = isDone
     return isDone ? null : 'archive_command fails, or was interrupted'
   }
 
   /**
-   * Runs a repair unless it runs already or backs off.
-   * @param attempt returns why the repair changed nothing
+   * Runs a remedy for the lack of space, such as a checkpoint, unless it runs already or backs off.
+   * @param attempt returns why the remedy changed nothing
    */
-  async #attemptRepair(what: string, attempt: () => Promise<string | null>): Promise<void> {
+  async #attemptRemedy(what: string, attempt: () => Promise<string | null>): Promise<void> {
     const { clock, log } = this.#parts
-    const before = this.#repairs.get(what)
+    const before = this.#remedies.get(what)
     if (before && (before.againAt === null || clock.now() < before.againAt)) return
     const failures = before?.failures ?? 0
     const pauseMs = backoff(PAUSES_MS.first, PAUSES_MS.most, failures)
-    this.#repairs.set(what, { againAt: null, failures })
+    this.#remedies.set(what, { againAt: null, failures })
     const failure = await attempt().catch(errorText)
-    if (failure === null) return void this.#repairs.delete(what)
-    this.#repairs.set(what, { againAt: later(clock.now(), pauseMs), failures: failures + 1 })
+    if (failure === null) return void this.#remedies.delete(what)
+    this.#remedies.set(what, { againAt: later(clock.now(), pauseMs), failures: failures + 1 })
     log.warning(`${what} changed nothing: ${failure}. The next attempt waits for ${spanText(pauseMs)}`)
   }
 

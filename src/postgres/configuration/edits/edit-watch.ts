@@ -12,7 +12,7 @@ import { liveSettings } from '../server/live-settings.ts'
 import { addedSettings } from './edits.ts'
 import { type EditFacts, type FileLine, ineffectiveSettingsText, valueAt } from './idle-edits.ts'
 
-/** The lines of the files that postgresql.conf includes, except the agent's own file under `/proc/self` (standby-names-file.ts). */
+/** The lines of postgresql.auto.conf and of the included files, except the agent's own file under `/proc/self` (standby-names-file.ts). */
 const FILE_LINES = `SELECT pg_catalog.lower(name) AS name, setting, sourcefile FROM pg_catalog.pg_file_settings
 WHERE name IS NOT NULL AND sourcefile <> $1 AND sourcefile NOT LIKE '/proc/self/%' ORDER BY seqno`
 
@@ -65,35 +65,36 @@ export class EditWatch {
     const [main, auto] = [mainFilePath(config), autoConfPath(config)]
     const [mainBefore, autoBefore] = await Promise.all([readText(main), readText(auto)])
     const { identity } = this.#parts.server
-    // `own` is the text that the agent last wrote, if the same postmaster still runs. Without it, only those lines count as edits that break the
-    // sorted layout of a generated file (`addedSettings`), and postgresql.auto.conf is not examined.
-    const own = identity !== null && identity === this.#postmasterAtLastWrite ? this.#managed.textOf(main) : null
+    // The text that the agent last wrote counts only while the same postmaster runs. Every setting that differs from it is then an edit. Without that
+    // text, edits are recognized only by breaking the sorted layout of a generated file (`addedSettings`), and postgresql.auto.conf is not examined.
+    const lastWritten =
+      identity !== null && identity === this.#postmasterAtLastWrite ? this.#managed.textOf(main) : null
     const text = await write()
     this.#postmasterAtLastWrite = identity
     await this.#recordDroppedLines(
       main,
       mainBefore,
-      own === null ? addedSettings(mainBefore) : settingsIn(mainBefore),
-      [own, text],
+      lastWritten === null ? addedSettings(mainBefore) : settingsIn(mainBefore),
+      [lastWritten, text],
     )
-    if (own !== null)
-      await this.#recordDroppedLines(auto, autoBefore, settingsIn(autoBefore), [await readText(auto), own])
+    if (lastWritten !== null)
+      await this.#recordDroppedLines(auto, autoBefore, settingsIn(autoBefore), [await readText(auto), lastWritten])
     return text
   }
 
-  /** Saves the former text as `<path>.replaced` if it had settings that none of the agent's own texts has. */
+  /** Records those of `settings` that none of `agentTexts` has, and if there are any, saves the former text `before` as `<path>.replaced`. */
   async #recordDroppedLines(
     path: string,
     before: string | null,
     settings: ReadonlyMap<string, string>,
-    ownTexts: readonly (string | null)[],
+    agentTexts: readonly (string | null)[],
   ): Promise<void> {
-    const own = ownTexts.map(settingsIn)
+    const agentSettings = agentTexts.map(settingsIn)
     // Two settings do not count: the agent's own tools set data_directory, and a changed synchronous_standby_names is reported separately.
     const lines = [...settings]
       .filter(
         ([name, value]) =>
-          ![SYNC_NAMES, 'data_directory'].includes(name) && own.every((one) => one.get(name) !== value),
+          ![SYNC_NAMES, 'data_directory'].includes(name) && agentSettings.every((one) => one.get(name) !== value),
       )
       .map(([name, value]) => ({ name, value, file: basename(path) }))
     if (before === null || lines.length === 0) return

@@ -1,7 +1,7 @@
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { textForm } from '../../../cluster/text/values.ts'
 
-/** One server parameter: its name in the letter case in which it was last given, and its value as text. */
+/** One server parameter: its name in the letter case of the configuration, and its value as text. */
 export interface Parameter {
   readonly name: string
   readonly value: string
@@ -27,7 +27,7 @@ export function valueOf(parameters: Parameters, name: string): string | undefine
   return parameters.get(name.toLowerCase())?.value
 }
 
-/** A copy with some values set, added, or (`null`) removed. */
+/** A copy with some values set, added, or (`null`) removed. A parameter that exists already keeps the letter case of its name. */
 export function withParameters(
   parameters: Parameters,
   changes: Readonly<Record<string, string | null>>,

@@ -34,7 +34,8 @@ export type Duty =
   | { readonly kind: 'serve' | 'prepare' }
   | { readonly kind: 'abort'; readonly reason: string }
   /**
-   * - `promise`: a replica adds itself to the record's `ready`, and so undertakes not to take over while the leader's server is down.
+   * - `promise`: a replica adds itself to the record's `ready`, and so undertakes not to take over while the leader's server is down. This is
+   *   unrelated to a voter's promise in quorum mode.
    * - `wait`: it has done so.
    * - `convert`: the leader stops its server and runs pg_upgrade.
    * - `settle files`: the member puts the data of the version in force into its data directory, and removes the work folder.
@@ -51,7 +52,7 @@ export type Duty =
 export function dutyOf(facts: DutyFacts): Duty {
   const { record, name, ownSystem } = facts
   // An upgrade can be called off in the phases `preparing` and `converting`.
-  if (record && canBeCalledOff(record)) return dutyBeforeSwitch(facts, record)
+  if (record && canBeCalledOff(record)) return dutyBeforeNewVersion(facts, record)
   if (facts.hasWorkFolder) return { kind: 'settle files' }
   // An `adopted` record was copied from the partner site by a rejoin. It only selects the binaries, and gives no member a duty.
   if (!record || record.phase === 'called off' || record.adopted || facts.isRejoining) return { kind: 'serve' }
@@ -61,11 +62,11 @@ export function dutyOf(facts: DutyFacts): Duty {
   // While the upgrade or its rollback takes effect, only the member that has the data for it leads, and all others stay down.
   if (phase === 'starting') return { kind: name === leader && ownSystem === record.new.system ? 'lead' : 'stay down' }
   if (phase === 'returning') return { kind: hasRollbackData ? 'lead' : 'stay down' }
-  return dutyAfterSwitch(facts, record)
+  return dutyAfterVersionChange(facts, record)
 }
 
 /** The duty in the phases `preparing` and `converting`, in which the old version is in force and the upgrade can be aborted without loss. */
-function dutyBeforeSwitch(facts: DutyFacts, { phase, leader, ready }: InPlaceRecord): Duty {
+function dutyBeforeNewVersion(facts: DutyFacts, { phase, leader, ready }: InPlaceRecord): Duty {
   const { name, lockOwner, isPaused, isPrepared, hasWorkFolder } = facts
   if (lockOwner !== leader) return { kind: 'abort', reason: `${leader} has lost the lock` }
   if (isPaused) return { kind: 'abort', reason: 'the cluster was paused' }
@@ -82,7 +83,7 @@ function dutyBeforeSwitch(facts: DutyFacts, { phase, leader, ready }: InPlaceRec
  * Returns a member's duty after the upgrade or its rollback has taken effect. A member gives up its data only if the upgrade record names that data,
  * the DCS agrees with the record, and a primary runs with the data of the other version.
  */
-function dutyAfterSwitch(facts: DutyFacts, record: InPlaceRecord): Duty {
+function dutyAfterVersionChange(facts: DutyFacts, record: InPlaceRecord): Duty {
   const { name, ownSystem, clusterSystem, leaderRuns, lockOwner, isPaused } = facts
   const isRolledBack = record.phase === 'returned'
   const abandoned = isRolledBack ? record.new : record.old
