@@ -44,12 +44,12 @@ const DAY_MS = 86_400_000
 const RESTORED_SEGMENT = /restored log file "([0-9A-F]{24})"/g
 
 /**
- * Restores a backup beside the data of this member, replays the archive, reads every table and index with `pg_amcheck`, and deletes the copy.
- * The folder has a fixed name that nothing else uses, so that the leftovers of a killed agent can be removed.
+ * Restores a backup beside the data of this member, replays the archive, checks the tables and indexes with `pg_amcheck` (from PostgreSQL 14 on), and
+ * deletes the copy. The folder has a fixed name that nothing else uses, so that the leftovers of a killed agent can be removed.
  */
 export async function testRestore(request: TestRestore, signal: AbortSignal): Promise<TestOutcome> {
   const { tool, backup, source, binDir, clock, onProgress } = request
-  const watched = { clock, signal, onProgress }
+  const progressContext = { clock, signal, onProgress }
   const folder = `${source.dataDir}.restore-test`
   const dataDir = join(folder, 'data')
   await removeTree(folder)
@@ -61,7 +61,11 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
   if (obstacle !== null) return { kind: 'not made', reason: obstacle }
   try {
     await makeFolder(dataDir)
-    const restored = await restoreWithProgress(tool, { into: dataDir, backup, ...recoveryTo(goal, backup) }, watched)
+    const restored = await restoreWithProgress(
+      tool,
+      { into: dataDir, backup, ...recoveryTo(goal, backup) },
+      progressContext,
+    )
     if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
     if (restored.kind === 'refused') return { kind: 'not made', reason: restored.reason }
     if (restored.kind === 'failed') return { kind: 'bad', reason: restored.reason }
@@ -81,10 +85,10 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
         logFile: join(folder, 'log'),
       }
       try {
-        const recoveryFailure = await recoverWithProgress(place, watched)
+        const recoveryFailure = await recoverWithProgress(place, progressContext)
         const earlyEnd = goal && (await detectEarlyEnd(place, goal, recoveryFailure))
         if (earlyEnd) return signal.aborted ? { kind: 'not made', reason: 'cancelled' } : earlyEnd
-        const failure = recoveryFailure ?? (await runAmcheck(place, source.user, watched))
+        const failure = recoveryFailure ?? (await runAmcheck(place, source.user, progressContext))
         if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
         if (failure?.includes('No space left on device')) return { kind: 'not made', reason: failure }
         return failure === null ? { kind: 'good' } : { kind: 'bad', reason: failure }

@@ -95,10 +95,10 @@ export function readEnvironment(env: Readonly<Record<string, string | undefined>
     const named = NAMED_VARIABLES.get(modernName ?? unprefixed)
     const found = named ?? genericVariable(unprefixed)
     if (!found) continue
-    // The path of a secret is no secret, and a callback may read the same variable.
+    // A `_FILE` variable stays in the environment: the path of a secret is no secret, and a callback may read the same variable.
     if (!name.endsWith('_FILE')) consumed.push(name)
     const superseded = modernName !== undefined && Boolean(env[PREFIX + modernName])
-    // An old name is ignored if its new name is set. An empty variable counts as unset, unless it has a generic suffix.
+    // An old name is ignored if its new name is set. An empty variable counts as unset if it is one of `NAMED_VARIABLES`.
     if (superseded || (named && text === '')) continue
     const value = parseVariable(text, found.type)
     if (value.kind === 'unreadable') warnings.push(`${name}: ${value.message}`)

@@ -23,6 +23,7 @@ import type { OwnReport } from './state/own-report.ts'
 import { reportForeignSenders } from './sync/foreign-senders.ts'
 import { type Ha, journalSeen, withDcsBudget } from './world.ts'
 
+/** What a new agent remembers of its own earlier member keys. */
 export const NO_REPORT: OwnReport = {
   problems: [],
   archive: null,
@@ -46,7 +47,7 @@ export function isStandbyBeingStopped(ha: TagScope): boolean {
 
 /**
  * The tags that the member key shows. A standby gets `nosync` while the agent stops or restarts it. A crashed primary whose WAL is unreadable gets it
- * too, because it cannot vote in an election.
+ * too, because it cannot vote in an election, and it loses `clonefrom`.
  */
 export function effectiveTags(ha: TagScope): Tags {
   const { tags } = ha.identity()
@@ -91,7 +92,7 @@ export async function memberData(ha: OwnMember, signal: AbortSignal): Promise<Js
   const restart = scheduledRestartData(ha)
   if (restart) data['scheduled_restart'] = restart
   if (memory.settings.paused) data['pause'] = true
-  // This field allows the standbys to be rewound although the cluster is paused.
+  // This member was promoted on request during the present pause, so the standbys may be rewound in spite of the pause.
   if (memory.promotion.isOfThisPause) data['promoted_in_pause'] = true
   // The number of this primary's last DCS outage that has ended. Members that gave failsafe consent for that outage are released by it.
   if (memory.failsafe.endedOutage !== null) data['ended_outage'] = memory.failsafe.endedOutage
@@ -210,8 +211,8 @@ export async function publishMember(
 }
 
 /**
- * This many writes of the member key may fail in a row before a problem is reported. A few lost answers, as during an election in the DCS,
- * need no operator.
+ * This many writes of the member key may go unanswered in a row before a problem is reported, because a few answers are lost in every election in the
+ * DCS. A refused write is reported at once.
  */
 const LOST_WRITES_TOLERATED = 2
 

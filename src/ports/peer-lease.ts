@@ -71,7 +71,7 @@ export interface PeerGuard {
   kill(): Promise<void>
 }
 
-/** An echo is a statement by which the lease guard renews the peer lease against one voter's PostgreSQL (docs/development/peer-lease.md). */
+/** An echo is an SQL statement by which the lease guard renews the peer lease against one voter's PostgreSQL (docs/development/peer-lease.md). */
 export interface EchoTerms {
   /** The voter's position in the `LeaseTerms`. */
   readonly voter: number
@@ -114,7 +114,7 @@ export type SendPeerLease = (apiUrl: string, request: PeerLeaseRequest, budget: 
 export interface UnfencedLeader {
   readonly primary: Member
   readonly answeredAt: Instant
-  /** Echoes to the other voters may have kept the peer lease running when the server answered. */
+  /** Echoes to the other voters may have kept the peer lease running when the server answered (`fast_failover_agent_grace`). */
   readonly mayBeInGrace?: boolean
 }
 
@@ -134,7 +134,10 @@ export interface FastFailoverHooks {
    * @returns false if the voters may still revoke the lock
    */
   allowsLaunch(): Promise<boolean>
-  /** Names the members whose answers this member's suspended primary waits for before it resumes; `null`: it does not wait. */
+  /**
+   * A suspended primary resumes only once the other members have answered that none of them was promoted meanwhile. This names those whose answer is
+   * missing; `null`: the primary does not wait.
+   */
   awaitedBeforeResuming(): string | null
   /**
    * Names the former leader whose leader key was just revoked. For a few seconds the revocation proves that its server is fenced. At other times the

@@ -21,7 +21,7 @@ export type Step =
   /** Moves away a new, empty server, as packages create it, to make room for a copy of the leader. */
   | { readonly kind: 'stop and move aside'; readonly dataDir: string; readonly unit: string | null }
   | { readonly kind: 'start agent' }
-  /** After this step systemd neither starts nor stops the server. */
+  /** Takes PostgreSQL away from its systemd unit, which afterwards neither starts nor stops the server. */
   | { readonly kind: 'release'; readonly unit: string }
   /** Drops the slot through which a standby streamed before its adoption, which would retain WAL for ever. */
   | { readonly kind: 'drop slot'; readonly slot: string }
@@ -58,8 +58,9 @@ export function planAdoption(facts: Facts, network: string): Verdict {
 }
 
 /**
- * Returns why the adoption must not begin. `server` is the PostgreSQL that runs here, `file` the agent's configuration file, which may not exist yet,
- * and `joins` means `--join`. Nothing is refused if an agent already runs, because the command then only completes an earlier run.
+ * Returns why the adoption must not begin. `server` is the PostgreSQL that runs here, `data` says whether the data directory has any content, `file`
+ * is the agent's configuration file, which may not exist yet, and `joins` means `--join`. Nothing is refused if an agent already runs, because the
+ * command then only completes an earlier run.
  */
 function refusals({ server, data, file, cluster, joins, agentRuns }: Facts): readonly string[] {
   if (agentRuns) return []
@@ -134,8 +135,8 @@ function configurationSteps({ file, cluster, agentRuns }: Facts): readonly Step[
 }
 
 /**
- * `hasService` means that systemd has a unit for the agent, and `unit` is the one that has run PostgreSQL so far. Without the former, the DBA starts
- * the agent.
+ * The steps that put the server under the agent. `hasService` means that systemd has a unit for the agent; without one, the DBA starts the agent.
+ * `unit` is the systemd unit that has run PostgreSQL so far.
  */
 function serverSteps(facts: Facts, network: string): readonly Step[] {
   const { server, agentRuns, hasService } = facts
@@ -179,7 +180,10 @@ function settingsAfterRestart(server: FoundServer, document: JsonObject): readon
 /** The settings of a generated configuration that take effect without a restart. */
 const RELOAD_ONLY = new Set(['wal_keep_size', 'wal_keep_segments'])
 
-/** Whether the primary had slots when it was adopted. They are in `ignore_slots`, so no agent ever drops them. */
+/**
+ * Whether the primary had slots when it was adopted. `adopt` lists those in `ignore_slots`, so that no agent drops them, and this only checks for
+ * that key.
+ */
 function hadSlots(document: JsonObject): boolean {
   return sectionAt(document, 'bootstrap', 'dcs')['ignore_slots'] !== undefined
 }

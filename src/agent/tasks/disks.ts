@@ -30,7 +30,7 @@ export class Disks {
   #found: readonly DiskSpace[] = []
   readonly #trends = { data: new DiskTrend(), wal: new DiskTrend(), raft: new DiskTrend() }
   readonly #otherFiles = new OtherFiles()
-  /** What retains WAL now, such as a slot or the archiver, and how fast the room for that WAL shrinks. */
+  /** What retains WAL now, such as a slot or the archiver, and the trend of its room, which is how much WAL may still be written. */
   #retained: { readonly by: string; readonly trend: DiskTrend } | null = null
 
   constructor(config: () => Config, problems: MemberProblems) {
@@ -38,6 +38,7 @@ export class Disks {
     this.#problems = problems
   }
 
+  /** The disks as they were last measured. */
   get found(): readonly DiskSpace[] {
     return this.#found
   }
@@ -52,17 +53,22 @@ export class Disks {
     }
     const disks = await spacesOf(paths, wal)
     const inodes = await inodeProblem(paths)
-    // The pg_wal of a new server grows to its usual size and no further, so that growth must not predict a full disk.
+    // The pg_wal of a new server grows to its usual size and no further, so that growth must not predict a full disk. `boundedBytes` is the part of
+    // pg_wal that the trend leaves out for this reason: the WAL up to `max_wal_size`, and the space that the agent reserves there.
     const usualBytes = (parseInteger(postgresql.parameters['max_wal_size'], 'MB') ?? DEFAULT_MAX_WAL_MB) * MB
     const boundedBytes = wal ? Math.min(wal.walBytes, usualBytes) + wal.reserveBytes : 0
     const retention = wal?.retention ?? null
-    const leftMs = this.#timeUntilRetainedWalFills(now, retention)
+    const retainedFullInMs = this.#timeUntilRetainedWalFills(now, retention)
     this.#found = disks.map(({ hasWal, ...space }) => {
       const disk = { ...space, ...this.#usedByOthers(now, space, hasWal) }
       const trend = this.#trends[disk.of]
       trend.addSample(now, disk.freeBytes, hasWal ? boundedBytes : 0)
       if (!hasWal || !retention) return { ...disk, fullInMs: trend.fullInMs() }
-      return { ...disk, fullInMs: leftMs ?? trend.fullInMs(), retained: { by: retention.by, bytes: retention.bytes } }
+      return {
+        ...disk,
+        fullInMs: retainedFullInMs ?? trend.fullInMs(),
+        retained: { by: retention.by, bytes: retention.bytes },
+      }
     })
     // The problem `raft_storage` already covers the Raft log's disk, so that disk is not reported twice.
     const isRaftDiskReported = this.#problems.list.some(({ code }) => code === 'raft_storage')

@@ -123,14 +123,17 @@ function within(run: ArchivedRun, first: number, last: number): readonly Archive
   return cut.first <= cut.last ? [cut] : []
 }
 
-/** Returns the newest timeline up to `upTo` of which the archive has WAL or a history file. A placeholder history file does not count. */
+/**
+ * Returns the newest timeline up to `upTo` of which the archive has WAL or a history file. A history file that only marks its timeline ID as skipped
+ * does not count.
+ */
 function newestTimeline(archive: WalArchive, upTo: number | null): Timeline | null {
   const { runs, histories } = archive
   const known = [...runs.keys(), ...histories.keys()].filter((timeline) => upTo === null || timeline <= upTo)
   return known.sort((a, b) => b - a).find((one) => runs.has(one) || switchesOf(archive, one).length > 0) ?? null
 }
 
-/** Returns everything that can be restored, oldest first. Each time is reached along the timeline that `timelineAt` chooses for it. */
+/** Returns everything that can be restored, oldest first. Each time is reached along the timeline that `timelineAt` (timelines.ts) chooses for it. */
 export function spansOf(archive: WalArchive, all: readonly Backup[], present: PrimaryArchiveState): readonly Span[] {
   const spans: Span[] = []
   let tip = newestTimeline(archive, present.timeline)
@@ -156,8 +159,8 @@ export function spansOf(archive: WalArchive, all: readonly Backup[], present: Pr
 }
 
 /**
- * Returns the spans that a recovery along one timeline can reach, oldest first.
- * @param present the timeline that the recovery is meant to arrive at
+ * Returns the spans that a recovery along the timeline `followed` can reach, oldest first. `present` is the timeline that the recovery is meant to
+ * arrive at. If it is a later one, its history file is reported as missing.
  */
 export function spansTo(
   archive: WalArchive,
@@ -187,6 +190,7 @@ function spansAlong(
   const byRun = new Map<ArchivedRun | undefined, Backup[]>()
   for (const backup of backups) {
     const run = path.runOf(backup)
+    // This adds the backup to its run's list, or begins that list.
     if (byRun.get(run)?.push(backup) === undefined) byRun.set(run, [backup])
   }
   const bounds = backups.map((backup) => path.segmentsOf(backup))

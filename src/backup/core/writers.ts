@@ -70,6 +70,7 @@ const USUAL_TIMEOUT_MS = 1_800_000
 /** Before a takeover, this agent must itself have seen the repository unchanged for this long. */
 export const WATCH_MS = 65_000
 
+/** Decides whether a copy may write to the repository: it may if it is listed, if the repository is unused, or if it can take that over. */
 export function judgeRepositoryClaim(facts: ClaimFacts): WriterVerdict {
   const { mark, repository, writers, use, isGuarded } = facts
   if (writers.includes(mark.id)) return { kind: 'listed' }
@@ -97,18 +98,20 @@ export function judgeRepositoryClaim(facts: ClaimFacts): WriterVerdict {
 function judgeTakeOver(facts: ClaimFacts): WriterVerdict {
   const { mark, repository, nowMs, use, timelines } = facts
   // For a promoted standby cluster, the promotion serves in place of `backup.take_over`: the former primary cluster counts as gone from `QUIET_MS`
-  // after it. That margin is needed because, in a swap of sites, the former primary's last WAL can reach the archive shortly after the promotion.
-  const promotedMs = mark.isStandby && facts.promotedMs !== null ? Math.min(nowMs, facts.promotedMs + QUIET_MS) : null
-  if (facts.takeOverMs === null && promotedMs === null)
+  // after it (`goneByPromotionMs`). That margin is needed because, in a swap of sites, the former primary's last WAL can reach the archive shortly
+  // after the promotion.
+  const goneByPromotionMs =
+    mark.isStandby && facts.promotedMs !== null ? Math.min(nowMs, facts.promotedMs + QUIET_MS) : null
+  if (facts.takeOverMs === null && goneByPromotionMs === null)
     return refused(
       `${USE_OWN_REPOSITORY}, or, if that cluster is gone for good, set backup.take_over to the present time`,
     )
-  const takeOverMs = Math.max(facts.takeOverMs ?? 0, promotedMs ?? 0)
+  const takeOverMs = Math.max(facts.takeOverMs ?? 0, goneByPromotionMs ?? 0)
   if (takeOverMs > nowMs)
     return refused(`backup.take_over is ${printUtcSeconds(takeOverMs)}, which has not come yet`, takeOverMs)
   const lastWriteMs = Math.max(use?.lastWriteMs ?? 0, repository.backups.at(-1)?.stopMs ?? 0)
   const lastWrite = `it has written at ${printUtcSeconds(lastWriteMs)}`
-  const declared = takeOverMs === promotedMs ? 'the promotion' : 'the time in backup.take_over'
+  const declared = takeOverMs === goneByPromotionMs ? 'the promotion' : 'the time in backup.take_over'
   if (lastWriteMs > takeOverMs)
     return refused(`${lastWrite}, after ${declared}, and may still run. If so, ${USE_OWN_REPOSITORY}`)
   if (use === undefined) return { kind: 'needs listing' }

@@ -47,7 +47,7 @@ export interface ClusterSettings {
   readonly primaryStallTimeoutMs: number
   /** `primary_stall_timeout` if it is below 20 s, and otherwise `null`. So short a timeout applies only to a hung disk: other stalls get 20 s. */
   readonly quickStallTimeoutMs: number | null
-  /** The upper limit of the stall timeout for a primary whose Raft log fails too; 0: there is no separate limit. */
+  /** The upper limit of the stall timeout for a primary that also cannot write its log of the embedded Raft; 0: there is no separate limit. */
   readonly raftStallTimeoutMs: number
   /** Whether failovers after a stall have a rate limit. They have none if the stall timeout comes from an explicit `primary_start_timeout`. */
   readonly limitsStallFailovers: boolean
@@ -97,7 +97,7 @@ export interface ClusterSettings {
   /** `slots` is not a mapping, so the agent cannot tell which slots the user meant to keep. */
   readonly hasUnreadableSlots: boolean
   readonly ignoreSlots: readonly JsonObject[]
-  /** Maps the name of a logical slot to the position up to which the operator has accepted its slot gaps. */
+  /** Maps the name of a logical slot to the position up to which the DBA has accepted that its consumer has missed changes. */
   readonly acknowledgedSlotGaps: Readonly<Record<string, Lsn>>
   /** `synchronized_standby_slots` follows the synchronous standbys. */
   readonly managesStandbySlots: boolean

@@ -83,12 +83,13 @@ export function oldestUnarchived(
   const numberOnOwnTimeline = (file: string | undefined): number | null =>
     file?.startsWith(id) && SEGMENT_NAME.test(file) ? segmentNumber(file, segmentBytes) : null
   const archived = numberOnOwnTimeline(lastArchived?.file)
-  const refused = isArchiverFailing(facts) ? numberOnOwnTimeline(lastFailed?.file) : null
+  const failingSegment = isArchiverFailing(facts) ? numberOnOwnTimeline(lastFailed?.file) : null
   // A `.backup` file is named after the segment in which the backup began. So it only shows that at least the WAL up to that segment is archived.
   const backup = lastArchived?.file.endsWith('.backup') ? numberOnOwnTimeline(lastArchived.file.slice(0, 24)) : null
-  const known = backup === null ? numberOnOwnTimeline(before) : Math.max(backup + 1, numberOnOwnTimeline(before) ?? 0)
+  const knownBefore =
+    backup === null ? numberOnOwnTimeline(before) : Math.max(backup + 1, numberOnOwnTimeline(before) ?? 0)
   // The best evidence counts: the segment that fails, then the one after the last archived segment, and then what was known before.
-  const oldest = refused ?? (archived === null ? known : archived + 1)
+  const oldest = failingSegment ?? (archived === null ? knownBefore : archived + 1)
   return segmentName(id, oldest ?? Math.floor(now.lsn / segmentBytes), segmentBytes)
 }
 

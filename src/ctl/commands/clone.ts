@@ -66,6 +66,7 @@ export default defineCommand({
     if (config.member && `${resolve(into)}/`.startsWith(`${resolve(config.member.dataDir)}/`))
       throw new CtlError(`--into ${into}: expected a path outside the data directory of ${config.member.name}`)
     if (port < 1 || port > 65535) throw new CtlError(`--port ${port}: expected a number from 1 to 65535`)
+    // An unreadable password fails the command now, instead of after the restore.
     if (config.member) requireSecrets(config.partial?.unread, /^postgresql\.authentication\.superuser\.password$/)
     const cluster = clusterName(session, args.cluster)
     const givenStorage = await readStorage(session, '--repository', repository, choices)
@@ -113,8 +114,8 @@ async function cloneFrom(
   if (obstacle !== null) throw new CtlError(obstacle)
   const user = config.member?.superuser ?? 'postgres'
   terminal.write(`Restoring ${cluster} ${untilText(plan.until)}, ${sourceText(plan)}\n`)
-  // These steps make it safe to run an agent on the copy later. The restored files have the source cluster's archive_command, which is cleared so
-  // that turning archive_mode on does not archive into that cluster's repository.
+  // Three steps keep the copy out of its source's repository if an agent runs on it later. The data are marked as a copy, they skip the timeline IDs
+  // that are in use, and the source's archive_command, which the restored files have, is cleared.
   const beforeStart = async (): Promise<void> => {
     await markAsCopy(dataDir, plan.lastTimeline)
     await skipUsedTimelines(plan, dataDir)

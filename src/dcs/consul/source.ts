@@ -42,17 +42,18 @@ export class PrefixSource implements Source {
   /** When a key last changed, apart from the member keys and `status`, which are written in each cycle. */
   #significantChangeAt: Instant = LONG_AGO
   /** This is set while only the urgent keys are watched. Aborting it returns to watching the whole prefix. */
-  #quietWatch: AbortController | null = null
+  #urgentWatch: AbortController | null = null
 
   constructor(deps: Deps) {
     this.#deps = deps
   }
 
-  /** While this source watches only the urgent keys, it misses new WAL positions, so a reader has to list the tree. */
+  /** Whether the cached keys may be outdated, so that a reader has to call `list`. A watch of only the `URGENT` keys misses new WAL positions. */
   get mustBeAsked(): boolean {
-    return this.#quietWatch !== null && elapsedMs(this.#lastAt, this.#deps.clock.now()) > FRESH_MS
+    return this.#urgentWatch !== null && elapsedMs(this.#lastAt, this.#deps.clock.now()) > FRESH_MS
   }
 
+  /** Reads the whole tree, which is the key prefix `''`. With `persist`, the gateway retries on all servers until the budget is spent. */
   async list(budget: Budget): Promise<Listing | string> {
     if (!this.#last) return this.#listConsistently(budget)
     const answer = await this.#deps.gateway.call(this.#request('', {}), budget, 'persist')
@@ -102,22 +103,23 @@ export class PrefixSource implements Source {
 
   /** Watches only the urgent keys, until one of them changes or a listing shows something new. @returns the reason if a query has failed */
   async #watchUrgentKeys({ keys }: Listing, signal: AbortSignal): Promise<string | null> {
-    const quietWatch = new AbortController()
-    const end = (): void => quietWatch.abort()
+    const urgentWatch = new AbortController()
+    const end = (): void => urgentWatch.abort()
     signal.addEventListener('abort', end, { once: true })
-    this.#quietWatch = quietWatch
-    const ended = aborted(quietWatch.signal)
+    this.#urgentWatch = urgentWatch
+    const ended = aborted(urgentWatch.signal)
     const waits = URGENT.flatMap((name) => {
       const known = keys.filter(({ key }) => key.startsWith(name))
-      // A missing key is not watched, because a blocking query for it would return at each write of a key nearby.
-      return known.length === 0 ? [] : [this.#untilChanged(name, versionsOf(known), quietWatch.signal)]
+      // A missing key is not watched, because a blocking query for it would return at each write of a key nearby. The listing of the next cycle finds
+      // it if it is created.
+      return known.length === 0 ? [] : [this.#untilChanged(name, versionsOf(known), urgentWatch.signal)]
     })
     try {
       return await Promise.race([ended, ...waits])
     } finally {
-      this.#quietWatch = null
+      this.#urgentWatch = null
       signal.removeEventListener('abort', end)
-      quietWatch.abort()
+      urgentWatch.abort()
     }
   }
 
@@ -157,7 +159,7 @@ export class PrefixSource implements Source {
     this.#lastAt = this.#deps.clock.now()
     if (!this.#last || !isRoutine(this.#last, listing)) {
       this.#significantChangeAt = this.#lastAt
-      this.#quietWatch?.abort()
+      this.#urgentWatch?.abort()
     }
     this.#last = listing
     return listing

@@ -60,6 +60,7 @@ export class RaftTree implements Tree {
     return this.#keys.keys
   }
 
+  /** What `Tree` calls a session, to which keys are bound, is this member's lease here. It is not `#requestSession`. */
   get session(): string | null {
     return this.#lease
   }
@@ -192,8 +193,9 @@ export class RaftTree implements Tree {
    */
   async #transact(branches: readonly Branch[], renews: boolean, budget: Budget): Promise<TransactOutcome> {
     if (!this.#requestSession) return { kind: 'unknown', reason: 'raft: not started' }
-    // The group commits the writes of a member whose own Raft log hangs, but without the lock in its copy that member can no longer read. If it
-    // went on renewing its lease, it could keep a lock that it has only just taken, and cannot use.
+    // A member whose own Raft log hangs can still write, because the others commit for it. It can read only if its copy shows that it has the lock
+    // (see `read`). If it has only just taken the lock, the copy lacks that, and renewals would keep a lock that it cannot use. So it has to catch up
+    // first.
     const { local } = this.#backend
     const mustCatchUp = renews && local && local.index < this.#lastWriteIndex && !this.#hasLockIn(local)
     const lag = mustCatchUp ? await local.whenCurrent(budget) : null
@@ -202,6 +204,7 @@ export class RaftTree implements Tree {
     const renewal: Lease = { sentAt: this.#deps.clock.now(), lastsMs: this.#timing.ttlMs }
     const outcome = await this.#requestSession.transact({ branches }, budget)
     if (outcome.kind === 'unknown') return outcome
+    // The version of a write is the index of its log entry.
     const index = outcome.version
     if (outcome.branch === null) return { kind: 'carried-out', index, version: null, lease: this.#lastRenewal }
     this.#lastWriteIndex = Math.max(this.#lastWriteIndex, index)

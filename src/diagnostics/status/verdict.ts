@@ -23,10 +23,11 @@ import { outlookWords, waitWords } from './reading/waits.ts'
 import type { Verdict, VerdictCode } from './verdict-codes.ts'
 
 /*
- * Decides the first line of `matriarchctl status`: whether clients can write, and a sentence that says why. The `teller` is the member that reports
- * the status, a member is "heard" if its agent has answered, and the store is the DCS. A `report` is a member's answer, in which `inRecovery` is
- * `null` if its agent could not query its PostgreSQL. The rules go from two primaries, through the cases in which the lock holder has answered
- * (`leaderRule`), to those in which it has not, or the lock is free.
+ * Decides the first line of `matriarchctl status`: whether clients can write, and a sentence that says why. The rules go from two primaries, through
+ * the cases in which the lock holder has answered (`leaderRule`), to those in which it has not, or the lock is free.
+ *
+ * The facts were gathered by one member, the `teller`. Each member's `report` is its agent's answer to the teller: a member with one is "heard", and
+ * one without is "silent". In a report, `inRecovery` is `null` if the agent could not query its PostgreSQL. The store is the DCS.
  */
 
 /** One rule of the table. `judge` returns `null` if the rule does not apply. */
@@ -190,11 +191,11 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   leaderRule('the leader hears neither the store nor another member', ({ name, report }, facts) => {
     const isAlone = facts.members.length > 1 && answeringMembers(facts).length === 1
     // The time since the DCS last answered the leader. Up to `loop_wait` is normal, and one second is allowed on top.
-    const heard = report.storeHeardMsAgo ?? 0
-    if (!isAlone || (!report.isStoreSilent && heard <= facts.settings.loopWaitMs + 1_000)) return null
+    const dcsSilentMs = report.storeHeardMsAgo ?? 0
+    if (!isAlone || (!report.isStoreSilent && dcsSilentMs <= facts.settings.loopWaitMs + 1_000)) return null
     return say(
       'not-known',
-      `${name} reports itself as leader. For ${spanText(heard)} it has reached neither the DCS nor another member.`,
+      `${name} reports itself as leader. For ${spanText(dcsSilentMs)} it has reached neither the DCS nor another member.`,
     )
   }),
   leaderRule('the leader goes on without the store', ({ name, report }) =>
@@ -249,6 +250,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     },
   },
   {
+    // This rule first makes sure that there is no primary. The first case that applies then says why, or which member will take over.
     name: 'no member is a primary',
     judge(facts) {
       const heard = answeringMembers(facts)
@@ -291,7 +293,8 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       const first = heard.find(({ name }) => name === next[0])
       if (first?.report.wait)
         return say('no-primary', `No member has the lock. ${waitWords(first.name, first.report.wait)}`)
-      // A new agent waits for a peer lease to end, and in asynchronous mode for returning members that may have more WAL.
+      // An agent that has just started or reached the DCS again waits for a peer lease to end, and in asynchronous mode for returning members that
+      // may have more WAL.
       const mayWait = facts.settings.peerLeaseMs !== null || syncMode(facts.settings) === 'off'
       const when = mayWait ? 'now, or within ttl if it has just started or reached the DCS again' : 'now'
       return next.length > 0
@@ -320,7 +323,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       if (!silent || !hasRecentDcsContact(facts)) return null
       const { name, silentForMs } = silent
       const next = afterLockExpiryText(facts, silentForMs)
-      // `silentOwner` is what the lock holder's PostgreSQL has answered when it was asked directly.
+      // `facts.silentOwner` is what the lock holder's PostgreSQL has answered when it was asked directly.
       if (facts.silentOwner === 'primary')
         return say('writable', `${name} leads, and its agent does not answer: its PostgreSQL does. ${next}`)
       if (facts.silentOwner === null)

@@ -1,6 +1,7 @@
 /**
  * A standby that has WAL beyond the point where the cluster left its timeline is on a dead timeline: it cannot stream, and shows rows that the
- * cluster has lost. This file detects that, and words the problem `cannot_rewind`, which tells the operator why the agent has not repaired it.
+ * cluster has lost. This file detects that, and words the problem `cannot_rewind`, which tells the operator why the agent has not repaired it. A
+ * repair is a rewind, or a new copy of the data.
  */
 import { clusterTimeline, isSkippedTimeline, sharedWalEnd } from '../../cluster/keys/history.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
@@ -15,16 +16,16 @@ import { awaitsRepair } from './comparison-plan.ts'
 import { adviceOn, mayHoldRealData } from './data-verdict.ts'
 import { clearFailedRepair, repairAwaitsResume } from './divergence.ts'
 
-/** The longest reason, in characters, beside the short advice to run `reinit`. */
+/**
+ * The problem's text has a size limit. It consists of the reason why the repair has failed, which is cut to fit, and an advice. This is the longest
+ * reason, in characters, beside the short advice to run `reinit`.
+ */
 const REASON_MAX = 160
 /** The advice where `reinit` is refused: on a leader, and in a cluster without one. */
 const NO_SOURCE = 'No leader to copy from: see docs/backups.md'
-/** The longest reason beside the long advice for data that may not be replaced. Both must fit into the size limit of a problem's text. */
+/** The longest reason beside the long advice for data that may not be replaced. */
 const SHORT_REASON_MAX = 80
-/**
- * The longest reason for a refused login. The server's error text says what to repair, so it also gets the room that the WAL position would
- * take in the problem's text.
- */
+/** The longest reason for a refused login. The server's error text says what to repair, so the WAL position is left out to make room for it. */
 const LOGIN_REASON_MAX = 145
 /** The longest reason for a disk error. It gets all the room that is left, because the path comes at its end. */
 const DISK_REASON_MAX = 195
@@ -70,11 +71,16 @@ export function reportDeadTimeline(ha: Pick<Ha, 'name' | 'memory' | 'log' | 'pos
     log.error(`This member cannot follow the leader: ${text?.replace(CANNOT_FOLLOW, '')}`)
 }
 
-/** The text of the problem, with advice that depends on whether the data may be replaced; `null`: there is nothing to report. */
+/**
+ * The text of the problem, with advice that depends on whether the data may be replaced; `null`: there is nothing to report. The first case that
+ * applies words it: the repair waits for a pause to end, a disk error, a refused login, data that may hold commits which the leader lacks, diverged
+ * data, and a failed start.
+ */
 function whyUnrepaired(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'>): ProblemWithReasons | string | null {
   const { divergence, position, start, store, settings } = ha.memory
   const hasDiverged = isOnDeadTimeline(ha) || divergence.lastRepair === 'failed'
-  // `verdict` says whether the local data may be discarded (`replaceable`). `obstacle` is why the last comparison or repair has failed.
+  // `verdict` is what the last comparison of this member's WAL with the leader's has found: whether the local data may be discarded (`replaceable`).
+  // `obstacle` is why the last comparison or repair has failed.
   const verdict = divergence.judged?.verdict
   if (awaitsRepair(divergence) && divergence.obstacle === null && repairAwaitsResume(ha))
     return "its data are not in the leader's history. The agent rewinds or replaces them when the pause ends"

@@ -1,8 +1,8 @@
 /**
  * The duties of a member that gets no answer from the DCS.
  *
- * Invariant: outside a pause, a primary takes writes only while no other member can get the lock. That is so while its lease runs,
- * and while every other member has promised to wait (failsafe mode). Without either, it stops before the lease ends.
+ * Invariant: outside a pause, a primary takes writes only while no other member can get the lock. That is so while its lease runs, and while every
+ * other member has given its failsafe consent, which is a pledge not to take the lock. Without either, it stops before the lease ends.
  */
 import { maxLsn } from '../../cluster/wal/lsn.ts'
 import { stepDown } from '../demotion/step-down.ts'
@@ -53,8 +53,8 @@ export async function awaitDcs(c: Waiter): Promise<CycleResult> {
 
 /**
  * In failsafe mode a primary can lead without the DCS for ever, even if it has stalled. So it checks for a stall here too, with the last view that
- * had a leader (`lockedView`). The result is `null` if the primary goes on. It cannot release the lock: the others elect a leader when their promises
- * have expired.
+ * had a leader (`lockedView`). The result is `null` if the primary goes on. It cannot release the lock: the others elect a leader when their consent
+ * has expired.
  */
 export async function endStallWithoutDcs(c: Cycle): Promise<CycleResult | null> {
   const { store, progress, position } = c.memory
@@ -77,8 +77,8 @@ export async function leadByConsent(
 }
 
 /**
- * Keeps retrying the DCS while the lease runs, instead of demoting at once. This is only for a primary that serves clients, and not for a lease that
- * rests on failsafe consent, which ends with that consent. The result is `null` if the lock was not renewed.
+ * Keeps retrying the DCS while the lease runs, instead of demoting at once. This is only for a running primary without a long action. It is not for a
+ * lease that rests on failsafe consent, because such a lease ends with that consent. The result is `null` if the lock was not renewed.
  */
 export async function leadWithinLease(
   c: Waiter & StoreReader & Pick<Cycle, 'fence' | 'log'>,

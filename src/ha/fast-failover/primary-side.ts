@@ -1,13 +1,13 @@
 /**
- * With fast failover the primary is armed: it holds a short peer lease (an epoch) from its voters, mostly the replicas, and renews it with
- * heartbeats.
+ * With fast failover the primary is armed: it holds a short peer lease from its voters, mostly the replicas, and renews it with heartbeats. An epoch
+ * is one such lease with a fixed set of voters, from arming to disarming.
  *
  * While voters may revoke the leader key, the primary must take no writes beyond its peer lease. So the lease guard suspends PostgreSQL when that
- * lease expires. A primary that has only lost its voters should go on, and therefore disarms: it makes a revocation impossible, and then unbinds
- * the guard.
+ * lease expires. A primary that has only lost its voters should go on, and therefore disarms: it makes a revocation impossible, and then unbinds the
+ * guard.
  *
- * Invariant: the guard is bound before an epoch's first heartbeat, and is unbound only after that epoch was disarmed. If the leader key may have
- * been revoked, the server is killed instead.
+ * Invariant: the guard is bound before an epoch's first heartbeat, and is unbound only after that epoch was disarmed. If the leader key may have been
+ * revoked, the server is killed instead.
  */
 import { type Member, mayBePromoted } from '../../cluster/keys/member.ts'
 import {
@@ -61,8 +61,9 @@ const STARVATION_WINDOW_MS = 5000
 const STARVED = 'the agent is starved of CPU or memory, and has missed heartbeats; lower the load, or raise the limits'
 
 /**
- * The primary's part of fast failover. It arms one peer lease (epoch) after another, and ends each before the next begins. A change between
- * the default timeout and one below 1 s ends no epoch, because if the host is lost between two epochs, the failover takes `ttl`.
+ * The primary's part of fast failover. It arms one epoch after another, and ends each before the next begins. A `fast_failover_timeout` below 1 s is
+ * a "short timeout", which is used only while measurements show it to be safe. A change between it and the default timeout ends no epoch, because if
+ * the host is lost between two epochs, the failover takes `ttl`.
  */
 export class PrimarySide {
   readonly #c: PeerLeaseContext
@@ -71,7 +72,7 @@ export class PrimarySide {
   readonly #tick: Wakeup
   readonly #unbound: Wakeup
   readonly #retry: Wakeup
-  /** The measured gaps in the heartbeats and the guard's speed, which decide whether a timeout below 1 s (a short timeout) is safe. */
+  /** The measured gaps in the heartbeats and the guard's speed, which decide whether a short timeout is safe. */
   readonly #evidence = new TimeoutEvidence()
   #guardTimedAt: Instant = LONG_AGO
   #fullCheckAt: Instant = LONG_AGO
@@ -94,13 +95,13 @@ export class PrimarySide {
   /** The last attempt to arm was given up because a failover would not help. */
   #isFailoverFutile = false
   #isCheckingUsefulness = false
-  /** The value of `awaitedMembers`. */
-  #awaited: string | null = null
+  /** The members whose answers the suspended server waits for before it resumes. */
+  #awaitedMembers: string | null = null
   /** The main loop, `#run`, is running. */
   #isRunning = false
   /** The agent is stopping, so no new epoch is armed. */
   #isEnding = false
-  /** The primary does not arm before this time, because its agent is about to be replaced. */
+  /** The primary does not arm before this time, because its agent is about to be killed and started again. */
   #unarmedUntil: Instant = LONG_AGO
 
   /** @param onLost is called when the leader key may have been revoked */
@@ -132,7 +133,7 @@ export class PrimarySide {
    * (successor.ts). This names those members; `null`: there are none.
    */
   get awaitedMembers(): string | null {
-    return this.#awaited
+    return this.#awaitedMembers
   }
 
   get state(): FastFailoverState {
@@ -233,7 +234,8 @@ export class PrimarySide {
       } catch (error) {
         log.error('Unexpected exception', error)
       }
-      // After a failed attempt to arm, or an epoch that ended within seconds, the next attempt waits, and each time longer.
+      // After a failed attempt to arm, or an epoch that ended within seconds, the next attempt waits, and each time longer. A sleep of 1 ms only
+      // yields.
       const hasLasted = elapsedMs(begunAt, clock.now()) > 2 * RETRY_MS
       if (this.#isFailoverFutile) await this.#retry.sleep(this.#isUsefulnessCheckDue ? 1 : FUTILE_RETRY_MS)
       else await this.#retry.sleep(hasLasted ? 1 : pauseMs)
@@ -272,7 +274,13 @@ export class PrimarySide {
     return (clock.starvedMs?.(later(clock.now(), -STARVATION_WINDOW_MS)) ?? 0) >= STARVATION_WINDOW_MS / 4
   }
 
-  /** Sends heartbeats until the epoch has to end, or the setting changes. */
+  /**
+   * Sends heartbeats until the epoch has to end, or the setting changes. Each round
+   * 1. checks whether the epoch has to end,
+   * 2. chooses between the short and the default timeout, and sends the heartbeat,
+   * 3. publishes the state, and
+   * 4. starts the side work that is due: the guard's echo sessions, the check whether a failover would help, invitations, and timing the guard.
+   */
   async #renew(epoch: Epoch, wantedMs: number): Promise<void> {
     const { clock, signal, memory, log } = this.#c
     const { intervalMs } = peerTiming(wantedMs)
@@ -281,17 +289,18 @@ export class PrimarySide {
     // If this host leads Raft and is lost, a revocation would wait longer for Raft's election than for the short timeout. So Raft's leadership
     // is handed on to another voter as soon as the primary begins to measure the silences.
     if (isShortTimeout(wantedMs)) void this.#c.transferRaftLeadership?.()
-    let [invitedAt, sentAt, stalledAt] = [begunAt, begunAt, LONG_AGO]
+    let [invitedAt, sentAt, missedHeartbeatAt] = [begunAt, begunAt, LONG_AGO]
     this.#fullCheckAt = LONG_AGO
     while (!signal.aborted && memory.settings.peerLeaseMs === wantedMs) {
       const now = clock.now()
       const isFullCheck = elapsedMs(this.#fullCheckAt, now) >= FULL_CHECK_MS
-      // If this agent has missed a heartbeat (`stalledAt`), the voters' silence is its own fault, and is excused for a moment. With a timeout below 1
-      // s the voters get one round trip to answer, so that the primary can fall back to the default timeout without a disarm. They get longer
+      // If this agent has missed a heartbeat (`missedHeartbeatAt`), the voters' silence is its own fault, and is excused for a moment. With a short
+      // timeout the voters get one round trip to answer, so that the primary can fall back to the default timeout without a disarm. They get longer
       // (`silenceMs`) if the guard can renew the lease by echoes, because a new epoch would begin without the guard's sessions.
       const { hasEchoes, timing } = epoch
-      if ((hasEchoes || isShortTimeout(epoch.timeoutMs)) && elapsedMs(sentAt, now) >= 2 * intervalMs) stalledAt = now
-      const isSilenceExcused = elapsedMs(stalledAt, now) < (hasEchoes ? timing.silenceMs : timing.roundTripMs)
+      if ((hasEchoes || isShortTimeout(epoch.timeoutMs)) && elapsedMs(sentAt, now) >= 2 * intervalMs)
+        missedHeartbeatAt = now
+      const isSilenceExcused = elapsedMs(missedHeartbeatAt, now) < (hasEchoes ? timing.silenceMs : timing.roundTripMs)
       this.#endsBecause ??=
         (isFullCheck ? this.#whyNotArm() : null) ?? this.#whyEpochMustEnd(epoch, isFullCheck, isSilenceExcused)
       if (this.#endsBecause !== null) return
@@ -428,7 +437,7 @@ export class PrimarySide {
    */
   #whyEpochMustEnd(epoch: Epoch, isFullCheck: boolean, isSilenceExcused: boolean): string | null {
     const { guard } = this.#c
-    // This is only a quick check of the guard. Each cycle makes the full one, in `guardFailure`.
+    // This is only a quick check, by the postmaster's process ID (`true`). Each cycle makes the full one, in `guardFailure`.
     if (!guard.isWatching(true)) return 'the lease guard or PostgreSQL has exited'
     const hearsAll = epoch.silentFor(epoch.timing.silenceMs).length === 0
     // While all voters answer, the lease can expire only if the host was suspended, so the expiry is then checked only at intervals.
@@ -470,12 +479,12 @@ export class PrimarySide {
     const end = await epoch.disarm()
     if (end === null) return
     const hasExpired = c.guard.hasExpired()
-    const awaits = (who: string | null): void => {
-      this.#awaited = who
-      // A cycle that waits for the disarm goes on, so that it renews the lease.
+    const reportAwaited = (who: string | null): void => {
+      this.#awaitedMembers = who
+      // A cycle that waits for the disarm is let go on, because it has to renew the leader key meanwhile.
       if (who !== null) this.#unbound.wake()
     }
-    const lost = end === 'lost' || (hasExpired && (await mayHaveSuccessor(c, epoch, awaits)))
+    const lost = end === 'lost' || (hasExpired && (await mayHaveSuccessor(c, epoch, reportAwaited)))
     if (lost) {
       this.#onLost()
       forgetLease(c.memory)

@@ -24,7 +24,10 @@ export interface Sample extends ProbeReadings {
   readonly starvedMs?: number
 }
 
-/** Work is waiting, and the position that should advance has stayed at `mark` since the wait began. */
+/**
+ * Work is waiting, and the position that should advance has stayed at `mark` since the wait began. Throughout this file, a mark is a text that is
+ * only compared with its earlier value, to see whether something has changed.
+ */
 export interface Standstill {
   readonly mark: string
   readonly since: Instant
@@ -54,8 +57,8 @@ export interface ConnectionWait {
   readonly sampledAt: Instant
   readonly clients: Replies['clients']
   /**
-   * The latest evidence that a failover would not help, and when a cycle saw it. `late answer`: a test connection was answered, only slowly.
-   * `commits`: clients still commit. `shared`: the possible successors are slow too.
+   * The latest evidence that a failover would not help, and when a cycle saw it. This file finds the first two kinds. `late answer`: a test
+   * connection was answered, only slowly. `commits`: clients still commit. `shared`: the possible successors are slow too.
    */
   readonly excuse: { readonly kind: 'late answer' | 'commits' | 'shared'; readonly since: Instant } | null
 }
@@ -110,8 +113,8 @@ export function lastedMs(signal: { readonly since: Instant } | null, now: Instan
 }
 
 /**
- * Updates the signals with one sample. The local function `track` keeps a standstill while work waits at the same position, and restarts it when the
- * position moves.
+ * Updates the signals with one sample. A sample without an observation ends the standstills that only an observation can show. The local function
+ * `track` keeps a standstill while work waits at the same position, and restarts it when the position moves.
  */
 export function nextSignals(before: Signals, sample: Sample): Signals {
   const { at, answer } = sample
@@ -238,11 +241,12 @@ function nextReplies(before: Replies | null, seen: Observation, at: Instant): Re
   const isOwed = remote.every(({ writeLsn }) => (writeLsn ?? 0) < seen.primaryLsn)
   const clients = clientsOf(seen)
   const now = { marks, isOwed, clients }
-  // Before the first reply the agent cannot know what clients have committed without a standby.
+  // In the first sample the agent cannot know what clients have committed. It assumes that they have, unless a standby has all the WAL.
   if (before === null || marks.some((mark) => !before.marks.includes(mark)))
     return { ...now, since: at, peers: null, commitSamples: 0, mayHaveCommitted: before === null && isOwed }
+  // A new transaction ID may be autovacuum's. It counts as a client's if the sessions have changed too, or if it keeps happening (`COMMIT_SAMPLES`).
   const hasCommitted = clients?.nextXid !== before.clients?.nextXid
   const commitSamples = before.commitSamples + Number(hasCommitted)
-  const byClients = hasCommitted && (clients?.mark !== before.clients?.mark || commitSamples >= COMMIT_SAMPLES)
-  return { ...before, ...now, commitSamples, mayHaveCommitted: before.mayHaveCommitted || byClients }
+  const hasClientCommitted = hasCommitted && (clients?.mark !== before.clients?.mark || commitSamples >= COMMIT_SAMPLES)
+  return { ...before, ...now, commitSamples, mayHaveCommitted: before.mayHaveCommitted || hasClientCommitted }
 }

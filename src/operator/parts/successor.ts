@@ -121,12 +121,13 @@ export async function withReplacementCheck(
   { wanted: set, replicas }: { readonly wanted?: JsonObject; readonly replicas: number },
   pods: readonly JsonObject[],
 ): Promise<RolloutStep> {
-  // A pod works if it is ready, or if only a sidecar keeps it from being ready. `patienceMs` is the time after which a wait counts as overdue.
+  // A pod works if it is ready, or if only a sidecar keeps it from being ready.
   if (set && step.kind === 'replace' && (step.pod.isReady || step.pod.isServerReady)) {
     const old = pods.filter((pod) => textAt(pod, 'metadata', 'name') === step.pod.name)
     const checks = [checkAdmission(scope, set, { old, successors: 1 }), checkReferences(scope, set)]
     const { obstacle } = combined(await Promise.all(checks))
     if (typeof obstacle !== 'string') return step
+    // `patienceMs` is the time after which the wait counts as overdue.
     return { kind: 'wait', reason: `pod ${step.pod.name} stays. ${obstacle}`, patienceMs: QUOTA_LAG_MS }
   }
   // What follows is only for a rollout that waits because a pod is missing.
@@ -144,7 +145,7 @@ function trialName({ manifest }: Scope, template: JsonObject, place: TrialPodKin
 }
 
 /**
- * Deletes the cluster's trial pods, except those for this template.
+ * Deletes the cluster's trial pods, except those for this template. With `null`, it deletes all.
  * @returns the remaining ones, or a text that says what went wrong
  */
 export async function pruneTrialPods(scope: Scope, template: JsonObject | null): Promise<Trials | string> {
@@ -162,7 +163,10 @@ export async function pruneTrialPods(scope: Scope, template: JsonObject | null):
   return trials
 }
 
-/** `here` goes to a member's node, `anywhere` tries only the images, and `elsewhere` has the full size and may go to any node. */
+/**
+ * The kinds of trial pod, named by place: `here` goes to a member's node, `anywhere` tries only the images, and `elsewhere` has the full size and may
+ * go to any node.
+ */
 const PLACES = ['here', 'anywhere', 'elsewhere'] as const
 
 /**
@@ -177,7 +181,8 @@ export async function deleteTrialPods(scope: Scope): Promise<void> {
 }
 
 /**
- * Tries new images, requests and placement with trial pods, as `trial-pods.ts` explains.
+ * Tries new images, requests and placement with trial pods, as `trial-pods.ts` explains. `template` is the members' new pod template, and `before`
+ * their current one.
  * @param members all pods of the cluster, or an empty list if any of them does not run. The pod that does not run then gets the new template first,
  * so no trial pod is needed.
  * @param begun the trial pods that exist already for this template

@@ -86,10 +86,12 @@ const POLL_LATER_MS = 100
 const FAST_POLLING_MS = 10_000
 
 /**
- * Launches a postmaster where none runs. It gets its own process session, so it outlives the agent.
- * Every start tries the configured parameters first. If the server exits twice, the last parameters that worked are tried. One exit is not enough: it
- * may be chance, or a standby may just have replayed a higher limit of its primary, such as `max_connections`. The fallback is part of the same
- * start, because a leader gives up its lock after a failed start.
+ * Launches a postmaster where none runs. It gets its own process session, so it outlives the agent. A start makes up to three attempts, and goes on
+ * to the next only if the server has exited:
+ * 1. It tries the configured parameters.
+ * 2. It tries them again, if they have changed or the caller asks for it. One exit may be chance, or a standby may just have replayed a higher limit
+ * of its primary, such as `max_connections`. This attempt is skipped if the previous start has failed too.
+ * 3. It falls back to the last parameters that worked. That is part of the same start, because a leader gives up its lock after a failed start.
  * @param launch the state of this start, through which it can be cancelled
  */
 export async function launchWithFallback(
@@ -149,10 +151,11 @@ async function prepareData(
 ): Promise<LaunchPlan | null> {
   const { config, clock, server, files } = parts
   const { dataDir } = config().postgresql
-  // A promotion that never happened may have left placeholder history files, and its record in the data directory.
+  // A promotion that never happened may have left its marker, and the history files by which it meant to skip timeline IDs ("placeholders").
   await removeTrailingPlaceholders(dataDir)
   await removePromotionMarker(dataDir)
   const plan = await files.prepareStart(role, signal)
+  // The attempt before may have failed on a lock file that a power failure or a full disk has left empty.
   if (plan && launch.isRetry) await removeEmptyLockFiles(parts, plan)
   await server.endOrphans()
   // This moves `pg_wal` to `postgresql.wal_dir` if it is not there yet.
@@ -166,7 +169,7 @@ async function prepareData(
     const isGivenUp = (): boolean =>
       launch.cancelled || (timeoutMs !== null && elapsedMs(launch.since, clock.now()) > timeoutMs)
     await prepareStandby(parts, { ...serverCommand(parts, plan), isGivenUp, hasUpstream }, signal)
-    // The preparation does not count against pg_ctl_timeout, which is the limit for one start.
+    // The preparation does not count against pg_ctl_timeout. It does count against a limit that the caller has set (`timeoutMs`).
     if (timeoutMs === null) launch.since = clock.now()
   }
   return plan
@@ -214,6 +217,7 @@ async function launchServer(
     spawnDetached(commands.path('postgres'), argv, serverEnvironment(process.env, env), stderr, dataDir)
   const child = await startLog.attach(start)
   if (typeof child === 'string') return child
+  // After a clean shutdown (0) the copy of stderr is not needed. An error (1) counts as a failed start if a standby had only just opened.
   child.once('exit', (code) => {
     if (code === 0) void startLog.discard()
     if (code === 1) void launch.reportEarlyExit()
@@ -265,7 +269,7 @@ async function waitUntilRunning(
     }
     // PostgreSQL writes its status, such as `starting` or `ready`, into postmaster.pid.
     const status = server.pidFile()?.status ?? ''
-    // The wait can end before the server is ready, because a server that recovers without hot standby never gets ready by itself.
+    // `Lifecycle.endStartWait` sets `isWaitOver`, because a server that recovers without hot standby never gets ready by itself.
     if (status === 'ready') launch.end('running')
     else if (launch.isWaitOver) return 'starting'
     else {

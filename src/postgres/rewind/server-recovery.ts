@@ -145,8 +145,8 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
   }
 
   /** Writes the marker `matriarch.incomplete`; `null` removes it. */
-  writeIncompleteWalMarker(doubt: IncompleteWalMarker | null): Promise<void> {
-    return writeIncompleteWalFile(this.#parts.dataDirectory.path, doubt)
+  writeIncompleteWalMarker(marker: IncompleteWalMarker | null): Promise<void> {
+    return writeIncompleteWalFile(this.#parts.dataDirectory.path, marker)
   }
 
   /** A relation file that a crash may have left, and whose stale pages a standby could adopt; `null`: there is none. */
@@ -178,6 +178,13 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     return this.#rewind(upstream, signal).catch((error: unknown) => ({ kind: 'postponed', reason: errorText(error) }))
   }
 
+  /**
+   * Prepares a rewind in four stages, each of which can postpone or fail it, and then runs pg_rewind:
+   * 1. Stop the server.
+   * 2. Check the source, and let a remote one run a checkpoint.
+   * 3. Save the unarchived WAL, and run a crash recovery if one is needed.
+   * 4. Rule out the two cases in which pg_rewind would leave wrong data: a suspect file, and misleading history files.
+   */
   async #rewind(upstream: Upstream, signal: AbortSignal): Promise<RewindOutcome> {
     const { config, files, guard, lifecycle, server } = this.#parts
     if (server.isAlive()) {
@@ -196,8 +203,8 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     const checkpointFailure =
       upstream.kind === 'remote' ? await this.ensureCheckpointOn(upstream, found.timeline, signal) : null
     if (checkpointFailure) return { kind: 'postponed', reason: checkpointFailure }
-    // A half-rewound directory has the source's `archive_status` files.
-    // pg_rewind destroys unarchived WAL, so that is archived or copied first, and `unsaved` says why this has failed.
+    // pg_rewind destroys unarchived WAL, so that is archived or copied first, and `unsaved` says why this has failed. A half-rewound directory is
+    // left out, because its `archive_status` files are the source's.
     const unsaved = (await this.#parts.note().read()) ? null : await this.#parts.backlog.beforeRewind(signal)
     if (unsaved !== null) return { kind: 'postponed', reason: unsaved }
     if ((await this.#needsCrashRecovery(signal)) && (await this.recoverSingleUser(signal)) === 'failed') {
@@ -213,6 +220,7 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     // source may have been restored since the histories were compared.
     if (misleadsRewind(await this.#ancestry(signal), found))
       return { kind: 'failed', reason: MISLED_REWIND, sourceHealthy: true }
+    // pg_rewind deletes the replication slots too.
     await this.#parts.dataDirectory.beforeSlotsAreLost()
     return this.#runRewind(upstream, source, found.timeline, signal)
   }
@@ -244,6 +252,11 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     return files.majorVersion < 160000 && timeline > (control?.checkpointTimeline ?? timeline)
   }
 
+  /**
+   * Runs pg_rewind under the marker of unfinished work. After a success it syncs the data and removes the marker. After a failure it finds out
+   * whether the data are half rewound, and whether the source is to blame. The `judge` functions get `this` for the two `removeOn` settings.
+   * @param timeline the source's timeline
+   */
   async #runRewind(
     upstream: Upstream,
     source: ConnectionKeywords,
@@ -252,24 +265,25 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
   ): Promise<RewindOutcome> {
     const { dataDirectory, files } = this.#parts
     const note = this.#parts.note()
-    const earlier = await note.read()
+    const earlierMarker = await note.read()
     // An interrupted pg_rewind is run again only if its files can still be completed, and the source is still on the same timeline.
-    if (earlier?.kind === 'rewind') {
-      const isLost = (await rewindState(dataDirectory.path, earlier)) === 'lost'
-      const verdict = judgeResumption({ timeline: earlier.timeline, isLost }, timeline, this)
+    if (earlierMarker?.kind === 'rewind') {
+      const isLost = (await rewindState(dataDirectory.path, earlierMarker)) === 'lost'
+      const verdict = judgeResumption({ timeline: earlierMarker.timeline, isLost }, timeline, this)
       if (verdict) return this.#applyVerdict(verdict)
     }
     const control = await dataDirectory.controlData(signal)
     const wasClean = control?.clusterState.startsWith('shut down') ?? false
-    const before = await rewindWork(dataDirectory.path, timeline)
-    if (!earlier) await note.write(before)
+    const newMarker = await rewindWork(dataDirectory.path, timeline)
+    if (!earlierMarker) await note.write(newMarker)
+    // `keepingRedoWal` puts back the WAL segments that pg_rewind deletes, and that the rewound server needs for its replay.
     const result = await keepingRedoWal(dataDirectory.path, this.#parts.log, () =>
       runPgRewind(this.#parts, { upstream, source }, files.majorVersion, signal),
     )
     if (result.code === 0) {
       const hasBackupLabel = await dataDirectory.hasBackupLabel()
       // A second pg_rewind can find nothing to do although the data are half rewound. It then leaves no `backup_label`.
-      const unfinished = judgeCompletion({ wasHalfDone: earlier !== null, hasBackupLabel }, this)
+      const unfinished = judgeCompletion({ wasHalfDone: earlierMarker !== null, hasBackupLabel }, this)
       if (unfinished) return this.#applyVerdict(unfinished)
       // pg_rewind has deleted the marker inside the data directory. Until the sync has succeeded, the data are marked as beyond repair: a failed
       // sync is never repeated, because Linux drops the pages that it could not write. Cancelling the sync would therefore cost a new copy.
@@ -283,18 +297,23 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     const how = `pg_rewind ${result.failure ?? `exited with code=${result.code}`}`
     const lastOutput = lastErrorLine(result)
     const reason = lastOutput === null ? how : `${how}: ${lastOutput}`
-    const changed = (await dataFingerprint(dataDirectory.path)) !== before.fingerprint
+    const changed = (await dataFingerprint(dataDirectory.path)) !== newMarker.fingerprint
     // A change of the files proves a partial rewind only after a clean shutdown. Otherwise pg_rewind may merely have run the crash recovery itself.
-    const isHalfDone = earlier !== null || hasBegunToWrite(result) || (changed && wasClean)
+    const isHalfDone = earlierMarker !== null || hasBegunToWrite(result) || (changed && wasClean)
     // The data are whole, so the server may start on them again.
     if (!isHalfDone) await note.remove()
     // `outage` says that the network or the WAL archive has caused the failure. Otherwise the source is asked again, to learn whether it was the
     // cause.
     const { outage } = result
-    const now = outage ? ({ kind: 'outage', reason: outage } as const) : await this.rewindSource(upstream, signal)
+    const sourceState = outage
+      ? ({ kind: 'outage', reason: outage } as const)
+      : await this.rewindSource(upstream, signal)
     const isRewindable = (await this.rewindObstacle(signal)) === null
     return this.#applyVerdict(
-      judgeFailure({ reason, timeline, source: now, isHalfDone, isRewindable, isCancelled: signal.aborted }, this),
+      judgeFailure(
+        { reason, timeline, source: sourceState, isHalfDone, isRewindable, isCancelled: signal.aborted },
+        this,
+      ),
     )
   }
 

@@ -22,7 +22,10 @@ export type Submitted =
   /** With `not-leader` and with `waiting`, the command is certainly not in the log. */
   | { readonly kind: 'not-leader'; readonly leader: NodeId | null }
   | { readonly kind: 'waiting'; readonly reason: string }
-  /** The leader has changed, so the command may or may not be in the log. The client must send it again under the same number. */
+  /**
+   * The leader has changed, so the command may or may not be in the log. The client must send it again under the same request number, by which the
+   * group recognizes a repetition.
+   */
   | { readonly kind: 'lost' }
 
 export interface ReplicaOptions {
@@ -76,7 +79,7 @@ export class Replica {
   /** The index of the last entry in the latest snapshot, and whether that snapshot has the group ID. */
   #snapshotAt: number
   #snapshotHasGroup: boolean
-  /** The expiry of these leases has been proposed in this term. Each maps to the index of the renewal that has run out. */
+  /** The leases whose expiry was proposed in the term `#expiringTerm`. Each maps to the log index of the renewal that has run out. */
   #expiring = new Map<string, number>()
   #expiringTerm = 0
 
@@ -95,7 +98,7 @@ export class Replica {
     return this.#kvs
   }
 
-  /** The group ID; `null`: this member has no log, or one from a release without IDs. */
+  /** The random ID that tells this Raft group's log from any other's; `null`: this member has no log, or one from a release without IDs. */
   get group(): string | null {
     return this.#kvs.get(GROUP_KEY)?.value ?? null
   }
@@ -113,8 +116,8 @@ export class Replica {
   }
 
   /**
-   * Calls back once this member has applied every commit from before this call, or with `false` if no leader could confirm that. The answer
-   * may be lost.
+   * Calls back once this member has applied every commit from before this call, or with `false` if no leader could confirm that. If the message to or
+   * from the leader is lost, no call comes, so the caller needs a deadline.
    * @returns a function to call when the caller stops waiting
    */
   read(done: (confirmed: boolean) => void): () => void {

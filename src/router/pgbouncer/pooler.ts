@@ -49,7 +49,7 @@ interface Pause {
 export interface HoldOrder {
   /** The reason for the hold, for the log. */
   readonly because: string
-  /** The primary waits this long for running transactions. `null` if the primary is lost, and so waits for no answer. */
+  /** How long the primary waits for the result of this hold before it stops. `null` if the primary is lost, and so waits for nothing. */
   readonly answerMs: number | null
   /** How long clients wait at most. */
   readonly limitMs: number
@@ -138,6 +138,7 @@ export class Pooler {
       // Without a writable include file, clients would wait for a server that the router cannot send them to.
       await access(dirname(this.config.include), constants.W_OK)
       await this.#armDeadMan(settings)
+      // The logins get half of the time that the primary waits, which leaves the other half to the running transactions.
       await this.#drainServerLogins(console, answerMs === null ? LOST_PRIMARY_DRAIN_MS : answerMs / 2)
       const ended = console.tryCommand('PAUSE')
       this.#log.info(`${this.config.socket}: clients wait: ${because}`)
@@ -172,6 +173,7 @@ export class Pooler {
       const written = putIncludeFile(include, includeText(this.config, target, readers))
       // Clients are released even if the file cannot be written. They then see errors, as they would without a router.
       await written.catch(() => undefined)
+      // From here on, the dead man's switch releases the clients by signals if the console does not accept RESUME.
       this.#deadMan.stopPostponing()
       await this.#reloadAndResume((await pause)?.console)
       await written
@@ -248,7 +250,10 @@ export class Pooler {
     }
   }
 
-  /** Reloads and resumes the pooler. Its commands must follow each other without delay, or new logins would go to the old server and fail. */
+  /**
+   * Reloads and resumes the pooler. Its commands must follow each other without delay, or new logins would go to the old server and fail.
+   * @param paused the console session that has sent PAUSE, which is closed only at the end
+   */
   async #reloadAndResume(paused: Console | undefined): Promise<void> {
     const console = await Console.open(this.config.socket)
     try {

@@ -42,6 +42,7 @@ const EXAMPLES_MAX = 3
 const MISSING_OBJECT_STATES = ['3F000', '42P01', '42703']
 
 const quoted = (name: string): string => `'"' || replace(${name}, '"', '""') || '"'`
+/** A subquery for the quoted column names of the table `class`. A further condition can be appended with AND. */
 const COLUMNS = `SELECT string_agg(${quoted('attname')}, ', ' ORDER BY attnum) FROM pg_attribute WHERE attrelid = class.oid AND attnum > 0 AND NOT attisdropped`
 
 /**
@@ -67,7 +68,8 @@ export async function tablesOf(server: Server, database: string): Promise<readon
  */
 export async function compareRows(pair: DatabasePair, table: Table, report: RowReport): Promise<RelationVerdict> {
   let reason = ''
-  // There are two attempts. `isConsistent` is the one with the lock, in which both snapshots see the same commits.
+  // There are two attempts. `isConsistent` is the one with the lock, in which both snapshots see the same commits. A large table gets the attempt
+  // without the lock only if the one with it has failed.
   for (const isConsistent of table.bytes < SMALL_BYTES ? [false, true] : [true, false])
     try {
       await (isConsistent ? beginConsistentSnapshots : beginSnapshots)(pair, table.quoted)

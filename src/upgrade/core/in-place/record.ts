@@ -11,17 +11,19 @@ export const IN_PLACE_SECTION = 'upgrade_in_place'
 const PHASES = [
   /** The leader creates an empty cluster of the new version and checks both clusters. Clients are still served. */
   'preparing',
-  /** The replicas promise not to take over. Then clients wait, and the leader runs pg_upgrade. */
+  /** The replicas confirm that they will not take over (`ready`). Then clients wait, and the leader runs pg_upgrade. */
   'converting',
   /** From here on, the new version is in force. The leader swaps the directories and updates the DCS. */
   'starting',
   /** One replica keeps the old data, and the others are reinitialized. */
   'upgraded',
+  /** The rollback was given up, so the old data are deleted. */
   'finished',
   /** The upgrade was aborted during `preparing` or `converting`. The old version goes on with all its data. */
   'called off',
   /** A rollback is under way: the new version stops, and the replica with the old data takes the lock. */
   'returning',
+  /** The rollback is done, and the old version is in force again. */
   'returned',
 ] as const
 export type InPlacePhase = (typeof PHASES)[number]
