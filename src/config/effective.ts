@@ -54,8 +54,8 @@ export type EffectiveOutcome =
 /** Merges all configuration, and parses it into typed sections (spec configuration.md 2.3). It has no side effects. */
 export function effectiveConfig(request: EffectiveRequest): EffectiveOutcome {
   const { local, dynamic, previous, place, minimumTiming = MINIMUM_TIMING } = request
-  const unusable = fatalShapeError(local.document)
-  if (unusable) return { kind: 'broken', problems: [withLocation(unusable, local)], exitCode: 1 }
+  const shapeError = fatalShapeError(local.document)
+  if (shapeError) return { kind: 'broken', problems: [withLocation(shapeError, local)], exitCode: 1 }
   const accepted = readDynamic(dynamic, minimumTiming, previous?.dynamic ?? request.lastGood)
   const { config, findings } = parseSections(local.document, accepted, place)
   const fatal = findings.filter((one) => one.severity === 'fatal')
@@ -211,9 +211,10 @@ function citusConfig(document: JsonObject): Config['citus'] {
   return { group: Number(citus['group']), database: textForm(citus['database']) }
 }
 
+/** Turns a finding into a problem. Its file and line are `null` if no local file has the key. */
 function withLocation({ severity, path, message }: Finding, local: LocalConfiguration): Problem {
-  const place = path.length === 0 ? { file: null, line: null } : locate(local, path)
-  return { severity: severity === 'warning' ? 'warning' : 'error', key: path.join('.'), message, ...place }
+  const location = path.length === 0 ? { file: null, line: null } : locate(local, path)
+  return { severity: severity === 'warning' ? 'warning' : 'error', key: path.join('.'), message, ...location }
 }
 
 function withoutLocation(message: string): Problem {

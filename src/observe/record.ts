@@ -132,6 +132,7 @@ export class Recorder {
     const term = this.#term
     if (term?.leader !== from) return
     if (answer === 'refused') {
+      // Only a refusal soon after the last heartbeat counts. A later one may come from a host that was lost and has booted again.
       if (term.beat && elapsedMs(term.beat.at, now) < 2 * STOPPED_MS) term.hasObserverEnded = true
       return
     }
@@ -174,7 +175,7 @@ function endingOf(term: LeaderTerm, settings: ClusterSettings, now: Instant): En
   if (silentMs > STOPPED_MS && silentMs <= 2 * settings.ttlMs) return verdict('silent', silentMs)
   if (term.isRequested) return verdict('requested', null)
   if (silentMs > STOPPED_MS || elapsedMs(lockSeenAt, now) > DCS_GAP_MS) return verdict('unobserved', null)
-  // The heartbeats came to the end. They show whether PostgreSQL was down when the lock was last seen.
+  // Heartbeats arrived for as long as the lock was seen. They show whether PostgreSQL was down at that time.
   if (!down || elapsedMs(down.seenAt, lockSeenAt) > STOPPED_MS) return verdict('other', null)
   const downMs = Math.max(0, elapsedMs(down.since, lockSeenAt))
   // An agent would fail over sooner only with `primary_start_timeout` 0. Otherwise it restarts the server, as Patroni does. No gain is claimed

@@ -115,7 +115,7 @@ function toConfiguration(document: JsonObject, findings: Finding[]): RouterConfi
       scopes[1] ?? '',
       `${place} serves ${scopes[0]} too: each cluster needs a PgBouncer and a file of its own`,
     )
-  // Every finding that is no warning counts as fatal.
+  // `messagesOf('fatal')` returns every finding that is no warning, whatever its own severity.
   const messagesOf = (severity: string): readonly string[] =>
     findings.filter((one) => (one.severity === 'warning') === (severity === 'warning')).map(printFinding)
   const problems = messagesOf('fatal')
@@ -232,19 +232,22 @@ function poolers(section: Section): readonly PoolerConfig[] {
   const readers = Object.fromEntries(databaseNames(section, 'readers'))
   // If the configuration names no databases, every database goes to the primary.
   const all = databases.length === 0 && !('*' in readers) ? [['*', null] as const] : databases
-  const routes = { databases: Object.fromEntries(all), readers }
+  const databaseRoutes = { databases: Object.fromEntries(all), readers }
   return sockets.map((socket) => ({
     socket,
     include,
-    ...(section.get('lookup') === undefined ? routes : withLookup(section, routes)),
+    ...(section.get('lookup') === undefined ? databaseRoutes : withLookup(section, databaseRoutes)),
     ...(serverCa !== null && { serverCa }),
   }))
 }
 
-type Routes = Pick<PoolerConfig, 'databases' | 'readers'>
+type DatabaseRoutes = Pick<PoolerConfig, 'databases' | 'readers'>
 
 /** Reads `lookup`, by which PgBouncer gets the users' passwords from the server, and adds a route to the database in which that query runs. */
-function withLookup(section: Section, { databases, readers }: Routes): Routes & { readonly lookup: Lookup } {
+function withLookup(
+  section: Section,
+  { databases, readers }: DatabaseRoutes,
+): DatabaseRoutes & { readonly lookup: Lookup } {
   const { database } = ROUTER_LOGIN
   const keys = section.section('lookup')
   refuseUnknownKeys(keys, ['password', 'password_file'])

@@ -42,7 +42,7 @@ export function firstConfiguration(
     data_dir: '/var/lib/matriarch/raft',
     password: secret(),
   }
-  const own: JsonObject = {
+  const defaults: JsonObject = {
     scope: cluster,
     name,
     restapi: {
@@ -58,8 +58,10 @@ export function firstConfiguration(
       },
     },
   }
-  const given = mergePatch(own, environment)
+  // The variables override the defaults, and the running server's settings are added (`made`). `dynamicPart` and `localPart` then adapt the result.
+  const given = mergePatch(defaults, environment)
   const superuser = sectionAt(given, 'postgresql', 'authentication', 'superuser')
+  // The access rules are left out here, because `dynamicPart` puts them into the dynamic configuration.
   const running = { ...server.running, superuser, pgHba: [], pgIdent: [], pgHosts: [] }
   const made = runningConfiguration(baseConfiguration({ name, address }, given), running, given)
   const { log: _log, tags: _tags, ...rest } = made
@@ -75,12 +77,12 @@ export function firstConfiguration(
 
 /**
  * Returns the dynamic configuration: the settings that all members share, and those that only the DCS can hold.
- * @param own the pg_hba.conf rules for the agents' roles
+ * @param agentRules the pg_hba.conf rules for the agents' roles
  */
-function dynamicPart(server: FoundServer, dcs: JsonObject, own: readonly string[]): JsonObject {
+function dynamicPart(server: FoundServer, dcs: JsonObject, agentRules: readonly string[]): JsonObject {
   const { synchronous_standby_names: standbyNames, ...parameters } = sectionAt(dcs, 'postgresql', 'parameters')
-  const others = server.running.pgHba.filter((rule) => !own.includes(rule))
-  const rules = managesAccess(server) ? [...own, ...others] : []
+  const others = server.running.pgHba.filter((rule) => !agentRules.includes(rule))
+  const rules = managesAccess(server) ? [...agentRules, ...others] : []
   // The user name maps are taken over only if pg_ident.conf is beside postgresql.conf, where the agent would write it.
   const maps = server.identFile === join(dirname(server.configFile), 'pg_ident.conf') ? server.running.pgIdent : []
   return {
@@ -195,10 +197,10 @@ export function joiningConfiguration(other: JsonObject, host: JoiningHost): Json
   // In a list of listen addresses, only the other member's own address is replaced, so `localhost` and wildcards stay.
   const withOwnListen = (value: Json | undefined): string => {
     const { host: hosts, port } = splitHostPort(textForm(value ?? ''), 5432)
-    const own = hosts.split(',').map((one) => (one === otherAddress.host ? address : one))
-    return `${own.join(',')}:${port}`
+    const replaced = hosts.split(',').map((one) => (one === otherAddress.host ? address : one))
+    return `${replaced.join(',')}:${port}`
   }
-  const { config_dir: configDir, parameters, ...plain } = postgresql
+  const { config_dir: configDir, parameters, ...sharedKeys } = postgresql
   const raft = isObject(other['raft']) ? other['raft'] : null
   const port = splitHostPort(textForm(raft?.['self_addr'] ?? ''), 2380).port
   const self = joinHostPort(address, port)
@@ -221,7 +223,7 @@ export function joiningConfiguration(other: JsonObject, host: JoiningHost): Json
         }
       : {}),
     postgresql: {
-      ...plain,
+      ...sharedKeys,
       ...(server
         ? localPart(server, postgresql, address)
         : {

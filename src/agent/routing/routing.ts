@@ -29,10 +29,10 @@ const CLOSED: SeenServer = { server: 'standby', timeline: null }
 const FIRST_QUERY_MS = 2000
 /** While the stop of a primary waits for routers to hold their clients, it checks at this interval whether one of them has disconnected. */
 const DISCONNECT_CHECK_MS = 200
-/** Once a stop has waited for a router in vain, later stops wait only this long for routers that have never answered. */
+/** Once a stop has waited for a router in vain, later stops wait only this long for routers that are not in `#reliable`. */
 const UNPROVEN_ROUTER_MS = 1000
 /** A router without valid credentials polls every second. The agent keeps the server's state up to date for this long after each such poll. */
-const POLLED_MS = 5000
+const ANONYMOUS_POLL_MS = 5000
 
 /**
  * Tells routers, which point a PgBouncer at the primary, where clients can write, and moves the virtual IP with the primary.
@@ -54,7 +54,8 @@ export class Routing implements Routers, RoutingApi {
   #handover: Handover | null = null
   #handovers = 0
   #announcedAt = LONG_AGO
-  #polledAt = LONG_AGO
+  /** The last call of `currentRouting`, which serves routers without valid credentials. */
+  #anonymousPollAt = LONG_AGO
   /** The routers that the last `hold` has asked. */
   #askedRouters: readonly string[] = []
   readonly #answers = new Map<string, HoldAnswer>()
@@ -82,7 +83,9 @@ export class Routing implements Routers, RoutingApi {
       postgres,
       sql,
       isWanted: () =>
-        parts.virtualAddress !== null || this.present.length > 0 || elapsedMs(this.#polledAt, clock.now()) < POLLED_MS,
+        parts.virtualAddress !== null ||
+        this.present.length > 0 ||
+        elapsedMs(this.#anonymousPollAt, clock.now()) < ANONYMOUS_POLL_MS,
       onChange: () => {
         this.#updateVirtualIp()
         this.#changes.notifyAll()
@@ -118,7 +121,7 @@ export class Routing implements Routers, RoutingApi {
 
   /** Answers at once, and does not count the caller as a router that a stop waits for. */
   async currentRouting(signal: AbortSignal): Promise<RoutingState> {
-    this.#polledAt = this.#parts.clock.now()
+    this.#anonymousPollAt = this.#parts.clock.now()
     await this.#refreshServerState(signal)
     return this.#currentState()
   }
@@ -223,9 +226,9 @@ export class Routing implements Routers, RoutingApi {
   /** The virtual IP is removed as soon as the server begins to stop, because another member may be the primary before the stop has ended. */
   #updateVirtualIp(): void {
     const { virtualAddress, postgres } = this.#parts
-    const isLeaving =
+    const takesNoWrites =
       postgres.state === 'stopping' || this.#server.seen.server !== 'writable' || this.#parts.isLedByAnother()
-    void virtualAddress?.setWanted(!isLeaving)
+    void virtualAddress?.setWanted(!takesNoWrites)
   }
 
   /** Called when the cluster's state may have changed. */

@@ -37,7 +37,7 @@ interface Peer {
   last: TrialLoginResult
   triedAt: Instant | null
   dueAt: Instant
-  /** How often in a row the outcome of the login has repeated itself. It sets the backoff after a failure. */
+  /** How often in a row the outcome of the login has repeated itself. Passed logins count too, but only a failure gets a backoff from it. */
   failures: number
   running: Promise<void> | null
 }
@@ -91,7 +91,7 @@ export class Rehearsal {
     await Promise.all(peers.filter(({ dueAt }) => dueAt <= clock.now()).map((peer) => this.#startOrJoinLogin(peer)))
     await this.#retryAfterAlterRole(peers.filter(({ last }) => last.isBadPassword))
     const leftMs = Math.min(...peers.map(({ dueAt }) => elapsedMs(clock.now(), dueAt)))
-    // Waiting for the next cycle would make the minute longer by up to `loop_wait`.
+    // A login that is due before the next cycle gets a run of its own (`repeatMs`). Otherwise it would be late by up to `loop_wait`.
     return leftMs < memory.settings.loopWaitMs ? { repeatMs: Math.max(1, Math.ceil(leftMs)) } : {}
   }
 
@@ -147,19 +147,19 @@ export class Rehearsal {
   }
 
   /**
-   * Brings the refused logins forward when the replication role has changed. An ALTER ROLE reaches this server by replication, so a repaired password
-   * is noticed without another refused login.
+   * Retries the logins whose password was rejected as soon as the replication role has changed, despite their backoff. An ALTER ROLE reaches this
+   * server by replication, so a repaired password is noticed without another rejected login.
    */
-  async #retryAfterAlterRole(refused: readonly Peer[]): Promise<void> {
+  async #retryAfterAlterRole(withBadPassword: readonly Peer[]): Promise<void> {
     const { config, sql, signal } = this.#parts
     const before = this.#roleVersion
     this.#roleVersion = null
-    if (refused.length === 0) return
+    if (withBadPassword.length === 0) return
     const outcome = await sql.query(ROLE_VERSION, [config().postgresql.replication.username], signal)
     this.#roleVersion = outcome.kind === 'rows' ? (outcome.rows[0]?.['version'] ?? 'no role') : before
     if (before === null || before === this.#roleVersion) return
     // The pause lets the other servers replay the change too.
-    for (const peer of refused) peer.dueAt = later(this.#parts.ha.clock.now(), 1000)
+    for (const peer of withBadPassword) peer.dueAt = later(this.#parts.ha.clock.now(), 1000)
   }
 
   #streamsFrom(member: Member): boolean {
@@ -170,7 +170,7 @@ export class Rehearsal {
 }
 
 /** Only a rejected password can lock an account, so other failures are tried again sooner, and at least once a minute. */
-function pauseAfter({ outcome, isBadPassword }: TrialLoginResult, earlierFailures: number): number {
-  if (isBadPassword) return backoff(MINUTE, 10 * MINUTE, earlierFailures)
-  return outcome === 'refused' || outcome === 'unanswered' ? backoff(5000, MINUTE, earlierFailures) : MINUTE
+function pauseAfter({ outcome, isBadPassword }: TrialLoginResult, repeats: number): number {
+  if (isBadPassword) return backoff(MINUTE, 10 * MINUTE, repeats)
+  return outcome === 'refused' || outcome === 'unanswered' ? backoff(5000, MINUTE, repeats) : MINUTE
 }

@@ -23,6 +23,7 @@ import { CROSS_SITE_MODES, type CrossSiteMode, parseCrossSiteMode } from './site
 
 type SyncMode = 'off' | 'on' | 'quorum'
 
+/** The lowest timings of a member without a lease guard. With one, `MINIMUM_GUARDED_TIMING` in `settings.ts` applies. */
 export const LEAST_SECONDS = { ttl: 20, loopWait: 1, retryTimeout: 3 } as const
 /**
  * The lowest ordinary `primary_stall_timeout`, in seconds. It is this high because storage snapshots and migrations of virtual machines stall a
@@ -171,6 +172,7 @@ const ROUTERS: Kind<readonly string[]> = {
 export const LAST_GOOD = 'the last good value stays in force'
 const KEEPS_LAST_GOOD = { instead: LAST_GOOD, validates: 'null' } as const
 const NO_SLOTS = 'there are none'
+/** An `inFile` check for a whole number that is at least `least`. */
 const atLeast = (least: number) => ({ kind: 'whole', least }) as const
 
 /** The settings at the top level of the dynamic configuration. `--validate-config` reports in this order. */

@@ -1,8 +1,8 @@
 /*
  * The sections `postgresql` and `bootstrap` of the settings table (key.ts), from which defaults, validation and the reference page derive. A row is
- * `name: [description, options]`. The second argument of `section`, or a row's `change`, says what makes a new value take effect: a reload, or a
- * restart of PostgreSQL or of the agent. `otherwise` describes a default that is not a constant. `env` gives the key an environment variable, and
- * `always` runs its check even if the key is missing.
+ * `name: [description, options]`. The second argument of `section`, or a row's `change`, says what makes a new value take effect: a reload, a restart
+ * of PostgreSQL or of the agent, or only the creation of a new cluster. `otherwise` describes a default that is not a constant. `env` gives the key
+ * an environment variable and says how it is parsed, and `always` runs its check even if the key is missing.
  */
 import { isObject } from '../../cluster/text/json.ts'
 import { dictionary, either, integerInRange, list, schemaOf, string, strings, withSchema } from '../validation/check.ts'
@@ -17,6 +17,7 @@ export const linesCheck = withSchema((value, context) => (typeof value === 'stri
   anyOf: [schemaOf(strings), schemaOf(string)],
 })
 const optionList = list(either(string, dictionary))
+/** Accepts the options of a program such as pg_basebackup: a mapping, or a list of texts and mappings. */
 export const toolOptions = withSchema((value, context) => (isObject(value) ? [] : optionList(value, context)), {
   anyOf: [schemaOf(optionList), schemaOf(dictionary)],
 })

@@ -80,7 +80,11 @@ const PACKAGE_BIN_DIRS: readonly ((major: string) => string)[] = [
 ]
 
 /**
- * Finds the backup for a recovery target, in the repository as this host sees it.
+ * Finds the backup for a recovery target, in the repository as this host sees it. The stages are:
+ * 1. Choose the backup tool, list its repository, and refuse backups that this command cannot use.
+ * 2. Find the binaries, and have the leader archive its newest WAL. That is the only change to the cluster.
+ * 3. Choose the timeline to follow, and keep the backups that lead to it.
+ * 4. Choose one of those: for an LSN or a restore point (`point`), or else for a time (`atMs`) or the newest state.
  * @param group the cluster in the DCS, or `null` if the DCS does not answer or the cluster is gone
  * @throws {CtlError} with the reason why nothing can be restored
  */
@@ -94,36 +98,37 @@ export async function planRestore(
   const point = readPoint(given)
   const atMs = given.at === null ? null : parseMoment(given.at, clock.wallMs())
   if (typeof atMs === 'string') throw new CtlError(atMs)
-  const plan = group?.settings.backup ?? null
+  const backupSettings = group?.settings.backup ?? null
   // The tool is `--tool`, or else the cluster's own. `--stanza` implies pgBackRest, which is also the default.
-  const name = given.tool ?? (given.stanza === null ? plan?.tool : null) ?? 'pgbackrest'
+  const name = given.tool ?? (given.stanza === null ? backupSettings?.tool : null) ?? 'pgbackrest'
   const tool = backupTool(
     given.command
       ? { tool: 'pgbackrest', command: given.command }
-      : plan?.tool === name
-        ? plan
+      : backupSettings?.tool === name
+        ? backupSettings
         : { tool: name, command: [name] },
-    given.stanza ?? plan?.stanza ?? cluster,
+    given.stanza ?? backupSettings?.stanza ?? cluster,
   )
-  const read = await withProgress(session, 'Waiting for the repository', REPOSITORY_QUERY_LIMIT_MS, () =>
+  const listing = await withProgress(session, 'Waiting for the repository', REPOSITORY_QUERY_LIMIT_MS, () =>
     tool.list(signal),
   )
   const hint = given.repositoryHint && name === 'pgbackrest' ? `\n${given.repositoryHint}` : ''
-  if (read.kind === 'unknown') {
+  if (listing.kind === 'unknown') {
     // The advice not to run as root is given for any backup tool. pgBackRest refuses root from 2.59 on, and PostgreSQL always does.
     const advice = process.geteuid?.() === 0 ? `\n${NOT_AS_ROOT}` : hint
-    throw new CtlError(`The repository cannot be read from this host: ${read.reason}${advice}`)
+    throw new CtlError(`The repository cannot be read from this host: ${listing.reason}${advice}`)
   }
-  const [clusterIdentifier, found] = [group?.view.initialize, read.repository.database?.systemIdentifier]
+  const [clusterIdentifier, found] = [group?.view.initialize, listing.repository.database?.systemIdentifier]
   const isForeign = Boolean(clusterIdentifier && found && clusterIdentifier !== found)
   // With `--stanza` or `--tool` the user has chosen the repository, so the backups of another database are accepted.
   if (isForeign && given.stanza === null && given.tool === null)
     throw new CtlError(
       `The backups are of another database: their system identifier is ${found}, that of ${cluster} is ${clusterIdentifier}. For a copy of them all the same: matriarchctl clone --tool ${name}`,
     )
-  const repository = databaseFor(read.repository, atMs, given.backup)
+  const repository = databaseFor(listing.repository, atMs, given.backup)
   // The target needs a backup from before a major upgrade or its rollback, which the repository lists as an earlier database.
-  const isBeforeUpgrade = repository !== read.repository
+  const isBeforeUpgrade = repository !== listing.repository
+  // This only checks that some backup is old enough for the target. `backupFor` returns the reason as a text if none is.
   const anyBackup = backupFor(repository, atMs, tool.stanza)
   if (typeof anyBackup === 'string') throw new CtlError(repository.backups.length === 0 ? anyBackup + hint : anyBackup)
   if (isBeforeUpgrade && !given.isClone)
@@ -134,8 +139,9 @@ export async function planRestore(
   const refusal = given.isClone ? null : tooOld('The backup', repository.database?.version ?? '')
   if (refusal !== null) throw new CtlError(refusal)
   const binDir = await binDirFor(repository.database?.version ?? '', given.binDir, session)
-  const unarchived = group && !isBeforeUpgrade ? await archiveNow(session, group) : null
-  const isOwnRepository = group !== null && !isForeign && !isBeforeUpgrade && tool.stanza === (plan?.stanza ?? cluster)
+  const archiveFailure = group && !isBeforeUpgrade ? await archiveNow(session, group) : null
+  const isOwnRepository =
+    group !== null && !isForeign && !isBeforeUpgrade && tool.stanza === (backupSettings?.stanza ?? cluster)
   // The leader's current timeline, which is of use only if these backups are of its database.
   const live = (isOwnRepository && leaderMember(group.view)?.data.timeline) || null
   const histories = await withProgress(session, 'Waiting for the repository', REPOSITORY_QUERY_LIMIT_MS, () =>
@@ -184,7 +190,7 @@ export async function planRestore(
     : ((restorable && backupBefore(restorable.backups, atMs ?? Number.POSITIVE_INFINITY)) ?? backupOnTimeline)
   return {
     // WAL that the leader could not archive matters only to a restore of the newest state.
-    shortfall: restorable?.shortfall ?? (timelineToReach === null ? null : unarchived),
+    shortfall: restorable?.shortfall ?? (timelineToReach === null ? null : archiveFailure),
     tool,
     repository,
     backup,
@@ -225,9 +231,9 @@ function chooseTimeline(facts: TimelineFacts, atMs: number | null, given: number
  * Makes the restored data skip the timeline IDs that are in use. Call it before their first start, if they will archive WAL. PostgreSQL would take
  * the first ID that the archive lacks, which may be lower than an ID in use.
  */
-export async function skipUsedTimelines(origin: RestorePlan, dataDir: string): Promise<void> {
-  const followed = followedTimeline(origin)
-  const passed = followed === null ? null : await skipTimelines(dataDir, followed, timelineOf(origin.lastTimeline + 1))
+export async function skipUsedTimelines(plan: RestorePlan, dataDir: string): Promise<void> {
+  const followed = followedTimeline(plan)
+  const passed = followed === null ? null : await skipTimelines(dataDir, followed, timelineOf(plan.lastTimeline + 1))
   if (passed && 'refusal' in passed) throw new CtlError(passed.refusal)
 }
 
@@ -237,9 +243,9 @@ export function shortfallText({ shortfall }: RestorePlan): string {
 }
 
 /** Names the backup and the timeline, for the line that announces a restore. */
-export function sourceText(origin: RestorePlan): string {
-  const followed = followedTimeline(origin)
-  return `from the backup ${origin.backup.label}${followed === null ? '' : `, along timeline ${followed}`}`
+export function sourceText(plan: RestorePlan): string {
+  const followed = followedTimeline(plan)
+  return `from the backup ${plan.backup.label}${followed === null ? '' : `, along timeline ${followed}`}`
 }
 
 /** Finds the binaries of the backup's major version, because no other version can start the restored data. */
@@ -262,7 +268,7 @@ async function binDirFor(major: string, given: string | null, { config, signal }
 
 /**
  * Asks the leader to archive its current WAL segment, which holds the newest commits.
- * @returns the leader's reason if it cannot archive the segment
+ * @returns the reason if the leader of a primary cluster answers that it cannot archive the segment. Other failures are only logged
  */
 async function archiveNow(session: Session, group: Group): Promise<string | null> {
   const leader = leaderFirst(group).find(({ name }) => name === lockOwner(group.view))

@@ -45,7 +45,8 @@ export default defineCommand({
   },
   async run(session, { action }, { ca, days: givenDays, local, force }) {
     const days = validityDays(givenDays)
-    // A holder is a host with its certificate, the CAs that it trusts (`authorities`), and a way to replace either.
+    // A holder is a host with its certificate, the CAs that it trusts (`authorities`), and a way to replace either. `absent` has a text for each host
+    // that cannot take part, which says why.
     const localHost = await localCertificates(session)
     const holders = local ? { present: [localHost], absent: [] } : await clusterCertificates(session)
     if (action === 'status') show(session, holders.present)
@@ -156,6 +157,7 @@ async function rotate(
     await holder.change({ part: 'authorities', pem })
     terminal.write(`${holder.name}: trusts the new CA\n`)
   }
+  // During the rotation clients must trust both CAs. The CA's directory may have one file with the two.
   const both = join(directory, BOTH_AUTHORITIES)
   const needed = existsSync(both) ? both : `${join(directory, TLS_FILES.ca)} beside the old CA`
   terminal.write(`Clients, routers and load balancers that verify the servers now need ${needed}\n`)

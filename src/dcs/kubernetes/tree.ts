@@ -32,7 +32,7 @@ export class KubernetesTree implements Tree {
   readonly #writer: ObjectWriter
   /** Why the key that was last written together with a renewal of the lock was refused, so that the log says it only once. */
   #lastRefusalLogged = ''
-  /** The last result of `copy` with its inputs, so that `copy` stays the same object while nothing changes. */
+  /** The last result of `copy` with its inputs, so that `copy` stays the same object while nothing changes. `isOver`: the lock has expired. */
   #lastCopy: { readonly keys: Keys; readonly isOver: boolean; readonly visible: Keys } | null = null
 
   constructor(parts: Parts) {
@@ -92,6 +92,7 @@ export class KubernetesTree implements Tree {
       const object = await this.#writer.readAgain('leader', budget)
       if (typeof object === 'string') return { kind: 'unknown', reason: object }
       if (!known.isLockExpired) {
+        // The lock was renewed after all, so the watch has missed that. The mirror lists and watches anew.
         mirror.drop('it has missed a renewal')
         if (!(await isCurrent())) return { kind: 'unknown', reason: mirror.trouble }
       }
@@ -146,6 +147,7 @@ export class KubernetesTree implements Tree {
       if (!pod || isChanged(pod.labels, labels)) return { kind: 'not-held' }
       return { kind: 'kept', lease: { sentAt: clock.now(), lastsMs: timing.now.ttlMs } }
     }
+    // The lock is rewritten only if it still has this member's text. With `persist` the write is retried until the budget is spent.
     const when: Write['when'] = [[{ kind: 'text', key, text }]]
     const outcome = await this.#writer.write(
       'leader',

@@ -66,7 +66,9 @@ export interface MemberState {
   readonly syncState: string | null
   /** A phrase for each stall, such as `disk stalled for 12 s`. */
   readonly stalls: readonly string[]
+  /** Long operations in progress, such as a backup or a copy. */
   readonly work: readonly RunningWork[]
+  /** The rest of its lease on the leader lock. */
   readonly leaseLeftMs: number | null
   /** Whether this member could take over. It is `null` for the leader. */
   readonly takeover: Takeover | null
@@ -80,6 +82,7 @@ export interface MemberState {
 
 /** The answer to `GET /dashboard/state`, with everything that the dashboard's first screen shows. */
 export interface ClusterState {
+  /** When the state was collected, in milliseconds since 1970. */
   readonly at: number
   /** The member that has collected this state. */
   readonly teller: string
@@ -145,6 +148,7 @@ export function clusterStateOf(facts: ClusterFacts): ClusterState {
     teller,
     scope,
     verdict,
+    // If clients are not served and no problem explains that, the verdict itself is listed as one.
     problems: withVerdict(problemsOf(facts), verdict),
     ifLeaderIsLost: leaderLossText(facts),
     ...(fastFailover && { fastFailover }),

@@ -46,7 +46,9 @@ export interface DemotionPlan {
   readonly lastPosition: keyof ShutdownPositions | null
   /** What happens to the lock after the stop, unless it was released at the checkpoint. `leave`: it is lost or out of reach already. */
   readonly lock: 'release' | 'keep' | 'leave'
-  /** The demotion runs beside the loop, and takes the cycle's mutex before it touches the leader key. */
+  /**
+   * Whether the demotion runs beside the cycles. It then takes their mutex before it touches the leader key, so that no cycle overlaps that write.
+   */
   readonly isLongAction: boolean
   /**
    * How the server starts again. `after divergence check`: only after its WAL was compared with the new leader's. `unless past the fork`: at once,
@@ -87,8 +89,8 @@ export function demotionPlan(facts: DemotionFacts): DemotionPlan {
 
 /** The plan for the primary of a cluster that becomes a standby cluster, with or without a swap. */
 function clusterPlan(isArchiving: boolean, isSwap: boolean, stallLimitMs: number | null): DemotionPlan {
-  // A standby cluster needs a leader too, and any member with all WAL may take the lock while this server restarts. A server that archives does not
-  // release the lock at the checkpoint.
+  // A standby cluster needs a leader too, and any member with all WAL may take the lock while this server restarts. A server that archives keeps the
+  // lock, because the segment with its shutdown checkpoint is archived only after the stop.
   const withoutSwap = isArchiving ? 'nothing' : 'release lock'
   return {
     mode: 'demote-cluster',

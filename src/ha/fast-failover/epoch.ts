@@ -40,6 +40,7 @@ export class Epoch {
   readonly isInherited: boolean
   readonly #c: Scope
   readonly #ended: Wakeup
+  /** Records a *silence*, a time in which too few voters were heard, for the statistics that show which timeout is safe. */
   readonly #recordSilence: SilenceRecorder
   /** The heartbeats that each voter has acknowledged. `needed` is how many voters it takes to renew the lease. */
   #heard: Acknowledgements
@@ -67,7 +68,7 @@ export class Epoch {
     scope: Scope,
     { voters, nonVoters, timeoutMs }: LeaseTerms,
     lock: Version | null,
-    noteSilence: SilenceRecorder,
+    recordSilence: SilenceRecorder,
   ) {
     this.#c = scope
     this.voters = voters
@@ -78,8 +79,8 @@ export class Epoch {
     this.isInherited = lock === null
     this.#lockVersion = lock
     this.#ended = new Wakeup(scope.clock)
-    this.#recordSilence = noteSilence
-    this.#heard = new Acknowledgements(voters, { sentAt: scope.clock.now(), timeoutMs }, noteSilence)
+    this.#recordSilence = recordSilence
+    this.#heard = new Acknowledgements(voters, { sentAt: scope.clock.now(), timeoutMs }, recordSilence)
   }
 
   /** The timeout in force. It changes only when enough voters have acknowledged a heartbeat with another timeout, as the lease does. */
@@ -171,6 +172,7 @@ export class Epoch {
     const [failure] = await Promise.all([binding, extendUntilStarted()])
     if (failure !== null) return failure
     guard.extend(later(clock.now(), leaseMs))
+    // The voters count as last heard now, so that the start of the guard is not taken for their silence.
     this.#heard = new Acknowledgements(
       this.voters,
       { sentAt: clock.now(), timeoutMs: this.enrolledMs },
@@ -199,6 +201,7 @@ export class Epoch {
     const sent = { sentAt: clock.now(), timeoutMs }
     const budget = budgetOf(clock, peerTiming(timeoutMs).leaseMs, signal)
     for (const [i, { name, url, ticket }] of voters.entries()) {
+      // If the guard has an echo session on this voter, the heartbeat names it, so that the voter can watch it.
       const echo = this.#echoes[i]?.announcement
       const optional = { ...shorter, ...(echo && { echo }) }
       void send(url, { kind: 'heartbeat', ticket, sequence, lock, voters, consents, ...optional }, budget).then(
@@ -218,8 +221,8 @@ export class Epoch {
    * stays bound, and limits the wait by killing the server.
    *
    * Disarming can delay a failover: if only the packets to this primary are dropped, its rewrite can still reach the DCS on an idle connection. The
-   * voters must then assume that it takes writes, and wait for `ttl`. A release can have the same effect, but unanswered heartbeats usually occupy
-   * the connections to the voters.
+   * voters must then assume that it takes writes, and wait for `ttl`. A request for a release could reach a voter in the same way, but usually finds
+   * no idle connection, because unanswered heartbeats occupy them.
    * @returns `null` if the agent is exiting
    */
   async disarm(): Promise<EpochEnd | null> {
@@ -235,7 +238,10 @@ export class Epoch {
     return this.#end
   }
 
-  /** Repeats the disarm of an earlier agent's epoch, after a wait in which the leader key may have been lost without a revocation. */
+  /**
+   * Repeats the disarm of an earlier agent's epoch. After the first disarm the primary waits for the other members to say that none was promoted, and
+   * the leader key may have been lost during that wait.
+   */
   disarmAgain(): Promise<EpochEnd | null> {
     this.#end = null
     return this.disarm()

@@ -1,7 +1,8 @@
 /**
  * The leader key of a lost primary expires only after `ttl`. With fast failover the primary also holds a short peer lease from its voters, who revoke
  * the key when that lease has ended (docs/development/peer-lease.md). The primary is armed while it holds such a lease, and the lease guard is then
- * bound to it: the guard suspends PostgreSQL when the lease ends. This file joins both sides of the protocol to the cycle.
+ * bound to it: the guard suspends PostgreSQL when the lease ends. To *disarm* is to end that lease safely, so that the voters can no longer revoke
+ * the key. This file joins both sides of the protocol, the primary's and the voter's, to the cycle.
  *
  * Invariant: a primary never creates the leader key while the guard is bound to its peer lease.
  */
@@ -32,7 +33,11 @@ export class FastFailover implements FastFailoverHooks {
   readonly #primary: PrimarySide
   readonly #replica: ReplicaSide
   readonly #closing = new AbortController()
-  /** When the leader key was lost with an expired peer lease; `null` once the DCS has confirmed it as ours again. */
+  /**
+   * Set if the peer lease has expired and the leader key was lost with it, until the DCS confirms the key as this member's again.
+   * - `in this cycle`: the cycle's facts may be older than the loss, so it may neither take nor keep the lock.
+   * - `earlier`: a cycle has begun since the guard was unbound, and may write the key anew.
+   */
   #keyLost: 'in this cycle' | 'earlier' | null = null
   /** The fast failover state that the last cycle published, and whether it differed from the one before. */
   #published = { text: 'null', isNew: false }
@@ -62,6 +67,7 @@ export class FastFailover implements FastFailoverHooks {
     // Arming begins at once. The first cycle after a promotion may wait for standbys, and if this host is lost before it has armed, the
     // failover takes `ttl`.
     if (this.#keyLost === null) this.#primary.begin()
+    // If the voters are revoking the leader key, the cycle waits for the outcome. An election that began without it would wait for the lost primary.
     return this.#replica.awaitOutcome()
   }
 
@@ -73,8 +79,9 @@ export class FastFailover implements FastFailoverHooks {
     const { role, state, stateSince } = this.#c.postgres
     if (state === 'starting' && stateSince !== this.#stateSince) this.#suspectCrash()
     this.#stateSince = stateSince
-    // `status` shows the view that a cycle read at its start, and a member's own writes do not wake its loop. So another cycle is run to show
-    // the new state. A standby's state changes with each attempt to promote it, so that cycle would repeat a failed attempt without its backoff.
+    // `status` shows the view that a cycle read at its start, and a member's own writes do not wake its loop. So another cycle is run to show the new
+    // state. A leader whose server is still a standby gets no such cycle: its state changes with each attempt to promote it, so a failed attempt
+    // would be repeated without its backoff.
     if (this.#published.isNew && isLeader(this.#c) && role !== 'replica') wakeToPublish(this.#c)
     this.#published.isNew = false
   }
@@ -84,9 +91,11 @@ export class FastFailover implements FastFailoverHooks {
     return request.kind === 'leaving' ? this.#primary.voterLeaves(request.ticket) : this.#replica.receive(request)
   }
 
+  /** Returns the state for the member key, and notes for `afterCycle` whether it has changed. */
   state(): FastFailoverState | null {
     const { peerLeaseMs } = this.#c.memory.settings
     if (peerLeaseMs === null) return null
+    // The two flags tell the other members that this one knows a timeout below 1 s, and obeys the timeout in a heartbeat. Older releases do not.
     const short = isShortTimeout(peerLeaseMs) && ({ short_timeout: true, heartbeat_timeout: true } as const)
     const state = { ...this.#primary.state, ...short }
     const text = JSON.stringify(state)
@@ -102,18 +111,25 @@ export class FastFailover implements FastFailoverHooks {
     return this.#primary.lostVoters
   }
 
+  /**
+   * After its peer lease has expired, a primary stays suspended until the members that may have succeeded it have answered. This names those members,
+   * or is `null` if it waits for none.
+   */
   awaitedBeforeResuming(): string | null {
     return this.#primary.awaitedMembers
   }
 
+  /** The former leader whose key was just revoked. For a few seconds that proves that its server is fenced. */
   revokedLeader(): string | null {
     return this.#replica.revokedLeader()
   }
 
+  /** The former leader if its server has answered after its peer lease had ended, which shows that no guard has suspended it. */
   unfencedLeader(): ReturnType<FastFailoverHooks['unfencedLeader']> {
     return this.#replica.unfencedLeader()
   }
 
+  /** Waits until a former leader's server that still runs has had the time to give such an answer. */
   awaitFenceCheck(signal: AbortSignal): Promise<void> {
     return this.#replica.awaitFenceCheck(signal)
   }
@@ -190,17 +206,18 @@ export class FastFailover implements FastFailoverHooks {
   }
 
   /**
-   * A renewal may only prolong the DCS session, which outlives a revocation of the leader key. That is enough for the running server that the peer
-   * lease guards, but not for starting or promoting a server. So a guard that has failed is disarmed first, and after an earlier loss of the key, the
-   * key is written anew to prove that it is this member's.
+   * A successful renewal does not prove that the leader key exists: it may have prolonged just the DCS session, which outlives a revocation of the
+   * key. That is enough for the running server that the peer lease guards, but not for starting or promoting a server. So if the guard no longer
+   * protects the server (`guardFailure`), the primary disarms first. After an `earlier` loss, the key is written anew to prove that it is this
+   * member's.
    */
   async #confirmRenewal(budget: Budget): Promise<StoreOutcome> {
-    const { guardFailure: lapse } = this.#primary
-    const isAwaiting = (): boolean => this.#primary.awaitedMembers !== null
-    // While the server waits for the members' answers it stays suspended, and the situation `suspended` keeps the cycle away from it.
-    if (isAwaiting()) return DONE
-    if (lapse !== null && !(await this.#primary.disarm(lapse, budget.deadline)))
-      return isAwaiting() ? DONE : NOT_DISARMED
+    const { guardFailure } = this.#primary
+    const isAwaitingMembers = (): boolean => this.#primary.awaitedMembers !== null
+    // A server that waits for the answers of possible successors stays suspended, and the situation `suspended` keeps the cycle away from it.
+    if (isAwaitingMembers()) return DONE
+    if (guardFailure !== null && !(await this.#primary.disarm(guardFailure, budget.deadline)))
+      return isAwaitingMembers() ? DONE : NOT_DISARMED
     if (this.#keyLost !== 'earlier') return this.#keyLost === null ? DONE : REVOKED
     const rewritten = await this.#c.lock.rewriteLock(null, budget)
     if (rewritten.kind !== 'done') return rewritten

@@ -19,7 +19,10 @@ import { setAwaitingStandbysSince } from '../sync/readiness.ts'
 import { type Cycle, type Ha, holdsLock } from '../world.ts'
 
 /**
- * The record before any start. `walOnDisk` is `unread` until a cycle has decided whether a start is due, and `null` if none is or the end is unknown.
+ * The record before any start.
+ * - `order` is a start that the agent has asked for, until a cycle has seen its result.
+ * - `crashRecovery` says whether a single-user recovery was `tried` since the last successful start, or `declined` after a look at the WAL.
+ * - `walOnDisk` is `unread` until a cycle has decided whether a start is due, and `null` if none is or the end is unknown.
  */
 export const NO_START: ServerStart = {
   order: null,
@@ -134,10 +137,11 @@ export async function permissionToLaunch(
   // The fence is not armed for a standby, during a bootstrap or in a pause. `{}` permits the launch without conditions.
   if (memory.settings.paused || !(await comesUpAsPrimary(c))) return {}
   if (!isLeader(c) || !(await fence.activate(memory.lease.until, memory.lease.termMs))) return null
+  // This begins the time in which the primary makes commits wait for synchronous standbys that have not connected yet.
   setAwaitingStandbysSince(memory, c.clock.now())
-  const guarded = fence.isRunning
+  const wasFenceRunning = fence.isRunning
   return {
-    mayLaunch: () => isLeader(c) && (!guarded || fence.isRunning),
+    mayLaunch: () => isLeader(c) && (!wasFenceRunning || fence.isRunning),
     launched: () => void (fence.isRunning ? guardLease(c) : fence.activate(memory.lease.until, memory.lease.termMs)),
   }
 }

@@ -235,19 +235,19 @@ export function parseSettings(document: JsonObject, parse: TextParser = parseJso
   })
   const flat = new Map([...Object.entries(document).filter(([key]) => !GROUPS.includes(key)), ...grouped])
   const problems: FieldProblem[] = []
-  const read = Object.entries(DEFAULTS).map(([key, value]) => {
+  const read = Object.entries(DEFAULTS).map(([key, defaultValue]) => {
     const given = flat.get(key)
     flat.delete(key)
     // An empty text means the default, except for `team_admin_role`, where it means that there is no such role.
     if (given === '' && key === 'team_admin_role') return [key, given] as const
-    if (given === undefined || given === null || given === '') return [key, value] as const
+    if (given === undefined || given === null || given === '') return [key, defaultValue] as const
     // A ConfigMap has only texts. One that begins with a bracket or has several lines may be a list or a map, and is parsed as such.
     const structure = typeof given === 'string' && /^\s*[[{]|\n/.test(given) ? parse(given) : undefined
-    const isStructured = Array.isArray(structure) || (isObject(structure) && typeof value === 'object')
-    const parsed = parseAsTypeOf(value, isStructured ? (structure ?? given) : given, key)
+    const isStructured = Array.isArray(structure) || (isObject(structure) && typeof defaultValue === 'object')
+    const parsed = parseAsTypeOf(defaultValue, isStructured ? (structure ?? given) : given, key)
     if (parsed instanceof InvalidValue) {
       problems.push({ key, message: `is ${shortForm(given)}: expected ${parsed.form}` })
-      return [key, value] as const
+      return [key, defaultValue] as const
     }
     return [key, parsed] as const
   })
@@ -273,16 +273,16 @@ class InvalidValue {
   }
 }
 
-/** Parses `given` into the type of the default `value`. */
-function parseAsTypeOf(value: Value, given: Json, key: string): Value | InvalidValue {
-  if (typeof value === 'boolean') return parseBool(given) ?? new InvalidValue('true or false')
-  if (typeof value === 'number') return parseInteger(given) ?? new InvalidValue('a whole number')
-  if (Array.isArray(value)) {
+/** Parses `given` into the type of the setting's default. */
+function parseAsTypeOf(defaultValue: Value, given: Json, key: string): Value | InvalidValue {
+  if (typeof defaultValue === 'boolean') return parseBool(given) ?? new InvalidValue('true or false')
+  if (typeof defaultValue === 'number') return parseInteger(given) ?? new InvalidValue('a whole number')
+  if (Array.isArray(defaultValue)) {
     const items: readonly (Json | undefined)[] = Array.isArray(given) ? given : [isObject(given) ? given : mapOf(given)]
     return items.every(isObject) ? items : new InvalidValue('a map, or a list of maps')
   }
   if (key === 'persistent_volume_claim_retention_policy') return retentionPolicy(given)
-  if (typeof value === 'object')
+  if (typeof defaultValue === 'object')
     return mapOf(given) ?? new InvalidValue('a map, or a text such as application:spilo,team:a')
   if (typeof given === 'object' && !(Array.isArray(given) && LISTS.test(key))) return new InvalidValue('a text')
   const written = Array.isArray(given) ? given.map(plainText).join(',') : plainText(given)
@@ -291,10 +291,10 @@ function parseAsTypeOf(value: Value, given: Json, key: string): Value | InvalidV
   if (key === 'maintenance_windows' && !listOf(text).every((window) => WINDOW.test(window)))
     return new InvalidValue('windows such as 01:00-06:00,Sat:22:00-04:00')
   if (key === 'node_readiness_label_merge' && text !== 'AND' && text !== 'OR') return new InvalidValue('AND or OR')
-  const [form, expected = ''] = FORMS.get(key) ?? []
-  if (form && !form.test(text)) return new InvalidValue(expected)
+  const [pattern, expected = ''] = FORMS.get(key) ?? []
+  if (pattern && !pattern.test(text)) return new InvalidValue(expected)
   // A setting is a duration if its default is one.
-  const isDuration = durationMs(value) !== null && !key.includes('name')
+  const isDuration = durationMs(defaultValue) !== null && !key.includes('name')
   return isDuration && durationMs(text) === null ? new InvalidValue('a duration such as 5m') : text
 }
 

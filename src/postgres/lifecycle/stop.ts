@@ -39,6 +39,7 @@ export async function stopServer(
 ): Promise<'stopped' | 'failed'> {
   const { server, callbacks, log, sql } = parts
   const { onShutdownCheckpoint: checkpointHook } = request
+  // `hooked` is the request with wrapped hooks: `onSafePoint` runs only once, and the last call of `onShutdownCheckpoint` is kept in `hookCall`.
   let hookCall: Promise<boolean> = Promise.resolve(false)
   const hooked: RequestWithSafePoint = {
     ...request,
@@ -87,19 +88,21 @@ async function shutDown(
   if (isCalledOff && (await isCalledOff())) return 'called off'
   if (!request.forRestart) server.setState('stopping')
   const { beforeStop } = config().postgresql
-  // The time limit of `before_stop`: `retry_timeout` in an immediate stop, that of the CHECKPOINT in an urgent stop, and otherwise none.
+  // The time limit of `before_stop`: `retry_timeout` in an immediate stop, `checkpointLimitMs` in an urgent stop (one that sets this limit), and
+  // otherwise none.
   const usualMs = request.mode === 'immediate' ? parts.settings().retryTimeoutMs : (request.checkpointLimitMs ?? null)
-  const hookMs = isSuspect ? SUSPECT_HOOK_MS : usualMs
-  if (beforeStop) await raceWithTimeout(parts, hookMs, signal, (limited) => [runHook(parts, beforeStop, limited)])
+  const beforeStopMs = isSuspect ? SUSPECT_HOOK_MS : usualMs
+  if (beforeStop) await raceWithTimeout(parts, beforeStopMs, signal, (limited) => [runHook(parts, beforeStop, limited)])
   if (postmaster.singleUser) {
     log.warning(`PostgreSQL runs in single-user mode as process ${postmaster.pid}, which the agent does not stop`)
     return 'failed'
   }
   // The WAL senders are listed now, because a server that shuts down answers no query. The watch ends those that hold up the shutdown.
   const senders = request.mode === 'immediate' || isSuspect ? [] : await askSenders(parts, signal)
+  // This is the caller's last step before the signal, such as having the routers hold their clients.
   const { beforeSignal } = request
   if (beforeSignal)
-    await raceWithTimeout(parts, isSuspect ? hookMs : null, signal, (limited) => [beforeSignal(limited)])
+    await raceWithTimeout(parts, isSuspect ? beforeStopMs : null, signal, (limited) => [beforeSignal(limited)])
   const sent = signalProcess(postmaster.pid, SIGNALS[request.mode])
   if (sent === 'forbidden') {
     log.warning(`Cannot stop server; the agent may not signal its process ${postmaster.pid}`)
@@ -108,6 +111,7 @@ async function shutDown(
   if (sent === 'sent') sql.onStopSignalled()
   if (sent === 'sent' && !(await awaitShutdown({ parts, postmaster, request, signal }, { senders, isSuspect })))
     return 'failed'
+  // A postmaster that was killed may have left processes behind.
   await server.endOrphans()
   await request.onSafePoint()
   return sent === 'sent' ? 'signalled' : 'was-not-running'
@@ -145,9 +149,9 @@ async function checkpointBeforeStop(
   const checkpoint = (limited: AbortSignal): Promise<'done' | 'failed'> =>
     parts.sql.checkpoint(limited, request.limitMs)
   // An urgent stop does not repeat the CHECKPOINT: that would use up its time limit, and make a healthy server seem to hang.
-  const isRepeated = request.checkpointLimitMs === undefined && parts.server.role === 'primary'
+  const mayRepeat = request.checkpointLimitMs === undefined && parts.server.role === 'primary'
   const outcome = await raceWithTimeout<string>(parts, request.checkpointLimitMs ?? null, signal, (limited) => [
-    isRepeated ? repeatCheckpoint(parts.clock, () => checkpoint(limited)) : checkpoint(limited),
+    mayRepeat ? repeatCheckpoint(parts.clock, () => checkpoint(limited)) : checkpoint(limited),
     watchCheckpoint(parts, postmaster, request.stallLimitMs ?? null, limited),
   ])
   return outcome === null || outcome === 'stalled'
@@ -165,6 +169,7 @@ async function awaitShutdown(shutdown: Shutdown, before: Pick<WatchedStop, 'send
   if (request.mode === 'smart') sql.close()
   let hasBegun = false
   const processes = stoppingProcesses(postmaster)
+  // Follows the shutdown through its steps. The result `wait` means that this was aborted before the server had ended.
   const toTheEnd = async (limited: Shutdown): Promise<'ended' | 'wait'> => {
     hasBegun = await awaitShutdownBegin(limited)
     if (hasBegun) {
@@ -246,6 +251,8 @@ async function awaitShutdownCheckpoint({ parts, postmaster, request, signal }: S
     // `state` is that of pg_control, or `null` if it is unknown. A standby writes no shutdown checkpoint, so the hook is not called for it.
     if (state === 'shut down in recovery') return
     if (state === 'shut down' || state === null) {
+      // The positions are read only once. The hook is then called again and again until it returns true. If the server has shut down and the
+      // positions cannot be found, the hook is never called.
       const control: ControlData | null = positions ? null : await readControlData(commands, dataDir, signal)
       positions ??= await shutdownPositions(commands, dataDir, control, signal)
       if (signal.aborted) return

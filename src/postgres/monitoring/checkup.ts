@@ -17,7 +17,8 @@ const INSUFFICIENT_PRIVILEGE = '42501'
 
 /**
  * `doctor` compares each of these `settings` with the leader's (`setting_differs`), except `fsync` and `full_page_writes`, which must be on
- * everywhere. The query leaves out invalid databases, which an interrupted DROP DATABASE marks with a `datconnlimit` of -2.
+ * everywhere. The query leaves out invalid databases, which an interrupted DROP DATABASE marks with a `datconnlimit` of -2. `NOT_THE_SERVERS_SLOT`
+ * leaves out the slot that PostgreSQL itself keeps for `retain_dead_tuples`.
  */
 const SERVER_QUERY = `SELECT split_part(current_setting('server_version'), ' ', 1) AS version,
   current_setting('server_version_num') AS number, current_setting('dynamic_library_path') AS library_path,

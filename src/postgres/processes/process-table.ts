@@ -24,8 +24,8 @@ export interface ProcessStat extends ProcessIdentity {
 /** USER_HZ: what /proc counts in, 100 on every Linux that Node runs on, whatever the kernel's own tick is. */
 const TICKS_PER_SECOND = 100
 
-// These functions read /proc. They answer `null` if the process has ended or access is denied. They are synchronous on purpose: each takes
-// a few microseconds, and one answer must not grow stale before the next is read.
+// These functions read /proc. None throws if the process has ended or access is denied: the answer is then `null`, or another empty value of its
+// type. They are synchronous on purpose: each takes a few microseconds, and one answer must not grow stale before the next is read.
 
 const read = (path: string): string | null => attempt(() => readFileSync(`/proc/${path}`, 'utf8'))
 const link = (path: string): string | null =>

@@ -3,6 +3,8 @@
  * the archive for a free ID only at the moment of a promotion, when the archive may not answer. So a standby asks ahead of time (`newest`), and a
  * primary checks afterwards that the archived history file of its timeline is its own (`timeline_collision`). Either reports a timeline in the
  * archive that is later than the cluster's (`foreign_timeline`).
+ *
+ * A promotion skips timeline IDs by writing a *placeholder* history file for each into `pg_wal`. The primary has those archived later.
  */
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -41,7 +43,7 @@ export class ArchivedTimelines {
   readonly #parts: TimelineParts
   /** The highest timeline that was found in the archive beyond the cluster's own. */
   #newest: Timeline | null = null
-  /** The archive is known to have this server's own history file for this timeline. */
+  /** For this timeline, the archive is known to have this server's own history file and a file for each skipped ID, so that check is not repeated. */
   #confirmedTimeline: Timeline | null = null
 
   constructor(parts: TimelineParts) {
@@ -90,7 +92,10 @@ export class ArchivedTimelines {
     if (problems.report('foreign_timeline', text) && text !== null) log.error(text)
   }
 
-  /** Also records the newest timeline that the archive has. @returns the timeline after `known`, if the archive has it */
+  /**
+   * Asks the archive for the timeline after `known`. If it exists, a few more IDs are tried to raise `#newest`, from where the last search ended.
+   * @returns the timeline after `known`, if the archive has it
+   */
   async #findLaterTimeline(command: string, known: Timeline, signal: AbortSignal): Promise<Timeline | null> {
     const first = timeline(known + 1)
     if ((await this.#archivedSwitchPoints(command, first, signal)) === null) return null
@@ -119,9 +124,9 @@ export class ArchivedTimelines {
   }
 
   /**
-   * Archives the placeholder history files of skipped timeline IDs, because a recovery to `latest` ends its search at the first ID without a file. A
-   * placeholder is archived only after the history file of this primary's timeline, or a recovery would take the placeholder for the latest
-   * timeline. It is not archived if the archive has a file of that name.
+   * Marks the placeholder history files as ready for the archiver, because a recovery to `latest` ends its search at the first ID without a file. A
+   * placeholder is archived only after the history file of this primary's timeline, or a recovery would take the placeholder for the latest timeline.
+   * It is not archived if the archive has a file of that name.
    * @returns whether the archive has a file for each skipped ID
    */
   async #archivePlaceholders(command: string, wal: string, signal: AbortSignal): Promise<boolean> {
@@ -148,7 +153,10 @@ export class ArchivedTimelines {
   }
 }
 
-/** The timeline of the cluster's primary. `null`: a promotion may be under way, so a later timeline in the archive need not be a foreign one. */
+/**
+ * The timeline of the cluster's primary. It is `null` if a later timeline in the archive need not be a foreign one: a promotion may be under way,
+ * another cluster may create the timelines (`cluster` is `any`), or the DCS cannot be read (`unknown`).
+ */
 function primaryTimeline(cluster: ClusterTimelines): Timeline | null {
   return typeof cluster !== 'string' && cluster.hasPrimary ? cluster.current : null
 }

@@ -62,7 +62,9 @@ function intactPermanentSlots({ view }: Cluster, seen: Observation): readonly st
 }
 
 /**
- * Keeps the replication slots of this server as the cluster needs them: in each cycle, `sync` plans the steps and runs them.
+ * Keeps the replication slots of this server as the cluster needs them: in each cycle, `sync` plans the steps and runs them. A standby keeps *copies*
+ * of the primary's logical slots, so that they survive a failover. A slot with PostgreSQL's `failover` flag needs none, because PostgreSQL
+ * synchronizes it. A logical slot is *permanent* if the setting `slots` names it, and *unmanaged* if a consumer has created it without that.
  *
  * The class also computes the records of logical slots that the leader keeps in the DCS, so that a slot which a failover has lost is noticed. A
  * record has a *gap* if the slot's consumer cannot get every change. A record is *presumed* if the last primary may have created that configured slot
@@ -80,7 +82,7 @@ export class ServerSlots implements ReplicationSlots {
   #postmasterIdentity: string | null = null
   #lastWanted: ReadonlyMap<string, WantedSlot> = new Map()
   #states: SlotStates | null = null
-  /** The `states` at this postmaster's last cycle as a standby. */
+  /** The `states` at this postmaster's last cycle as a standby. After a promotion they help to decide which slots have a gap. */
   #statesAsStandby: SlotStates | null = null
   /** The slots that this agent has seen with a record. If such a record is gone, the slot was dropped on purpose. */
   readonly #recorded = new Set<string>()
@@ -131,6 +133,7 @@ export class ServerSlots implements ReplicationSlots {
    * consumer, or that are given up to free the disk.
    */
   #withGaps(all: SlotRecords, { view, settings }: Cluster, seen: Observation): SlotRecords {
+    // A presumed record is left out if a trial has shown that its slot cannot have existed.
     const known = Object.fromEntries(
       Object.entries(all).filter(([name, { presumed }]) => !presumed || this.#couldExist.get(name) !== false),
     )
@@ -144,8 +147,8 @@ export class ServerSlots implements ReplicationSlots {
       recreated: this.#recreated,
     }
     const records = withGapsOfReportedSlots(slotRecords(facts), view.members, facts)
-    const expired = withGapsOfExpiredSlots(records, this.#unmanaged.expired, settings, seen)
-    return withGapsOfGivenUpSlots(expired, this.#parts.givenUp, settings, seen)
+    const withExpired = withGapsOfExpiredSlots(records, this.#unmanaged.expired, settings, seen)
+    return withGapsOfGivenUpSlots(withExpired, this.#parts.givenUp, settings, seen)
   }
 
   #situation({ view, settings }: Cluster): SlotSituation {
@@ -169,7 +172,11 @@ export class ServerSlots implements ReplicationSlots {
   }
 
   /**
-   * Creates, drops and advances slots. If the last observation already shows the wanted slots, no query is sent.
+   * Creates, drops and advances slots, in these stages:
+   * 1. Observe the server, and compute the wanted slots and the records.
+   * 2. Set the parameters that the slots need.
+   * 3. Plan the steps, perform them, and report what has failed. Slots that are already as wanted need no step.
+   * 4. Find out which logical slots would work here after a promotion (`states`), and which copies are missing.
    * @param keepsAll the view may be partial or outdated, so only a slot whose WAL is gone may be dropped
    * @returns the logical slots that this standby should now copy from the leader
    */

@@ -57,6 +57,7 @@ export class MemberListener {
   readonly #parts: ListenerParts
   readonly #url: string
   readonly #patroni: PatroniMember
+  /** `isAnswering` is about the member's REST server. `refuses` means that its PostgreSQL accepts no connections either. */
   #seen: MemberSeen = { picture: null, isAnswering: false, hasBeenAsked: false, refuses: false }
   #lastError = ''
   /** Each refusal of the password moves on to the next authorization. */
@@ -134,8 +135,8 @@ export class MemberListener {
   }
 
   /**
-   * Holds the clients because this Patroni member is about to stop.
-   * @returns `null` if the member is not a Patroni primary
+   * Adds the coming stop of this Patroni member to its picture, as a Matriarch primary would by itself, so that the router holds its clients.
+   * @returns the router's answer to that hold, or `null` if the member is not a Patroni primary or no answer came in time
    */
   holdForPatroniStop(limitMs: number): Promise<HoldAnswer | null> {
     return this.#patroni.announce(limitMs)
@@ -143,6 +144,7 @@ export class MemberListener {
 
   /** Tells a primary that has announced its stop whether the clients now wait. */
   async reportHold(answer: HoldAnswer): Promise<void> {
+    // For a Patroni member nothing is posted: the answer ends the wait in `holdForPatroniStop`.
     if (this.#patroni.acceptHoldAnswer(answer)) return
     await this.#post(printHoldAnswer(answer), 'clients wait')
   }

@@ -88,6 +88,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
       logFile: join(workDir, 'old.log'),
     }
     const newServer = { dataDir, binDir: target.binDir, socketDir, port: PORT, logFile: join(workDir, 'new.log') }
+    // The pg_upgrade step replaces this with the cluster's bootstrap superuser, which may be another role than `user`.
     let superuser = user
     const plan: readonly (readonly [string, () => Promise<string | null>])[] = [
       ['copy', () => takeBaseCopy(from, copy, clock, signal, (amount) => onProgress?.('copy', amount))],
@@ -141,6 +142,7 @@ export async function makeNewData(request: NewDataRequest, clock: Clock, signal:
         const logs = await logFiles([workDir, socketDir], dataDir)
         return { kind: 'failed', step: name, reason: await withKeptLogs(problem, logs, request.logDir) }
       }
+      // The pg_upgrade step has written settings into postgresql.auto.conf that are only for the servers of these steps.
       await dropTemporarySettings(dataDir)
       return { kind: 'made', steps }
     } finally {

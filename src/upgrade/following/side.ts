@@ -33,7 +33,14 @@ export interface ObservedSideState extends SideState {
 export const CURRENT_TIMELINE_SQL = `pg_catalog.pg_wal_lsn_diff(
   pg_catalog.format('0/%s', pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn()), 8))::pg_lsn, '0/0')::int`
 
-/** SQL that selects the comment of `UPGRADE_ROLE`, a JSON object with the state of this side. */
+/**
+ * SQL that selects the comment of `UPGRADE_ROLE`, a JSON object with the state of this side. This file uses these of its keys:
+ * - `step` and `open`: the `SideState`.
+ * - `timeline`: that of the last primary that is known to lack no replicated rows.
+ * - `rights` and `read_only`: the ACL of each database, and the databases that were read-only anyway. Opening the side restores both.
+ * - `closed_lsn` and `verified_lsn`: see `storedLsnSql`.
+ * - `position`: see `recordCopyPosition`.
+ */
 export const SIDE_COMMENT = `(SELECT pg_catalog.shobj_description(oid, 'pg_authid') FROM pg_catalog.pg_roles WHERE rolname = '${UPGRADE_ROLE}')`
 /** A transaction takes this lock if it changes the cluster's `SideState` or relies on it. Each database has its own lock. */
 export const SIDE_LOCK = 'pg_catalog.pg_advisory_xact_lock(5527, 1)'
@@ -90,7 +97,10 @@ function storeInCommentSql(key: string, value: string): string {
 END`)}`
 }
 
-/** Builds SQL for the LSN at which the clients of this cluster last stopped writing, or at which it was last found equal to the other cluster. */
+/**
+ * Builds SQL for the LSN at which the clients of this cluster last stopped writing (`closed_lsn`), or at which it was last found equal to the other
+ * cluster (`verified_lsn`).
+ */
 export function storedLsnSql(key: 'closed_lsn' | 'verified_lsn'): string {
   return `coalesce(${SIDE_COMMENT}::jsonb->>'${key}', '0/0')::pg_lsn`
 }
