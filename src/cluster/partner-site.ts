@@ -66,13 +66,14 @@ export interface PartnerPrimary {
 /** @returns where the partner left this site's present timeline; `null`: nothing proves that it did */
 export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSwitch | null {
   if (partner.systemIdentifier !== own.systemIdentifier) return null
+  // This site's present timeline is that of this member's data, or that of the `history` key if the data are older.
   const present = Math.max(own.local?.timeline ?? 0, clusterTimeline(own.recorded))
   // `asWritten` gives the switchpoints exactly as the history files have them.
-  const known = asWritten([...(own.local?.switches ?? []), ...switchesIn(own.recorded)])
+  const ownSwitches = asWritten([...(own.local?.switches ?? []), ...switchesIn(own.recorded)])
   const theirs = asWritten(partner.history)
   // Both sites may have used one timeline number for different timelines, so every switchpoint of this site must be in the partner's history too. A
   // number that the partner's history skips counts as ending where the timeline before it ended.
-  const isShared = known.every(
+  const isShared = ownSwitches.every(
     ({ timeline, switchpoint }) => theirs.findLast((one) => one.timeline <= timeline)?.switchpoint === switchpoint,
   )
   return isShared ? (partner.history.find(({ timeline }) => timeline === present) ?? null) : null
@@ -83,8 +84,9 @@ export function takeoverBy(partner: PartnerPrimary, own: OwnHistory): TimelineSw
  * was a standby site, and was promoted before it had replayed that failover. Such a fork suggests a takeover, but does not prove one. So this site's
  * members stay down and go on asking the partner (`held` in ha/site/partner-verdict.ts), and may still open on a later answer.
  *
- * The histories look the same if this site is the promoted one, and the partner is a lost site that has opened again from a replica with less WAL. In
- * that case this site has streamed the forked timeline from the partner, so its own fork was its promotion and no failover, and the result is false.
+ * The histories look the same if this site is the promoted one, and the partner is a lost site that has opened again from a replica with less WAL.
+ * `own.followed` tells the two apart. If this site has streamed the forked timeline from the partner, its own fork was its promotion and no failover,
+ * and the result is false.
  */
 export function hasPartnerForkedEarlier(partner: PartnerPrimary, own: OwnHistory): boolean {
   if (partner.systemIdentifier !== own.systemIdentifier) return false

@@ -75,24 +75,25 @@ async function gatherReport(watch: Watch, { control: { insight } }: ReadingCall,
   const ask = async (apiUrl: string | null, endpoint: string): Promise<MemberReply> =>
     apiUrl === null ? { kind: 'silent', reason: 'it has no REST address' } : get(apiUrl, { endpoint }, budget)
   const members = (view?.members ?? []).map(({ name, data }) => ({ name, apiUrl: data.apiUrl }))
-  // `teller` is this observer's own member, which compiles the report.
+  // `teller` is this observer's own member, which compiles the report. The observers of all other members are asked, including members whose keys
+  // have expired.
   const others = new Map([...insight.lostMembers(), ...members].map(({ name, apiUrl }) => [name, apiUrl]))
   others.delete(teller)
-  const asked = [...others].map(async ([name, apiUrl]) => {
+  const observerRequests = [...others].map(async ([name, apiUrl]) => {
     const measurements = parseMeasurements(await ask(apiUrl, 'report/member'), name, scope)
     return [name, measurements] as const
   })
   // An observer listens `portOffset` above its Patroni, and the view has the observers' addresses. So the offset is subtracted to ask Patroni.
-  const statuses = members.map(async ({ apiUrl }) => {
+  const patroniRequests = members.map(async ({ apiUrl }) => {
     const reply = await ask(apiUrl && withPortOffset(apiUrl, -portOffset), 'patroni')
     return documentOf(reply) ?? whyNot(reply)
   })
   // This observer's measurements are taken before the wait for silent members, so that they are of the same moment as the other observers'
   // answers.
   const [wallMs, own] = [clock.wallMs(), ownMeasurements(watch)]
-  const [observers, answers] = await Promise.all([Promise.all(asked), Promise.all(statuses)])
+  const [observers, patroniAnswers] = await Promise.all([Promise.all(observerRequests), Promise.all(patroniRequests)])
   const cluster = view && {
-    members: migratingMembersOf(view, settings, answers),
+    members: migratingMembersOf(view, settings, patroniAnswers),
     isPaused: settings.paused,
     ttl: adjustedTiming(dynamic, MINIMUM_GUARDED_TIMING).timing.ttl,
     isMoving: pendingRequest(view.failover) !== null,

@@ -1,8 +1,9 @@
 /**
- * Runs `swap-clusters`, the planned exchange of roles between a primary cluster and its standby cluster. `wanted` is
- * the cluster that is to become the primary. The command reads both, takes the step that `nextStep` names, and repeats.
- * If a wait times out before the promotion, it rolls the swap back: such a wait has the swap's ID in `abortsId`, which
- * is handed to `nextStep` through the `Run`, this command's own state.
+ * Runs `swap-clusters`, the planned exchange of roles between a primary cluster and its standby cluster. The command reads both, takes the step that
+ * `nextStep` names, and repeats. `wanted` is the cluster that is to become the primary. `Sites` has the sessions that reach the two clusters, `Sides`
+ * what one read has found in them, and `Run` what this command remembers between steps.
+ *
+ * A wait before the promotion has the swap's ID in `abortsId`. If it times out, that ID goes into the `Run`, and `nextStep` rolls the swap back.
  */
 
 import { backupReminder } from '../../cluster/site-backups.ts'
@@ -19,8 +20,11 @@ import { readBothClusters, type Sites } from './look.ts'
 import { newRun, nextStep, type Run, runAfterRead, type Step, type Wait } from './plan.ts'
 
 export interface SwapOptions {
+  /** The address from which the old primary cluster will replicate; `null`: the members of `wanted`. */
   readonly address: Address | null
+  /** `--max-lag`: how long the standby cluster may take to catch up. */
   readonly lagMs: number
+  /** `--timeout`: the limit for each of the shutdown, the promotion and the reconnection. */
   readonly stepMs: number
   readonly check: boolean
   readonly force: boolean
@@ -29,6 +33,7 @@ export interface SwapOptions {
 /** Clients wait during a swap, so the first polls are close together. */
 const FIRST_PAUSE_MS = 40
 const LONGEST_PAUSE_MS = 1000
+/** The limit of a wait for an answer, such as a DCS's confirmation of a write. */
 const ANSWER_MS = 10_000
 /** The reason for a wait is printed after this time, and again every `ANSWER_MS`. */
 const QUIET_MS = 2000

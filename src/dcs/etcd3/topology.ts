@@ -25,7 +25,10 @@ interface Deps extends BootstrapDeps {
   readonly changed: () => void
 }
 
-/** Finds the servers of the etcd cluster from the configured ones, and chooses the one that requests go to. */
+/**
+ * Finds the servers of the etcd cluster from the configured ones, which is a *discovery*, and chooses the one that requests go to. An endpoint is the
+ * client URL of a server. In this file a member is one of etcd's servers, and a voter is a member that is no learner.
+ */
 export class Topology {
   readonly #options: EtcdOptions
   readonly #connection: Connection
@@ -34,7 +37,8 @@ export class Topology {
   #configured: readonly string[] = []
   #current: string | null = null
   #refreshedAt: Instant = LONG_AGO
-  #running: Promise<DiscoveryOutcome> | null = null
+  #runningDiscovery: Promise<DiscoveryOutcome> | null = null
+  /** `null`: discovery has obtained no member list, as with proxies or a user who may not list the members. `voters` then does not ask for one. */
   #voters: readonly ListedVoter[] | null = null
   /** etcd has refused the member list, and logs each refusal. So only the next discovery asks for it again. */
   #isListRefused = false
@@ -102,10 +106,10 @@ export class Topology {
    * @param resolvesNamesAgain no server has answered, so the cached addresses of their names are dropped
    */
   discover(budget: Budget, resolvesNamesAgain: boolean): Promise<DiscoveryOutcome> {
-    this.#running ??= this.#discover(budget, resolvesNamesAgain).finally(() => {
-      this.#running = null
+    this.#runningDiscovery ??= this.#discover(budget, resolvesNamesAgain).finally(() => {
+      this.#runningDiscovery = null
     })
-    return this.#running
+    return this.#runningDiscovery
   }
 
   async #discover(budget: Budget, resolvesNamesAgain: boolean): Promise<DiscoveryOutcome> {
@@ -156,7 +160,7 @@ export class Topology {
         return { kind: 'nothing', reason: `${endpoint}: ${attempt.error.message}` }
       case 'answer': {
         const members = attempt.answer['members']
-        // Learners are left out. `withoutDowngrade` keeps only the https URLs of a list that was itself fetched over TLS.
+        // Learners are left out. If the list came over TLS, `withoutDowngrade` also leaves out the plain http URLs.
         const urls = Array.isArray(members)
           ? members.flatMap((member) =>
               isObject(member) && !member['isLearner'] ? clientUrls(member['clientURLs']) : [],
@@ -246,7 +250,7 @@ function isFailed(outcome: { readonly kind: string }): outcome is Failed {
   return outcome.kind === 'nothing' || outcome.kind === 'unsupported' || outcome.kind === 'token-wanted'
 }
 
-/** The order is random, so that the members of a cluster do not all use the same server. */
+/** The order is random, so that the agents of a cluster do not all use the same server. */
 function shuffled(urls: string[], random: Random): string[] {
   for (let i = urls.length - 1; i > 0; i -= 1) {
     const j = Math.floor(random.next() * (i + 1))

@@ -1,7 +1,9 @@
 /**
- * With fast failover, the lease guard suspends a primary when its peer lease expires. (An epoch is one such lease, with a fixed set of voters.) The
- * primary must not resume if another member has been promoted meanwhile. The DCS alone cannot rule that out: if it was restored from a snapshot after
- * a failover, it has the old leader key again. So the other members are asked too.
+ * With fast failover, the lease guard suspends a primary when its peer lease expires. The primary must not resume if another member has been promoted
+ * meanwhile. The DCS alone cannot rule that out: if it was restored from a snapshot after a failover, it has the old leader key again. So the other
+ * members are asked too.
+ *
+ * An epoch is one peer lease, with a fixed set of voters. To disarm it is to end it safely, so that the voters can no longer revoke the leader key.
  */
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { memberNamed } from '../../cluster/keys/view.ts'
@@ -22,11 +24,14 @@ type Scope = Pick<
 >
 
 /**
- * Whether another member may have been promoted during the suspension. Usually the members are asked once. But if the suspension was long enough for
- * a failover and a restore of the DCS, every known member must answer that it was not promoted. That the voters have released the lease is not
- * enough: it shows that they did not revoke the leader key, but someone may have deleted it by hand.
- * Without all answers this member keeps asking for `ttl`, and then assumes a successor. Any restore happened before that wait, so a successor's lease
- * has ended by then. For the same reason the wait goes on if the guard kills the server meanwhile.
+ * Whether another member may have been promoted during the suspension. Usually the members are asked once, and silence counts as no.
+ *
+ * If the suspension was long enough for a failover and a restore of the DCS, every known member must answer that it was not promoted. A successful
+ * disarm does not prove that, because the leader key may have been deleted by hand rather than revoked by the voters.
+ *
+ * Without all answers this member keeps asking for `ttl`, and then assumes a successor. Any restore came before this wait, and a successor cannot
+ * have renewed its lease since, so that lease has expired when the wait ends. The wait therefore goes on even if the guard kills the server
+ * meanwhile.
  * @param reportAwaited is called in each round with the members whose answer is missing, or with `null`
  */
 export async function mayHaveSuccessor(
@@ -38,7 +43,7 @@ export async function mayHaveSuccessor(
   // An inherited epoch is that of an earlier agent on this host. While no agent ran, any kind of DCS may have been restored.
   const mayBeRestored = c.isDcsRestorable || epoch.isInherited
   const needsProof = mayBeRestored && guard.expiredForMs() > DCS_RESTORE_MIN_MS && postgres.isAlive()
-  const since = clock.now()
+  const askingSince = clock.now()
   for (let round = 0; ; round++) {
     const { hasSuccessor, silent, areAllKnown } = await askMembers(c, epoch)
     reportAwaited(null)
@@ -46,7 +51,7 @@ export async function mayHaveSuccessor(
     if (!needsProof) return false
     // No member was promoted. But the leader key of an inherited epoch may have been lost during the wait, so its disarm must succeed once more.
     if (areAllKnown && silent.length === 0) return epoch.isInherited && (await epoch.disarmAgain()) !== 'disarmed'
-    if (signal.aborted || elapsedMs(since, clock.now()) > c.memory.settings.ttlMs) return true
+    if (signal.aborted || elapsedMs(askingSince, clock.now()) > c.memory.settings.ttlMs) return true
     const who = silent.join(', ') || 'the DCS to list all members'
     if (round === 0)
       log.warning(
@@ -71,13 +76,14 @@ interface Answers {
 
 async function askMembers(c: Scope, { terms: { voters, nonVoters }, timing }: Epoch): Promise<Answers> {
   const { name, clock, signal } = c
-  // An agent that has just started has no view from an earlier cycle, so it reads the DCS here.
-  const read = c.memory.store.lockedView
+  // `lockedView` is the last view of the DCS that had a leader. An agent that has just started has none, so it reads the DCS here.
+  const freshRead = c.memory.store.lockedView
     ? null
     : await withBudget(clock, timing.silenceMs, signal, (budget) => c.dcs.load(budget))
-  const view = read?.kind === 'done' ? read.value : c.memory.store.lockedView
+  const view = freshRead?.kind === 'done' ? freshRead.value : c.memory.store.lockedView
   if (!view) return { hasSuccessor: false, silent: [], areAllKnown: false }
-  // This member's key may have expired. A successor's timeline is also later than all that the DCS knew while this member led.
+  // A successor is on a later timeline than this member. If this member's key has expired, the highest timeline that the view records stands in for
+  // its own, because a successor's is later than that too.
   const recorded = Math.max(1, clusterTimeline(view.history), view.status.timeline ?? 0)
   const timeline = memberNamed(view, name)?.data.timeline ?? recorded
   // A DCS that was restored from a snapshot may lack members of the epoch.

@@ -72,7 +72,7 @@ const DISK_TEST_PAUSE_MS = 10_000
 /** The time between cycles while a failover may be near. */
 export const STALL_CYCLE_MS = 2000
 
-function change(memory: Pick<Memory, 'progress'>, changes: Partial<Progress>): void {
+function updateProgress(memory: Pick<Memory, 'progress'>, changes: Partial<Progress>): void {
   memory.progress = { ...memory.progress, ...changes }
 }
 
@@ -102,8 +102,9 @@ export function hasFailingRaftLog({ problems }: Pick<Ha, 'problems'>): boolean {
 }
 
 /**
- * A leader whose Raft log hangs still reaches the DCS, so that the stall rule can decide about its primary. That rule does not replace any other
- * leader, such as that of a standby cluster. Such a member therefore stops using the DCS, and its lock expires.
+ * Whether this member must stop using the DCS, so that its lock expires. A member whose own Raft log fails can still reach the DCS through the
+ * others. A watched primary keeps doing so, because failures/stalled-primary.ts decides whether it fails over. That file replaces no other kind of
+ * leader, such as that of a standby cluster, so those must lose the lock this way.
  */
 export function mustLetLockExpire(ha: Pick<Ha, 'problems' | 'postgres'>): boolean {
   return hasFailingRaftLog(ha) && !(ha.postgres.role === 'primary' && WATCHED_STATES.includes(ha.postgres.state))
@@ -115,7 +116,7 @@ export function crashesOnItsDisk({ progress }: Pick<Memory, 'progress'>): boolea
 }
 
 export function setFailoverPlan(memory: Pick<Memory, 'progress'>, plan: FailoverPlan | null): void {
-  change(memory, { plan })
+  updateProgress(memory, { plan })
 }
 
 /**
@@ -123,24 +124,30 @@ export function setFailoverPlan(memory: Pick<Memory, 'progress'>, plan: Failover
  * crash loop that may be every cycle.
  */
 export function recordServerRan(memory: Pick<Memory, 'progress'>, ranAt: Instant): void {
-  change(memory, { crashes: { ...memory.progress.crashes, ranAt } })
+  updateProgress(memory, { crashes: { ...memory.progress.crashes, ranAt } })
 }
 
-/** Records a standstill that was seen outside a cycle, so that a stall counts from then even if the next sample comes late. */
+/**
+ * Records a wait for the disk that was seen outside a cycle, so that a stall counts from then even if the next sample comes late. An unchanged `mark`
+ * means that it is the wait that is already recorded.
+ */
 export function recordDiskWait(memory: Pick<Memory, 'progress'>, io: Standstill): void {
   const { signals } = memory.progress
-  if (signals.io?.mark !== io.mark) change(memory, { signals: { ...signals, io } })
+  if (signals.io?.mark !== io.mark) updateProgress(memory, { signals: { ...signals, io } })
 }
 
 export function recordLoginRestart(memory: Pick<Memory, 'progress'>, loginRestartAt: Instant): void {
-  change(memory, { loginRestartAt })
+  updateProgress(memory, { loginRestartAt })
 }
 
-/** Runs first in a cycle, before a query can use up its time limit and before a crashed server is started again. */
+/**
+ * Notes that this cycle owes a sample (`sampleDueSince`), and starts the test connection and the test login if they are due. It runs first in a
+ * cycle, before a query can use up its time limit and before a crashed server is started again.
+ */
 export function beginProgressWatch(ha: Watcher): void {
   const { memory, postgres, probes } = ha
-  const readings = watchedReadings(ha)
-  change(memory, { sampleDueSince: readings?.at ?? null, ...(postgres.role !== 'primary' && { plan: null }) })
+  const readings = readingsOrEndWatch(ha)
+  updateProgress(memory, { sampleDueSince: readings?.at ?? null, ...(postgres.role !== 'primary' && { plan: null }) })
   if (readings === null) return
   const { at, process, connection } = readings
   // The postmaster is stopped by a signal or blocked in the kernel, or the server has left the status query unanswered.
@@ -149,28 +156,35 @@ export function beginProgressWatch(ha: Watcher): void {
   const isDue = postgres.role === 'primary' && elapsedMs(connection.settledAt, at) >= CONNECTION_PAUSE_MS
   if (isSuspect || hasFailedProbe || isDue) probes.testConnection()
   if (postgres.state !== 'running' || !isLoginDue(memory.progress, readings)) return
-  change(memory, { loginAt: at })
+  updateProgress(memory, { loginAt: at })
   probes.testLogin()
 }
 
 function isLoginDue({ loginAt, signals }: Progress, { at, login }: ProbeReadings): boolean {
   // While no member reaches this primary, the session of a test login would count as a sign of clients, and would prevent the failover.
   if (signals.replies?.peers === 'fail') return false
-  // `login` is the current series of failed logins. If the server itself is at fault (its shared memory or files), every short cycle tries again.
+  // `login` is the current series of failed logins. If the server itself is at fault (its shared memory or files), a primary's cycles come every
+  // `STALL_CYCLE_MS`, and each of them tries again.
   const pauseMs = login && login.fault !== 'other' ? STALL_CYCLE_MS / 2 : LOGIN_PAUSE_MS
   return loginAt === null || elapsedMs(loginAt, at) >= pauseMs
 }
 
-/** Reads the server's progress, once per cycle. A leader renews its lock first: this may wait for PostgreSQL and for other members. */
+/**
+ * Samples the server's progress, once per cycle. A leader renews its lock first, because this may wait for PostgreSQL and for other members.
+ * 1. It takes the sample, and updates the signals with it.
+ * 2. It gathers the second piece of evidence that a signal needs: a test write to the disk, or the other members' probes.
+ * 3. It records the stalls that follow from both.
+ * 4. It asks for an early next cycle if a failover may be near.
+ */
 export async function watchProgress(
   c: Watcher & Pick<Cycle, 'name' | 'signal' | 'sql' | 'peers' | 'alarm'>,
 ): Promise<void> {
   const { memory, postgres, probes, sql, signal } = c
   const askedAt = memory.progress.sampleDueSince
   if (askedAt === null) return
-  change(memory, { sampleDueSince: null })
+  updateProgress(memory, { sampleDueSince: null })
   const answer = postgres.state === 'running' ? await sql.observe(signal) : null
-  const readings = watchedReadings(c)
+  const readings = readingsOrEndWatch(c)
   if (readings === null || signal.aborted) return
   const { view } = memory.store
   const isPrimary = postgres.role === 'primary'
@@ -185,29 +199,32 @@ export async function watchProgress(
   }
   let signals = nextSignals(memory.progress.signals, sample)
   if (needsDiskProbe(signals, sample)) probes.testDisk()
-  let peersFail: boolean | null = null
+  let isUnreachableForPeers: boolean | null = null
   // Without a current view, the last one that had a leader names the successors.
-  const known = view ?? memory.store.lockedView
+  const viewOfSuccessors = view ?? memory.store.lockedView
   const others = addressesOf(view?.members.filter(({ name }) => name !== c.name) ?? [])
   // The other members are asked whether this primary answers them, and whether its possible successors are slow too, so that a failover would not
   // help.
-  const [answers, areSuccessorsSlowToo] = await Promise.all([
+  const [peerResults, areSuccessorsSlowToo] = await Promise.all([
     isPrimary && view && needsPeerProbe(signals, sample) && isLeader(c) ? askMembersToProbe(c, others, 'leader') : null,
-    isPrimary && known && needsSuccessorProbe(signals, sample) ? areSuccessorsSlow(c, known) : false,
+    isPrimary && viewOfSuccessors && needsSuccessorProbe(signals, sample)
+      ? areSuccessorsSlow(c, viewOfSuccessors)
+      : false,
   ])
   if (areSuccessorsSlowToo) signals = withSlowSuccessors(signals, sample.at)
-  if (answers) {
+  if (peerResults) {
     // One member that reaches this primary clears it. If none has passed or failed, the result is unknown (`null`).
-    peersFail = answers.includes('passed') ? false : answers.includes('failed') || null
-    signals = withPeerProbeResult(signals, peersFail, sample.at)
+    isUnreachableForPeers = peerResults.includes('passed') ? false : peerResults.includes('failed') || null
+    signals = withPeerProbeResult(signals, isUnreachableForPeers, sample.at)
   }
   const seen = observationIn(sample)
-  change(memory, { signals, ...(seen ? { crashes: crashesAfterRunning(memory.progress.crashes, seen) } : {}) })
-  if (answer?.kind !== 'unreachable') change(memory, { commitsAreSynchronous: !!seen && hasSynchronousCommits(seen) })
-  const findings = findStalls(signals, sample, peersFail === true)
+  updateProgress(memory, { signals, ...(seen ? { crashes: crashesAfterRunning(memory.progress.crashes, seen) } : {}) })
+  if (answer?.kind !== 'unreachable')
+    updateProgress(memory, { commitsAreSynchronous: !!seen && hasSynchronousCommits(seen) })
+  const findings = findStalls(signals, sample, isUnreachableForPeers === true)
   updateStalls(c, discountStarvation(findings, memory.settings, starvedSince, sample.at), sample.at)
   // The hung disk explains why the server has not answered so far. That silence must not count as a second stall when the disk is back.
-  if (isDiskStalled(memory)) change(memory, { signals: { ...signals, silence: null } })
+  if (isDiskStalled(memory)) updateProgress(memory, { signals: { ...signals, silence: null } })
   // These signs may lead to a failover, so the next cycle comes early.
   const isFlushStanding = signals.flush !== null && signals.flush.since < sample.at
   const refusesLogins = sample.login !== undefined && sample.login.fault !== 'other'
@@ -236,8 +253,11 @@ export async function testDiskDuringOutage(c: Reporter & Pick<Cycle, 'signal'>):
   updateStalls(c, [...memory.progress.stalls, { cause: 'disk_stalled', since, confirmed: true, detail }], after.at)
 }
 
-/** `null`: there is no server to watch now; what was known about its progress is dropped. */
-function watchedReadings(ha: Watcher): ProbeReadings | null {
+/**
+ * Returns the probes' readings, or `null` if there is no server to watch now. In that case it also forgets the signals, updates the record of
+ * crashes, and ends all stalls except a crash loop and a disk that still hangs.
+ */
+function readingsOrEndWatch(ha: Watcher): ProbeReadings | null {
   const { memory, postgres, actions, probes, clock } = ha
   const readings = probes.read()
   if (readings !== null && WATCHED_STATES.includes(postgres.state)) return readings
@@ -248,7 +268,7 @@ function watchedReadings(ha: Watcher): ProbeReadings | null {
   const shouldRun = postgres.state === 'running' || postgres.state === 'crashed' || isStarting(postgres.state)
   // The server's absence is no crash if it is meant to be down, if a long action works on it, or in a pause.
   const isPlanned = !shouldRun || actions.running !== null || memory.settings.paused
-  change(memory, {
+  updateProgress(memory, {
     signals: NO_SIGNALS,
     commitsAreSynchronous: false,
     ...(!crashesOnItsDisk(memory) && { plan: null }),
@@ -267,10 +287,11 @@ function updateStalls(ha: Reporter, findings: readonly StallSign[], now: Instant
   // The time since the last sample, beyond a late cycle, in which the agent must have been frozen and saw nothing.
   const unobservedMs = Math.max(0, elapsedMs(sampledAt ?? now, now) - memory.settings.loopWaitMs - LATE_CYCLE_MS)
   const loop = before.find(({ cause }) => cause === 'crash_loop')
+  // `fault` is the disk fault that explains a crash loop, if there is one. `isLocal` says that an earlier sample has found one.
   const fault = loop ? diskFault(memory.report.problems, probes.read()?.disk.last ?? null, loop.isLocal === true) : null
   const stalls = nextStalls(before, [...findings, ...crashLoop(crashes, now, fault, loop)], unobservedMs)
   if (stalls.some(({ cause }) => cause === 'crash_loop')) probes.testDisk()
-  change(memory, { stalls, sampledAt: now, plan: stalls.length > 0 ? plan : null })
+  updateProgress(memory, { stalls, sampledAt: now, plan: stalls.length > 0 ? plan : null })
   for (const { cause, beganAt } of without(before, stalls)) {
     const forMs = Math.round(elapsedMs(beganAt, now))
     log.info(`Stall ended after ${Math.round(forMs / 1000)} s (${cause})`)

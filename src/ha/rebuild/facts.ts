@@ -31,7 +31,10 @@ export type FactScope = Pick<Cycle, 'name' | 'view' | 'settings' | 'signal' | 'm
 /** The longest text, in characters, that leaves room for the advice within the size limit of a problem's text. */
 const BEFORE_ADVICE_MAX = 160
 
-/** Whether WAL really arrives. A WAL receiver calls itself `streaming` even in the moment before its source refuses the request. */
+/**
+ * Whether WAL really arrives. A WAL receiver calls itself `streaming` even in the moment before its source refuses the request, so the source must
+ * also have reported a position (`latestEndLsn`).
+ */
 export function isReceivingWal(seen: Observation): boolean {
   return streamedTimeline(seen) !== null && (seen.walReceiver?.latestEndLsn ?? null) !== null
 }
@@ -61,8 +64,13 @@ export function walSearchRequest(c: FactScope, seen: Observation | null): WalSea
 }
 
 /**
- * Whether the leader's server provably has every commit of this member. This check is stricter than that of `reinit`. It fails for diverged
- * commits, although they could be saved. It also fails if this member has received WAL, even unreplayed, beyond the end of the leader's WAL.
+ * Says whether a new copy may replace this member's data. Three results allow it:
+ * - `replaceable`: the leader is on the same timeline and has all the local WAL, even what this member has received but not replayed.
+ * - `inconsistent`: the removed WAL lies before the minimum recovery point (`blocksStart`), so these data can never be opened.
+ * - `superseded`: the leader is on a later timeline, and its history left the local timeline only after the local position.
+ *
+ * With the last two the old data must be kept. The check is stricter than that of `reinit`: it refuses diverged data, even if the diverged WAL could
+ * be saved.
  */
 export async function proveDataReplaceable(
   c: FactScope,
@@ -70,21 +78,20 @@ export async function proveDataReplaceable(
   { bound, blocksStart }: RemovedWal,
 ): Promise<ReplacementProof> {
   const local = await c.recovery.localPosition(c.signal)
-  const theirs = local && (await askLeaderHistory(c, leader))
-  if (!local || theirs?.kind !== 'primary') return 'unproven'
+  const leaderHistory = local && (await askLeaderHistory(c, leader))
+  if (!local || leaderHistory?.kind !== 'primary') return 'unproven'
   // `verdict` says whether the local data may hold commits that the leader lacks, and `found` how the two timeline histories compare.
-  const { verdict, found } = await examineData(c, leader, local, theirs)
+  const { verdict, found } = await examineData(c, leader, local, leaderHistory)
   if (mayHoldRealData(verdict)) return verdict
   // The standby's WAL ends at `end`. If that is unknown, `bound` is a position beyond which its pg_wal has nothing.
-  const isWithin = bound.timeline <= theirs.timeline && (end ?? bound.lsn) <= theirs.lsn
-  if (verdict === 'replaceable' && found.because === 'same-timeline' && isWithin) return 'replaceable'
+  const leaderHasAllWal = bound.timeline <= leaderHistory.timeline && (end ?? bound.lsn) <= leaderHistory.lsn
+  if (verdict === 'replaceable' && found.because === 'same-timeline' && leaderHasAllWal) return 'replaceable'
   // The histories have diverged, so that a rewind is needed.
   if (found.needed) return 'unproven'
-  // A rewound member needs the WAL from the fork on, which a leader that was itself copied later lacks. Such a member may be rebuilt after further
-  // failovers too, as long as it has not diverged again. `inconsistent`: the removed WAL lies before the minimum recovery point (`blocksStart`), so
-  // these data can never be opened. `superseded`: the leader's history left the local timeline only after the local position.
+  // The two remaining results serve a member that was rewound, for example. It needs the WAL from the fork on, which a leader that was itself copied
+  // later lacks. It may be rebuilt even after further failovers, as long as it has not diverged again.
   if (blocksStart) return 'inconsistent'
-  return c.postgres.isAlive() && theirs.timeline > local.timeline ? 'superseded' : 'unproven'
+  return c.postgres.isAlive() && leaderHistory.timeline > local.timeline ? 'superseded' : 'unproven'
 }
 
 export function rebuildFacts(
@@ -127,8 +134,11 @@ export function loggedStreamProblem(logged: StreamError | null): ProblemWithReas
 }
 
 interface OtherFindings {
+  /** Whether the local data may be given up, by a comparison with the leader's; `undefined`: they were not compared. */
   readonly data: DataVerdict | undefined
+  /** Why this standby cannot be rewound; `null`: it needs no rewind, or nothing prevents one. */
   readonly rewindObstacle: string | null
+  /** What PostgreSQL's log says about the failure to stream. */
   readonly logged: StreamError | null
 }
 
@@ -145,11 +155,14 @@ export function streamProblemAfterSearch(
   if (rewindObstacle !== null && !mayHoldRealData(data))
     return { text: `it does not stream, because it has diverged and cannot be rewound: ${rewindObstacle}`, reasons: [] }
   const text = causeText(wal, logged)
-  // The warning about the data would cut the error text short. It is left out if the data were not compared only because the leader could not be
+  // Advice about the data leaves less room for the error text. So it is left out if the data were not compared only because the leader could not be
   // asked.
-  const isUnasked = wal.kind === 'unknown' && data === 'unproven'
+  const wasLeaderUnreachable = wal.kind === 'unknown' && data === 'unproven'
   return {
-    text: !isUnasked && mayHoldRealData(data) ? `${inOneLine(text, BEFORE_ADVICE_MAX)}. ${adviceOn(data, '')}` : text,
+    text:
+      !wasLeaderUnreachable && mayHoldRealData(data)
+        ? `${inOneLine(text, BEFORE_ADVICE_MAX)}. ${adviceOn(data, '')}`
+        : text,
     // `offered`: a source has the WAL, so the cause lies elsewhere. Otherwise the search had no result.
     reasons: [wal.kind === 'offered' ? 'cause_in_log' : 'wal_not_known_missing'],
   }

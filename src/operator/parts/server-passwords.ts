@@ -26,13 +26,16 @@ export interface PasswordTask {
   readonly before: AppliedPasswords | null
   readonly wanted: SystemPasswords
   /**
-   * A Secret has been edited, now or earlier, so the server must be seen to have its password. Otherwise only a wrong password is a failure:
-   * `pg_hba` or a network policy may keep the operator out of a cluster that needs no SQL from it.
+   * Whether a Secret has ever been edited, not only just now. If so, a password that cannot be checked is a failure. Otherwise only a wrong password
+   * is one, because `pg_hba` or a network policy may keep the operator out of a cluster that needs no SQL from it.
    */
   readonly isEdited: boolean
-  /** There is evidence that the data have other passwords than the members (core/databases/password-evidence.ts). Only then is the agent asked. */
+  /**
+   * Whether the agent may be asked to overwrite the superuser's password. That needs evidence that the database has other passwords than the members
+   * use (core/databases/password-evidence.ts).
+   */
   readonly mayRepair: boolean
-  /** The leader refuses the replicas' password. */
+  /** Whether the replicas are refused by the leader, because of the replication user's password. */
   readonly areRefused: boolean
 }
 
@@ -65,18 +68,20 @@ export async function ensureServerPasswords(
   let isChecked = false
   const failure = await recent.unlessDone(`${manifest.uid} system passwords`, input, async () => {
     try {
-      const first = await loginAndSetPasswords(scope, task)
-      if (first.kind === 'refused' && !mayRepair) return cannotSet(first.refusal)
-      // `obstacle` is why the agent could not set the superuser's password. If it has set it, the login is tried again.
-      const obstacle = first.kind === 'refused' ? await askAgentToSetPassword(scope, task) : null
-      const last = first.kind === 'refused' && obstacle === null ? await loginAndSetPasswords(scope, task) : first
-      if (last.kind === 'refused') {
-        const lockout = { namespace, pod: leader.name, superuser, secret, refusal: last.refusal }
-        return lockoutText({ ...lockout, obstacle: obstacle ?? STILL_REFUSED_HINT })
+      const firstLogin = await loginAndSetPasswords(scope, task)
+      if (firstLogin.kind === 'refused' && !mayRepair) return cannotSet(firstLogin.refusal)
+      // `agentFailure` is why the agent could not set the superuser's password. If the agent has succeeded, the login is tried again.
+      const agentFailure = firstLogin.kind === 'refused' ? await askAgentToSetPassword(scope, task) : null
+      const lastLogin =
+        firstLogin.kind === 'refused' && agentFailure === null ? await loginAndSetPasswords(scope, task) : firstLogin
+      if (lastLogin.kind === 'refused') {
+        const lockout = { namespace, pod: leader.name, superuser, secret, refusal: lastLogin.refusal }
+        return lockoutText({ ...lockout, obstacle: agentFailure ?? STILL_REFUSED_HINT })
       }
       isChecked = true
-      // An event names the users whose password had to be restored. A change that the user has asked for by editing a Secret is not one.
-      const restored = first.kind === 'refused' ? [superuser, ...last.users] : isEdited ? [] : last.users
+      // An event names the users whose password the operator had to restore. Once a Secret has been edited, a differing password counts as a
+      // requested change and gets no event, unless the operator was locked out.
+      const restored = firstLogin.kind === 'refused' ? [superuser, ...lastLogin.users] : isEdited ? [] : lastLogin.users
       if (restored.length > 0) await report.createEvent(passwordsRestoredEvent([...new Set(restored)]), budget)
       return null
     } catch (error) {
@@ -92,7 +97,11 @@ type LoginAttempt =
   /** `users` have got another password. */
   { readonly kind: 'set'; readonly users: readonly string[] } | { readonly kind: 'refused'; readonly refusal: string }
 
-/** @throws for every failure but a wrong password */
+/**
+ * Logs in as the superuser, and sets the passwords that differ. It tries the wanted password, the one last written, and the one before that, because
+ * a failover may have undone a change that was not replicated yet.
+ * @throws for every failure but a wrong password
+ */
 function loginAndSetPasswords(scope: ReconcileScope, task: PasswordTask): Promise<LoginAttempt> {
   const { leader, before, wanted } = task
   const candidates = [wanted.superuser, before?.superuser ?? '', before?.previousSuperuser ?? '']
@@ -128,7 +137,8 @@ async function setChangedPasswords(
     [settings.replication_username, wanted.replication],
     [settings.super_username, wanted.superuser],
   ])
-  // `ensureUsersAndDatabases` sets these two as well, but an edit needs them in the server before any pod is replaced.
+  // `ensureUsersAndDatabases` also sets the pooler's and the exporter's passwords, but after an edit the server needs them before any pod is
+  // replaced.
   if (isEdited && manifest.spec.pooler) passwords.set(manifest.spec.pooler.user, wanted.pooler)
   if (isEdited) passwords.set(EXPORTER_USER, wanted.exporter)
   const { rows } = await client.query<{ rolname: string; stored: string }>(
@@ -141,8 +151,8 @@ async function setChangedPasswords(
     const isRefused = areRefused && rolname === settings.replication_username
     // A password outside of ASCII, or one whose hash is too costly, cannot be compared with the stored one, and may well be right. It is set only
     // after an edit of a Secret or, with a costly hash, if the leader refuses it for the replicas.
-    const isUnknown = scramSecret(password) === null || (isTooCostly(stored) && !isRefused)
-    if (isSecretOf(stored, rolname, password) || (!isEdited && isUnknown)) continue
+    const isIncomparable = scramSecret(password) === null || (isTooCostly(stored) && !isRefused)
+    if (isSecretOf(stored, rolname, password) || (!isEdited && isIncomparable)) continue
     if ((await setPassword(client, rolname, password, stored)) > 0) changed.push(rolname)
   }
   return changed

@@ -134,7 +134,8 @@ export class WalCopies {
   async #archiveOnce(signal: AbortSignal): Promise<boolean> {
     const { clock, config } = this.#parts
     const folder = await this.#folder()
-    // There is no folder while the data directory is being made anew, because the folder's name needs the system identifier.
+    // The folder's name needs the system identifier, which is unknown while the data directory is being made anew. Copies may exist all the same,
+    // unless `diverged_wal.dir` itself is missing.
     if (folder === null) return !(await exists(config().divergedWal.dir))
     const names = await readySegments(folder)
     const passEnded = new AbortController()
@@ -147,9 +148,9 @@ export class WalCopies {
       const command = await archiveCommand(this.#parts, signal)
       let failures = 0
       for (const name of names) {
-        const isCopy = await exists(join(folder, name))
-        if (await this.#archiveOrFind(isCopy ? command : null, folder, name, signal)) continue
-        if (isCopy && ++failures >= FAILURES_IN_ONE_PASS) break
+        const hasCopy = await exists(join(folder, name))
+        if (await this.#archiveOrFind(hasCopy ? command : null, folder, name, signal)) continue
+        if (hasCopy && ++failures >= FAILURES_IN_ONE_PASS) break
       }
       return (await readySegments(folder)).length === 0
     } finally {
@@ -160,13 +161,18 @@ export class WalCopies {
 
   async #reportRemaining(folder: string): Promise<void> {
     const names = await readySegments(folder)
-    const isCopy = await Promise.all(names.map((name) => exists(join(folder, name))))
-    this.#report({ folder, copies: names.filter((_, i) => isCopy[i]), missing: names.filter((_, i) => !isCopy[i]) })
+    const hasCopy = await Promise.all(names.map((name) => exists(join(folder, name))))
+    this.#report({ folder, copies: names.filter((_, i) => hasCopy[i]), missing: names.filter((_, i) => !hasCopy[i]) })
   }
 
-  /** @param command `null`: the segment is not archived, only looked for in the archive */
+  /**
+   * Archives one segment, or else looks for it in the archive. Once it is there, its mark and its copy are deleted.
+   * @param command `null`: the segment is not archived, only looked for
+   * @returns whether the archive has the segment
+   */
   async #archiveOrFind(command: string | null, folder: string, name: string, signal: AbortSignal): Promise<boolean> {
     const { clock, log } = this.#parts
+    // `failure` is `null` both after a success and without a command.
     const failure =
       command &&
       (await withBudget(clock, ARCHIVE_MS, signal, (budget) =>

@@ -1,9 +1,10 @@
 /**
  * After a failover, a logical slot may be missing or recreated, and its consumer would skip changes without an error. So the leader keeps a record of
  * each permanent or failover slot in the DCS, and compares it with the slots that its server has.
- * A gap in a record says that the consumer cannot get every change; `CAUSES` lists the reasons. It is reported until the DBA accepts it in
- * `acknowledged_slot_gaps`. `hasSlotGap` is true for every gap except `ahead`, with which the slot itself is intact. A record is `presumed` if the
- * last primary may have had the slot without recording it.
+ *
+ * A gap in a record says that the consumer's stream of changes is broken; `CAUSES` lists the reasons. It is reported until the DBA accepts it in
+ * `acknowledged_slot_gaps`. With the cause `ahead`, the slot is intact, but its consumer has received changes that the promoted server never had.
+ * `hasSlotGap` is true for all other causes. A record is `presumed` if the last primary may have had the slot without recording it.
  */
 import {
   entryForSlot,
@@ -103,7 +104,13 @@ function isStillWanted(name: string, record: SlotRecord, { permanentSlots }: Gap
   return entry['database'] === record.database && entry['plugin'] === record.plugin
 }
 
-/** The new record of one slot, from its record in the DCS (`before`) and the slot that this primary has; `null`: no record. */
+/**
+ * The new record of one slot, from its record in the DCS (`before`) and the slot that this primary has; `null`: no record. The cases are, in order:
+ * 1. The slot is gone, or was recreated without a promotion: `dropped`, `missing`, or no record if its consumer may have dropped it.
+ * 2. PostgreSQL has invalidated the slot: `lost`.
+ * 3. The slot is new, or there was no promotion since the record: the record follows the slot, unless it has a gap.
+ * 4. This server was promoted since the record: `missing` if the slot was recreated, `ahead` if its consumer is past the fork, or else no gap.
+ */
 function nextRecord(
   name: string,
   before: SlotRecord | undefined,
@@ -112,16 +119,18 @@ function nextRecord(
 ): SlotRecord | null {
   const { timeline, primaryLsn, replayedLsn } = facts.seen
   const wasPromotedSince = before !== undefined && before.timeline !== timeline
-  // A promoted server still reports where its replay ended: that is where its timeline began.
+  // `fork` is where this server's timeline began, which a promoted server still reports as the end of its replay. Without a promotion it is the
+  // current position.
   const fork = wasPromotedSince && replayedLsn > 0 ? replayedLsn : primaryLsn
-  // A record that already says that its slot is missing or lost keeps that first gap.
+  // A record keeps its first gap, unless that is only `ahead`.
   const withGap = (record: SlotRecord, cause: GapCause): SlotRecord =>
     hasSlotGap(record) ? { ...record, timeline } : { ...record, timeline, gap: { cause, at: fork } }
   const hasVanished = before !== undefined && !wasPromotedSince && (!slot || facts.recreated?.includes(name) === true)
   if (hasVanished && isStillWanted(name, before, facts.settings)) return withGap(before, 'dropped')
   // A failover slot that disappears without a promotion opens no gap, because it belongs to its consumer, which may drop it.
   if (!slot) return before && (wasPromotedSince || before.gap) ? withGap(before, 'missing') : null
-  // `origin` is the member on which a failover slot was created. A copy (`synced`) keeps the recorded origin.
+  // `origin` is the member on which a failover slot was created. A copy that PostgreSQL has synchronized from a former primary (`synced`) keeps the
+  // recorded origin.
   const origin = slot.failover && !slot.synced ? facts.name : before?.origin
   const current: SlotRecord = {
     lsn: slot.confirmedFlushLsn ?? before?.lsn ?? ZERO_LSN,
@@ -143,9 +152,11 @@ function nextRecord(
 
 /**
  * Whether a slot on a promoted server continues the recorded stream of changes. It does not if a consumer has recreated a missing slot, because the
- * new slot begins after the gap. The slot continues the stream if the server already had it as a standby, or if its position is not past a known gap.
- * Without such a gap, it counts as recreated only if the standby is known to have lacked it, it is no synchronized copy, and its position is past the
- * fork.
+ * new slot begins after the gap. The first of these cases decides:
+ * 1. The server already had the slot as a standby: yes.
+ * 2. The slot has no position, because it is still being created: no.
+ * 3. The record has a gap: yes, if the slot's position is not past that gap.
+ * 4. Otherwise yes, unless the standby is known to have lacked the slot, the slot is no synchronized copy, and its position is past the fork.
  */
 function continuesStream(slot: SlotFact, before: SlotRecord, fork: Lsn, slotsAsStandby: SlotStates | null): boolean {
   if (slotsAsStandby !== null && entryForSlot(slotsAsStandby, slot.name) !== undefined) return true

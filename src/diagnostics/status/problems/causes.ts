@@ -107,6 +107,7 @@ type Listed = Problem<StatusCode>
 
 /** Attaches each problem to its root cause, and sorts the list by severity, but with the safe repairs of standbys ahead of drastic advice. */
 export function groupByCause(all: readonly Listed[], leader: string | null): readonly Problem[] {
+  // Each problem is its own key, and its parent is its direct cause. A tree is a flat list that begins with the root cause.
   const trees = treesOf(
     all,
     (one) => one,
@@ -117,7 +118,10 @@ export function groupByCause(all: readonly Listed[], leader: string | null): rea
 
 const DO_WITHOUT_STANDBY: readonly Action[] = ['disable_strict_mode', 'replace_member', 'remove_member']
 
-/** Moves the safe repairs of the standbys that answer ahead of any advice to turn strict mode off or to give a host up, which they may make needless. */
+/**
+ * Moves the safe repairs of standbys ahead of any advice to turn strict mode off, or to replace or remove a member. A repair may make that advice
+ * needless.
+ */
 function repairsFirst(listed: readonly Problem[]): readonly Problem[] {
   // A root cause with its consequences. A consequence's own item (`causedBy`) is empty, because it is counted with its cause.
   const treeOf = (one: Problem): readonly Problem[] => (one.causedBy ? [] : [one, ...(one.consequences ?? [])])

@@ -1,7 +1,7 @@
 /**
- * A standby that has not streamed since its start shows only how far it has replayed, while its disk may hold more WAL. An election by that
- * position could pass over the member with the last commits. So a position counts only if it is proven to be the end of the WAL, if necessary by
- * reading the files.
+ * A standby that has not streamed since its start shows only how far it has replayed, while its disk may hold more WAL. An election by that position
+ * could pass over the member with the last commits. So a position counts only if it is proven to be the end of the WAL, if necessary by reading the
+ * files. That result, the `proof`, holds for one run of the server, which lasts from one start or backend crash to the next.
  */
 import type { VoteFacts } from '../../../cluster/reports/vote.ts'
 import { elapsedMs, LONG_AGO } from '../../../cluster/time.ts'
@@ -58,6 +58,7 @@ export async function ownPosition(c: PositionSources): Promise<WalPosition | nul
 export async function lastLsnAfterElection(c: ServerScope & Pick<Cycle, 'view' | 'settings'>): Promise<Lsn> {
   const { lease, freeLock, position } = c.memory
   const { lastLsn } = c.view.status
+  // `lease.taken` means that this agent has taken the lock itself, and has not merely found its name in the DCS.
   const isLossAccepted = isSyncActive(c) || (lease.taken && freeLock.win === 'order')
   const seen = isLossAccepted ? await observeServer(c) : null
   const end = seen && provenWalEnd(seen, position.proof)
@@ -107,8 +108,8 @@ async function awaitWalMeasurement(c: PositionSources, seen: Observation): Promi
 }
 
 /**
- * Reads `pg_wal` from the replayed position on, and records its end as the proof for this run of the server. A run lasts from one start or backend
- * crash to the next. A result is discarded if a later run is being measured by then.
+ * Reads `pg_wal` from the replayed position on, and records its end as the proof for this run of the server. The result is discarded if a later run
+ * is being measured by then.
  */
 async function measureWalEnd(
   { memory, recovery, clock, log, signal }: PositionSources,

@@ -33,7 +33,10 @@ import { FORMER_LEADER_MS } from './ask-members.ts'
 const LONG_PROBE_MS = 3000
 
 /**
- * Asks the suspected servers side by side, and reports the one that is most likely to take writes.
+ * Reports the suspected server that is most likely to take writes, in three stages:
+ * 1. It asks all suspects for their role, side by side, and picks one: a primary, or else one that may write.
+ * 2. If that one has not told its role, two weak signs of life count: its port replies while this standby streams from it, and its WAL arrives.
+ * 3. It has the evidence judged, and remembers the suspect for the next cycle.
  * @param stopped the members whose agents have said that their servers are stopped
  * @param handingOver the leader of a switchover
  * @returns `null`: nothing suggests that there is such a primary
@@ -58,23 +61,23 @@ export async function probeSuspectedPrimary(
   handingOver: string | null = null,
 ): Promise<UnattendedServer | null> {
   const handedOver = stopped.then((names) => names.find((one) => one === handingOver) ?? null)
-  // The suspect is remembered across cycles (`noteSuspect` below). A member that waits in the election stops streaming,
-  // and the arriving WAL may have been the only sign of that primary.
+  // This member's own server shows whether WAL arrives, and from where.
   const local = await observeServer(c)
-  const asked = await Promise.all(
+  const probed = await Promise.all(
     suspects(c, local).map(async (one) => ({
       suspect: one,
       replies: repliesWhileStreaming(c, one, local),
       role: await unlessHandedOver(one, probeRole(c, one), handedOver),
     })),
   )
-  const found = asked.find((one) => one.role === 'primary') ?? asked.find((one) => mayWrite(one.role)) ?? asked[0]
-  if (!found) return null
-  const { suspect, role } = found
-  // The weaker signs of life matter only if the server has not reported its role, and its agent has not reported it stopped.
+  const likeliest =
+    probed.find((one) => one.role === 'primary') ?? probed.find((one) => mayWrite(one.role)) ?? probed[0]
+  if (!likeliest) return null
+  const { suspect, role } = likeliest
+  // The weak signs of life are ignored if the server has told its role, in a standby cluster, and if the server's agent has reported it stopped.
   const ignoresWeakSigns =
     role !== 'unknown' || c.settings.standbyCluster !== null || (await stopped).includes(suspect.name)
-  const hasReplied = !ignoresWeakSigns && (await found.replies)
+  const hasReplied = !ignoresWeakSigns && (await likeliest.replies)
   const verdict = judgeUnattended({
     suspect,
     wasSuspected: suspect === c.memory.freeLock.suspect,
@@ -85,6 +88,7 @@ export async function probeSuspectedPrimary(
     isSender: walShowsLife(suspect, local),
     now: c.clock.now(),
   })
+  // A member that waits in the election stops streaming. The arriving WAL may have been the only sign of that primary, so the suspect is remembered.
   noteSuspect(c.memory, verdict.suspect)
   return verdict.server
 }
@@ -126,7 +130,7 @@ function probeRole(
   c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'recovery' | 'peers' | 'fastFailover'>,
   { sign, server, isPrimary }: Suspect,
 ): Promise<ProbedRole> {
-  // The voters probe a revoked leader beside the election, so that a silent one delays nothing (fast-failover/fence-check.ts).
+  // A revoked leader counts as not running without being asked, so that its silence delays nothing. The voters probe it beside the election.
   const isRevoked = server.kind === 'member' && server.member.name === c.fastFailover?.revokedLeader()
   if (isRevoked) return Promise.resolve('not-running')
   const workMs = sign === 'left-in-pause' || isPrimary ? LONG_PROBE_MS : FORMER_LEADER_MS
@@ -137,10 +141,15 @@ function probeRole(
 
 type SuspectScope = Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'fastFailover'>
 
+/**
+ * Lists at most two servers to probe. The first is the suspect of the previous cycle, or else an unfenced leader, or else the server that sends WAL
+ * to this standby. The second is the last leader.
+ */
 function suspects(c: SuspectScope, local: Observation | null): readonly Suspect[] {
+  // `lockedView` is the last view in which this agent saw a leader. `withLastLeader` updates it with the last leader that the `status` key records.
   const { lockedView } = c.memory.store
-  const last = withLastLeader(lockedView, c.view)
-  const leader = suspectFromLeader(c, last && leaderMember(last))
+  const viewWithLastLeader = withLastLeader(lockedView, c.view)
+  const leader = suspectFromLeader(c, viewWithLastLeader && leaderMember(viewWithLastLeader))
   const leaderSeenByAgent = lockedView && leaderMember(lockedView)
   // If this agent has not seen the last leader itself, the record of that leader in `status` may be outdated. The server that sends WAL to this
   // standby is then suspected first.

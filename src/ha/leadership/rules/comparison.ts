@@ -21,7 +21,9 @@ export interface CandidateFacts {
   /** `null`: the timeline is not known, so only positions are compared. */
   readonly timeline: Timeline | null
   readonly priority: number
-  /** The `sync` key, whose voters must confirm this member; `null`: votes are not counted. */
+  /**
+   * The whole `sync` key, whose voters must confirm this member; `null`: votes are not counted. The number of votes needed is its own field `quorum`.
+   */
   readonly quorum: SyncState | null
   /** The leader that the `sync` key names; `null`: synchronous replication is off. */
   readonly syncLeader: string | null
@@ -53,9 +55,10 @@ export type Comparison = (
  */
 export function compareCandidate(own: CandidateFacts, answers: readonly PeerStatus[]): Comparison {
   const peers = answers.filter((peer) => peer.kind === 'reachable')
-  const notes = peers.flatMap((peer) => disregard(peer, own)).map(info)
+  const notes = peers.flatMap((peer) => reasonsToDisregard(peer, own)).map(info)
   const { quorum: sync } = own
-  // An elector is a member of the `sync` key whose answer proves that this member has all its commits. `missing` counts the electors still needed.
+  // An elector is a member of the `sync` key that counts as a vote: its answer proves that this member has all its commits. `missing` counts the
+  // electors still needed.
   const electors = peers
     .filter((peer) => sync && isSyncMember(sync, peer.name) && !isAhead(peer, own) && isConfirming(peer, own))
     .map(({ name }) => name)
@@ -110,10 +113,10 @@ function tieBreak(peer: Reachable, own: CandidateFacts): MemberVerdict {
 /** Why this member must stand back for the peer. Tools match these texts. */
 function objectionOf(peer: Reachable, own: CandidateFacts): LogLine | null {
   const { name } = peer
-  const found = peerVerdict(peer, own)
-  if (found === 'primary') return warning(`Primary (${name}) is still alive`)
-  if (whyCannotTakeOver(peer) || disregard(peer, own).length > 0) return null
-  if (found === 'ahead') return info(aheadText(name))
+  const verdict = peerVerdict(peer, own)
+  if (verdict === 'primary') return warning(`Primary (${name}) is still alive`)
+  if (whyCannotTakeOver(peer) || reasonsToDisregard(peer, own).length > 0) return null
+  if (verdict === 'ahead') return info(aheadText(name))
   // Giving way to a member that will not take the lock would leave the cluster without a primary.
   const isCandidate =
     name !== own.formerLeader && !own.barred?.includes(name) && (!own.quorum || isSyncMember(own.quorum, name))
@@ -128,15 +131,15 @@ function objectionOf(peer: Reachable, own: CandidateFacts): LogLine | null {
 }
 
 /** Why a peer that looks like the better candidate does not hold this member back. The list is empty for any other peer. */
-function disregard(peer: Reachable, own: CandidateFacts): readonly string[] {
+function reasonsToDisregard(peer: Reachable, own: CandidateFacts): readonly string[] {
   const { name } = peer
-  const found = peerVerdict(peer, own)
-  if (found === 'passed-over')
+  const verdict = peerVerdict(peer, own)
+  if (verdict === 'passed-over')
     return [`Ignoring timeline ${peer.timeline} of ${name}: it was passed over when this node was elected`]
   // In synchronous mode, WAL that only the former leader has was never acknowledged to a client.
-  if (found === 'ahead' && name.toLowerCase() === own.syncLeader?.toLowerCase())
+  if (verdict === 'ahead' && name.toLowerCase() === own.syncLeader?.toLowerCase())
     return [aheadText(name), 'That does not count: it is the former leader, and its extra WAL was never acknowledged']
-  if (found === 'equal-with-priority' && name === own.formerLeader)
+  if (verdict === 'equal-with-priority' && name === own.formerLeader)
     return [`The higher failover_priority of ${name} does not count, because it is the former leader`]
   return []
 }

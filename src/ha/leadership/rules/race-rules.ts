@@ -2,9 +2,9 @@
  * The rules that keep a standby from taking the free leader lock, for which the standbys "race": an old primary may still take writes, or the standby
  * lacks commits or could not lead safely. contests.ts puts them in order for each kind of election.
  *
- * Each rule says what it `prevents`. Its `judge` returns `null` to let the member go on, `standBack` to leave the lock to others, or a wait.
- * `waitAtMost` names a wait with a time limit and says when it began, and `waitWithoutEnd` names one without a limit. `withPolling` asks for the
- * next cycle sooner than `loop_wait`.
+ * Each rule says what it `prevents`. Its `judge` returns `null` to let the member go on, `standBack` to leave the lock to others, or a wait. The
+ * first argument of a wait is its row in cluster/reports/waits.ts. `waitAtMost` has that row's time limit, counted from its second argument, and
+ * `waitWithoutEnd` has no limit. `withPolling` asks for the next cycle sooner than `loop_wait`.
  */
 import { clusterTimeline } from '../../../cluster/keys/history.ts'
 import { isSyncMember } from '../../../cluster/keys/sync-state.ts'
@@ -51,7 +51,8 @@ export const awaitFailsafeConsentEnd: RaceRule = {
 
 /**
  * `unattended` is the old primary's server, which this member has probed directly because neither its agent nor a lease guard may have stopped it.
- * Its `sign` says why it may still be a primary, `role` is what the probe found, and `isSlow` means that it seems alive but has not answered.
+ * Its `sign` says why it may still be a primary, `role` is what the probe found, and `silentMs` is for how long it has not answered. `isSlow` means
+ * that it is silent now, but has answered as a primary since the lock became free, or still sends WAL.
  */
 export const primaryWithoutAgent: Rule<Pick<RaceFacts, 'unattended' | 'settings' | 'now' | 'request' | 'answers'>> = {
   name: 'a primary that runs on without its agent is left alone',
@@ -128,7 +129,8 @@ export const primaryWithLease: typeof primaryWithoutAgent = {
       const because = `${name} still is a primary without an agent; if its lease guard does not stop it, start its agent, or stop it`
       return withPolling(now, waitWithoutEnd('living primary', because, info(text)))
     }
-    // A leader that is cut off has not heard that its session has ended. So a silent server is waited for too, while its lease may still run.
+    // `hasLeaseLeft`: the DCS has ended the leader's session early. A leader that is cut off has not heard of that, so even a silent server is waited
+    // for while its lease may still run.
     if (!isSlow && !(role === 'unknown' && hasLeaseLeft)) return null
     const text = `Primary (${name}) was there a moment ago without an answer of its agent, and its lease may run too: waiting, at most ttl`
     const because = `${name} was a primary a moment ago, and its lease may not have ended`
@@ -146,10 +148,11 @@ const primarySeenByOthers: RaceRule = {
   prevents: 'Two servers take writes, because the one standby that cannot reach the old primary takes it for lost.',
   judge({ answers, unattended, revokedLeader, now }) {
     const isStopped = unattended?.role === 'not-running' || unattended?.role === 'standby'
-    const known = unattended && (isStopped || isAgentInCharge(unattended, answers)) ? [unattended.name] : []
-    // `revokedLeader` is the former leader whose server fast failover has just fenced. It counts as stopped without having been asked, so another
-    // standby's sighting of it still counts.
-    const accountedFor = [...known, ...stoppedAmong(answers)].filter((name) => name !== revokedLeader)
+    const explainedByOwnProbe =
+      unattended && (isStopped || isAgentInCharge(unattended, answers)) ? [unattended.name] : []
+    // Another standby's sighting is ignored if this member knows better what became of that server. That never holds for `revokedLeader`, the former
+    // leader whose key fast failover has just revoked, because its server was only assumed to be stopped, and not probed.
+    const accountedFor = [...explainedByOwnProbe, ...stoppedAmong(answers)].filter((name) => name !== revokedLeader)
     const witness = answers
       .filter((peer) => peer.kind === 'reachable')
       .find(({ seesPrimary }) => seesPrimary && !accountedFor.includes(seesPrimary))
@@ -198,6 +201,7 @@ export const OLD_PRIMARY_RULES: readonly RaceRule[] = [
  * leader key has expired or was revoked by the voters.
  */
 function possiblePeerLeaseHolders({ view, settings, position, answers }: SuspensionFacts): readonly string[] {
+  // First come the primaries of the current timeline whose member key shows fast failover. The last leader is added below if its key has expired.
   const listed = view.members
     .filter(({ data }) => data.role === 'primary' && data.raw['fast_failover'] !== undefined)
     .filter(({ data }) => data.timeline === null || data.timeline >= clusterTimeline(view.history))
@@ -208,8 +212,8 @@ function possiblePeerLeaseHolders({ view, settings, position, answers }: Suspens
   // An election winner replaces the record of the last leader before its promotion. If it was never promoted, the primary to worry about is its
   // predecessor, whose name the record no longer has.
   const isPromoted = wasWinnerPromoted(view, [position, ...answers.map(walOf)])
-  const before = isPromoted || listed.length > 0 ? [] : [`the leader before ${last}`]
-  return [...listed, ...(memberNamed(view, last) ? [] : [last]), ...before]
+  const unnamedPredecessor = isPromoted || listed.length > 0 ? [] : [`the leader before ${last}`]
+  return [...listed, ...(memberNamed(view, last) ? [] : [last]), ...unnamedPredecessor]
 }
 
 export const workingWatchdog: RaceRule = {

@@ -70,11 +70,12 @@ function claimRetention({ spec, isGuarded }: Manifest, settings: Settings, repli
 
 function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetFacts): JsonObject {
   const { pod, team } = manifest.spec
-  // A cluster that was created with the operator's first set of defaults keeps those, because the newer ones would change its template.
+  // The operator's defaults come in generations (defaults.ts), and "new" here means the second or a later one. A cluster that was created with the
+  // first generation keeps it, because a newer one would change its template.
   const hasNewDefaults = hasSecondDefaultsOrLater(manifest, facts.before)
-  const running = ['containers', 'initContainers'].flatMap((key) => listAt(facts.before, 'spec', key))
+  const runningContainers = ['containers', 'initContainers'].flatMap((key) => listAt(facts.before, 'spec', key))
   const withContainerDefaults = (container: JsonObject): JsonObject => {
-    const runsWithoutSecurityContext = running.some(
+    const runsWithoutSecurityContext = runningContainers.some(
       (one) => textAt(one, 'name') === container['name'] && !mapAt(one)['securityContext'],
     )
     // With the first defaults, a container that already runs without a security context gets none. With the newer ones, each container gets a

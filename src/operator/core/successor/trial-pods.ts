@@ -2,7 +2,7 @@
  * A rolling update deletes a member's pod, and the member stays down if no node takes the new pod (its successor) or can pull its images. No dry run
  * can tell that beforehand. So the operator first starts trial pods, which have the new images and placement, and run only `true`:
  * 1. `here` goes to a member's node, and requests only what the successor needs beyond the old pod. If the node takes it, it alone decides.
- * 2. `anywhere` has no requests, and tests only new images. It is needed only for a single member, whose next trial pulls no image.
+ * 2. `anywhere` has no requests, and tests only new images. Only a single member needs it: its `elsewhere` passes before any image is pulled.
  * 3. `elsewhere` has the full size, and may go to any node.
  *
  * Pending trial pods stay, so that an autoscaler sees them, and room that becomes free ends the wait.
@@ -162,12 +162,15 @@ export function judgeTrials(
   if (hasClaims && textAt(elsewhere, 'spec', 'nodeName') !== '') return { kind: 'passed' }
   if (!isUnschedulable(elsewhere)) return judgeStart(elsewhere, nowMs)
   const reason = podTrouble(elsewhere) ?? ''
-  // The member's new pod may still fit: into the place of its old pod, or by preempting other pods. That is assumed if the member's node has refused
-  // the pod `here` for its number of pods. Without a pod `here`, it is assumed if `elsewhere` was refused for that or for a lack of resources.
+  // No node takes `elsewhere`, but the successor may still fit, because the old pod frees its place. That is so if the member's node has refused
+  // `here` for having too many pods. If there is no pod `here`, that node was not tested, so any refusal for too many pods or a lack of resources
+  // leaves the question open.
   const mayFit = herePod ? /Too many pods/.test(podTrouble(herePod) ?? '') : /Insufficient|Too many pods/.test(reason)
-  const [next, present] = [template, before].map((one) => textAt(one, 'spec', 'priorityClassName'))
+  const [newPriorityClass, oldPriorityClass] = [template, before].map((one) => textAt(one, 'spec', 'priorityClassName'))
   // The trial pod has the old priority class, so its refusal proves nothing for a successor with another one.
-  return mayFit || next !== present ? { kind: 'unknown', reason } : refusal(elsewhere, reason, nowMs)
+  return mayFit || newPriorityClass !== oldPriorityClass
+    ? { kind: 'unknown', reason }
+    : refusal(elsewhere, reason, nowMs)
 }
 
 function isUnschedulable(pod: JsonObject): boolean {

@@ -47,8 +47,8 @@ export class AlterSystemOverrides {
   /** Looks for a `synchronous_standby_names` from ALTER SYSTEM. A new agent calls this before its first write of the files, which would remove it. */
   async checkAtAgentStart(signal: AbortSignal): Promise<void> {
     // `isReadElsewhere`: the server was not started by the agent, and reads another postgresql.conf than the agent's.
-    const altered = this.#parts.files.state.isReadElsewhere ? null : await this.#readAlterSystem(signal)
-    if (altered) this.#recordSyncOverride(altered)
+    const overrides = this.#parts.files.state.isReadElsewhere ? null : await this.#readAlterSystem(signal)
+    if (overrides) this.#recordSyncOverride(overrides)
   }
 
   /** Looks for settings made by ALTER SYSTEM, once after each reload. @param loadedAt when the server last read its files */
@@ -61,20 +61,20 @@ export class AlterSystemOverrides {
       files.state.customBootstrap
     )
       return
-    let altered = await this.#readAlterSystem(signal)
-    if (!altered) return
+    let overrides = await this.#readAlterSystem(signal)
+    if (!overrides) return
     this.#lastCheckKey = this.#checkKey(loadedAt)
-    const isOverridden = this.#recordSyncOverride(altered)
+    const isOverridden = this.#recordSyncOverride(overrides)
     // `writeScopeFor` says which files the agent may write for a repair. In a pause that is `nothing`.
     this.isKeptInPause = isOverridden && (await files.writeScopeFor('repair')) === 'nothing'
     if (isOverridden && !this.isKeptInPause) {
       await this.#removeSyncNames(signal)
       const reloadedAt = await configurationLoadedAt(sql, signal)
-      altered = await this.#readAlterSystem(signal)
+      overrides = await this.#readAlterSystem(signal)
       // Removing `synchronous_standby_names` has had no effect, so the agent makes no further attempt before the next reload.
-      if (altered && this.#conflictingSyncNames(altered) !== null) this.#failedRemovalLoadedAt = reloadedAt
+      if (overrides && this.#conflictingSyncNames(overrides) !== null) this.#failedRemovalLoadedAt = reloadedAt
     }
-    if (altered) this.#report(altered)
+    if (overrides) this.#report(overrides)
   }
 
   /**
@@ -94,16 +94,19 @@ export class AlterSystemOverrides {
   }
 
   /** The `synchronous_standby_names` from ALTER SYSTEM, if the mode is synchronous and the agent wants another value. */
-  #conflictingSyncNames(altered: AlterSystemValues): string | null {
+  #conflictingSyncNames(overrides: AlterSystemValues): string | null {
     const { files, settings } = this.#parts
-    const value = altered.get(SYNC_NAMES)
+    const value = overrides.get(SYNC_NAMES)
     if (value === undefined || syncMode(settings()) === 'off') return null
     return value === (valueOf(files.inForce.parameters, SYNC_NAMES) ?? '') ? null : value
   }
 
-  /** Returns whether ALTER SYSTEM overrides `synchronous_standby_names`. On a primary, that value is also recorded in the configuration's state. */
-  #recordSyncOverride(altered: AlterSystemValues): boolean {
-    const value = this.#conflictingSyncNames(altered)
+  /**
+   * Returns whether ALTER SYSTEM overrides `synchronous_standby_names`. A primary may then have acknowledged commits without the standbys in the
+   * `sync` key. So it records the value, and the HA cycle removes those standbys from the key (`revokeAfterOverride`).
+   */
+  #recordSyncOverride(overrides: AlterSystemValues): boolean {
+    const value = this.#conflictingSyncNames(overrides)
     if (value !== null && roleClass(this.#parts.server.role) === 'primary')
       this.#parts.files.state.setSyncOverride(value)
     return value !== null
@@ -121,17 +124,17 @@ export class AlterSystemOverrides {
     }
   }
 
-  #report(altered: AlterSystemValues): void {
+  #report(overrides: AlterSystemValues): void {
     const { files, log, problems, settings } = this.#parts
     const { parameters } = files.inForce
-    const isLocalCommit = ['off', 'local'].includes(altered.get('synchronous_commit') ?? '')
+    const isLocalCommit = ['off', 'local'].includes(overrides.get('synchronous_commit') ?? '')
     // These overrides are reported as a problem, because they defeat synchronous mode or the configured access rules. `managedLines` returns the
     // rules that the agent writes to an access file, if it manages that file.
     const unsafe = [
-      ...(this.#conflictingSyncNames(altered) === null ? [] : [`${SYNC_NAMES} (synchronous mode is not in force)`]),
+      ...(this.#conflictingSyncNames(overrides) === null ? [] : [`${SYNC_NAMES} (synchronous mode is not in force)`]),
       ...(isLocalCommit && syncMode(settings()) !== 'off' ? ['synchronous_commit (commits wait for no standby)'] : []),
       ...ACCESS_PARAMETERS.filter(
-        ([name, file]) => altered.has(name) && managedLines(file, files.config(), parameters),
+        ([name, file]) => overrides.has(name) && managedLines(file, files.config(), parameters),
       ).map(([name, file]) => `${name} (the configured rules are written to ${file})`),
     ]
     const later = this.isKeptInPause ? `. The agent removes ${SYNC_NAMES} when the pause ends` : ''
