@@ -170,3 +170,14 @@ test('a promotion skips a timeline that only a stopped member knows of, even if 
   assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
   assert.deepEqual(taken, [3])
 })
+
+test('an absurd timeline in the answer of a member is ignored, and does not hide one that this agent has seen reserved', async () => {
+  const s = new Scene().leader('b').member('c')
+  await s.cycle()
+  const { memory } = s.ha
+  memory.store = { ...memory.store, trust: { ...memory.store.trust, isConfirmed: true, timeline: 4 } }
+  s.leader(null).peers.set('c', { kind: 'unreachable', name: 'c', stopped: true, heardTimeline: timeline(0xffffffff) })
+  const taken = reservations(s)
+  await s.cycle()
+  assert.deepEqual(taken, [5])
+})

@@ -29,12 +29,12 @@ export async function reserveTimeline(
   // `lockedView` is the last DCS view that had a leader. It adds the members whose keys have expired since, such as the lost primary.
   const published = [...view.members, ...(memory.store.lockedView?.members ?? [])].map((member) => member.data.timeline)
   // The agent remembers the highest timeline that it has seen in the DCS, in case the keys have since been reset or restored from a backup.
-  const seenBefore = timeline(Math.max(own, memory.store.trust.timeline, memory.store.trust.answeredTimeline))
+  const seenBefore = [memory.store.trust.timeline, memory.store.trust.answeredTimeline].map(timeline)
   const archived = c.archiveWatch?.newestTimeline()
   const highestUsed = highestCredible(own, [
     clusterTimeline(view.history),
     view.status.timeline,
-    seenBefore,
+    ...seenBefore,
     archived,
     ...published,
   ])
