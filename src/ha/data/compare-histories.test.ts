@@ -125,6 +125,12 @@ test('a member whose timeline began at another LSN than the earlier timeline of 
   assert.equal(compareHistories(local, LEADER, { history, checkpointEnd: lsn(0) }).because, 'not-an-ancestor')
 })
 
+test('a member has not diverged just because the leader lacked the history file of their timeline at its promotion', () => {
+  const local = { timeline: timeline(2), lsn: lsn(150), inRecovery: true }
+  const files = { history: HISTORY.slice(0, 1), checkpointEnd: lsn(0) }
+  assert.equal(compareHistories(local, { ...LEADER, history: HISTORY.slice(1) }, files).because, 'behind-switch')
+})
+
 test('only WAL of the local timeline that the leader should have too is compared byte by byte', () => {
   const comparedUpTo = (on: number, at: number): number | undefined => {
     const local = { timeline: timeline(on), lsn: lsn(at), inRecovery: true }

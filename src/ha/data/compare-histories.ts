@@ -49,7 +49,9 @@ export function compareHistories(local: LocalPosition, leader: LeaderHistory, fi
   if (!line || line.timeline !== local.timeline) return { needed: true, because: 'not-an-ancestor', switchpoint: null }
   const { switchpoint } = line
   // The leader's timeline of that number may have begun at another LSN. pg_rewind sees that, and goes back to the earlier one.
-  if (!cameTheSameWay(local, leader, files)) return { needed: true, because: 'not-an-ancestor', switchpoint: null }
+  // The leader's history begins with this line if it lacked the history file of that timeline at its promotion.
+  if (line !== history[0] && !cameTheSameWay(local, leader, files))
+    return { needed: true, because: 'not-an-ancestor', switchpoint: null }
   if (local.inRecovery) {
     const past = local.lsn > switchpoint
     return { needed: past, because: past ? 'past-switch' : 'behind-switch', switchpoint }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { readFile } from 'node:fs/promises'
+import { copyFile, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { MemberChanges, TestMember } from '../../../test/support/member.ts'
@@ -22,6 +22,8 @@ let old: TestMember
 /** These two were promoted to timeline 2 at the same LSN. */
 let first: TestMember
 let second: TestMember
+/** This standby was stopped shortly before the fork. */
+let behind: TestMember
 
 /** Compares the WAL of a stopped member with the leader's, up to `end` or else to the position in its control file. */
 async function compared(member: TestMember, leader: TestMember, end?: number): Promise<WalMatch> {
@@ -40,7 +42,10 @@ before(async () => {
   await old.ask('CREATE TABLE public.writers (name text)')
   first = await herd.replicaOf(old, 'node-2', SETTINGS)
   second = await herd.replicaOf(old, 'node-3', SETTINGS)
+  behind = await herd.replicaOf(old, 'node-4', SETTINGS)
   await old.ask(`INSERT INTO public.writers VALUES ('node-1')`)
+  await hasReplayed(behind, old)
+  await behind.lifecycle.stop(STOP, never)
   await old.lifecycle.stop(STOP, never)
   for (const member of [first, second]) {
     assert.equal(await member.lifecycle.promote(30_000, never, timeline(2)), 'promoted')
@@ -69,6 +74,15 @@ test('a former primary has the same WAL as its successor up to the fork', async 
   const fork = (await second.dataDirectory.timelineHistory(timeline(2)))?.switches[0]?.switchpoint
   assert.ok(fork)
   assert.equal(await compared(old, second, fork), 'same')
+})
+
+test('a standby that restores the segment of the fork from the archive does not differ, although its own file of that segment ends earlier', async () => {
+  const fork = (await second.dataDirectory.timelineHistory(timeline(2)))?.switches[0]?.switchpoint
+  assert.ok(fork)
+  const [from, to] = [join(second.dataDir, 'pg_wal'), join(behind.dataDir, 'pg_wal')]
+  for (const name of await readdir(from))
+    if (name.startsWith('00000002')) await copyFile(join(from, name), join(to, name))
+  assert.equal(await compared(behind, second, fork), 'unknown')
 })
 
 test('a standby has the same WAL as its primary, and WAL that the primary has removed is unknown', async () => {

@@ -3,7 +3,7 @@
  * history has the same bytes at the same LSN, while the records of two primaries differ in their timestamps, links and checksums. So this file
  * compares two pages of the segment in which the local WAL ends. The leader has that segment whenever this member could stream from it.
  */
-import { open } from 'node:fs/promises'
+import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { timelineHex } from '../../cluster/wal/timeline.ts'
 import { segmentName } from '../../cluster/wal/wal-segment.ts'
@@ -41,7 +41,11 @@ export async function compareWal(
   // A promotion copies the unfinished segment into a file of the new timeline, and may rename the old file.
   const holder = leader.history.find(({ switchpoint }) => switchpoint >= begin + segmentBytes) ?? leader
   const theirFile = `pg_wal/${segmentName(timelineHex(holder.timeline), segment, segmentBytes)}`
-  const ownFile = join(walFolder(dataDirectory.path), segmentName(timelineHex(timeline), segment, segmentBytes))
+  const [folder, ownName] = [walFolder(dataDirectory.path), segmentName(timelineHex(timeline), segment, segmentBytes)]
+  // A standby that has restored this segment from a later timeline replays that file, and its own file may end earlier.
+  const names = await readdir(folder).catch(() => [])
+  if (names.some((name) => name > ownName && name.slice(8) === ownName.slice(8))) return 'unknown'
+  const ownFile = join(folder, ownName)
   const own = await Promise.all([readPart(ownFile, lastAt, lastBytes), readPart(ownFile, 0, firstBytes)])
   if (own.every((page) => page === null)) return 'unknown'
   const question = { sql: READ, parameters: [theirFile, lastAt, lastBytes, firstBytes] }
