@@ -35,14 +35,12 @@ export function chooseUpstream(
 
 /**
  * Whether the cluster may have another history under the number of the local timeline (data/reused-timeline.ts). On a mere sign, the standby still
- * streams during an election, and from a leader that is on that timeline before its promotion, because such a leader may wait for this standby.
+ * streams during an election, because a candidate may wait for it.
  */
-function isWithheld({ view, settings, memory }: Pick<Cycle, 'view' | 'settings' | 'memory'>): boolean {
+function isWithheld({ view, settings, memory, clock }: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock'>): boolean {
   const { reuse } = memory.divergence
   if (reuse === null || settings.paused || settings.standbyCluster) return false
-  const leader = leaderMember(view)?.data
-  const hasTimeline = leader?.role === 'replica' && (leader.timeline ?? 0) >= reuse.timeline
-  return reuse.isProven || (isLocked(view) && !hasTimeline)
+  return reuse.isProven || (isLocked(view) && reuse.until !== null && clock.now() < reuse.until)
 }
 
 /**

@@ -43,13 +43,18 @@ export function isUnrepaired({ finding, lastRepair }: Divergence): boolean {
   return finding !== null || lastRepair === 'failed'
 }
 
+/** Whether a sign of a reused timeline number still holds the standby back (reused-timeline.ts). */
+export function awaitsWalComparison({ reuse }: Divergence): boolean {
+  return reuse !== null && (reuse.isProven || reuse.until !== null)
+}
+
 /** In `known`, `clearedFor` is the leader for which no repair is due. `awaitsRemoval`: a rewind has failed, and no setting allowed a new copy. */
 export function isComparisonDue(known: Divergence, { server, leader, isPaused, now }: ComparisonFacts): boolean {
   const { clearedFor, lastRepair } = known
   if (lastRepair === 'failed' && known.awaitsRemoval && !isPaused && now >= known.retryAt) return true
   // The files of a stopped server may have changed in any way, unless a repair was the last to touch them.
   if (server === 'stopped') return lastRepair === null
-  if (server.mayHaveDiverged || (known.reuse !== null && leader !== null && lastRepair !== 'failed')) return true
+  if (server.mayHaveDiverged || (awaitsWalComparison(known) && leader !== null && lastRepair !== 'failed')) return true
   if (leader === null || lastRepair === 'failed' || server.isAheadOfDcs) return false
   // A standby whose history matched the last leader's connects to the new leader before any comparison, because commits may be waiting for it.
   return clearedFor === null || (!server.isChangingUpstream && !isValidForSource(clearedFor, leader))

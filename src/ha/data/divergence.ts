@@ -10,7 +10,13 @@ import { type Upstream, upstreamName } from '../../ports/upstream.ts'
 import type { Memory } from '../memory.ts'
 import type { Divergence, DivergenceFinding, LeaderTimeline, Reuse } from '../state/divergence.ts'
 import type { Cycle, Ha } from '../world.ts'
-import { awaitsRepair, isComparisonDue, isValidForSource, type LocalServerState } from './comparison-plan.ts'
+import {
+  awaitsRepair,
+  awaitsWalComparison,
+  isComparisonDue,
+  isValidForSource,
+  type LocalServerState,
+} from './comparison-plan.ts'
 
 const NOTHING_TO_REPAIR = { obstacle: null, failures: 0, awaitsRemoval: false, retryAt: LONG_AGO } as const
 const COMPARISON_DUE = { isUnanswered: true, clearedFor: null, finding: null } as const
@@ -76,7 +82,7 @@ export async function refreshComparisonState(
 export async function requestComparison({ memory, recovery, signal }: Scope, source: Upstream | null): Promise<void> {
   if (mayNeedRepair(memory)) return
   const isPermitted = recovery.removeOnDivergedTimelines || memory.divergence.failures > 0
-  const obstacle = isPermitted || memory.divergence.reuse ? null : await recovery.rewindObstacle(signal)
+  const obstacle = isPermitted || awaitsWalComparison(memory.divergence) ? null : await recovery.rewindObstacle(signal)
   if (obstacle === null) markComparisonDue(memory)
   else recordNoDivergence(memory, source && sourceAndTimelineOf(source), obstacle)
 }
@@ -107,6 +113,11 @@ export function recordNoDivergence(
 
 export function noteReuse(memory: Known, reuse: Reuse | null): void {
   change(memory, { reuse })
+}
+
+/** Ends the wait for a comparison that only the given sign has asked for. If a repair is possible, the comparison becomes due again. */
+export function endReuseWait(memory: Known, reuse: Reuse): void {
+  change(memory, { reuse: { ...reuse, until: null }, isUnanswered: false })
 }
 
 export function setStartCheckedAt(memory: Known, startCheckedAt: Instant): void {

@@ -2,7 +2,8 @@
  * Compares this member's WAL and timeline history with those of the leader's server. That answers two questions: whether the member has diverged and
  * needs a repair (compare-histories.ts), and whether its data may be given up without losing commits (the verdict, data-verdict.ts).
  */
-import { elapsedMs } from '../../cluster/time.ts'
+import { replicatefrom } from '../../cluster/keys/tags.ts'
+import { elapsedMs, later } from '../../cluster/time.ts'
 import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { MISLED_REWIND, misleadsRewind } from '../../cluster/wal/misled-rewind.ts'
 import { historyExcerpt } from '../../cluster/wal/timeline.ts'
@@ -20,7 +21,7 @@ import {
   OTHER_WAL,
   sharedWal,
 } from './compare-histories.ts'
-import { awaitsRepair, isUnrepaired } from './comparison-plan.ts'
+import { awaitsRepair, awaitsWalComparison, isUnrepaired } from './comparison-plan.ts'
 import { type DataVerdict, judgeData } from './data-verdict.ts'
 import {
   markComparisonDue,
@@ -99,7 +100,10 @@ export async function examineData(
 }
 
 /** Asks the leader for its timeline history, and remembers how the local history compares with it. */
-export async function compareWithLeader(c: Scope & Pick<Cycle, 'journal' | 'log'>, source: Upstream): Promise<void> {
+export async function compareWithLeader(
+  c: Scope & Pick<Cycle, 'identity' | 'journal' | 'log'>,
+  source: Upstream,
+): Promise<void> {
   const { memory, recovery, log, journal } = c
   if (source.kind === 'member' && source.member.data.role !== 'primary') return
   const name = upstreamName(source)
@@ -112,12 +116,7 @@ export async function compareWithLeader(c: Scope & Pick<Cycle, 'journal' | 'log'
     const text = `The history of ${name} cannot be compared with the local one: ${leader.reason}`
     log[leader.refused ? 'warning' : 'info'](text)
     if (leader.refused) recordRepairObstacle(memory, leader.reason)
-    // A mere sign of reuse must not keep a standby out for good, where the replication user may be the only one that can log in.
-    if (leader.refused && memory.divergence.reuse?.isProven === false) noteReuse(memory, null)
-    // A server that is starting or stopping sends errors too, and lets no standby stream meanwhile.
-    else if (leader.answered && source.kind === 'member' && source.member.data.state === 'running')
-      limitWaitForComparison(c, name)
-    return
+    return adjustReuseWait(c, source, leader)
   }
   if (leader.kind === 'in-recovery') {
     log.info(`${name} is still in recovery, so the comparison of timelines waits for its promotion`)
@@ -133,12 +132,12 @@ export async function compareWithLeader(c: Scope & Pick<Cycle, 'journal' | 'log'
   if (leader.history.length > 0) log.info(`primary: history=${historyExcerpt(leader.history, local.timeline)}`)
   const loss = lossOf(local, found, { end, lastChange })
   const numberUsedTwice = isNumberUsedTwice(found)
-  if (wal === 'no answer') limitWaitForComparison(c, name)
-  const { reuse } = memory.divergence
+  const reuse = awaitsWalComparison(memory.divergence) ? memory.divergence.reuse : null
   // A restarted standby replays its earlier timelines first, and those say nothing about the one in doubt.
   if (reuse && (wal === 'no answer' || (!found.needed && local.timeline < reuse.timeline)))
     return log.info(`The local WAL on timeline ${reuse.timeline} cannot be compared with that of ${name} yet`)
-  if (numberUsedTwice && source.kind === 'member') noteReuse(memory, { timeline: local.timeline, isProven: true })
+  if (numberUsedTwice && source.kind === 'member')
+    noteReuse(memory, { timeline: local.timeline, isProven: true, leader: name, until: null })
   else if (!found.needed) noteReuse(memory, null)
   const finding = { ...term, fork: found.switchpoint, numberUsedTwice, misleadsRewind: misleads, loss }
   if (found.needed) recordDivergence(memory, finding)
@@ -164,16 +163,23 @@ export async function compareWithLeader(c: Scope & Pick<Cycle, 'journal' | 'log'
 }
 
 /**
- * Drops an unproven sign of reuse once the leader's server has answered for `ttl` without allowing the comparison. A wrong clock gives such a sign
- * too, and the obstacle may never end by itself: in strict mode, commits that wait for this standby can hold all of the leader's connections.
+ * Moves the end of the wait for an unproven sign of reuse, after the leader has not answered. A refused login ends the wait, because the replication
+ * user may be the only one that can log in. The wait begins anew while the standby could not stream from that leader anyway.
  */
-function limitWaitForComparison({ memory, clock, log }: Pick<Cycle, 'memory' | 'clock' | 'log'>, leader: string): void {
+async function adjustReuseWait(
+  c: Scope & Pick<Cycle, 'identity'>,
+  source: Upstream,
+  { refused }: Extract<RewindSource, { kind: 'unreachable' }>,
+): Promise<void> {
+  const { memory, clock } = c
   const { reuse } = memory.divergence
-  if (!reuse || reuse.isProven) return
-  const { blockedSince = clock.now() } = reuse
-  if (elapsedMs(blockedSince, clock.now()) < memory.settings.ttlMs) return noteReuse(memory, { ...reuse, blockedSince })
-  log.warning(`${leader} has allowed no comparison of WAL for ttl, so this member streams without one`)
-  noteReuse(memory, null)
+  if (!reuse || reuse.isProven || reuse.until === null) return
+  if (refused) return noteReuse(memory, { ...reuse, until: clock.now() })
+  if (replicatefrom(c.identity().tags) !== null) return
+  const answer = await withBudget(clock, SOURCE_ANSWER_MS, c.signal, ({ signal }) =>
+    c.recovery.historyOf(source, signal),
+  )
+  if (typeof answer === 'string') noteReuse(memory, { ...reuse, until: later(clock.now(), memory.settings.ttlMs) })
 }
 
 /**
@@ -187,7 +193,7 @@ export async function lookForReuse(c: Scope, source: Upstream): Promise<void> {
   if (!local || leader?.kind !== 'primary') return
   const { found, verdict } = await examineData(c, source, local, leader)
   if (!isNumberUsedTwice(found) || verdict === 'other-system') return
-  noteReuse(c.memory, { timeline: local.timeline, isProven: true })
+  noteReuse(c.memory, { timeline: local.timeline, isProven: true, leader: source.member.name, until: null })
   markComparisonDue(c.memory)
 }
 

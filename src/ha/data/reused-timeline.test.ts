@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Role } from '../../cluster/instance.ts'
+import { later } from '../../cluster/time.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import { Scene } from '../testing/scene.ts'
 import { chooseUpstream } from '../upstream.ts'
@@ -14,7 +15,9 @@ function facts(role: Role, on: number | null, reserved: number | null, own: Part
   return {
     own: { timeline: timeline(4), isStreaming: false, ...own },
     leader: { name: 'b', role, timeline: known(on) },
+    followsLeader: false,
     reserved: known(reserved),
+    reservedBy: 'b',
     clearedFor: null,
   }
 }
@@ -25,7 +28,12 @@ const ORDINARY: Readonly<Record<string, ReuseFacts>> = {
   'the winner of an election has not reserved a timeline yet': cleared('old', facts('replica', 4, 4)),
   'the winner is being promoted': cleared('old', facts('promoted', null, 5)),
   'a former primary returns after a failover': facts('primary', 5, 5, { wasPrimary: true }),
-  'a standby restarts': facts('primary', 4, 4),
+  'a standby restarts': facts('primary', 4, 4, { wasBegunByAnother: true }),
+  "the winner's key predates the last promotion": { ...facts('replica', 3, 4), reservedBy: 'old' },
+  'a standby has followed the leader to a timeline that it has not published yet': {
+    ...facts('promoted', 3, 4),
+    followsLeader: true,
+  },
   'the leader restarts, and publishes no timeline': facts('replica', null, 4),
   'the standby streams the new timeline before the leader has published it': facts('replica', 3, 4, {
     isStreaming: true,
@@ -40,7 +48,10 @@ const SUSPICIOUS: Readonly<Record<string, ReuseFacts>> = {
   'the leader is being promoted to the local timeline': facts('promoted', null, 4),
   'a former primary finds another primary on its timeline': facts('primary', 4, 4, { wasPrimary: true }),
   'a standby finds a second primary on its timeline': cleared('old', facts('primary', 4, 4, { isStreaming: true })),
-  'the local history file is older than the recorded promotion': facts('primary', 5, 5, { predatesPromotion: true }),
+  'another member was promoted to the timeline of a former primary': facts('primary', 5, 5, {
+    wasPrimary: true,
+    wasBegunByAnother: true,
+  }),
 }
 
 for (const [when, one] of Object.entries(ORDINARY))
@@ -51,7 +62,12 @@ for (const [when, one] of Object.entries(SUSPICIOUS))
 
 test('a standby that suspects a reuse gets no upstream while the leader is silent, but does if the leader refuses the login for the comparison', async () => {
   const s = new Scene().leader('b').member('b', { role: 'primary', timeline: 1 })
-  noteReuse(s.ha.memory, { timeline: timeline(1), isProven: false })
+  noteReuse(s.ha.memory, {
+    timeline: timeline(1),
+    isProven: false,
+    leader: 'b',
+    until: later(s.ha.clock.now(), 30_000),
+  })
   const upstreamAfterCycle = async () => {
     await s.cycle()
     return chooseUpstream({ ...s.ha, view: s.ha.memory.store.view ?? assert.fail(), settings: s.ha.memory.settings })

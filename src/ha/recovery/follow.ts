@@ -45,8 +45,15 @@ export function followLeader(c: Follower, { lock, isPaused, isStandbyCluster }: 
  * @param isBehindRemote whether the remote primary of a standby cluster is on a later timeline
  */
 export async function follow(c: Follower, following: CycleResult, isBehindRemote = false): Promise<CycleResult> {
-  await watchForReuse(c, await runningTimeline(c))
+  const own = await runningTimeline(c)
+  await watchForReuse(c, own, !own?.isStreaming && (await hasLeaderAsUpstream(c)))
   return (await reconcile(c, following, isBehindRemote)) ?? (await reconcile(c, following, isBehindRemote)) ?? following
+}
+
+async function hasLeaderAsUpstream(c: Follower): Promise<boolean> {
+  const upstream = chooseUpstream(c)
+  if (upstream?.kind !== 'member' || upstream.member.name !== lockOwner(c.view)) return false
+  return (await c.configuration.recoveryDifference(upstream, c.signal)) === 'none'
 }
 
 async function runningTimeline(c: Follower): Promise<OwnTimeline | null> {

@@ -31,8 +31,10 @@ export interface Reuse {
   readonly timeline: Timeline
   /** A comparison with a leader has confirmed the sign. */
   readonly isProven: boolean
-  /** When the leader's server first answered without allowing that comparison. */
-  readonly blockedSince?: Instant
+  /** The lock holder that gave the sign. */
+  readonly leader: string
+  /** When an unproven sign stops holding the standby back; `null`: it has. The sign is then kept, so that it is not raised again. */
+  readonly until: Instant | null
 }
 
 /** What this member knows about how its history compares with its leader's. Written only by data/divergence.ts. */

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { UNKNOWN_TIMELINE } from '../../../src/cluster/wal/timeline.ts'
-import type { Recovery } from '../../../src/ports/postgres-recovery.ts'
 import { illness } from '../checks/health.ts'
 import { orderFailover, requestSwitchover } from '../faults/operator.ts'
 import { bootHost, crashHost } from '../faults/processes.ts'
@@ -112,8 +111,11 @@ const RETURNS: Readonly<Record<string, (stage: Stage, twins: Twins) => Promise<v
     const { world } = stage
     const hosts = [twins.first, twins.follower]
     const cuts = hosts.map(({ name }) => world.network.cutBothWays(name, twins.second.name))
+    twins.second.server.promotionHangs = true
     await stage.until('the second member has the lock', () => stage.holder === twins.second.name)
     for (const host of hosts) bootHost(world, host)
+    await stage.run(4000)
+    twins.second.server.promotionHangs = false
     await promoteAgain(stage, twins)
     await stage.run(60_000)
     for (const end of cuts) end()
@@ -167,47 +169,3 @@ for (const [when, comeBack] of Object.entries(RETURNS))
       },
       /no mixed histories/,
     )
-
-/** Ways in which a primary takes replication connections, but does not let a standby compare its WAL. */
-const NO_COMPARISON: Readonly<Record<string, Partial<Recovery>>> = {
-  'has no free connection': {
-    rewindSource: async () => ({ kind: 'unreachable', reason: 'too many clients already', answered: 'with an error' }),
-  },
-  'lets no user read its WAL files': { compareWal: async () => 'no answer' },
-}
-
-for (const [fault, answers] of Object.entries(NO_COMPARISON))
-  test(`in strict mode, a standby that takes a wrong clock for a sign of reuse streams after ttl if the primary ${fault}`, async () => {
-    let isFaulty = false
-    const postgres: Filters['postgres'] = (ports) => {
-      if (!isFaulty) return ports
-      const timelineHistory: typeof ports.dataDirectory.timelineHistory = async (timeline) => {
-        const file = await ports.dataDirectory.timelineHistory(timeline)
-        return file && { ...file, modifiedAt: new Date(Date.parse(file.modifiedAt) - 60_000).toISOString() }
-      }
-      const dataDirectory = overriding(ports.dataDirectory, { timelineHistory })
-      return { ...ports, dataDirectory, recovery: overriding(ports.recovery, answers) }
-    }
-    const play = async (stage: Stage): Promise<void> => {
-      const { world, leader: standby } = stage
-      await stage.run(15_000)
-      requestSwitchover(world, standby, null)
-      await stage.run(30_000)
-      crashHost(world, standby)
-      isFaulty = true
-      await stage.run(1000)
-      const bootedAt = world.scheduler.now
-      const hasCommitted = (): boolean => world.writer.lastAckAt > bootedAt
-      bootHost(world, standby)
-      await stage.run(15_000)
-      stage.expect(!hasCommitted(), 'the standby first waits for the comparison')
-      await stage.until('commits resume', hasCommitted, 20_000)
-      await stage.run(30_000)
-      await stage.settled(1000)
-    }
-    const config = { synchronous_mode: true, synchronous_mode_strict: true }
-    const guard = { name: 'none', out: {} }
-    const scenario = { name: fault, members: ['a', 'b'], config, filters: { postgres }, guard, play }
-    const { violations, trace } = await perform(scenario, { guarded: true, traceLines: 40 })
-    assert.deepEqual(violations, [], trace.join('\n'))
-  })
