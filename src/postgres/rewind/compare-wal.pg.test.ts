@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { copyFile, readdir, readFile } from 'node:fs/promises'
+import { copyFile, readdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { MemberChanges, TestMember } from '../../../test/support/member.ts'
@@ -7,6 +7,7 @@ import { follow, Herd, hasReplayed, until } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
+import { segmentName } from '../../cluster/wal/wal-segment.ts'
 import type { WalMatch } from '../../ports/postgres-recovery.ts'
 
 const never = new AbortController().signal
@@ -16,6 +17,7 @@ const SETTINGS: MemberChanges = {
   parameters: { autovacuum: 'off', password_encryption: 'scram-sha-256', wal_keep_size: 64, wal_keep_segments: 64 },
   bootstrap: { initdb: [{ locale: 'C' }, { 'wal-segsize': '1' }, 'no-sync', 'data-checksums'] },
 }
+const SEGMENT_BYTES = 1024 * 1024
 const ROWS = `SELECT string_agg(name, ' ' ORDER BY name) FROM public.writers`
 /** The primary of timeline 1, which has WAL after the fork. */
 let old: TestMember
@@ -82,7 +84,12 @@ test('a standby that restores the segment of the fork from the archive does not 
   const [from, to] = [join(second.dataDir, 'pg_wal'), join(behind.dataDir, 'pg_wal')]
   for (const name of await readdir(from))
     if (name.startsWith('00000002')) await copyFile(join(from, name), join(to, name))
-  assert.equal(await compared(behind, second, fork), 'unknown')
+  // Its stream has ended at the last record that it replayed.
+  const { lsn: streamed } = (await behind.recovery.localPosition(never)) ?? assert.fail()
+  const file = join(to, segmentName('00000001', Math.floor(streamed / SEGMENT_BYTES), SEGMENT_BYTES))
+  await writeFile(file, (await readFile(file)).fill(0, streamed % SEGMENT_BYTES))
+  const pageEnd = Math.ceil(streamed / 8192) * 8192
+  assert.equal(await compared(behind, second, Math.min(fork, pageEnd)), 'unknown')
 })
 
 test('a standby has the same WAL as its primary, and WAL that the primary has removed is unknown', async () => {
