@@ -1,6 +1,9 @@
 /**
  * Compares this member's WAL and timeline history with those of the leader's server. That answers two questions: whether the member has diverged and
  * needs a repair (compare-histories.ts), and whether its data may be given up without losing commits (the verdict, data-verdict.ts).
+ *
+ * A restored DCS can forget a promotion, so that two histories get one timeline number. That is called *reuse* here. A member that has seen a sign of
+ * it (`memory.divergence.reuse`, reused-timeline.ts) waits for a comparison before it streams. That comparison proves the reuse or rules it out.
  */
 import { replicatefrom } from '../../cluster/keys/tags.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
@@ -71,16 +74,19 @@ export async function examineData(
   const { recovery, dataDirectory, signal } = c
   const end = local.inRecovery ? local.lsn : await recovery.shutdownCheckpointEnd(local, signal)
   const history = (await dataDirectory.timelineHistory(local.timeline))?.switches ?? null
-  const own = await dataDirectory.systemIdentifier(signal)
-  const isOtherSystem = leader.systemIdentifier !== undefined && own !== null && leader.systemIdentifier !== own
+  const localIdentifier = await dataDirectory.systemIdentifier(signal)
+  const isOtherSystem =
+    leader.systemIdentifier !== undefined && localIdentifier !== null && leader.systemIdentifier !== localIdentifier
   const files = { history, checkpointEnd: end }
   const byHistory = compareHistories(local, leader, files)
   // The remote primary of a standby cluster need not let this member read its files.
   const isComparable = source.kind === 'member' && !isOtherSystem && !isWalUnreadable(c.memory.wal.doubt)
-  const shared = isComparable ? sharedWal(local, leader, files, byHistory) : null
-  const wal = shared
+  // Two timelines that began with one number at the same LSN have equal histories, so the WAL that both servers should have is compared too. `wal` is
+  // `unknown` if there is nothing to compare, and `no answer` if the comparison was tried in vain.
+  const rangeToCompare = isComparable ? sharedWal(local, leader, files, byHistory) : null
+  const wal = rangeToCompare
     ? await withBudget(c.clock, SOURCE_ANSWER_MS, signal, (budget) =>
-        recovery.compareWal(source, shared, budget.signal),
+        recovery.compareWal(source, rangeToCompare, budget.signal),
       )
     : 'unknown'
   const found = wal === 'differs' ? OTHER_WAL : byHistory
@@ -99,7 +105,13 @@ export async function examineData(
   return { found, end, lastChange, verdict, misleads, wal }
 }
 
-/** Asks the leader for its timeline history, and remembers how the local history compares with it. */
+/**
+ * Finds out whether this member has diverged from the leader, in four stages:
+ * 1. Ask the leader for its timeline history. Without an answer from a primary, the comparison is put off.
+ * 2. Compare the data (`examineData`). Those of another database count as diverged.
+ * 3. Prove or drop a sign of reuse. If that is not possible yet, no finding is recorded.
+ * 4. Remember the finding, and write it to the journal and the log.
+ */
 export async function compareWithLeader(
   c: Scope & Pick<Cycle, 'identity' | 'journal' | 'log'>,
   source: Upstream,
@@ -124,10 +136,10 @@ export async function compareWithLeader(
   }
   log.info(`primary_timeline=${leader.timeline}`)
   const { found, end, lastChange, verdict, misleads, wal } = await examineData(c, source, local, leader)
-  const term = { name, timeline: leader.timeline }
+  const comparedWith = { name, timeline: leader.timeline }
   if (verdict === 'other-system') {
     log.error(`The system identifier of ${name}, ${leader.systemIdentifier}, is not that of the local data`)
-    return recordDivergence(memory, { ...term, fork: null, numberUsedTwice: false, loss: null })
+    return recordDivergence(memory, { ...comparedWith, fork: null, numberUsedTwice: false, loss: null })
   }
   if (leader.history.length > 0) log.info(`primary: history=${historyExcerpt(leader.history, local.timeline)}`)
   const loss = lossOf(local, found, { end, lastChange })
@@ -139,9 +151,9 @@ export async function compareWithLeader(
   if (numberUsedTwice && source.kind === 'member')
     noteReuse(memory, { timeline: local.timeline, isProven: true, leader: name, until: null })
   else if (!found.needed) noteReuse(memory, null)
-  const finding = { ...term, fork: found.switchpoint, numberUsedTwice, misleadsRewind: misleads, loss }
+  const finding = { ...comparedWith, fork: found.switchpoint, numberUsedTwice, misleadsRewind: misleads, loss }
   if (found.needed) recordDivergence(memory, finding)
-  else recordNoDivergence(memory, term)
+  else recordNoDivergence(memory, comparedWith)
   journal.record({
     kind: 'decided',
     what: found.needed ? 'history diverged' : 'history is a prefix of the leader',
@@ -203,6 +215,8 @@ export async function lookForReuse(c: Scope, source: Upstream): Promise<void> {
  */
 export async function refreshDataVerdict(c: Scope, source: Upstream): Promise<void> {
   const { memory, clock } = c
+  // `judged` is the last verdict, and `isUnanswered` says that a due comparison still waits for the leader's answer. A member cannot follow if it has
+  // got no WAL for a while (`stuck`), has WAL beyond the cluster's fork (`isLeftBehind`), fails to start, or has an unrepaired divergence.
   const { isUnanswered, judged } = memory.divergence
   const { isLeftBehind } = memory.report
   const { stuck } = memory.rebuild
