@@ -97,9 +97,9 @@ export async function assemble(
   }
   const pgpassProblem = await passwordFileProblem(config.postgresql.pgpass)
   if (pgpassProblem !== null) return { kind: 'problems', problems: [problem('postgresql.pgpass', pgpassProblem)] }
-  // The agent locks its code into memory, so that it need not wait for a busy disk to read it again; `lockRefusal` says why that has failed. The log
-  // notes such a failure, and also if the agent has no higher CPU priority than PostgreSQL (`outranksChildren`).
+  // The agent locks its code into memory, so that it need not wait for a busy disk to read it again. `lockRefusal` says why that has failed.
   const lockRefusal = await lockCode()
+  // The log notes if the code is not locked, or if the agent has no higher CPU priority than PostgreSQL (`outranksChildren`).
   for (const { text, todo } of missingProtections({ outranksServer: outranksChildren(), lockRefusal }))
     log.log('agent').info(`Note: ${text}. ${todo}`)
   const peers = new MemberPeers(config, { clock, log: log.log('ha') })
@@ -114,6 +114,7 @@ export async function assemble(
     problems,
     agent: () => agent?.serverHooks,
   })
+  // The watchdog's last argument uses `guard`, which is created below, before that function is first called.
   const watchdog = watchdogFor(
     () => settings.config,
     log.log('watchdog'),

@@ -29,6 +29,7 @@ import type { SharedStatusQuery } from './observer.ts'
 export interface ControlParts {
   readonly ha: Ha
   readonly loop: Loop
+  /** The query of the local server's status, whose result the REST requests share. */
   readonly observer: SharedStatusQuery
   readonly scope: string
   readonly version: string
@@ -101,7 +102,7 @@ export function createControl(parts: ControlParts): AgentControl {
         at: request.schedule,
         request: raw,
         timeoutMs: request.timeoutMs ?? null,
-        // By this time the agent can tell later whether the server has been restarted in the meantime.
+        // If the server has another start time when the restart is due, it has been restarted in the meantime.
         postmasterStartTime: seen.kind === 'observed' ? seen.observation.postmasterStartTime : null,
       })
       await publishMember(ha, new AbortController().signal)
@@ -165,6 +166,7 @@ function memberStatus({
     stateSince: postgres.stateSince,
     holdsLock: isLeader(ha),
     isClosed: isClosed(),
+    // In a synchronous mode, a member with the lock is promoted only after its standbys have caught up.
     awaitsStandbys: syncMode(settings) !== 'off' && postgres.role !== 'primary',
     view,
     dcsLastSeen: store.lastSeen,

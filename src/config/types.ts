@@ -9,15 +9,18 @@ import type { JsonObject } from '../cluster/text/json.ts'
  */
 export interface Config {
   readonly document: JsonObject
-  /** The dynamic document with adjusted timings, and the last good value where the given one is unusable. */
+  /** The dynamic configuration from the DCS, with the timings of `timing`, and the last good value where the given one is unusable. */
   readonly dynamic: JsonObject
-  /** The adjusted timings in seconds. `clusterSettings` takes them together with `dynamic`. */
+  /**
+   * `ttl`, `loop_wait` and `retry_timeout` in seconds, adjusted to their minimums and to each other. `clusterSettings` takes them together with
+   * `dynamic`.
+   */
   readonly timing: Timing
   /** The local configuration that `document` was built from. */
   readonly local: JsonObject
-  /** The findings from reading the sections. They are kept so that a reload reports only new ones. */
+  /** The warnings about keys and values that came up while the sections were parsed. They are kept so that a reload reports only new ones. */
   readonly findings: readonly KeyProblem[]
-  /** The findings about values of the dynamic document that are ignored. */
+  /** The warnings about values of the dynamic configuration that cannot be used, and so are ignored. */
   readonly unusable: readonly KeyProblem[]
   readonly name: string
   readonly scope: string

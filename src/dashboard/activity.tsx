@@ -259,9 +259,9 @@ function percent(share: number): string {
 }
 
 function toggle(event: Event): void {
-  const isOpen = event.currentTarget instanceof HTMLDetailsElement && event.currentTarget.open
+  const isUnfolded = event.currentTarget instanceof HTMLDetailsElement && event.currentTarget.open
   const { activity, state } = currentModel()
-  if (!isOpen) updateModel({ activity: null })
+  if (!isUnfolded) updateModel({ activity: null })
   else if (!activity) {
     const first = state?.members.find(({ isLeader }) => isLeader) ?? state?.members.find(({ hasPage }) => hasPage)
     if (first) watch(first.name)
@@ -292,10 +292,10 @@ function watch(member: string): void {
       const answer = await ask(`activity?member=${encodeURIComponent(member)}`, { limitMs: LIMIT_MS })
       if (!isShown()) return
       if (answer?.status === 401) return updateModel({ activity: { ...begun, needsPassword: true } })
-      const document = answer?.status === 200 ? parseJson(answer.text) : undefined
-      const found = readActivity(document)
+      const body = answer?.status === 200 ? parseJson(answer.text) : undefined
+      const found = readActivity(body)
       // `open`: the REST API has no authentication, so the member leaves out the query texts.
-      const isOpen = (document as { readonly access?: unknown } | undefined)?.access === 'open'
+      const isOpen = (body as { readonly access?: unknown } | undefined)?.access === 'open'
       const trouble = found ? '' : answer === null ? `${member} does not answer.` : answer.text.slice(0, 200)
       updateModel({ activity: { ...begun, found, isOpen, trouble } })
     }

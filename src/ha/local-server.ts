@@ -1,7 +1,8 @@
 /**
  * Queries the local PostgreSQL, and remembers its WAL position and timeline for elections and for the member key. After a restart a standby reports
  * only what it has replayed, which can be less than the WAL on its disk. So an election needs a proof of where that WAL ends: the standby has
- * streamed since its start, or the agent has read the files. A proof holds for one run of the server, which ends with a stop or a backend crash.
+ * replayed all of that WAL and has asked for more, or the agent has read the files. A proof holds for one run of the server, which ends with a stop
+ * or a backend crash.
  */
 import { slotName } from '../cluster/connections/slot-name.ts'
 import { isStarting } from '../cluster/instance.ts'
@@ -142,6 +143,7 @@ export async function learnTimeline(
   const timeline = streamed ?? queriedTimeline ?? c.memory.position.timeline
   change(c.memory, { timeline: isPromoting ? null : timeline })
   recordProvenWalEnd(c.memory, seen, observedWalEnd(seen))
+  // The call above records a proof only if the standby has replayed all of its `pg_wal`, because `observedWalEnd` is `null` until then.
   const { proof } = c.memory.position
   // The queried timeline is that of the replay. It is kept with the replayed position, and this member's vote reports the two together.
   if (queriedTimeline !== null && proof?.run === runOf(seen))

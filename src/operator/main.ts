@@ -80,14 +80,14 @@ async function runOperator(args: readonly string[]): Promise<number> {
     return args[0] === '-h' || args[0] === '--help' ? 0 : 2
   }
   const logging = createLogging(EARLY_LOG, { wallMs: () => systemClock.wallMs(), pid: process.pid, fileMode: 0o600 })
-  const all = logging.log('operator')
+  const unfiltered = logging.log('operator')
   let isDebugging = false
   const log: Log = {
-    debug: (message) => isDebugging && all.debug(message),
-    info: (message) => all.info(message),
-    warning: (message) => all.warning(message),
-    error: (message) => all.error(message),
-    critical: (message) => all.critical(message),
+    debug: (message) => isDebugging && unfiltered.debug(message),
+    info: (message) => unfiltered.info(message),
+    warning: (message) => unfiltered.warning(message),
+    error: (message) => unfiltered.error(message),
+    critical: (message) => unfiltered.critical(message),
   }
   const end = new AbortController()
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => end.abort())
@@ -106,7 +106,7 @@ async function runOperator(args: readonly string[]): Promise<number> {
   const controllerId = process.env['CONTROLLER_ID'] ?? ''
   const common = { api, clock: systemClock, log, settings, vitals }
   log.info(`Matriarch's operator ${VERSION} manages clusters in ${watched === '*' ? 'all namespaces' : watched}`)
-  // Operators with the same clusters share a Lease.
+  // Operators with the same controller ID and namespaces manage the same clusters, so they must compete for the same Lease.
   const leaseSuffix = createHash('sha256').update(`${controllerId} ${watched}`).digest('hex').slice(0, 8)
   const versions = await imageVersions(api, settings, ownNamespace, budgetOf(systemClock, START_MS, end.signal))
   // Only an operator without `CONTROLLER_ID` publishes its image's PostgreSQL versions. They are for the form of `kubectl matriarch ui`, which

@@ -103,6 +103,8 @@ export async function observe(
   { pods: items, revisions, password }: ObserveInput,
 ): Promise<Observation> {
   const { signal } = budget
+  // `workedMs` is how long this operator has held its Lease. No node counts as steady just after that began, because the API server may have been
+  // down.
   const workedMs = workingSince === undefined ? Number.POSITIVE_INFINITY : elapsedMs(workingSince, clock.now())
   const read = (node: JsonObject): NodeFacts => readNode(node, settings, clock.wallMs(), workedMs)
   const { nodes, unreadNodes } = await readNodes(api, items, read, budget)
@@ -120,7 +122,7 @@ export async function observe(
   const scope = { api, namespace: manifest.namespace, budget }
   // `trust` is the CA for pods whose REST API has TLS, or the reason why it cannot be read. In that case those pods are not asked.
   const trust = asked.some((pod) => pod.hasRestTls) ? await restTrust(scope, manifest.name).catch(errorText) : null
-  let distrust = typeof trust === 'string' ? trust : null
+  let certificateProblem = typeof trust === 'string' ? trust : null
   const agents = new Map(
     asked.flatMap(({ name, ip, hasRestTls: isTls }) => {
       const tls = isTls ? trust : null
@@ -134,7 +136,7 @@ export async function observe(
     const topology = await agent.cluster({ signal }).catch((error: unknown) => {
       if (error instanceof UnreachableError) silent.add(pod)
       if (/certificate/.test(errorText(error)))
-        distrust ??= `the REST API of ${pod} is not trusted: ${errorText(error)}`
+        certificateProblem ??= `the REST API of ${pod} is not trusted: ${errorText(error)}`
       return null
     })
     if (topology === null || !Array.isArray(topology.members)) continue
@@ -164,7 +166,7 @@ export async function observe(
       problems: pods.flatMap(({ isCurrent, problems }) => (isCurrent ? problems : [])),
       listed: listedProblems(state),
       configuration: isObject(configuration) ? configuration : null,
-      certificateRefusal: distrust,
+      certificateRefusal: certificateProblem,
       failover: pods.length > 1 ? failoverCondition(leaderState, pods) : null,
       verdict: writeVerdict({
         state,
@@ -186,7 +188,7 @@ export async function observe(
     restarts: [],
     problems: [],
     isPaused: false,
-    certificateRefusal: distrust,
+    certificateRefusal: certificateProblem,
   }
 }
 
@@ -289,6 +291,7 @@ function withLeadersReport(member: Member, state: Json, pods: readonly Pod[]): M
     isHealthy: isHealthy && !isGone,
     isSilent,
     fitness: fitnessOf(state, name),
+    // The leader's agent has not answered, or its verdict says that it takes writes without the DCS.
     isOutOfReach: isLeader && (state === null || textAt(state, 'verdict', 'code') === 'writable-without-store'),
   }
 }

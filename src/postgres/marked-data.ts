@@ -58,13 +58,20 @@ export async function examineMarked(
   return { ...ofWork, content: isEmpty ? 'nothing' : 'fragments', origin: 'unknown' }
 }
 
-/** The work that has left the marker. `setup` is a bootstrap that has already created its database. */
+/**
+ * The work that has left the marker. `setup` is a bootstrap that has already created its database. Only the marker of a pg_basebackup has a `label`,
+ * the unique name of that backup. That of another copy names its maker in `by`.
+ */
 function writerOf(work: UnfinishedWork): MarkerWriter {
   if (work.kind === 'rewind') return 'pg_rewind'
   if (work.awaitsSetup) return 'setup'
   return work.label === undefined ? (work.by ?? 'unknown') : 'pg_basebackup'
 }
 
+/**
+ * Gathers the evidence on where a database under a marker comes from. `work.control` is the identity of the control file that the work has made, and
+ * "since" in a field's name means since the marker was written.
+ */
 async function originFacts(
   dataDir: string,
   { work, isInside, writtenMs }: Marker,
@@ -90,7 +97,8 @@ async function originFacts(
     writer: writerOf(work),
     // `isInside` means that the marker lies in the data directory itself.
     hasSignOfWork: isInside || isOwnCopy || hasExpectedLine(label),
-    // `other`: the backup_label is complete, and the work's own line is known, so it is another backup's unless `hasSignOfWork` says otherwise.
+    // `other`: there is a complete backup_label, and it is known what the work would have written there. It may be the work's own label, but then
+    // `hasSignOfWork` is true, which `judgeDataOrigin` checks first.
     label: hasComparableLabel ? 'other' : (await exists(labelPath)) ? 'unknown' : 'none',
     isControlFileCreatedSince: control.createdMs > writtenMs,
     isControlFileOlder: state !== null && control.modifiedMs < writtenMs,
@@ -136,6 +144,7 @@ export async function withUnfinishedMarker<T>(
     return writing
   }
   try {
+    // `whileMeasuring` calls `queueRecord` again and again while the script runs.
     return await whileMeasuring(clock, queueRecord, script)
   } finally {
     await queueRecord()

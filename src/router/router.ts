@@ -38,7 +38,7 @@ const NOTHING_TO_HOLD: HoldResult = { outcome: 'held', open: 0 }
 const NEVER_ABORTED = new AbortController().signal
 
 /**
- * Routes the clients of one cluster: it polls the members, decides (core/rules.ts), and controls PgBouncer and HAProxy.
+ * Routes the clients of one cluster: it polls the members, decides (core/step.ts, by the rules in core/rules.ts), and controls PgBouncer and HAProxy.
  * The actions are:
  * - `hold`: the primary is stopping or lost, so the poolers are paused, and clients wait instead of getting errors.
  * - `point`: clients are sent to a new primary. With `cut`, their connections to the old one are closed.
@@ -133,7 +133,8 @@ export class Router {
     signal.addEventListener('abort', this.#onNews, { once: true })
     this.#members.start()
     const { discover: name, members: seeds, poolers } = this.#config
-    // `name` is a DNS name of all members. Without it, the hosts in PgBouncer's include files are asked if no configured member (`seeds`) answers.
+    // The setting `discover` (`name` here) is a DNS name that resolves to all members. Without it, the hosts in PgBouncer's include files are asked
+    // if no configured member (`seeds`) answers.
     const hosts = (await Promise.all(poolers.map(({ include }) => hostsInIncludeFile(include)))).flat()
     if (name === null) void fallBackToHosts({ seeds, hosts }, this.#members, clock, signal)
     else void discover(name, this.#members, clock, signal)
@@ -191,7 +192,7 @@ export class Router {
         return
       case 'point': {
         const { to, cut } = action
-        // If the old primary also served the read-only clients, their connections are closed too.
+        // `whom` says whose connections a `cut` closes: those of the writers, and those of the read-only clients if the old primary served them too.
         const whom = this.#readers.chosen.some(({ member }) => member === before.target?.member) ? 'all' : 'writers'
         const proxies = this.#haproxies.map((haproxy) => haproxy.routeTo(to))
         const areRouted = await this.#routePoolers(to)
@@ -202,8 +203,8 @@ export class Router {
           // cluster.
           if (to.epoch > (before.target?.epoch ?? 0)) void this.#reportArrival(to)
         }
-        // A router that starts after a failover does not know the old primary. So it ends the queries on each former server that gives no sign of
-        // life.
+        // A router that has just started (it had no target) gets no `cut`, because it does not know the old primary. But a failover may have preceded
+        // its start, so it closes the connections to each former server that gives no sign of life.
         if (cut) this.#disconnectClients(whom)
         else if (before.target === null && areRouted) this.#disconnectClients('on dead servers')
         return

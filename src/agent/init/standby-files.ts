@@ -172,7 +172,8 @@ function raftAddresses(first: FirstCluster): readonly string[] {
   const port = portOf(first.file, ['raft', 'self_addr'], 2380)
   const listed = at(first.file, ['raft', 'partner_addrs'])
   const servers = serversOf(first).map((address) => joinHostPort(address, String(port)))
-  // `major` is `null` if this host has no data of the first cluster. Only then is `partner_addrs` added.
+  // `major` is `null` if this host has no data of the first cluster. The pg_hba rules then come from `bootstrap.dcs` and may be outdated too, so
+  // `partner_addrs` is added.
   return [...new Set([...servers, ...(first.major === null && Array.isArray(listed) ? textItems(listed) : [])])]
 }
 

@@ -155,8 +155,8 @@ function whyServerRunsElsewhere({ peers, strays }: RecoveryFacts): string | null
 }
 
 /**
- * The member with the most WAL must lead. So this also refuses if a member cannot be compared, because its WAL is unreadable or it has another
- * database.
+ * The member with the most WAL must lead. So this also refuses if a member cannot be compared, because its WAL is unreadable or its data have another
+ * system identifier.
  */
 function whyPeerMayHaveMoreWal(facts: RecoveryFacts): string | null {
   const own = facts.own.host
@@ -221,16 +221,18 @@ export function isStrict(settings: ClusterSettings): boolean {
 
 /** Lists what may be lost. `host.doubt` says why this host may lack WAL that it once had. */
 function losses({ own: { host, survey }, view, settings }: RecoveryFacts): readonly string[] {
-  const last = view.status.leader?.name ?? lockOwner(view) ?? view.sync.leader
+  const lastPrimary = view.status.leader?.name ?? lockOwner(view) ?? view.sync.leader
   const missing = view.status.lastLsn - (host.walEnd?.lsn ?? view.status.lastLsn)
   const mode = syncMode(settings) === 'off' ? '' : ', although they were acknowledged in a synchronous mode'
-  const later = 'all commits of a later primary, if the other hosts elected one after this host lost contact'
+  const laterPrimaryLoss = 'all commits of a later primary, if the other hosts elected one after this host lost contact'
   return [
-    ...(last === host.name ? [] : [`commits that ${last ?? 'the last primary'} sent only to other hosts${mode}`]),
+    ...(lastPrimary === host.name
+      ? []
+      : [`commits that ${lastPrimary ?? 'the last primary'} sent only to other hosts${mode}`]),
     ...(missing > 0
       ? [`at least ${bytesText(missing)} of WAL: the last primary had reached ${printLsn(view.status.lastLsn)}`]
       : []),
     ...(host.doubt === null ? [] : [`WAL that ${host.name} once had: ${host.doubt}`]),
-    isDismissed(survey) ? `all commits since an earlier recovery, which left ${host.name} out` : later,
+    isDismissed(survey) ? `all commits since an earlier recovery, which left ${host.name} out` : laterPrimaryLoss,
   ]
 }

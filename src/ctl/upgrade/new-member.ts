@@ -142,7 +142,7 @@ export async function copyCluster(
         finish: async ({ socketDir, port }, superuser) => {
           const own = new LeaderServer(session, { host: socketDir, port, user: superuser, password: null })
           try {
-            // The new cluster begins closed to clients, and records that LSN for `upgrade prepare`.
+            // The new cluster begins closed to clients. It also records the LSN at which it was copied (`position`), for `upgrade prepare`.
             await setSide(own, { step: record.step, isOpen: false })
             await recordCopyPosition(own, position)
             return null

@@ -124,7 +124,11 @@ export class ObjectSource implements Source {
       : { method: 'GET', path: places.pods, query: { ...selector, ...alive, ...query } }
   }
 
-  /** Passes one watch event on to `sink`. @returns why the watch is over, if it is */
+  /**
+   * Passes one watch event on to `sink`.
+   * @param revision where both watches began. The sink is told that it has all changes only up to there, because the other watch may lag behind
+   * @returns why the watch is over, if it is
+   */
   #passOnEvent(collection: Collection, event: Json, revision: string, sink: Sink): WatchEnd | null {
     const { known, places } = this.#deps
     const { type, object: given } = isObject(event) ? event : {}

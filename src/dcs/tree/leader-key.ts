@@ -15,7 +15,9 @@ const TAKE_ATTEMPTS = 3
 /**
  * The operations on the leader lock, for every kind of DCS (spec dcs.md 1.3). The leader key has this member's name as its value, and is bound to
  * this member's session, so that it expires without renewal. A request may arrive late or lose its answer, so every write is conditional. In a write,
- * `when` lists alternative sets of conditions, of which one must hold, and `to: null` deletes the key. `tree.copy` is the agent's cache of the keys.
+ * `when` lists alternative sets of conditions, of which one must hold, and `to: null` deletes the key. `effort` says whether the adapter tries the
+ * write `once` or persists within the budget. With `strictVersion`, each write gives the key a new version, and a deletion by version never hits a
+ * later write. `tree.copy` is the agent's cache of the keys.
  */
 export class LeaderKey {
   readonly #tree: Tree
@@ -71,6 +73,7 @@ export class LeaderKey {
   async renew(view: ClusterView, budget: Budget, mayCreate = true, beside?: ExtraWrite): Promise<StoreOutcome<Lease>> {
     const text = this.#name
     const session = view.leader?.name === text ? view.leader.session : null
+    // With `always`, the request is sent even if the session was prolonged a moment ago.
     const kept = await this.#tree.prolong({ key: LEADER, text, session, always: true }, budget, beside)
     // A denied permission or an error of the DCS does not say which member has the lock.
     if (kept.kind === 'forbidden' || kept.kind === 'unknown') return { kind: 'unknown', reason: kept.reason }

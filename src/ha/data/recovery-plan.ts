@@ -90,6 +90,14 @@ export function nextNeed(f: RecoveryFacts): RepairNeed {
   return f.done.includes(next.step) ? START : next
 }
 
+/**
+ * The next step while neither pg_rewind nor a move of the data has been tried. The questions come in this order:
+ * 1. Has a rewind begun, which must go on?
+ * 2. Does a crashed primary need crash recovery?
+ * 3. Are facts missing: the comparison with the source, or the state of the files?
+ * 4. Does a suspect file call for a new copy, or a divergence for a repair?
+ * 5. Are the data half rewound, with no repair left but to move them aside?
+ */
 function nextBeforeRewind(f: RecoveryFacts): RepairNeed {
   const { divergence, start } = f.memory
   // Once the server has been stopped for a rewind, the repair goes on. Otherwise a pause that begins now would leave the server down.
@@ -108,11 +116,11 @@ function nextBeforeRewind(f: RecoveryFacts): RepairNeed {
   const repair = isDue ? mildestRepair(f, f.files) : START
   // Only half-rewound data for which no repair was found go on below, because they can never be started.
   if (!f.files.isHalfRewound || (repair.step !== 'start' && repair.step !== 'report')) return repair
-  // A standby leader first tries a start, whose refusal releases the lock. Otherwise it would keep the lock for ever if its half-rewound data
-  // could not be moved aside.
+  // A standby leader must give up the lock before its half-rewound data are moved aside, or it would keep the lock for ever if the move failed. So it
+  // gets `start`: the start of such data is refused, and that releases the lock.
   if (lockOwner(f.view) === f.name && !divergence.isUnanswered && !awaitsRepair(divergence)) return START
-  // If the source of the interrupted pg_rewind answers, a comparison shows the divergence again, and a second pg_rewind can finish the work. So a
-  // silent source is asked twice before the data are moved aside.
+  // If the source answers, a comparison shows the divergence again, and a second pg_rewind can finish the work. So a silent source first leads to
+  // `start`, which is refused (`start.failed`). The data are moved aside only if the source is still silent after that, although it counts as ready.
   const mayStillAnswer = divergence.isUnanswered && !(isReadyForRewind(f.source) && start.failed)
   return mayStillAnswer ? START : need('move aside', 'no second pg_rewind can finish the half-rewound data')
 }
@@ -149,8 +157,8 @@ function nextRewindStep({ isRunning, source, done }: RecoveryFacts): RepairNeed 
 /** The next step if the rewind has not repaired the data, or if they could not be moved aside, as on a mount point. */
 function nextAfterFailure(f: RecoveryFacts): RepairNeed {
   const [{ lastRepair, judged }, setting] = [f.memory.divergence, removalSetting(f.recovery)]
-  // After a failed move, data that may not be removed get no further step, so that the action ends as failed and backs off. Otherwise the next
-  // cycle would repeat the attempt at once.
+  // `mayRemove` matters only after a failed `move aside`. If it is false, the result is `start`, which adds no step, so the long action ends as
+  // failed and gets a backoff. Without that backoff the next cycle would try the move again at once.
   const mayRemove =
     setting !== null && mayReplaceData(f) && isReadyForRewind(f.source) && !needsOperatorToReplace(judged?.verdict)
   // A failure that is the source's fault is not recorded, and a later cycle repeats the rewind.

@@ -5,6 +5,7 @@
  *
  * Each cycle finds the stall whose deadline comes first, and `planFailover` says when the failover is due or what blocks it. A due failover is
  * recorded in the DCS for the rate limit, and the primary then steps down. "Quick" (`quickMs`) refers to a timeout below 20 s for a disk that hangs.
+ * A stall is `confirmed` if a second sign shows it too. An unconfirmed stall has a longer time limit.
  */
 import { isStarting } from '../../cluster/instance.ts'
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
@@ -57,7 +58,11 @@ const QUICK_RESTART_MS = 500
 
 type Planner = SuccessorSearch & ServerScope & Pick<Cycle, 'probes' | 'alarm' | 'storeFailed' | 'problems'>
 
-/** A primary that has made no progress for `primary_stall_timeout` is killed, and then gives up the lock. `null`: it stays. */
+/**
+ * Kills a primary that has made no progress for `primary_stall_timeout`, and then gives up the lock. The stages are: find the first deadline, plan
+ * the failover, record it in the DCS unless this cycle has found the DCS unreachable (`storeFailed`), and step down.
+ * @returns `null` if the primary stays
+ */
 export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
   const { memory, postgres, clock, log, alarm } = c
   await watchProgress(c)
@@ -88,7 +93,8 @@ export async function endStalledPrimary(c: Cycle): Promise<CycleResult | null> {
   const recordedAt = Math.floor(clock.wallMs() / 1000)
   setFailoverPlan(memory, { ...plan, recordedAt })
   if (!c.storeFailed && !(await recordFailover(c, { stallFailoverAt: recordedAt }))) {
-    // The record only limits how often stalls fail over. From the second attempt on it is enough that the candidates can use the DCS.
+    // The write has failed. It is tried again in the next cycle. If it fails there too, the failover goes ahead without it, provided that a ready
+    // candidate reaches the DCS, because the record serves only the rate limit.
     if (before.recordedAt === null) return null
     if ((await judgeCandidates({ ...c, storeFailed: true }, deadline.stall)) !== 'ready') return null
   }
@@ -133,13 +139,15 @@ async function planFailover(
   // If no candidate can test its disk, the primary gets the longer time limit of an unconfirmed stall.
   const uncheckedDueAt = later(deadline.stall.since, unconfirmedLimitMs(settings))
   if (candidates === 'unchecked' && uncheckedDueAt > Math.max(at, now)) return { ...waiting, at: uncheckedDueAt }
+  // `hasEnoughSamples`: enough cycles have seen the stall, so that one late sample cannot cause a failover.
   const isDue = candidates !== 'pending' && deadline.hasEnoughSamples && clock.now() >= at
   if (!awaitsStream) return { ...waiting, at, isDue }
   if (candidates === 'ready' && Math.max(sharedStallUntil, allowedAt) <= now && (await awaitStreamingSuccessor(c)))
     return { ...waiting, at: now, isDue: true }
   // While the failover waits for a successor to stream, no time is announced for it, unless the server is down.
   if (!isDown(c)) return waiting
-  // The server must have been down for a whole stall timeout. Once its crashes are too old for a loop, `primary_start_timeout` applies instead.
+  // No successor streams, so the server is replaced only after it has been down for a whole stall timeout. If its crashes no longer count as a crash
+  // loop by then, the stall ends, and `primary_start_timeout` applies instead.
   const downLongEnoughAt = later(c.memory.progress.crashes.ranAt ?? LONG_AGO, settings.primaryStallTimeoutMs)
   return { ...waiting, at: Math.max(at, downLongEnoughAt) as Instant, isDue: isDue && now >= downLongEnoughAt }
 }
@@ -225,6 +233,7 @@ async function judgeCandidates(
     members.some(({ name }, i) => likely.includes(name) && answers.includes(probes[i] ?? 'pending'))
   if (isPossibleWith('passed')) return 'ready'
   if (isPossibleWith('pending')) return 'pending'
+  // A missing test write does not matter if the stall is confirmed and this member's disk works, because shared storage is then not its cause.
   if (isPossibleWith('unavailable')) return isDiskStalled(c.memory) || !stall.confirmed ? 'unchecked' : 'ready'
   return probes.includes('failed') ? 'stalled' : 'none'
 }

@@ -16,7 +16,7 @@ import type { PeerLeaseContext } from './context.ts'
 
 const ANSWER_MS = 5000
 /**
- * On a busy host the guard may only be late. So a server that has answered, and then leaves the probes of this long unanswered, counts as suspended.
+ * On a busy host the guard may only be late. So a server that has answered too late counts as suspended once it has then been silent for this long.
  */
 const LATE_GUARD_MS = 1200
 
@@ -54,7 +54,10 @@ export class FenceCheck {
     )
   }
 
-  /** Whether the server may run. An earlier answer and new WAL count only until the next probe, because they may predate the suspension. */
+  /**
+   * Whether there is a sign that the server still runs. An earlier answer and new WAL count only until the next probe, because they may predate the
+   * suspension.
+   */
   get showsLife(): boolean {
     return this.isUnfenced || this.#hasShownLifeSinceProbe
   }

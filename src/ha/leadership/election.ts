@@ -55,7 +55,8 @@ export async function runForLock(
   // A promotion would hang on this disk, so an equally good member goes first.
   if (c.postgres.role === 'replica' && isDiskStalled(c.memory)) await awaitNextLeader(c, STALLED_DISK_MS, c.signal)
   if (!(await judgeCandidacy(c))) {
-    // Without a leader, a replica of a standby cluster would connect to the remote primary, and take the slot that the winner needs there.
+    // A replica that would now follow no member waits briefly for the winner (`WAIT_FOR_WINNER_MS`). That includes a replica of a standby cluster,
+    // which would connect to the remote primary, and take the slot that the winner needs there.
     const wouldLeaveUpstream =
       c.postgres.role === 'replica' && !c.settings.paused && chooseUpstream(c)?.kind !== 'member'
     // `alarm.at` is when the next cycle is due ahead of `loop_wait`. A rule that polls has set it, because this member is to enter the election again
@@ -119,7 +120,7 @@ function raceBackoffLeftMs(c: Pick<Cycle, 'memory' | 'clock'>): number | null {
 
 /**
  * Returns the result of a cycle that leaves the server as it is. The view is outdated or the election is still to come, so it is too early to choose
- * an upstream.
+ * an upstream. The last line is for a member whose renewal of the lock was refused (`lost`).
  */
 export function waitForNextCycle(c: Pick<Cycle, 'name' | 'memory' | 'clock'>, { lock, role }: Facts): CycleResult {
   if (lock === 'deferred') return result('race-backoff', c.name, Math.round((raceBackoffLeftMs(c) ?? 0) / 1000))

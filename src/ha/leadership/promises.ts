@@ -82,8 +82,8 @@ async function askVoters(c: Scope, since: Instant): Promise<Promises> {
   // `reserved` is the highest timeline that a leader has reserved in the DCS.
   const facts = { name, sync, position, hasEnded, reserved: view.status.timeline ?? null }
   const waitedMs = elapsedMs(since, c.clock.now())
-  // The old primary is usually lost and will not answer. So a round of questions does not wait for it at first, provided that enough standbys
-  // have answered.
+  // The old primary is usually lost and will not answer. So a round of questions waits for it only if its agent has answered before (`hasEnded`), if
+  // the polling has lasted long, or if too few other members have answered.
   const needsOldPrimary = (answers: readonly PeerStatus[]): boolean =>
     hasEnded ||
     waitedMs >= WITHOUT_OLD_PRIMARY_MS ||

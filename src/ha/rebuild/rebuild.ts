@@ -7,6 +7,9 @@
  * 3. If that WAL is gone, it checks whether the leader has all its commits (the `proof`), and verdict.ts judges.
  * 4. It claims its turn in its member key, because members rebuild one at a time.
  * 5. It judges all facts again, and then replaces the data.
+ *
+ * `memory.rebuild` keeps the results between the cycles: `logged` is the error in the log, `found.wal` the result of the last search, and
+ * `found.data` the proof of step 3. `claim` is the time of the claim, and lasts until the new copy streams or is stuck too.
  */
 import { isStarting } from '../../cluster/instance.ts'
 import { isLocked } from '../../cluster/keys/view.ts'
@@ -95,7 +98,8 @@ function recordStuck({ memory, clock, postgres }: RebuildScope, { leader, end }:
   if (known?.leader === upstreamName(leader) && known.end === end) return known
   const since = isStarting(postgres.state) ? postgres.stateSince : clock.now()
   const stuck = { leader: upstreamName(leader), end, since }
-  // This member's claim to rebuild next is withdrawn if no rebuild has followed, because it would keep the other members waiting.
+  // After a rebuild `found` is `null`, and the claim stays while the new copy catches up. With `found`, no rebuild has followed the claim, so it is
+  // withdrawn, because it would keep the other members waiting.
   change(memory, {
     stuck,
     hasTriedLogin: false,
@@ -115,6 +119,7 @@ function tryLoginIfDue(c: RebuildScope, { leader, upstream, end }: WalSearchRequ
   const source = upstream ?? leader
   void c.copies.loginRefusal?.(source, c.signal).then((refusal) => {
     if (refusal === null || memory.rebuild.stuck !== stuck || memory.rebuild.found) return
+    // The refusal is stored as a search without a result, so that it is reported like one. Its time is `stuck.since`, so it delays no real search.
     const wal = { kind: 'unknown', reason: `${upstreamName(source)}: ${refusal}` } as const
     change(memory, { found: { wal, at: stuck.since, data: null } })
     c.wake()
@@ -182,8 +187,8 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
     change(memory, { claim: null, problem: null })
     return null
   }
-  // `replaceable`: the leader has all of this member's WAL. `superseded`: the leader is on a later timeline, which forked after this member's
-  // position. With any result but `replaceable`, a rebuild keeps the old data.
+  // `data` is the proof of step 3. `replaceable`: the leader has all of this member's WAL. `superseded`: the leader is on a later timeline, which
+  // forked after this member's position. With any result but `replaceable`, a rebuild keeps the old data.
   const data = found.data ?? (await proveDataReplaceable(c, wanted, wal))
   if (memory.rebuild.found === found) change(memory, { found: { ...found, data } })
   const facts = rebuildFacts(c, wanted, wal, data)

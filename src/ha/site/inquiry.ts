@@ -4,7 +4,17 @@
  * verdict.
  *
  * The questions to the partner run in rounds beside the cycle. A round that shows no promotion gives the member a clearance: for a short time it may
- * start and lead without waiting for the next round.
+ * start and lead without waiting for the next round. The *record* is what the site's last primary had seen of the partner (watch.ts). It tells a new
+ * promotion from one that this primary already knew of.
+ *
+ * These verdicts let the member start and lead:
+ * - `open`: its site is in service, which normally means that it has a primary.
+ * - `cleared`: its site is not in service, but nothing shows a promotion of the partner.
+ * - `still cleared`: its clearance lasts, and the next answers are on their way.
+ * - `open for now`: the cluster is paused or has no partner, and a later cycle decides again.
+ *
+ * These have a `reason`, and keep the member down: `closed` (a promotion is proven), `held` (one is suspected), `asking` and `slow` (answers are
+ * missing).
  */
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { isKeptOpen, parsePartnerSite, type ServerAddress, serversOf } from '../../cluster/partner-site.ts'
@@ -112,6 +122,7 @@ export async function checkSiteMayStart(c: Scope): Promise<SiteClosure | null> {
       heldMember: othersReporting(c, 'site_held')[0] ?? null,
       now: clock.now(),
     })
+  // The first verdict is made from memory (`null`: the members were not asked). Only the verdict `ask` leads to questions.
   const verdictWithoutAsking = judge(null)
   const verdict =
     verdictWithoutAsking.kind === 'ask' ? judge(await askMembersAndPartner(c, servers)) : verdictWithoutAsking
@@ -174,7 +185,7 @@ async function askOwnSite(c: Scope): Promise<boolean> {
   const isCurrent = (one: Partner['record']): boolean =>
     typeof one === 'object' && (one?.timeline ?? 0) >= siteTimeline(view)
   const recordOf = (peer: PeerStatus): Partner['record'] => peer.partnerRecord ?? null
-  const isOpen = (peer: PeerStatus): boolean =>
+  const isSitePrimary = (peer: PeerStatus): boolean =>
     peer.kind === 'reachable' && !peer.inRecovery && view.members.some(({ name }) => name === peer.name)
   // A member with a clearance may be in an election, which must not wait for lost members in each cycle. So it asks
   // only the primary that the DCS lists, unless it has to confirm a record that it fetched earlier.
@@ -194,11 +205,11 @@ async function askOwnSite(c: Scope): Promise<boolean> {
     c,
     asked.filter(({ name }) => name !== c.name),
     (answersSoFar) =>
-      answersSoFar.some((peer) => isOpen(peer) || (hasClearance && needsRecord && isCurrent(recordOf(peer)))),
+      answersSoFar.some((peer) => isSitePrimary(peer) || (hasClearance && needsRecord && isCurrent(recordOf(peer)))),
   )
   const records = [own, ...answers.map(recordOf)]
   updateInquiry(memory, {}, { record: records.find(isCurrent) ?? records.find((one) => one === 'damaged') ?? null })
-  return answers.some(isOpen)
+  return answers.some(isSitePrimary)
 }
 
 /** Asks each server of the partner once, and stores the findings unless the round has been discarded meanwhile. */
@@ -222,8 +233,9 @@ async function beginRound(c: Scope, servers: readonly ServerAddress[]): Promise<
 }
 
 /**
- * Updates the memory after a verdict. One that keeps the site closed (it has a `reason`) ends the clearance. `still
- * cleared` changes nothing. The others discard the findings, and all but `open for now` begin a new clearance.
+ * Updates the memory after a verdict. One that keeps the site closed (it has a `reason`) ends the clearance. `still cleared` changes nothing. The
+ * others discard the findings, and all but `open for now` begin a new clearance. `hasAsked` keeps a paused member from asking the partner in every
+ * cycle. `wasDown` shows that a server which runs later was started by hand.
  */
 function rememberVerdict(
   { memory, clock, settings, postgres }: Scope,

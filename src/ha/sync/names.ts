@@ -4,6 +4,9 @@
  *
  * A reload does not make commits wait at once: the checkpointer has to read the setting first, and a busy one reads it late. So this file also waits
  * for the proof that it has. Until then an observation of the server has a `syncDoubt`.
+ *
+ * In `memory.sync`, `requested` is the value that this agent wrote last. `names` is the value that the server showed last, followed by its
+ * `syncDoubt` if there is one, and `changedAtLsn` is the WAL position at which that text was first seen.
  */
 
 import { applicationName } from '../../cluster/connections/application-name.ts'

@@ -51,7 +51,8 @@ export async function observeSync(
   const policy = { mode, zones, primarySite: c.identity().site ?? null }
   const wanted = wantedSync(c.settings)
   const candidates = orderBySite(policy, withinLag(c, seen, usable))
-  // In quorum mode every candidate votes. A member that must not be promoted votes only if there are too few others.
+  // In quorum mode every candidate votes. A member with `nofailover` votes only if it is among the first `wanted`. It is sorted after the healthy
+  // members without that tag, so that normally means that there are too few of them.
   const chosen = isQuorumMode(c)
     ? votersBySite(policy, candidates, wanted).filter(({ member }, i) => i < wanted || !isNofailover(member.data.tags))
     : candidates.slice(0, wanted)
@@ -68,6 +69,7 @@ export async function observeSync(
     text,
     inRecovery: seen.inRecovery,
     goal: { names: goal, count: Math.min(wanted, goal.size) },
+    // These members must not confirm a commit even if no other can, because of their site.
     barred: new NameSet(c.view.members.filter(({ data }) => isSiteExcluded(policy, data.site)).map(({ name }) => name)),
     setting,
     isSettingFinal: isLoaded && text === (printNames(c, setting) ?? ''),
@@ -121,25 +123,25 @@ function eligibleStandbys(c: SyncReader, seen: Observation): readonly Candidate[
     if (sender.state === 'streaming' && member && lsn !== null && senderCountsAsMember(c, member.name, sender))
       found.set(member.name, candidate(member, sender, lsn, conditionOf(c.memory.sync.progress, member.name)))
   }
-  // `streaming` has the name of every WAL sender, whatever its state.
-  const streaming = new NameSet(senders.map(({ name }) => name))
+  // The standbys that have a WAL sender here, whatever its state.
+  const connected = new NameSet(senders.map(({ name }) => name))
   const slots = requiredSlots(c.view.status.logicalSlots)
   return [...found.values()]
-    .filter(({ member }) => !shouldCascade(member, members, streaming))
+    .filter(({ member }) => !shouldCascade(member, members, connected))
     .sort((a, b) => compareCandidates(a, b, slots))
 }
 
 /**
- * Whether the member's tag `replicatefrom` leads to another standby that streams from this primary. Such a member is not made synchronous. A
+ * Whether the member's tag `replicatefrom` leads to another standby that is connected to this primary. Such a member is not made synchronous. A
  * circular chain of `replicatefrom` tags is ignored.
  */
-function shouldCascade(member: Member, members: ReadonlyMap<string, Member>, streaming: NameSet): boolean {
+function shouldCascade(member: Member, members: ReadonlyMap<string, Member>, connected: NameSet): boolean {
   const seen = new Set<string>()
   let current: Member | undefined = member
   while (current && !seen.has(current.name)) {
     seen.add(current.name)
     const upstream = replicatefrom(current.data.tags)
-    if (upstream === null || upstream === current.name) return current !== member && streaming.has(current.name)
+    if (upstream === null || upstream === current.name) return current !== member && connected.has(current.name)
     current = members.get(upstream.toLowerCase())
   }
   return false

@@ -54,7 +54,7 @@ interface TemplateFacts {
   readonly size: number
   /** How often the system passwords have changed. A new count changes the template, and so replaces the pods. */
   readonly passwordChanges: number
-  /** No member has data, so the pods get the manifest's `bootstrap` section instead of keeping theirs. */
+  /** The cluster has never run and no member has begun its bootstrap. So the manifest's `bootstrap` section may still replace that of the pods. */
   readonly isCorrectable: boolean
 }
 
@@ -78,8 +78,11 @@ export function templateOf(set: JsonObject | null, pods: readonly JsonObject[]):
 }
 
 /**
- * Gives the StatefulSet the manifest's template, and leaves its number of pods as it is. A new StatefulSet gets `size` pods, unless more
- * exist.
+ * Gives the StatefulSet the manifest's template, and leaves its number of pods as it is. A new StatefulSet gets `size` pods, unless more exist.
+ * 1. Build the wanted StatefulSet from the manifest and from what the present template must keep.
+ * 2. Refuse a change that would cut the members off from their data or WAL.
+ * 3. Check that pods of the template could run.
+ * 4. Apply it. If an immutable field has changed, delete the StatefulSet without its pods, so that a later reconcile creates it anew.
  * @param before the result of `findStatefulSet`
  * @returns its state, or the wait for a trial pod
  */
@@ -123,7 +126,8 @@ export async function reconcileStatefulSet(
     )
   const walVolumeRefusal = whyWalVolumeStays(manifest.spec, claims)
   if (walVolumeRefusal !== null) return failed(walVolumeRefusal)
-  // A changed template gets all checks only if the cluster has members and is to keep some. An `obstacle` is the text of a failure, or a wait.
+  // A changed template gets all checks only if the cluster has pods, and the manifest does not scale it to zero. An `obstacle` is the text of a
+  // failure, or a wait.
   const isChange = before !== null && !hasTemplate(before, digest, imagesOf(unannotated))
   const finding =
     isChange && Math.min(replicas, manifest.spec.instances) > 0
@@ -217,7 +221,10 @@ async function checkChange(
   return combined([finding, await checkOnNodes(scope, templates, members, trials)])
 }
 
-/** Checks in a dry run that Kubernetes admits a pod of the template. This also covers a new or stopped cluster, and a changed admission policy. */
+/**
+ * Checks in a dry run that Kubernetes admits a pod of the template. This also covers a new or stopped cluster, and a changed admission policy.
+ * `unlessDone` skips the dry run if the same template has passed it within the last minute.
+ */
 async function checkAdmissionOnly(scope: Scope, wanted: JsonObject): Promise<PodCheckResult> {
   const obstacle = await scope.recent.unlessDone(
     `${scope.manifest.uid} trial`,
@@ -241,7 +248,10 @@ export function statefulSetOf({ namespace, name }: Pick<Reference, 'namespace' |
   return { apiVersion: 'apps/v1', kind: 'StatefulSet', namespace, name }
 }
 
-/** The `bootstrap` section stays as the pods got it, because a change would replace them all and have no effect on an existing cluster. */
+/**
+ * Returns the value of `SPILO_CONFIGURATION`: `wanted`, but with the `bootstrap` section that `pod` has already. A change of that section would
+ * replace all pods, and have no effect on an existing cluster.
+ */
 function firstConfiguration(pod: JsonObject | undefined, wanted: JsonObject): string {
   const variables = listAt(pod, 'spec', 'containers').flatMap((one) => listAt(one, 'env'))
   const entry = variables.find((one) => textAt(one, 'name') === 'SPILO_CONFIGURATION')

@@ -138,6 +138,7 @@ export class ClusterBootstrap implements Bootstrap {
     try {
       if (!(await withUnfinishedMarker(this.#parts, { kind: 'copy', by: 'bootstrap' }, make))) return false
       await syncData(this.#parts)
+      // The data are complete now, and the marker is changed to say that only their setup (the roles and `post_bootstrap`) is missing.
       await guard.bootstrap.beginSetup(!this.#isCustom)
       return true
     } catch (error) {
@@ -151,7 +152,8 @@ export class ClusterBootstrap implements Bootstrap {
     server.setState('initializing new cluster')
     const failure = await runInitdb(config, commands, log, signal)
     if (failure === null) {
-      // With WAL-G, the mark keeps the new cluster from archiving until its repository lists it as a writer.
+      // This writes a file of its own, apart from the marker of unfinished work. With WAL-G it keeps the new cluster from archiving until its
+      // repository lists the cluster as a writer.
       await markNewCluster(config.postgresql.dataDir, 'initdb', config.postgresql.parameters)
       return true
     }
@@ -220,7 +222,7 @@ export class ClusterBootstrap implements Bootstrap {
     const command = config.bootstrap?.postBootstrap
     if (!command) return true
     const keywords = sql.superuserKeywords
-    const { password: _hidden, sslpassword: _lent, ...withoutSecrets } = keywords
+    const { password: _password, sslpassword: _sslpassword, ...withoutSecrets } = keywords
     const words = commandWords('post_bootstrap', command, log)
     if (!words) return false
     const argv = [...words, printConninfo(withoutSecrets, files.majorVersion)]

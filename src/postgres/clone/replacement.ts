@@ -199,15 +199,16 @@ export class OldDataKeeper {
     const { dataDirectory, log, problems } = this.#parts
     const [deletable, spared]: [string[], string[]] = [[], []]
     for (const { path, suffix } of await oldDirectories(dataDirectory.path)) {
+      // The leader is not asked about `kept` data. They pass here, but `deleteReplacedData` never deletes them.
       const answer = suffix.startsWith('.replaced') ? await this.#leaderHasWalOf(path, signal) : 'yes'
       if (answer === 'yes') deletable.push(path)
       else spared.push(path)
       if (answer === 'no') this.#aheadOfLeader.add(path)
     }
-    const kept = spared.find((path) => this.#aheadOfLeader.has(path))
+    const aheadPath = spared.find((path) => this.#aheadOfLeader.has(path))
     const text =
-      kept &&
-      `its data from before the last copy stay in ${kept}, and may have commits that the present leader lacks. Delete them if the primary lacks no rows`
+      aheadPath &&
+      `its data from before the last copy stay in ${aheadPath}, and may have commits that the present leader lacks. Delete them if the primary lacks no rows`
     if (problems.report('old_data_kept', text ?? null)) log.warning(`This member keeps old data: ${text}`)
     await deleteReplacedData(dataDirectory.path, log, because, { ...deletion, only: deletable }).catch(
       (error: unknown) => log.error(`The old data could not be removed: ${errorText(error)}`),

@@ -79,6 +79,13 @@ export interface RunningParts extends Context {
  * Writes everything that PostgreSQL reads when it starts (spec postgres.md 2): postgresql.conf, the signal files, and the access files (pg_hba.conf,
  * pg_ident.conf and pg_hosts.conf). Their content comes from the user's configuration and from `state`, which has what the agent itself has chosen,
  * such as the upstream and the synchronous standbys. configuration.ts applies the files to a running server.
+ *
+ * The parameters pass through these stages:
+ * 1. `#configured`: what the configuration and the member's role ask for.
+ * 2. `computeParameters`: the same, with the last good values in place of those that have failed.
+ * 3. `inForce`: the result of stage 2 that was last adopted, by a start or by `recompute`.
+ * 4. `plan`: these together with the recovery settings, after the `postgres` program has checked them.
+ * 5. `state.written`: what the agent last wrote to postgresql.conf.
  */
 export class ConfigurationFiles implements ServerFiles {
   readonly state: ConfigurationState = newConfigurationState()
@@ -357,7 +364,8 @@ export class ConfigurationFiles implements ServerFiles {
     await this.managed.write(path, async () => {
       const [state, names] = [await this.managed.stateOf(path), valueOf(this.state.written, SYNC_NAMES) ?? '']
       const { server, sql } = this.#parts
-      // `changed`: another program has edited the file. `touched`: it has the agent's text, but may have had another one in between.
+      // `names` is the `synchronous_standby_names` that the agent wrote last, and `state` here is that of the file. `changed`: another program has
+      // edited it. `touched`: it has the agent's text, but may have had another one in between.
       const mayHaveOtherSyncNames =
         (state === 'touched' || state === 'changed') &&
         server.state === 'running' &&
@@ -389,11 +397,12 @@ export class ConfigurationFiles implements ServerFiles {
     const { isReadElsewhere } = this.state
     const version = this.majorVersion
     const settings = valuesOf(await this.plan(signal, role))
-    // The agent controls `synchronous_standby_names` in a synchronous mode, and afterwards until its own value has left postgresql.auto.conf.
+    // The agent controls `synchronous_standby_names` in a synchronous mode. After that mode is turned off, it does so for one more write if it has
+    // put its value into postgresql.auto.conf, so that this write removes the value.
     const ownsSyncNames = syncMode(this.#parts.settings()) !== 'off' || this.#hasSyncNamesInAutoConf
-    // postgresql.auto.conf is left alone if the agent may write only its `own files`, or if a custom bootstrap keeps the existing recovery settings.
-    // The first does not apply to a server that reads another postgresql.conf (`isReadElsewhere`), which gets the agent's settings only through that
-    // file.
+    // postgresql.auto.conf is left alone if a custom bootstrap keeps the existing recovery settings, or if the agent may write only its `own files`.
+    // But a server that reads another postgresql.conf (`isReadElsewhere`) gets the agent's settings only through postgresql.auto.conf, so for it that
+    // file counts as one of the agent's own.
     const leavesAutoConf =
       (scope === 'own files' && !isReadElsewhere) || this.state.customBootstrap?.keepExistingRecoveryConf === true
     const file = { config: this.config(role), settings, version, originalUmask }
@@ -538,7 +547,7 @@ export class ConfigurationFiles implements ServerFiles {
 
   async backupConfiguration(): Promise<void> {
     if (this.state.customBootstrap) return
-    // Each start ends with this call, so this is where a failed start is noted for the next start's choice of access rules.
+    // The launcher calls this at the end of each start. So a failed start is noted here, for the next start's choice of access rules.
     this.state.endStart(this.#parts.server.state === 'start failed')
     await backupConfiguration(this.#fileSet)
   }

@@ -40,6 +40,11 @@ const GAP_REPORT_MS = 24 * 3_600_000
 /** These tools succeed for a file that the archive already has with the same content. */
 const ACCEPTS_DUPLICATES = /pgbackrest|wal-g/
 
+/**
+ * Looks after the backlog at three moments: before a former primary starts as a standby (`beforeFollowing`), before its rewind (`beforeRewind`), and
+ * at the promotion of its successor, which *inherits* the backlog (`archiveFormerPrimaryWal`). A segment is *unsaved* if it is neither archived nor
+ * copied.
+ */
 export class ArchiveBacklog {
   readonly copies: WalCopies
   readonly #parts: BacklogParts

@@ -39,7 +39,10 @@ export class StandbyCopies {
   readonly advance: LogicalAdvance
   readonly #parts: CopiesParts
   readonly #backoffs = new SlotCopyBackoff()
-  /** The readiness of the copies of the last cycle. Any other copy may be unsafe, since it may be from an earlier agent or from before a crash. */
+  /**
+   * The readiness of each copy that the last cycle has seen. A copy without an entry must be verified, since it may be from an earlier agent or from
+   * before a crash.
+   */
   #readiness = new Map<string, Readiness>()
   #lastLogged: string | null = null
   #loggedAsWaiting = new Set<string>()
@@ -107,9 +110,9 @@ export class StandbyCopies {
       const [before, slot] = [this.#readiness.get(name), originals.get(name)]
       if (before === undefined || before === 'ready') continue
       const original = slot?.type === 'logical' ? slot.catalogXmin : null
-      const now = readinessOf({ copy: catalogXmin, original, physical: physical?.catalogXmin ?? null }, before.goal)
-      this.#readiness.set(name, now)
-      if (now === 'ready')
+      const after = readinessOf({ copy: catalogXmin, original, physical: physical?.catalogXmin ?? null }, before.goal)
+      this.#readiness.set(name, after)
+      if (after === 'ready')
         this.#parts.log.info(`Logical slot ${name} is ready on this standby, and would survive a failover to it`)
     }
     // An unverified copy is advanced again, because `catalog_xmin` lags by one advance and an idle consumer causes no further one. The target is

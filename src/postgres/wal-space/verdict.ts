@@ -66,7 +66,7 @@ export interface WalVerdict {
   /** What retains the most WAL. The last checkpoint and `wal_keep_size` are candidates only when room is short. */
   readonly holder: Holder | null
   readonly heldBytes: number
-  /** Whether the WAL that `holder` retains has used up a third of the room that WAL would otherwise have. */
+  /** Whether `holder` retains much: at least half as much WAL as there is room left, and at least three segments. */
   readonly isFilling: boolean
   readonly giveUp: readonly SlotHolder[]
   readonly needsCheckpoint: boolean
@@ -98,16 +98,17 @@ export function freeSpaceThreshold(
   return { bytes, refusal }
 }
 
+/** Measures the room, sorts the holders of WAL, and judges the two remedies: giving up slots, and forcing a checkpoint. */
 export function judgeWalSpace(facts: WalFacts): WalVerdict {
   const { disk, users, settings } = facts
   const { segmentBytes, segments } = disk
   // `segments` has the start positions of the files in pg_wal. Those beyond the end of the WAL are recycled ones, which are room too.
   const roomBytes = disk.freeBytes + segments.filter((start) => start > users.end).length * segmentBytes
   const isShort = roomBytes < freeSpaceThreshold(settings.minFreeWalBytes, disk).bytes
-  const oldest = least(segments) ?? 0
+  const walStartLsn = least(segments) ?? 0
   // The holder that retains the most WAL comes first. None can retain more than pg_wal has.
   const sortedHolders = holders(facts, roomBytes)
-    .map((holder) => ({ ...holder, position: Math.max(holder.position, oldest) }))
+    .map((holder) => ({ ...holder, position: Math.max(holder.position, walStartLsn) }))
     .sort((one, other) => one.position - other.position)
   // These would still retain WAL after a new checkpoint. `oldestNeededLsn` is how far WAL could be removed after giving up every slot that permits
   // it.
@@ -117,12 +118,12 @@ export function judgeWalSpace(facts: WalFacts): WalVerdict {
   const freesEnough = (gain: number, wanted: number): boolean => isShort && gain >= Math.max(wanted, 2 * segmentBytes)
   const holder =
     sortedHolders.find(({ kind }) => isShort || (kind !== 'checkpoint' && kind !== 'wal_keep_size')) ?? null
-  // A restartpoint does not wait for the archiver, unless archive_mode is `always`.
-  // So none is forced on a former primary with unarchived WAL. On any standby it frees WAL only up to the primary's last checkpoint.
+  // On a standby the forced checkpoint is a restartpoint, which removes unarchived WAL unless archive_mode is `always`. So none is forced on a former
+  // primary that still has such WAL.
   const risksArchive =
     users.inRecovery && !users.archivesAsStandby && sortedHolders.some(({ kind }) => kind === 'archiver')
   const heldBytes = Math.max(0, users.end - (holder?.position ?? users.end))
-  // Every server keeps some WAL for these two reasons. That WAL explains a full disk only if it takes a good part of it.
+  // Every server keeps some WAL for its last checkpoint and for `wal_keep_size`. That WAL explains a full disk only if it takes a good part of it.
   const isRoutine = holder?.kind === 'checkpoint' || holder?.kind === 'wal_keep_size'
   return {
     roomBytes,
@@ -136,7 +137,7 @@ export function judgeWalSpace(facts: WalFacts): WalVerdict {
     needsCheckpoint:
       !settings.paused &&
       !risksArchive &&
-      freesEnough((holdersAfterCheckpoint[0]?.position ?? users.end) - oldest, roomBytes / 2),
+      freesEnough((holdersAfterCheckpoint[0]?.position ?? users.end) - walStartLsn, roomBytes / 2),
   }
 }
 

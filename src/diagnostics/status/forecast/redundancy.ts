@@ -82,7 +82,8 @@ export function singleCopyProblem(facts: ClusterFacts): FoundProblem | null {
 export function missingRedundancy(facts: ClusterFacts, memberProblems: readonly Problem[]): readonly FoundProblem[] {
   const rules = otherAccessRules(facts)
   const layout = layoutOf(facts)
-  // An external DCS has an item of its own, and its quorum must not hide another reason why a host is a single point of failure.
+  // `storeProblems` reports the quorum of an external DCS. That DCS is left out of the forecast for the hosts, where a lost quorum would hide another
+  // reason why a host is a single point of failure.
   const layoutWithoutExternalDcs = layout?.voters?.isExternal ? { ...layout, voters: null } : layout
   return [
     ...storeProblems(facts, layout),

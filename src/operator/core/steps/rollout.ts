@@ -228,14 +228,13 @@ function updateStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutSte
     ({ name, isReady }) =>
       !isReady && (!isHealthy(facts, name) || pods.every((pod) => pod.name === name || isHealthy(facts, pod.name))),
   )
-  const isDown = !members?.some((member) => member.isHealthy)
+  const isNoMemberHealthy = !members?.some((member) => member.isHealthy)
   // While no pod is known to lead and some member is healthy, an election may be under way, so that pod is not replaced yet.
-  if (broken && (leaderPod || isDown)) return { kind: 'replace', pod: broken, reason: OUTDATED }
-  // With `ordered_ready`, Kubernetes creates a pod only when the earlier ones are ready.
-  const isDue = pods.every(({ isReady }) => isReady)
-  // So a missing pod can become overdue only once all existing pods are ready.
+  if (broken && (leaderPod || isNoMemberHealthy)) return { kind: 'replace', pod: broken, reason: OUTDATED }
+  const areAllReady = pods.every(({ isReady }) => isReady)
+  // A missing pod can become overdue only once all existing pods are ready, because with `ordered_ready` Kubernetes does not create it earlier.
   if (pods.length < currentSize)
-    return podTroubleWait(`${pods.length} of ${currentSize} pods are there`, isDue ? POD_FAILURE_MS : undefined)
+    return podTroubleWait(`${pods.length} of ${currentSize} pods are there`, areAllReady ? POD_FAILURE_MS : undefined)
   // The old template may also keep a replica from streaming, for example with an outdated replication password. Such replicas are replaced one at a
   // time, each once the previous one streams.
   const cutOff = outdated.filter((pod) => members?.some(({ name, isCutOff }) => name === pod.name && isCutOff))
@@ -319,14 +318,14 @@ function switchoverStep(facts: DrainFacts, from: Pod, candidates: readonly Pod[]
   )
   // The forecast says who could take over from a lost leader, and a switchover has weaker conditions. So if the forecast names no member, the
   // operator still proposes a plausible one, which the leader may refuse. Otherwise a drain could hang.
-  const others = streaming.filter(
+  const plausible = streaming.filter(
     ({ lagBytes, isSynchronous }) => lagBytes !== null && (isSynchronous || !facts.isSynchronous),
   )
   // The first of these groups that is not empty is used. Within it, synchronous standbys come first, and then those with the least lag.
   const choices = [
     streaming.filter(({ fitness }) => fitness === 'fit'),
-    others.filter(({ fitness }) => fitness !== 'unfit'),
-    others,
+    plausible.filter(({ fitness }) => fitness !== 'unfit'),
+    plausible,
   ]
   const lag = ({ lagBytes }: Member): number => lagBytes ?? Number.MAX_SAFE_INTEGER
   const ranked = (choices.find((some) => some.length > 0) ?? []).toSorted(
