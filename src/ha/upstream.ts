@@ -11,8 +11,12 @@ import { livingPrimary } from './leadership/facts/free-lock.ts'
 import { type Cycle, holdsLock } from './world.ts'
 
 /**
- * The server that this member should follow, which is never its own. While the lock is free, the member follows the last leader as long as that
- * server still takes writes. `null`: there is no upstream.
+ * The server that this member should follow, which is never its own; `null`: there is no upstream. A standby leader follows the remote primary. Any
+ * other standby follows the first of these that exists:
+ * 1. In an election, the standby with more WAL from which it catches up before it competes for the lock.
+ * 2. The member that its tag `replicatefrom` names.
+ * 3. The leader.
+ * 4. While the lock is free, the last leader, as long as that server still takes writes.
  */
 export function chooseUpstream(
   c: Pick<Cycle, 'view' | 'settings' | 'name' | 'identity' | 'memory' | 'clock'>,
@@ -24,20 +28,27 @@ export function chooseUpstream(
   // started is, because after a rewind it needs WAL before it can accept connections.
   const isLeaderless = !isLocked(c.view) && (isStart || !c.settings.paused)
   if (c.settings.standbyCluster && (holdsLock(c) || isLeaderless)) return remoteMember(c)
-  const cascade = replicatefrom(tags)
-  const source = cascade === c.name ? null : memberNamed(c.view, cascade)
-  const named = source && isOldPrimary(c.view, source) ? null : source
-  const ahead = isLocked(c.view) ? null : memberNamed(c.view, c.memory.freeLock.catchUpFrom)
-  const member = ahead ?? named ?? leaderMember(c.view) ?? lastLeader(c)
-  if (!member || member.name === c.name || isWithheld(c)) return null
-  return withStandbyCommands(c, { kind: 'member', member, ...(ahead ? { withoutSlot: true } : {}) })
+  const taggedName = replicatefrom(tags)
+  const source = taggedName === c.name ? null : memberNamed(c.view, taggedName)
+  const cascadeSource = source && isOldPrimary(c.view, source) ? null : source
+  const standbyAhead = isLocked(c.view) ? null : memberNamed(c.view, c.memory.freeLock.catchUpFrom)
+  const member = standbyAhead ?? cascadeSource ?? leaderMember(c.view) ?? lastLeader(c)
+  if (!member || member.name === c.name || mustNotStream(c)) return null
+  // The standby that is ahead may have no replication slot for this member.
+  return withStandbyCommands(c, { kind: 'member', member, ...(standbyAhead ? { withoutSlot: true } : {}) })
 }
 
 /**
- * Whether the cluster may have another history under the number of the local timeline (data/reused-timeline.ts). On a mere sign, the standby still
- * streams during an election, because a candidate may wait for it.
+ * Whether this standby gets no upstream, because the leader's history may differ from the local one although both have the same timeline ID
+ * (data/reused-timeline.ts). Once a comparison has proven that, the standby does not stream. An unproven suspicion stops it only up to `reuse.until`,
+ * and not during an election, in which a candidate may wait for this standby.
  */
-function isWithheld({ view, settings, memory, clock }: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock'>): boolean {
+function mustNotStream({
+  view,
+  settings,
+  memory,
+  clock,
+}: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock'>): boolean {
   const { reuse } = memory.divergence
   if (reuse === null || settings.paused || settings.standbyCluster) return false
   return reuse.isProven || (isLocked(view) && reuse.until !== null && clock.now() < reuse.until)
@@ -51,6 +62,7 @@ function isOldPrimary(view: ClusterView, { name, data }: Member): boolean {
   return isLocked(view) && lockOwner(view) !== name && (data.role === 'primary' || isSyncLeader(view.sync, name))
 }
 
+/** The member whose lock is gone, if its server still runs as a primary. */
 function lastLeader(c: Pick<Cycle, 'view' | 'settings' | 'memory' | 'clock'>): Member | null {
   const server = isLocked(c.view) ? null : livingPrimary(c)?.server
   return server?.kind === 'member' ? server.member : null

@@ -1,7 +1,7 @@
 /**
  * A read of the DCS can fail, follow a long gap, or show keys that were wiped or restored. One view does not reveal that, but a comparison with the
  * earlier ones can. So the cycle and the long actions load their view here, which updates the agent's lease, its settings and `memory.store`:
- * - `view` is the last read, and `owner` the member that had the lock in it.
+ * - `view` is the last read, and `owner` the member that had the lock in it (`null`: none; `undefined`: nothing was read yet).
  * - `lockedView` is the last view that had a leader, or the first view until there is one.
  * - `trust` says whether the keys can be taken as current, or may have been restored from a snapshot.
  * - `doubt` holds back the dropping of replication slots after the DCS has lost keys.
@@ -52,7 +52,7 @@ export function forgetTimelinesAndLeader(memory: Known): void {
   change(memory, { lockedView: null, trust: NO_TRUST })
 }
 
-/** Records that the DCS has lost keys of this cluster, so that no replication slot is dropped for `ttl` (retention/doubtful-read.ts). */
+/** Records in `doubt` that the DCS has lost keys of this cluster, so that no replication slot is dropped for `ttl` (retention/doubtful-read.ts). */
 export function recordLostKeys({ memory, clock }: Pick<Ha, 'memory' | 'clock'>): void {
   change(memory, { doubt: beginDcsDistrust(memory.store, clock.now(), memory.settings.ttlMs) })
 }
@@ -87,7 +87,7 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
   const read = outcome.value
   const before = memory.store
   if (before.lockedView && hasLostKeys(read, before.lockedView, name)) recordLostKeys(ha)
-  // This member's failsafe consent ends if the primary has published that its DCS outage is over.
+  // This member's failsafe consent, which the function calls a promise, ends if the primary has published that its DCS outage is over.
   endNeedlessPromise(ha, read)
   // A member that has given failsafe consent treats that primary as the leader, even if its key has expired.
   const view = hasGivenFailsafeConsent(ha) ? withFailsafeLeader(memory, read) : read

@@ -79,7 +79,7 @@ export class Controller {
   /** For each manifest, pod and team, the fields whose change calls for a reconcile, as they were last seen. */
   readonly #lastSeen = new Map<string, string>()
   /** The nodes that are being drained: those that are cordoned, or have one of the `drain_taints`. */
-  readonly #cordoned = new Set<string>()
+  readonly #drainedNodes = new Set<string>()
 
   constructor(deps: Deps) {
     this.#deps = deps
@@ -247,13 +247,14 @@ export class Controller {
         continue
       }
       loggedReason = ''
-      // A drain may have evicted the previous operator and still be waiting. Nodes, pods and manifests are listed in any order, so the cordoned
-      // nodes are checked again after each list.
-      if (!kind.isMetadataOnly) this.#queueClustersOnNodes(this.#cordoned)
+      // A drain may have evicted the previous operator and still be waiting. Nodes, pods and manifests are listed in any order, so the drained nodes
+      // are checked again after each list. The kinds of which only metadata are listed, such as Secrets, have no bearing on a drain.
+      if (!kind.isMetadataOnly) this.#queueClustersOnNodes(this.#drainedNodes)
       const end = await api
         .watch(kind, { namespace, selector, revision: listed.revision }, onObject, signal)
         .catch(String)
       const isRefused = end.endsWith('status 403')
+      // Only the first refusal in a row is logged. After it, `relistMs` is the longer interval.
       if (isRefused && relistMs === RELIST_MS)
         log.warning(`${kind.kind}s are polled: the operator's RBAC lacks "watch"`)
       relistMs = isRefused ? FORBIDDEN_POLL_MS : RELIST_MS
@@ -284,9 +285,9 @@ export class Controller {
     // The operator's own writes to the status cause no reconcile, except for the reports of the backup controller.
     const evidence = backupEvidence(mapAt(object, 'status'))
     const { uid, generation, deletionTimestamp, annotations, labels } = mapAt(object, 'metadata')
-    const changed = JSON.stringify([uid, generation, deletionTimestamp, annotations, labels, evidence])
+    const fingerprint = JSON.stringify([uid, generation, deletionTimestamp, annotations, labels, evidence])
     const lane = this.#lastSeen.has(`manifest ${key}`) ? 'urgent' : firstLane(object)
-    if (this.#hasChanged(`manifest ${key}`, changed)) this.#queue.add(key, reference, lane)
+    if (this.#hasChanged(`manifest ${key}`, fingerprint)) this.#queue.add(key, reference, lane)
   }
 
   /** The warning also becomes an Event, because the owner of a cluster seldom reads the operator's log. */
@@ -330,7 +331,10 @@ export class Controller {
     for (const [key, cluster] of this.#clusters) this.#queue.add(key, cluster, 'routine')
   }
 
-  /** An object that the operator has created for a cluster was changed or deleted. */
+  /**
+   * An object that the operator has created for a cluster was changed or deleted. The reconciler forgets that it has applied the object, and so
+   * applies it again.
+   */
   #onOwnedObject(object: OwnedObject): void {
     const key = `${object.namespace}/${object.cluster}`
     const cluster = this.#clusters.get(key)
@@ -346,15 +350,15 @@ export class Controller {
     const key = `${namespace}/${textAt(labels, this.#deps.settings.cluster_name_label)}`
     const cluster = this.#clusters.get(key)
     this.#deps.reconciler.predecessors.onPodEvent(key, object)
-    const ready = listAt(object, 'status', 'conditions').map((one) => textAt(one, 'status'))
+    const conditionStatuses = listAt(object, 'status', 'conditions').map((one) => textAt(one, 'status'))
     const [ip, deleted] = [textAt(object, 'status', 'podIP'), textAt(object, 'metadata', 'deletionTimestamp')]
     const member = memberKeyOf(object)
     const pendingRestart = valueAt(member, 'pending_restart')
-    const seen = JSON.stringify([
+    const fingerprint = JSON.stringify([
       isGone,
       deleted,
       ip,
-      ready,
+      conditionStatuses,
       labels,
       pendingRestart,
       textAt(object, 'metadata', 'annotations', UPDATE_REQUIRED),
@@ -366,7 +370,7 @@ export class Controller {
     ])
     // A pod that is seen for the first time, as each is after a start of the operator, gets the lowest priority.
     const lane = this.#lastSeen.has(`pod ${namespace}/${name}`) ? 'progress' : 'routine'
-    if (this.#hasChanged(`pod ${namespace}/${name}`, seen) && cluster) this.#queue.add(key, cluster, lane)
+    if (this.#hasChanged(`pod ${namespace}/${name}`, fingerprint) && cluster) this.#queue.add(key, cluster, lane)
     this.#podsOnNodes.onPodEvent(
       scheduledPodOf(object, textAt(labels, this.#deps.settings.cluster_name_label), null),
       isGone,
@@ -380,12 +384,12 @@ export class Controller {
   }
 
   #onNode(object: JsonObject, isGone: boolean): void {
-    const isCordoned = !isGone && isDrained(object, this.#deps.settings)
+    const isBeingDrained = !isGone && isDrained(object, this.#deps.settings)
     const { name } = namesOf(object)
     if (isGone) this.#podsOnNodes.forgetNode(name)
-    if (isCordoned === this.#cordoned.has(name)) return
-    if (isCordoned) this.#cordoned.add(name)
-    else this.#cordoned.delete(name)
+    if (isBeingDrained === this.#drainedNodes.has(name)) return
+    if (isBeingDrained) this.#drainedNodes.add(name)
+    else this.#drainedNodes.delete(name)
     this.#queueClustersOnNodes(new Set([name]))
   }
 

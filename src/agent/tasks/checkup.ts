@@ -51,16 +51,19 @@ interface Parts {
 }
 
 /**
- * Checks this member for `matriarchctl doctor`, and runs two background tasks. `serverJob` looks for missing libraries
- * and changed collations, which make a member unfit to lead. `accessFilesJob` looks for errors in pg_hba.conf and the
- * parameter files, which would fail the next start. A job's `key` is `null` while it cannot run, and a new key makes it
- * due.
+ * Checks this member for `matriarchctl doctor`, and runs two background tasks. `serverJob` looks for missing libraries and changed collations, which
+ * make a member unfit to lead. `accessFilesJob` looks for errors in pg_hba.conf and the parameter files, which would fail the next start. The class
+ * also owns `peerPorts` and `rehearsal`, the objects of two more background tasks. A job's `key` is `null` while it cannot run, and a new key makes
+ * it due.
  */
 export class Checkups {
   readonly peerPorts: PeerPorts
   readonly rehearsal: Rehearsal
   readonly #parts: Parts
-  /** The paths and a fingerprint of the parameter files at the last check, or `null` unless that check found them free of faults. */
+  /**
+   * The `paths` of the parameter files at the last check, and a fingerprint (`mark`) of those files and of the last reload, or `null` unless that
+   * check found them free of faults.
+   */
   #lastCleanFileCheck: { readonly paths: readonly string[]; readonly mark: string } | null = null
   /** The result of the last checkup, or why it failed. */
   #lastCheckup: ServerCheckup | string = 'it has not been checked'
@@ -119,13 +122,14 @@ export class Checkups {
     const fingerprintOf = async (paths: readonly string[]): Promise<string> =>
       [sql.lastObserved?.configurationLoadedAt, ...(await Promise.all(paths.map(fileFingerprint)))].join(' ')
     const last = this.#lastCleanFileCheck
+    // The record is compared again after the `await`, because `#checkServer` may have cleared it meanwhile to force a check.
     if (last && last.mark === (await fingerprintOf(last.paths)) && last === this.#lastCleanFileCheck) return {}
     const paths = await withIncludes([mainFilePath(config()), autoConfPath(config())])
     const mark = await fingerprintOf(paths)
     const ask = (text: string): Promise<SqlOutcome> => sql.query(text, [], signal)
-    const found = await accessFileFaults(ask, sql.serverVersion)
+    const accessFaults = await accessFileFaults(ask, sql.serverVersion)
     this.#rulesDigest = (await accessRulesDigest(ask, config().postgresql)) ?? this.#rulesDigest
-    if (found === null) return { failed: true }
+    if (accessFaults === null) return { failed: true }
     const tools = { commands: new Commands(config, ha.clock), clock: ha.clock }
     // `confirmedErrors` drops those errors of pg_file_settings that would not fail a start. A list of faults is `null` if it could not be read.
     const parameterFaults = await parameterFileFaults(
@@ -138,15 +142,15 @@ export class Checkups {
         ),
       (errors) => confirmedErrors(errors, config().postgresql.dataDir, tools, signal),
     )
-    this.#lastCleanFileCheck = found.length === 0 && parameterFaults?.length === 0 ? { paths, mark } : null
+    this.#lastCleanFileCheck = accessFaults.length === 0 && parameterFaults?.length === 0 ? { paths, mark } : null
     const isReportedElsewhere = (fault: string): boolean =>
       ha.problems.list.some(({ code, text }) => code === 'parameter_refused' && text.includes(fault))
-    const faults = [...found, ...(parameterFaults ?? []).filter((fault) => !isReportedElsewhere(fault))]
+    const faults = [...accessFaults, ...(parameterFaults ?? []).filter((fault) => !isReportedElsewhere(fault))]
     const ignoresReloads = parameterFaults?.some((fault) => /unrecognized|syntax error|could not open/.test(fault))
     const effect = ignoresReloads ? '. It also ignores reloads, which a failover needs' : ''
     const problem =
       faults.length === 0 ? null : `PostgreSQL could not load this at its next start: ${faults.join('; ')}${effect}`
-    return { problem, failed: parameterFaults === null && found.length === 0 }
+    return { problem, failed: parameterFaults === null && accessFaults.length === 0 }
   }
 
   /** Runs the checks now, and returns this member's report for `doctor`. Concurrent calls share one read of the backup repository. */
@@ -280,7 +284,7 @@ export function checkupDefects(
     ['library_missing', 'libraries that functions or slots need are not installed', found.missing_libraries],
     ['collation_mismatch', 'collations differ from their recorded versions', found.changed_collations],
   ] as const
-  // The count comes before the names, because `unfitness` parses it and the text may be cut.
+  // The count comes before the names, because cluster/reports/fitness.ts parses it and the text may be cut.
   return defects.map(([code, what, names]) => ({
     code,
     text: names.length === 0 ? null : `${what} (${names.length}): ${names.join(', ')}`,

@@ -47,8 +47,8 @@ export function dueBackup(
   // A backup that was inherited from another cluster does not count as this cluster's full backup.
   const fulls = backups.filter(({ type, isInherited }) => type === 'full' && !isInherited)
   if (!isMade(full, fulls)) return { kind: 'backup', type: 'full', sinceMs: lastDueMs(full, nowMs) }
-  const repair = dueRepair(backups, wal)
-  if (repair && repair.sinceMs <= nowMs) return repair
+  const replacement = dueReplacement(backups, wal)
+  if (replacement && replacement.sinceMs <= nowMs) return replacement
   if (incremental && !isMade(incremental, backups))
     return { kind: 'backup', type: 'incremental', sinceMs: lastDueMs(incremental, nowMs) }
   const nextFull = nextDueMs(full, nowMs)
@@ -71,8 +71,9 @@ export const OTHER_HOST_GRACE_MS = 12 * 3_600_000
 export function isLeftToStandby(plan: BackupPlan, repository: Repository, nowMs: number): boolean {
   const { backups } = repository
   // `isExternal`: a job outside the cluster makes the scheduled backups.
-  if (!plan.isFromStandby || plan.isExternal || dueRepair(backups, null) !== null) return false
+  if (!plan.isFromStandby || plan.isExternal || dueReplacement(backups, null) !== null) return false
   const isDue = (atMs: number): boolean => dueBackup(plan, repository, atMs).kind === 'backup'
+  // A backup that was already due `OTHER_HOST_GRACE_MS` ago is overdue.
   return isDue(nowMs) && !isDue(nowMs - OTHER_HOST_GRACE_MS)
 }
 
@@ -80,9 +81,10 @@ export function isLeftToStandby(plan: BackupPlan, repository: Repository, nowMs:
  * The backup that is due to replace one that cannot be restored, or to begin a new recovery window after a gap in the WAL archive. After a gap an
  * incremental backup is enough. If the newest backup has failed its test or lacks its own WAL, only a full one helps.
  */
-function dueRepair(all: readonly Backup[], wal: WalVerdict | null): Extract<Due, { kind: 'backup' }> | null {
+function dueReplacement(all: readonly Backup[], wal: WalVerdict | null): Extract<Due, { kind: 'backup' }> | null {
   const backups = all.filter(({ isInOtherRepository }) => !isInOtherRepository)
   const newest = backups.at(-1)
+  // `hasErrors`: the tool has found checksum errors in the database, which a new backup would have too.
   if (!newest || newest.hasErrors) return null
   // A backup is sound if it has failed no restore test, and builds on no backup that has. After a gap in the archive, its own WAL must be there too.
   const sound = new Set(soundBackups(backups))

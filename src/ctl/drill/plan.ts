@@ -97,12 +97,12 @@ export function loginsOf({ config, tools }: Pick<Session, 'config' | 'tools'>, o
     throw new UsageError('--via must have no password, because the process list shows it. Use PGPASSWORD or ~/.pgpass')
   // The drill runs with the configuration file of a `member`, which has the superuser's login, or of a `router`, which has no login.
   const { member, router } = config
-  const named = options.username ?? (router ? via?.['user'] : member?.superuser) ?? tools.env('PGUSER')
-  if (router && named === null)
+  const knownUser = options.username ?? (router ? via?.['user'] : member?.superuser) ?? tools.env('PGUSER')
+  if (router && knownUser === null)
     throw new UsageError(
       "The router's file has no login for PostgreSQL. Give that of the application: --via 'host=127.0.0.1 port=6432 user=shop dbname=shop'",
     )
-  const user = named ?? 'postgres'
+  const user = knownUser ?? 'postgres'
   const dbname = options.database ?? via?.['dbname'] ?? (router ? (tools.env('PGDATABASE') ?? user) : 'postgres')
   // The file's password and TLS settings belong to its superuser, and are used for no other user.
   const secrets =
@@ -112,8 +112,9 @@ export function loginsOf({ config, tools }: Pick<Session, 'config' | 'tools'>, o
   const login = { ...secrets, user, dbname, application_name: 'matriarchctl drill' }
   // Only `search_path` and `client_min_messages` are overridden, so that the drill otherwise commits as an application does. A higher
   // `client_min_messages` would hide the warning that a wait for a synchronous standby was cancelled.
-  const direct = { ...login, options: '-c search_path=pg_catalog -c client_min_messages=warning' }
-  if (!via) return { member: direct, schema: 'public', application: null }
+  const loginAtMembers = { ...login, options: '-c search_path=pg_catalog -c client_min_messages=warning' }
+  // In the result, `member` is the login at each member, and not the configuration file above.
+  if (!via) return { member: loginAtMembers, schema: 'public', application: null }
   // A `--via` without a user of its own gets the drill's login. Another user must not inherit that login's password or certificate.
   const role = via['user'] !== undefined && via['user'] !== user ? via['user'] : null
   const base = role === null ? login : { dbname, application_name: login.application_name }
@@ -123,7 +124,7 @@ export function loginsOf({ config, tools }: Pick<Session, 'config' | 'tools'>, o
     .map((host, i) => ({ host, port: ports[ports.length === 1 ? 0 : i] || '5432' }))
   const label = places.map(({ host, port }) => `${host}:${port}`).join(', ')
   return {
-    member: direct,
+    member: loginAtMembers,
     schema: 'public',
     application: { label, role, addresses: places.map((place) => ({ ...base, ...via, ...place })) },
   }

@@ -51,7 +51,8 @@ export interface Run {
   /** The versions of both configurations at the last read, or `null` before the first. */
   readonly versions: string | null
   /**
-   * The WAL position that the standby cluster has to reach. It is the primary's position when the run first read it after `versions` last changed.
+   * The WAL position that the standby cluster has to reach: the target before the source is demoted, and the source after the target is promoted. It
+   * is the primary's position when the run first read it after `versions` last changed.
    */
   readonly mark: Lsn | null
 }
@@ -87,7 +88,10 @@ export type Step =
 export interface Wait {
   readonly kind: 'wait'
   readonly reason: string
-  /** Which time limit applies: `--max-lag` for `lag`, `--timeout` for `step`, and a short fixed limit for `answer`. */
+  /**
+   * Which time limit applies: `--max-lag` while the target catches up (`lag`), `--timeout` for slow work such as a shutdown or a promotion (`step`),
+   * and a short fixed limit for what should follow at once (`answer`).
+   */
   readonly limit: 'lag' | 'answer' | 'step'
   /** The swap to roll back on a timeout. If this is `null`, the command fails and leaves things as they are. */
   readonly abortsId: string | null
@@ -112,12 +116,13 @@ export function nextStep(sides: Sides, run: Run): Step {
       `neither ${wanted.name} nor ${other.name} is a standby cluster; if both hold the same data, that is split-brain: demote one with demote-cluster`,
     )
   if (swap?.role !== 'target') return beginOrEnd(sides, run)
-  const counterpart = source.settings.clusterSwap
+  const recordInSource = source.settings.clusterSwap
+  // `swap` is the target's record of the swap. `own` is the source's record of the same swap, or `null` if the source has none.
   const pair = {
     source,
     target,
     swap,
-    own: counterpart?.role === 'source' && counterpart.id === swap.id ? counterpart : null,
+    own: recordInSource?.role === 'source' && recordInSource.id === swap.id ? recordInSource : null,
   }
   // The target has been promoted, so only the cleanup is left.
   if (!isStandby(target)) return finish(pair, run)
@@ -129,7 +134,7 @@ export function nextStep(sides: Sides, run: Run): Step {
   // The source's record and its role contradict each other or belong to another swap, as after a change by hand.
   const isInconsistent = pair.own
     ? (pair.own.phase === 'demoted') !== isStandby(source)
-    : counterpart !== null || isStandby(source)
+    : recordInSource !== null || isStandby(source)
   if (isInconsistent || run.abortsId === swap.id)
     return write(
       target,
@@ -143,8 +148,9 @@ export function nextStep(sides: Sides, run: Run): Step {
 interface Pair {
   readonly source: Side
   readonly target: Side
-  /** The target's record of the swap. `own` is the source's record, or `null` if the source has none. */
+  /** The target's record of the swap. */
   readonly swap: ClusterSwap
+  /** The source's record of the same swap, or `null` before it is written and after it is removed. */
   readonly own: ClusterSwap | null
 }
 
@@ -207,7 +213,7 @@ function finish({ source, target, swap, own }: Pair, { mark }: Run): Step {
   if (promoting) return promoting
   if (!own) return write(target, withoutSwap(target), `Finish in ${target.name}`)
   const { leader } = source
-  // The source's record stays until its leader streams from the target and has reached the mark.
+  // The source's record stays until its leader streams from the target and has reached `mark`.
   if (leader.kind !== 'standby' || !leader.isStreaming || leader.lsn < (mark ?? swap.shutdown?.lsn ?? 0))
     return wait(
       `${target.name} takes writes, but ${source.name} does not stream from it yet: ${describeSwapServer(leader)}`,

@@ -10,10 +10,11 @@ import type { Parts } from './parts.ts'
 import { readEverything, readKeys, readNames } from './reading.ts'
 
 /**
- * The tree of keys on etcd v3 by its JSON gateway. A member reads from its `mirror`, a cache that a watch keeps current, while a client such as
- * `matriarchctl` asks etcd each time.
+ * The tree of keys on etcd v3 by its JSON gateway. Only an agent has `parts.member`: its etcd lease, and its `mirror`, a cache of the keys that a
+ * watch keeps current. A client such as `matriarchctl` has neither, and asks etcd each time.
  */
 export class Etcd3Tree implements Tree {
+  /** One write can check conditions on any keys of the tree, in an etcd transaction. */
   readonly atomic = 'tree'
   readonly #parts: Parts
   readonly #parseSection: (section: JsonObject) => OptionsOutcome
@@ -23,6 +24,7 @@ export class Etcd3Tree implements Tree {
     this.#parseSection = parseSection
   }
 
+  /** The keys as the mirror has them, without a request; `null`: there is no usable mirror. */
   get copy(): Keys | null {
     const mirror = this.#parts.member?.mirror
     return mirror?.ready ? mirror.cache.keys : null
@@ -42,6 +44,7 @@ export class Etcd3Tree implements Tree {
    */
   async #connect(budget: Budget): Promise<StartOutcome> {
     const { topology, session, member, useProxies } = this.#parts
+    // With `false`, the cached addresses of the servers' names are kept.
     let found = await topology.discover(budget, false)
     // `token-wanted`: etcd lists its servers only after a login. If credentials are configured, the adapter logs in even without that demand.
     if (found.kind === 'token-wanted' || (found.kind === 'found' && session.hasCredentials)) {
@@ -76,6 +79,7 @@ export class Etcd3Tree implements Tree {
     if (!member || !topology.dialect.watches) {
       const listing = await readKeys(gateway, prefix, budget)
       if (typeof listing === 'string') return { kind: 'unknown', reason: listing }
+      // The listing has the form of changes, in which `to` is the key's value.
       const keys = listing.keys.flatMap(({ key, to }): (readonly [string, StoredValue])[] => (to ? [[key, to]] : []))
       return { kind: 'done', value: new Map(keys) }
     }
@@ -116,6 +120,7 @@ export class Etcd3Tree implements Tree {
       : member.lease.ensure(budget))
     if (lease.kind === 'error') return { kind: 'forbidden', reason: lease.error.message }
     if (lease.kind === 'unreachable') return { kind: 'unknown', reason: lease.reason }
+    // Without a usable mirror, the caller's own knowledge of the key stands in for the cache.
     const cached = member.mirror.ready ? member.mirror.cache.get(held.key) : held
     const { id, sentAt, lastsMs, present } = lease
     if (cached?.text !== held.text || cached.session !== id) return { kind: 'not-held' }

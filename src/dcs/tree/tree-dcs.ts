@@ -42,7 +42,7 @@ export class TreeDcs implements Store {
   readonly #tree: Tree
   readonly #name: string
   readonly #log: Log
-  /** Only a member has a lock; it is `null` for a client. */
+  /** Acquires, renews and releases the leader key. Every member has this object, whether or not it leads. It is `null` for a client. */
   readonly #lock: LeaderKey | null
   /** Detects another running agent with this member's name. It is `null` for a client, and for a DCS that tells such agents apart itself. */
   readonly #nameClaim: NameClaim | null
@@ -114,6 +114,7 @@ export class TreeDcs implements Store {
     return { kind: 'done', value: [...new Set(found)].sort() }
   }
 
+  /** Creates the leader key only if it does not exist, and if the keys in `basis`, on which the election was decided, are unchanged. */
   async acquire(budget: Budget, basis?: ElectionBasis): Promise<StoreOutcome<Lease>> {
     return this.#refusalIfDisplaced() ?? this.#lock?.acquire(budget, basis) ?? NO_LOCK
   }
@@ -136,6 +137,7 @@ export class TreeDcs implements Store {
     return this.#refusalIfDisplaced() ?? this.#lock?.renew(view, budget, mayCreate, beside) ?? NO_LOCK
   }
 
+  /** Writes the leader key even if another member holds it. */
   async take(budget: Budget): Promise<StoreOutcome<Lease>> {
     return this.#refusalIfDisplaced() ?? this.#lock?.take(budget) ?? NO_LOCK
   }
@@ -291,6 +293,7 @@ export class TreeDcs implements Store {
     return this.#tree.close()
   }
 
+  /** Parses the keys only if they have changed. A tree's cache is the same object as long as nothing changes. */
   #viewOf(keys: Keys): ClusterView {
     if (this.#last?.keys !== keys) this.#last = { keys, view: this.#reader.read(keys) }
     return this.#last.view

@@ -66,6 +66,7 @@ export async function letStandbysCatchUp(c: Scope, voterStatuses: readonly PeerS
   c.problems.report('clients_not_admitted', null)
   const gaveUp = verdict?.kind === 'give up'
   if (verdict) log[gaveUp ? 'warning' : 'info'](`The wait for standbys ends after ${waitedMs} ms: ${verdict.because}`)
+  // A second wait follows the promotion: for a while, commits wait for standbys that have not connected yet. A leader that has given up skips it.
   setAwaitingStandbysSince(memory, gaveUp ? null : clock.now())
   return null
 }
@@ -84,10 +85,11 @@ export function endCatchUp({ memory, problems }: Pick<Cycle, 'memory' | 'problem
 function mustCatchUp(c: Scope): boolean {
   const { view, name, memory } = c
   const { reserved, begun } = memory.promotion
-  // The new timeline is reserved after the wait for standbys, so a reservation shows that the wait is over.
-  const isOver = reserved !== null && !begun && view.status.timeline === reserved
+  // The new timeline is reserved after the wait for standbys, so a reservation shows that the wait is over. That does not hold once a promotion onto
+  // it has `begun`, because a further attempt must reserve another timeline.
+  const hasWaited = reserved !== null && !begun && view.status.timeline === reserved
   // `mustAwaitStandbys` holds in a synchronous mode, outside a pause, if a failover could go to another member and lose what only this one has.
-  if (isOver || !mustAwaitStandbys(c)) return false
+  if (hasWaited || !mustAwaitStandbys(c)) return false
   // The `sync` key already names this member, so it names no old primary that could have the WAL.
   if (isSyncLeader(view.sync, name)) return true
   const old = memberNamed(view, view.sync.leader)?.data

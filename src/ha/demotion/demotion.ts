@@ -122,7 +122,7 @@ async function stopPrimary(
     // shutdown checkpoint, so the archiver may take its time.
     blocksWrites: () => plan.mode === 'graceful' && !demotion.isReleased,
     ...limits,
-    // The watchdog and the lease guard are switched off as soon as no client can write any more.
+    // The `fence`, which is the watchdog and the lease guard, is switched off as soon as no client can write any more.
     onSafePoint: () => fence.disable(),
     ...(plan.atCheckpoint === 'nothing' ? {} : { onShutdownCheckpoint }),
   }
@@ -141,8 +141,8 @@ async function stopPrimary(
 }
 
 /**
- * Reads where the stopped server's WAL ends. It is `null` if the plan needs no position, the lock is already released, killed processes still hang on
- * the disk, or nothing shows a clean shutdown.
+ * Reads where the stopped server's WAL ends. It is `null` if the plan needs no position (`plan.lastPosition`), the lock is already released, killed
+ * processes still hang on the disk, or nothing shows a clean shutdown.
  */
 async function lastPositions(
   c: Pick<Cycle, 'dataDirectory' | 'postgres'>,
@@ -184,13 +184,16 @@ async function restartAsStandby(
   c: RepairScope & Pick<Cycle, 'configuration'>,
   { plan, signal }: Demotion,
 ): Promise<void> {
+  // This clears `synchronous_standby_names`, because the `sync` key no longer applies to this server.
   if (syncMode(c.settings) !== 'off') await resetNames(c, 'release commits')
   if (plan.restart !== 'after divergence check') return startAsLongAction(c, plan)
+  // `fresh` has a new view of the DCS. If the DCS does not answer, it is `null`, and the server starts without an upstream.
   const fresh = await freshCycle(c, signal)
   if (fresh) await repairDivergence(fresh, 'stopped')
   // Only one long action runs at a time, so no rewind can begin during this demotion. The next cycle recovers the server.
   if (fresh && awaitsRepair(c.memory.divergence)) return
   const upstream = fresh ? chooseUpstream(fresh) : null
+  // Only the demotion of a whole cluster keeps the lock.
   const role = plan.lock === 'keep' && fresh && holdsLock(fresh) ? 'standby_leader' : 'replica'
   await c.lifecycle.follow({ upstream, role, timeoutMs: null, reload: false }, signal)
 }

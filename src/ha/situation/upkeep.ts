@@ -36,6 +36,7 @@ function isOutsideElection(_c: unknown, { server, lock }: Facts): boolean {
 
 /** Whether the server is up, and no long action may be about to stop it. A promotion is the only long action that never stops the server. */
 function staysUp({ actions, postgres }: Pick<Cycle, 'actions' | 'postgres'>): boolean {
+  // Having no long action counts the same as a promotion.
   return (actions.running?.kind ?? 'promote') === 'promote' && !isStarting(postgres.state) && postgres.isAlive()
 }
 
@@ -46,7 +47,10 @@ function isFollowing(c: Pick<Cycle, 'actions' | 'postgres'>, facts: Facts): bool
   )
 }
 
-/** Resumes a paused replay. From PostgreSQL 14 on, a standby pauses its replay by itself when a parameter was raised on the primary. */
+/**
+ * From PostgreSQL 14 on, a standby pauses its replay by itself when a parameter was raised on the primary. This resumes such a replay, but not one
+ * that a DBA has paused.
+ */
 async function resumeReplay(c: ServerScope): Promise<null> {
   if (c.sql.serverVersion >= 140000 && (await observeServer(c))?.replayPaused) await c.sql.resumeReplay(c.signal)
   return null
@@ -78,6 +82,7 @@ const CHORES: readonly Chore[] = [
   },
   // Terminates the sessions that block this standby's replay, if commits wait for that replay.
   { needs: () => true, does: (c) => freeReplayForCommits(c).then(() => null) },
+  // Reports if commits may not wait for a standby, because the checkpointer has not been seen to read `synchronous_standby_names`.
   { needs: () => true, does: reportUnenforcedWait },
   { needs: isOutsideElection, does: async (c) => restartForLostMemory(c) ?? scheduledRestart(c) },
   { needs: isFollowing, does: resumeReplay },

@@ -86,6 +86,7 @@ export async function reconcileMajorVersion(
   if (majorVersion === null || (previousMajorVersion === null && majorVersion === scope.manifest.spec.version))
     return unchanged
   const facts = await gatherFacts(scope, situation, record)
+  // `running` is the major version of the data.
   const verdict = facts && judgeUpgrade({ ...facts, running: Number(majorVersion) })
   if (verdict?.kind === 'nothing') return unchanged
   if (verdict?.kind === 'refused') return { ...unchanged, failure: verdict.reason }
@@ -102,7 +103,10 @@ export async function reconcileMajorVersion(
   }
 }
 
-/** @returns `null` if the agent has stopped answering since the observation */
+/**
+ * Gathers the facts for `judgeUpgrade`. The members come from the leader's agent, or from another one if there is no leader.
+ * @returns `null` if that agent has stopped answering since the observation
+ */
 async function gatherFacts(
   scope: ReconcileScope,
   situation: ClusterSituation,
@@ -151,6 +155,7 @@ async function ensureStatistics(
   const { manifest, settings, recent, clock } = scope
   if (!settings.enable_database_access) return null
   if (!leader) return 'the address of the leader is not known'
+  // The work is skipped if it has succeeded for this cluster and system identifier within the last minute.
   return recent.unlessDone(`${manifest.uid} statistics`, store.system, () =>
     withLeader(scope, leader, passwords, (access) => gatherStatistics(access, clock)).catch(
       (error: unknown) => `statistics cannot be gathered: ${errorText(error)}`,
@@ -184,7 +189,10 @@ async function obstacleOfWalG({ api, budget, manifest }: ReconcileScope): Promis
   return whyVersionsShareArchive(await readRepositoryVariables(scope, mapAt(set, 'spec', 'template')))
 }
 
-/** Returns why the upgrade needs the user's consent by annotation, or `null` if the operator's settings permit upgrades. */
+/**
+ * Returns the `reservation` of the facts: why the upgrade needs the user's consent by annotation, or `null` if the operator's settings permit
+ * upgrades.
+ */
 function whyConsentIsNeeded({ settings: { major_version_upgrade_mode: mode } }: ReconcileScope): string | null {
   return mode === 'manual' || mode === 'full' ? null : `the setting major_version_upgrade_mode is ${mode}`
 }

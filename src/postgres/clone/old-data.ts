@@ -107,6 +107,7 @@ export async function setDataAside(
 export async function finishSettingAside(dataDir: string): Promise<void> {
   const newest = (await oldDirectories(dataDir)).at(-1)
   if (!newest) return
+  // The data directory is renamed already. If its path is a link, this gives the link an empty target again.
   await renameAside(dataDir, newest.suffix, 'keep')
   await moveLinkedDirectories(newest.path, dataDir, newest.suffix, 'keep')
 }
@@ -139,8 +140,8 @@ export async function deleteReplacedData(
   for (const { path, suffix } of await oldDirectories(dataDir)) {
     if (!suffix.startsWith('.replaced') || only?.includes(path) === false || (await isCwdOfAnyProcess(path))) continue
     // Old data with another system identifier stay: the cluster may have been created anew while this member looked empty.
-    const own = await peekSystemIdentifier(path)
-    if (own !== null && own !== wanted && own !== former) {
+    const oldSystem = await peekSystemIdentifier(path)
+    if (oldSystem !== null && oldSystem !== wanted && oldSystem !== former) {
       log.warning(
         `The old data in ${path} have another system identifier than the new copy: they stay until you delete them`,
       )

@@ -18,7 +18,8 @@ import { newWalDirectoryPath } from '../wal/wal-place.ts'
  * source, and the links to them last. An interrupted run leaves them behind, and the next run refuses directories that are not empty. So the agent
  * records before the copy which directories were empty: what they contain afterwards belongs to that copy alone.
  *
- * Such a directory can also outlive a data directory that was lost or removed by hand. It then blocks a new copy, and is renamed, never deleted.
+ * Such a directory can also outlive a data directory that was lost or removed by hand. It then blocks a new copy, and is renamed to `<name>.failed`.
+ * Only the latest such directory is kept.
  */
 
 /** What PostgreSQL makes in a tablespace: `PG_15_202209061`. */
@@ -119,8 +120,8 @@ async function isLeftOver(place: string, entry: RegExp): Promise<boolean> {
 }
 
 /**
- * Renames a directory that blocks a new copy to `.failed`. That fails for a mount point or below a read-only parent, and the DBA must then empty
- * it.
+ * Renames a directory that blocks a new copy to `<name>.failed`, and deletes an earlier directory of that name (`replace`). The renaming fails for a
+ * mount point or below a read-only parent, and the DBA must then empty it.
  */
 async function setAside(place: string, what: string, log: Log): Promise<void> {
   try {

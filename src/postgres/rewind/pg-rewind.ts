@@ -78,6 +78,7 @@ export async function runPgRewind(
       logOutput(result, log)
       if (result.code === 0) return result
       const errorLine = lastErrorLine(result) ?? ''
+      // An `outage` that the result already has keeps its own text.
       if (NO_CONNECTION.test(errorLine)) return { outage: errorLine, ...result }
       const segment = missingSegment(result)
       // The agent fills a gap only if there is a `restore_command` that pg_rewind has not already tried itself.
@@ -110,14 +111,14 @@ async function watchedRewind(context: RewindContext, tool: SourceTool): Promise<
   let lastFetched = null as string | null
   // Each child of pg_rewind is a running restore_command, whose command line names the segment that it fetches.
   const watch = async (pid: number): Promise<void> => {
-    let last = { pid: 0, since: clock.now() }
+    let currentFetch = { pid: 0, since: clock.now() }
     while (!finished.signal.aborted) {
       const limitMs = fetchLimitMs(context)
       for (const child of childrenOfSingleThreaded(pid)) {
         const segment = /pg_wal\/([0-9A-F]{24})/.exec(titleOf(child.pid))?.[1]
         lastFetched = segment ?? lastFetched
-        if (child.pid !== last.pid) last = { pid: child.pid, since: clock.now() }
-        if (!segment || limitMs === null || elapsedMs(last.since, clock.now()) < limitMs) continue
+        if (child.pid !== currentFetch.pid) currentFetch = { pid: child.pid, since: clock.now() }
+        if (!segment || limitMs === null || elapsedMs(currentFetch.since, clock.now()) < limitMs) continue
         lateSegments.push(segment)
         killTree(child)
       }

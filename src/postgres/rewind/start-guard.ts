@@ -27,9 +27,10 @@ function markedWork({ work }: Marker): MarkedWork {
 }
 
 /**
- * Keeps the data of an interrupted copy, bootstrap or rewind from being started. Such data still have the marker of unfinished work (`note()`).
+ * Keeps the data of an interrupted copy, bootstrap or rewind from being started. Such data still have the marker of unfinished work.
  * `startVerdict` decides whether they stay, are moved aside or are deleted, and this class does that. Where a step fails, the marker stays.
  *
+ * `note()` is the object that reads and removes that marker.
  * "Orphans" are tools such as pg_rewind or pg_basebackup that outlived an earlier agent, and still write to the directory.
  */
 export class StartGuard implements UnfinishedData {
@@ -38,6 +39,7 @@ export class StartGuard implements UnfinishedData {
   readonly #server: Pick<WatchedServer, 'isAlive'>
   /** The last check found a running server and no marker. No copy or rewind begins while a server runs, so the marker need not be read again. */
   #runsUnmarked = false
+  /** The last call of `#killOrphans` has left no orphan. A tool that has started since does not reset this. */
   #areOrphansGone = false
   #isReported = false
 
@@ -67,6 +69,7 @@ export class StartGuard implements UnfinishedData {
   async cleanUp(available: NewDataSource): Promise<MarkedWork | null> {
     const marker = await this.#marker()
     if (!marker) return null
+    // `replacements` is `available`, except that the data of a running server are never replaced.
     const replacements = this.#server.isAlive() ? 'hands off' : available
     // Tools that work on the data directory are not killed in a pause. Without a leader they are killed only the first time, because one that appears
     // later may be a DBA's restore.
@@ -90,7 +93,7 @@ export class StartGuard implements UnfinishedData {
     if (work?.kind === 'copy' && work.by === 'bootstrap') await this.cleanUp('none')
   }
 
-  /** Ends the tools that an earlier agent left, and removes a marker that does not describe the data. */
+  /** Kills the orphans, and removes a marker that does not describe the data. */
   async cleanUpEarlierAgent(): Promise<void> {
     const marker = await this.#marker()
     if (!marker) return
@@ -130,7 +133,8 @@ export class StartGuard implements UnfinishedData {
   }
 
   /**
-   * Why the server must not be started now; `null`: it may.
+   * Deals with marked data before a start: it kills orphans and executes the verdict, which may move or delete the data. Returns why the server must
+   * not be started now; `null`: it may.
    * @param following the start has an upstream. The HA cycle requests such a start only after it has called `cleanUp('leader')`
    */
   async startForbidden(following: boolean): Promise<string | null> {
@@ -159,6 +163,8 @@ export class StartGuard implements UnfinishedData {
   /**
    * Gets the verdict for the marked data and executes it. Unless the step is `leave` or `rewind again`, the marker is removed at the end. Before data
    * are deleted or moved, `proveRemovable` proves that the marker is writable, because a marker that stayed would condemn the next copy too.
+   * @param replacements where new data could come from, as in `cleanUp`
+   * @param isStartAsked the caller wants to start the server now, and does not leave it to the HA cycle to choose between a second rewind and a copy
    */
   async #applyVerdict(marker: Marker, replacements: NewDataSource, isStartAsked: boolean): Promise<StartVerdict> {
     const { log, note } = this.#context
@@ -178,7 +184,8 @@ export class StartGuard implements UnfinishedData {
       // A server may have run on these data for a long time without an agent. So they get a `.kept` suffix, and no later failure replaces them.
       else if (isSetup) await moveDataDirectoryAside(this.#dataDir, log, oldDataSuffix('kept', marker.writtenMs))
       else await this.#moveAside(work.kind === 'copy' ? 'an unfinished copy' : 'half rewound')
-      // `places` are the directories for WAL and tablespaces outside the data directory, in which the unfinished copy may have left files.
+      // `places` are the directories for WAL and tablespaces outside the data directory, in which the unfinished copy may have left files. Without a
+      // leader they stay, because nothing that may belong to a database is deleted then.
       if (work.kind === 'copy' && replacements === 'leader') await emptyOutsideDirectories(work.places ?? [], log)
     }
     await note().remove()

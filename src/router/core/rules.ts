@@ -44,7 +44,8 @@ export const RULES: readonly Rule[] = [
       const { target, hold } = facts.route
       const best = betterTarget(facts)
       if (!best) return null
-      // A primary that has announced its stop can still freeze before it stops, and then its connections must be cut.
+      // A primary that has announced its stop can still freeze before it stops, and then its connections must be closed (`cut`). They are left alone
+      // if it answers that it no longer takes writes.
       const hasStopped = Boolean(hold?.handover) && (targetMemberState(facts)?.server ?? 'writable') !== 'writable'
       return { kind: 'point', to: best, cut: target !== null && target.member !== best.member && !hasStopped }
     },
@@ -53,6 +54,7 @@ export const RULES: readonly Rule[] = [
     name: 'made anew',
     without: 'after a cluster was recreated with the same primary, clients do not follow its next switchover',
     judge: ({ members, route: { target } }) => {
+      // The clients' server is the only primary, and has a new system identifier. The target is replaced, so that it has the new cluster's timeline.
       const [only, ...others] = writableTargets(members)
       if (!only || others.length > 0 || only.member !== target?.member || only.epoch !== target.epoch) return null
       const isNewCluster = only.systemIdentifier !== null && only.systemIdentifier !== target.systemIdentifier
@@ -63,6 +65,7 @@ export const RULES: readonly Rule[] = [
     name: 'start over',
     without: 'clients never find the primary after a cluster was restored to an older timeline',
     judge: ({ members, route }) => {
+      // A primary is accepted whatever its timeline once the hold limit has run out, if every member answers and there is no second one.
       const [only, ...others] = writableTargets(eligibleMembers(members, route.target))
       const isCertain = route.isHoldExhausted && members.every(({ isAnswering }) => isAnswering) && others.length === 0
       return only && isCertain && only.member !== route.target?.member ? { kind: 'point', to: only, cut: false } : null
@@ -99,6 +102,7 @@ export const RULES: readonly Rule[] = [
       const { hold, isHoldExhausted, target } = facts.route
       if (hold || isHoldExhausted || !target) return null
       const member = facts.members.find(({ picture }) => picture?.member === target.member)
+      // A silent agent proves nothing by itself. Its primary is lost only if PostgreSQL accepts no connections either (`refuses`).
       const isLost = member?.isAnswering ? member.picture?.server !== 'writable' : member?.refuses === true
       return isLost ? { kind: 'hold', of: target, handover: null } : null
     },
@@ -123,13 +127,13 @@ function betterTarget({ members, route, now }: Facts): Target | null {
   const best = writableTargets(candidates).toSorted(
     (one, other) => other.epoch - one.epoch || other.timeline - one.timeline,
   )[0]
-  const last = members.find(({ picture }) => picture?.member === target?.member)?.picture
+  const lastOfTarget = members.find(({ picture }) => picture?.member === target?.member)?.picture
   // After a disaster recovery the new primary may be on a lower timeline than the clients' current server, or on the same one.
   const isDisasterRecovery =
     best &&
     best.isOfPartner === target?.isOfPartner &&
-    last?.systemIdentifier === best.systemIdentifier &&
-    recoveredAt(pictureOf(members, best)) > recoveredAt(last)
+    lastOfTarget?.systemIdentifier === best.systemIdentifier &&
+    recoveredAt(pictureOf(members, best)) > recoveredAt(lastOfTarget)
   // A promoted standby cluster may also be on a lower timeline, if the last failovers of the lost site had not reached it. It must have the same
   // system identifier, and the router must have seen it as a standby cluster.
   const isPromoted =
@@ -145,6 +149,7 @@ function betterTarget({ members, route, now }: Facts): Target | null {
  */
 export function isOtherSiteStandby(members: Facts['members'], { target, isOtherSiteStandby: was }: Route): boolean {
   const others = members.filter(({ isAnswering, isOfPartner }) => isAnswering && isOfPartner !== target?.isOfPartner)
+  // If both sites have a primary at once, as in a drill, the earlier sighting is forgotten: the other site has not taken over from this one.
   if (writableTargets(others).length > 0) return was === true && pictureOf(members, target)?.server !== 'writable'
   return was === true || others.some(({ picture }) => picture?.yieldsToPartner && picture.server === 'standby')
 }
@@ -206,5 +211,6 @@ function isBetter(found: Target, target: Target | null): boolean {
   if (target.systemIdentifier !== null && found.systemIdentifier !== target.systemIdentifier)
     return found.epoch > target.epoch
   if (found.timeline !== target.timeline) return found.timeline > target.timeline
+  // On the same timeline, clients follow only their own member to a new address.
   return found.member === target.member && (found.host !== target.host || found.port !== target.port)
 }

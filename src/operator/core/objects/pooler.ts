@@ -52,8 +52,8 @@ export function poolerReferences(
 /**
  * Builds the Deployment with PgBouncer and a router, its Service and its disruption budget, if the manifest wants this pooler.
  * @param before the current Deployment, whose selector is immutable
- * @param applied the state of the system passwords. A new `poolerChanges` replaces the pods, and `nextRouters` has the new router passwords during a
- * rotation
+ * @param applied the state of the system passwords. `poolerChanges` counts the changes of the pooler's passwords, and is in the pod template so that
+ * each change replaces the pods, while `nextRouters` has the new router passwords during a rotation
  */
 export function poolerObjects(
   manifest: Manifest,
@@ -101,6 +101,7 @@ export function poolerObjects(
     },
   }
   const strategy = { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: 0, maxSurge: 1 } }
+  // Whether the operator's settings give this pooler's Service a load balancer.
   const isBalanced =
     settings[role === 'primary' ? 'enable_master_pooler_load_balancer' : 'enable_replica_pooler_load_balancer']
   return [
