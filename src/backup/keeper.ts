@@ -4,8 +4,8 @@
  * 2. on the leader, checks the WAL archive to find the recovery window, the times to which a restore is possible;
  * 3. makes the backup, or else the restore test, that is requested or due.
  *
- * A cluster that began as a copy of another one has the same system identifier, and could write into that cluster's repository. So it must first
- * "claim" the repository, by entering the random ID of its copy mark into the repository's list of writers.
+ * A cluster that began as a copy of another one has the same system identifier, and could write into that cluster's repository. So it has a file with
+ * a random ID, its "copy mark", and must first "claim" the repository, by entering that ID into the repository's list of writers.
  */
 import { TASKS } from '../cluster/background-tasks.ts'
 import type { MemberProblems } from '../cluster/reports/member-problem.ts'
@@ -43,7 +43,7 @@ export interface BackupFacts {
   readonly plan: BackupPlan | null
   /** This member is the leader and its server accepts writes, so it makes the backups. */
   readonly leads: boolean
-  /** This member runs the restore tests and makes the backups of `from_standby`. It is a replica if the cluster has one. */
+  /** Whether this member is the one that runs the restore tests and makes the backups of `from_standby`. That is a replica if the cluster has one. */
   readonly tests: boolean
   readonly source: BackupSource
   readonly systemIdentifier: string | null
@@ -207,6 +207,7 @@ export class BackupScheduler implements BackupApi {
       return { ok: false, text: `${WORK_NAMES[this.#task.work]} is under way` }
     this.#pendingRequest = work
     this.#requested = { work, state: 'running', reason: null }
+    // So `#adaptToRole` clears up after the request if the member turns out to have no duty.
     this.#hadDuty = true
     void this.#parts.runTask('backups')
     return { ok: true, text: `${WORK_NAMES[work]} has begun` }
@@ -253,11 +254,11 @@ export class BackupScheduler implements BackupApi {
     const age = (ms: number | undefined): number | null =>
       ms === undefined ? null : Math.max(0, Math.round((nowMs - ms) / 1000))
     const backups = soundBackups(this.#repository.backups)
-    const good = backups.flatMap(({ test }) => (test && test.problem === null ? [test.atMs] : []))
+    const passedTestTimes = backups.flatMap(({ test }) => (test && test.problem === null ? [test.atMs] : []))
     return {
       ageSeconds: age(backups.at(-1)?.stopMs),
       fullAgeSeconds: age(backups.findLast(({ type }) => type === 'full')?.stopMs),
-      testAgeSeconds: age(good.length === 0 ? undefined : Math.max(...good)),
+      testAgeSeconds: age(passedTestTimes.length === 0 ? undefined : Math.max(...passedTestTimes)),
       failures: this.#failures,
       window: this.#windowWatch.window,
     }
@@ -289,17 +290,17 @@ export class BackupScheduler implements BackupApi {
     const { plan } = facts
     if (!plan) return {}
     const abort = new AbortController()
-    const begin = (work: Task['work']): void => {
+    const setTask = (work: Task['work']): void => {
       this.#task = { work, sinceMs: clock.wallMs(), abort, leads: facts.leads }
     }
     const requestedWork = this.#pendingRequest
-    begin(requestedWork ?? 'look')
+    setTask(requestedWork ?? 'look')
     this.#pendingRequest = null
     this.#hasRunFailed = false
     this.#takeOverDueMs = undefined
-    const failures = this.#failures
+    const failuresBefore = this.#failures
     try {
-      await this.#step(facts, plan, requestedWork, begin, abort.signal)
+      await this.#step(facts, plan, requestedWork, setTask, abort.signal)
     } catch (error) {
       this.#reportFailure(this.#task?.work ?? 'look', errorText(error))
     } finally {
@@ -308,7 +309,7 @@ export class BackupScheduler implements BackupApi {
     }
     // Requested work has failed if it was cancelled, if this run has counted a failure, or if the restore test has found the backup bad.
     if (requestedWork !== null) {
-      const failure = this.#failures > failures ? (this.#failure?.reason ?? null) : null
+      const failure = this.#failures > failuresBefore ? (this.#failure?.reason ?? null) : null
       const reason = abort.signal.aborted
         ? CANCELLED
         : (failure ?? (requestedWork === 'test' ? this.#testFailure() : null))
@@ -340,12 +341,20 @@ export class BackupScheduler implements BackupApi {
     return newest ? (newest.test?.problem ?? null) : 'there is no backup to test'
   }
 
-  /** One run: lists the repository, and then makes the backup or else the restore test that is requested or due. */
+  /**
+   * The stages of one run:
+   * 1. List the repository.
+   * 2. Make the backup that is requested or due, if that is this member's job. A backup that succeeds or fails ends the run.
+   * 3. On the leader, expire the backups that a standby's backup has superseded.
+   * 4. Report an overdue backup of the repository's host, which also ends the run.
+   * 5. Make the restore test that is requested or due.
+   * @param setTask records which work is running now
+   */
   async #step(
     facts: BackupFacts,
     plan: BackupPlan,
     requestedWork: BackupWork | null,
-    begin: (work: BackupWork) => void,
+    setTask: (work: BackupWork) => void,
     signal: AbortSignal,
   ): Promise<void> {
     const { clock, log } = this.#parts
@@ -374,7 +383,7 @@ export class BackupScheduler implements BackupApi {
     ) {
       // No backup is taken until `archive_mode` is in effect, because it could not be restored without its WAL.
       if (facts.leads && this.#parts.facts().archiving === null) return this.#reportFailure('look', NOT_ARCHIVING)
-      begin(type)
+      setTask(type)
       log.info(`${WORK_NAMES[type]} begins`)
       const { report } = this.#meter
       report(tool.name)
@@ -419,7 +428,7 @@ export class BackupScheduler implements BackupApi {
     const planned = facts.tests && !isTooEarly ? dueTest(plan, repository, clock.wallMs()) : null
     const candidate = requestedWork === 'test' ? newest : planned
     if (candidate) {
-      begin('test')
+      setTask('test')
       this.#testTrouble = await this.#test(tool, repository, candidate, requestedWork !== null, signal)
       if (signal.aborted || !(await this.#list(tool, facts, signal))) return
     }
@@ -513,8 +522,11 @@ export class BackupScheduler implements BackupApi {
   }
 
   /**
-   * Lists the backups, and checks that the repository is this cluster's. The leader also creates or upgrades the stanza, and has a cluster that began
-   * as a copy listed as a writer (claim.ts).
+   * Lists the backups, and makes sure that this cluster may use the repository:
+   * 1. In a cluster that began as a copy, the leader checks whether it may claim the repository (claim.ts), and a replica whether that is done.
+   * 2. The leader creates a missing stanza, or upgrades that of the former major version.
+   * 3. A repository that is broken or holds another database is refused.
+   * 4. The leader of a copy adds or renews the cluster's entry in the list of writers.
    * @returns `null` if the repository cannot be used, or if the run was cancelled
    */
   async #readRepository(tool: BackupTool, facts: BackupFacts, signal: AbortSignal): Promise<Repository | null> {
@@ -565,21 +577,21 @@ export class BackupScheduler implements BackupApi {
       }
     }
     // The stanza still describes the database from before an upgrade in place or its rollback. A repository without a `database` has no stanza yet.
-    const isUpgraded = found?.database && found.database.systemIdentifier === facts.formerSystemIdentifier
+    const needsStanzaUpgrade = found?.database && found.database.systemIdentifier === facts.formerSystemIdentifier
     if (
       found &&
-      (!found.database || found.lacksStanza || isUpgraded) &&
+      (!found.database || found.lacksStanza || needsStanzaUpgrade) &&
       found.problem === null &&
       facts.leads &&
       tool.createStanza
     ) {
       log.info(
-        isUpgraded
+        needsStanzaUpgrade
           ? `The cluster has another major version: the stanza ${tool.stanza} follows it`
           : `The repository has no stanza ${tool.stanza} yet: it is made`,
       )
-      const made = await tool.createStanza(facts.source, signal, isUpgraded ? 'upgrade' : 'create')
-      const failure = isUpgraded ? `upgraded (${pgBackRestNeeded(facts.major)})` : 'made'
+      const made = await tool.createStanza(facts.source, signal, needsStanzaUpgrade ? 'upgrade' : 'create')
+      const failure = needsStanzaUpgrade ? `upgraded (${pgBackRestNeeded(facts.major)})` : 'made'
       if (made.kind === 'failed') return refuse(found, `the stanza ${tool.stanza} cannot be ${failure}: ${made.reason}`)
       found = await read()
     }
@@ -594,7 +606,7 @@ export class BackupScheduler implements BackupApi {
     } else if (
       mark &&
       facts.leads &&
-      (isUpgraded || clock.wallMs() - this.#writerEntryRenewedMs > WRITER_ENTRY_RENEW_MS)
+      (needsStanzaUpgrade || clock.wallMs() - this.#writerEntryRenewedMs > WRITER_ENTRY_RENEW_MS)
     ) {
       // This cluster's entry in the list of writers is written again, or it would expire with the WAL of an earlier major version or by a
       // lifecycle rule of the bucket.
@@ -613,9 +625,9 @@ export class BackupScheduler implements BackupApi {
     const { log, problems } = this.#parts
     const tested = this.#repository?.backups.findLast(({ test }) => test !== null)
     const problem = tested?.test?.problem ?? null
-    const text = problem === null ? null : `the backup ${tested?.label} cannot be used: ${problem}`
+    const badBackup = problem === null ? null : `the backup ${tested?.label} cannot be used: ${problem}`
     const trouble = this.#testTrouble?.reason ?? this.#expiryTrouble ?? this.#repository?.otherProblem
-    const problemText = text ?? trouble ?? this.#windowWatch.window?.unknown ?? null
+    const problemText = badBackup ?? trouble ?? this.#windowWatch.window?.unknown ?? null
     if (problems.report('backup_fails', problemText)) log.error(String(problemText))
   }
 

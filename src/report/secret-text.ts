@@ -23,7 +23,7 @@ const LABELLED_SECRET = new RegExp(
   'gi',
 )
 
-/** A shorter value is replaced only as a whole word, and only if it is known to be a secret. */
+/** A value of at least this length is masked wherever it occurs. A shorter one is masked only as a whole word, and only if it is a known secret. */
 const SUBSTRING_MIN_LENGTH = 8
 const NOT_A_SECRET = /^(true|false|on|off|yes|no|\d{0,3})$/i
 
@@ -34,7 +34,7 @@ export class KnownValues {
   readonly #secrets = new Set<string>()
   readonly #possibleSecrets = new Set<string>()
   readonly #publicNames = new Set(['postgres', 'postgresql', 'matriarch', 'operator', 'localhost'])
-  /** The cached result of `#allForms`; `null` after a value was added. */
+  /** The texts to mask before (`first`) and after (`last`) the search for likely secrets. It caches `#allForms`, and is `null` after an addition. */
   #forms: Readonly<Record<'first' | 'last', readonly string[]>> | null = null
 
   /** Adds a password, or a file that holds several. */
@@ -68,8 +68,8 @@ export class KnownValues {
   }
 
   /**
-   * Adds a name that is never masked, because the report shows it anyway. For example, the cluster's name stays readable even if a hidden variable
-   * has the same value.
+   * Adds a name that the report shows anyway, so that it is not masked as a possible secret. A known secret of the same value is still masked. For
+   * example, the cluster's name stays readable even if a hidden variable has the same value.
    */
   addPublicName(name: string): void {
     this.#forms = null
@@ -82,7 +82,7 @@ export class KnownValues {
    */
   scrub(text: string): string {
     this.#forms ??= this.#allForms()
-    // PostgreSQL indents the further lines of a statement.
+    // A log record is a line with the indented lines that follow it, because PostgreSQL indents the further lines of a statement.
     const records = this.#forms.first.reduce(masked, text.replace(PRIVATE_KEY, STARS)).split(/\n(?![ \t])/)
     return this.#forms.last.reduce(masked, records.map(withoutLikelySecrets).join('\n'))
   }

@@ -5,7 +5,7 @@ import { type Version, version } from './stored.ts'
 /*
  * The messages that the primary and its voters exchange in fast failover (docs/failover-timing.md).
  *
- * The voters are the replicas, and perhaps a Raft witness. The primary may write only while enough of them acknowledge its heartbeats, which is the
+ * The voters are replicas, and perhaps a Raft witness. The primary may write only while enough of them acknowledge its heartbeats, which is the
  * peer lease. When that lease ends, the lease guard, a separate process, suspends the primary. The voters may then consent to revoke (delete) the
  * leader key, so that an election need not wait for `ttl`. Fast failover is armed while the primary is bound by such a lease.
  */
@@ -14,7 +14,10 @@ import { type Version, version } from './stored.ts'
 export const PEER_LEASE_MS = { min: 500, default: 1500, max: 10_000 }
 const TEXT_MAX = 500
 export const VOTERS_MAX = 16
-/** Values of `fast_failover_agent_grace`: how long the lease guard may renew the peer lease by itself while agents are stalled or have crashed. */
+/**
+ * `fast_failover_agent_grace` is how long the lease guard may renew the peer lease by itself while agents are stalled or have crashed.
+ * `ofNewClusters` is the value that `matriarch init` and the operator write into a new cluster's configuration.
+ */
 export const AGENT_GRACE_MS = { ofNewClusters: 10_000, max: 30_000 }
 
 export const isPeerLeaseMs = (ms: number): boolean => ms >= PEER_LEASE_MS.min && ms <= PEER_LEASE_MS.max
@@ -200,7 +203,11 @@ type ArmedState = {
   readonly no_grace?: string
 }
 
-/** @param reason why the peer lease has a longer timeout than the configured one, or `null` if it has the configured one */
+/**
+ * The state that an armed leader publishes.
+ * @param reason why the peer lease has a longer timeout than the configured one, or `null` if it has the configured one
+ * @param noGrace why `fast_failover_agent_grace` is set but has no effect, or `null`
+ */
 export function armedState(
   { voters: all, timeoutMs }: LeaseTerms,
   reason: string | null,

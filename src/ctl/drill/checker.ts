@@ -188,13 +188,15 @@ function twoWriters(commits: readonly Commit[]): Findings['twoWriters'] {
 function cutOffSpans({ attempts, local }: Recording, { fromMs, toMs, isOver }: Outage): readonly Span[] {
   const others = attempts.filter(({ target }) => target !== null && target !== local)
   if (others.length === 0) return []
-  const heard = others.filter((one) => one.at > fromMs && one.at < toMs - 1 && isAnswer(one)).map(({ at }) => at)
-  const edges = [fromMs, ...heard]
+  // `toMs` is rounded, so the commit that ends the outage may be stamped just before it. `toMs - 1` keeps that commit out of the outage.
+  const answerTimes = others.filter((one) => one.at > fromMs && one.at < toMs - 1 && isAnswer(one)).map(({ at }) => at)
+  const edges = [fromMs, ...answerTimes]
   const spans = edges.map((from, i) => ({ fromMs: Math.round(from), toMs: Math.round(edges[i + 1] ?? toMs) }))
-  // If the member on the drill's host took over while the others stayed silent, then the others were lost, and the drill was not cut off.
-  const ending = isOver ? attempts.find(({ kind, at }) => kind === 'acknowledged' && at >= toMs - 1) : undefined
+  // If the member on the drill's host took over while the others stayed silent, then the others were really lost, because a host that is cut off
+  // could not have won the election. The last span is then dropped.
+  const endingCommit = isOver ? attempts.find(({ kind, at }) => kind === 'acknowledged' && at >= toMs - 1) : undefined
   const areOthersBack = others.some((one) => one.at >= toMs - 1 && one.at < toMs + STALL_MS && isAnswer(one))
-  if (local !== null && ending?.target === local && !areOthersBack) spans.pop()
+  if (local !== null && endingCommit?.target === local && !areOthersBack) spans.pop()
   return spans.filter((span) => span.toMs - span.fromMs >= CUT_OFF_MS)
 }
 

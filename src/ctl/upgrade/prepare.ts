@@ -62,6 +62,7 @@ export async function prepare(session: Session, scope: string, options: PrepareO
   const server = leaderServer(session, scope, group)
   try {
     await prepareSource(server, Object.keys(record.slots))
+    // The leader's agent creates the slots that the upgrade record names.
     const hasSlots = async (): Promise<boolean> => (await missingSlots(server, record.slots)).length === 0
     const areMade = await withProgress(session, 'Waiting for the slots', SLOTS_LIMIT_MS, () =>
       poll(session, { everyMs: POLL_MS, limitMs: SLOTS_LIMIT_MS }, hasSlots),
@@ -70,8 +71,8 @@ export async function prepare(session: Session, scope: string, options: PrepareO
   } finally {
     server.close()
   }
-  const peer = (await readSnapshot(session, record.peer, null)).groups[0]
-  if (lockOwner(peer.view) === null) {
+  const newCluster = (await readSnapshot(session, record.peer, null)).groups[0]
+  if (lockOwner(newCluster.view) === null) {
     terminal.write(
       `${scope} is prepared. Next, on each host of the new cluster:\n` +
         `  matriarchctl upgrade member ${scope} --to ${options.to}${options.binDir === null ? '' : ` --bin-dir ${options.binDir}`} --file /etc/matriarch/${record.peer}.yml\n` +
@@ -79,22 +80,22 @@ export async function prepare(session: Session, scope: string, options: PrepareO
     )
     return false
   }
-  await withSides(session, scope, record, async ({ old, new: next }) => {
+  await withSides(session, scope, record, async ({ old, new: newSide }) => {
     // `upgradeAttemptId` is the OID of the role that each upgrade creates anew. A copy that was made for this upgrade has the same one.
-    if ((await upgradeAttemptId(next.server)) !== (await upgradeAttemptId(old.server)))
+    if ((await upgradeAttemptId(newSide.server)) !== (await upgradeAttemptId(old.server)))
       throw new CtlError(
-        `${next.scope} was not copied for this upgrade, and would lack rows. If it is left from one that was aborted: stop its agents, delete their data, and run matriarchctl remove ${next.scope}`,
+        `${newSide.scope} was not copied for this upgrade, and would lack rows. If it is left from one that was aborted: stop its agents, delete their data, and run matriarchctl remove ${newSide.scope}`,
       )
-    const limits = subscriberLimitFindings(await capacityOf(next.server), Object.keys(record.slots).length)
-    if (limits.length > 0)
+    const tooLowSettings = subscriberLimitFindings(await capacityOf(newSide.server), Object.keys(record.slots).length)
+    if (tooLowSettings.length > 0)
       throw new CtlError(
-        `${next.scope} cannot follow all databases. ${limits.flatMap(({ text, todo }) => [text, ...todo]).join('. ')}`,
+        `${newSide.scope} cannot follow all databases. ${tooLowSettings.flatMap(({ text, todo }) => [text, ...todo]).join('. ')}`,
       )
-    if ((await databasesWithoutSubscription(next.server, record.slots)).length > 0)
-      await subscribeBothWays(session, record, old, next)
+    if ((await databasesWithoutSubscription(newSide.server, record.slots)).length > 0)
+      await subscribeBothWays(session, record, old, newSide)
     else if ((await databasesWithoutSubscription(old.server, record.slots)).length > 0)
-      await subscribeBothWays(session, record, old, next)
-    for (const side of [old, next]) {
+      await subscribeBothWays(session, record, old, newSide)
+    for (const side of [old, newSide]) {
       // `transaction_timeout` must not cancel the replication of a long transaction.
       await exemptFromTimeout(side.server)
       const problem = await side.applyRecord()
@@ -157,26 +158,26 @@ async function subscribeBothWays(
   session: Session,
   record: UpgradeRecord,
   old: ClusterSide,
-  next: ClusterSide,
+  newSide: ClusterSide,
 ): Promise<void> {
-  const copiedLsn = await readCopyPosition(next.server)
-  if (copiedLsn === null) throw new CtlError(`${next.scope} was not made by matriarchctl upgrade copy`)
+  const copiedLsn = await readCopyPosition(newSide.server)
+  if (copiedLsn === null) throw new CtlError(`${newSide.scope} was not made by matriarchctl upgrade copy`)
   // A slot that has advanced beyond the copy's LSN would skip changes. That is a fault only while the new cluster still has to subscribe.
   const moved = await movedSlots(old.server, record.slots, copiedLsn)
-  const isUnsubscribed = (await databasesWithoutSubscription(next.server, record.slots)).length > 0
+  const isUnsubscribed = (await databasesWithoutSubscription(newSide.server, record.slots)).length > 0
   if (isUnsubscribed && moved.length > 0)
     throw new CtlError(
-      `The copy is too old for the slots of ${moved.join(', ')}: recreate the first member of ${next.scope}`,
+      `The copy is too old for the slots of ${moved.join(', ')}: recreate the first member of ${newSide.scope}`,
     )
-  const missing = await missingSlots(next.server, record.slots)
+  const missing = await missingSlots(newSide.server, record.slots)
   if (missing.length > 0)
-    throw new CtlError(`${next.scope} has no slots for ${missing.join(', ')} yet: try again in a moment`)
+    throw new CtlError(`${newSide.scope} has no slots for ${missing.join(', ')} yet: try again in a moment`)
   // Each cluster records its primary's timeline, and a change of that timeline is taken for a failover that may have lost rows. As a copy, the new
   // cluster has inherited the old cluster's record, so its own timeline is recorded now.
-  if (isUnsubscribed) await recordPrimaryIsComplete(next.server)
+  if (isUnsubscribed) await recordPrimaryIsComplete(newSide.server)
   const password = randomBytes(24).toString('hex')
-  for (const { server } of [old, next]) await setPassword(server, password)
+  for (const { server } of [old, newSide]) await setPassword(server, password)
   const security = session.config.member?.replication?.security ?? {}
-  await subscribe(next.server, record.slots, { hosts: serversOf(old.group.view), password, security })
-  await subscribe(old.server, record.slots, { hosts: serversOf(next.group.view), password, security })
+  await subscribe(newSide.server, record.slots, { hosts: serversOf(old.group.view), password, security })
+  await subscribe(old.server, record.slots, { hosts: serversOf(newSide.group.view), password, security })
 }

@@ -1,8 +1,8 @@
 /*
  * After an outage of the DCS, the members ask whether their standby cluster (the partner) was promoted. If so, they keep their site closed: they
  * start no PostgreSQL, because there would be two primaries. A promotion from before the outage, as in a drill, must not cause that. So the running
- * primary asks the partner's servers too, in rounds, and records the `signs` of promotion that it has already seen. After an outage it offers that
- * record to the members, which then ignore those signs.
+ * primary asks the partner's servers too, in rounds, and records the `signs` of promotion that it has already seen: timeline switches and errors.
+ * After an outage it offers that record to the members, which then ignore those signs.
  *
  * Invariant: the record is only in this agent's memory, and is offered only if the agent lost the DCS while its server was the primary. So a record
  * proves that the site was not lost. After a restart of that agent, or while its host is down, the members judge the partner without one.
@@ -54,25 +54,28 @@ export function watchPartner(c: Scope, servers: readonly ServerAddress[]): void 
   if (watch.round === null && now >= watch.dueAt) void askRound(c, servers, now)
 }
 
-/** Asks the partner's servers once. `round` is the start time, which identifies this round. `closure` stores a reason to close the site. */
-async function askRound(c: Scope, servers: readonly ServerAddress[], round: Instant): Promise<void> {
+/**
+ * Asks the partner's servers once. The watch stores `startedAt` as `round`, which identifies the running round. Its `closure` stores a reason to
+ * close the site.
+ */
+async function askRound(c: Scope, servers: readonly ServerAddress[], startedAt: Instant): Promise<void> {
   const { memory, postgres } = c
-  changeWatch(memory, { round, dueAt: later(round, QUIET_PAUSE_MS) })
-  const found = await askPartner(c, servers).catch((error: unknown) => {
+  changeWatch(memory, { round: startedAt, dueAt: later(startedAt, QUIET_PAUSE_MS) })
+  const findings = await askPartner(c, servers).catch((error: unknown) => {
     c.log.error('Unexpected exception while asking the partner site', error)
     return null
   })
   const watch = memory.partner.watch
   // The watch was ended or begun anew while this round ran.
-  if (watch?.round !== round) return
+  if (watch?.round !== startedAt) return
   changeWatch(memory, { round: null })
   // A promotion that was first seen after this site had stopped taking writes stays out of the record, so that it closes the site.
-  if (!found || c.signal.aborted || !postgres.isAlive() || postgres.role !== 'primary') return
-  const reason = whyClosedBy(found)
-  const recheckAt = later(round, CONFIRMED_MS)
+  if (!findings || c.signal.aborted || !postgres.isAlive() || postgres.role !== 'primary') return
+  const reason = whyClosedBy(findings)
+  const recheckAt = later(startedAt, CONFIRMED_MS)
   changeWatch(memory, {
-    signs: signsAfter(watch.signs ?? NO_SIGNS, found),
-    closure: reason === null ? null : { reason, since: watch.closure?.since ?? round },
+    signs: signsAfter(watch.signs ?? NO_SIGNS, findings),
+    closure: reason === null ? null : { reason, since: watch.closure?.since ?? startedAt },
     ...(reason !== null && recheckAt < watch.dueAt && { dueAt: recheckAt }),
   })
 }

@@ -65,7 +65,7 @@ export async function growVolumes(
 ): Promise<VolumeGrowthResult> {
   const names = volumes.flatMap(([kind]) => members.pods.map(({ name }) => `${VOLUMES[kind].name}-${name}`))
   const isAutomatic = members.pods.length > 0 && volumes.some(([, { maxSize }]) => maxSize !== null)
-  const [claims, reports] = await Promise.all([
+  const [claims, agentReports] = await Promise.all([
     readClaims(scope, names),
     isAutomatic ? memberReports(scope, members) : [],
   ])
@@ -74,7 +74,7 @@ export async function growVolumes(
   for (const [kind, volume] of volumes) {
     const own = claims.filter((claim) => claim.kind === kind)
     const disks = new Map(
-      reports.flatMap(([pod, document]) => {
+      agentReports.flatMap(([pod, document]) => {
         const disk = readDisk(document, kind)
         return disk ? [[pod, disk] as const] : []
       }),
@@ -121,6 +121,7 @@ export async function growDespiteInvalidSpec(
   const spec = { volume: readClaimSpec(reader.part('volume')), walVolume: readWalVolume(reader) }
   const automatic = volumesOf(spec).filter(([, { maxSize }]) => maxSize !== null)
   if (reader.problems.length > 0 || automatic.length === 0) return false
+  // Volumes never shrink, so a `size` of 0 leaves only the automatic growth.
   const withoutManifestSize = automatic.map(([kind, volume]) => [kind, { ...volume, size: '0' }] as const)
   await growVolumes(scope, withoutManifestSize, { pods, agents, contents: async () => '' }, report)
   return true
@@ -162,12 +163,12 @@ async function resize(scope: Scope, group: VolumeGroup, members: Members, report
     claim: Claim,
   ): Promise<{ readonly requested: string; readonly failure: string | null }> => {
     const { name, requested, capacity, error } = claim
-    const about = `${exceedsManifest ? `${field} is to grow to` : `${field}.size is`} ${size}, but volume ${name} has ${requested}`
+    const sizeMismatch = `${exceedsManifest ? `${field} is to grow to` : `${field}.size is`} ${size}, but volume ${name} has ${requested}`
     if (error !== '' && amountOf(requested) >= amountOf(size))
       return { requested, failure: `volume ${name} is not expanded to ${requested}: ${error}` }
     // A claim above the manifest's size means that the user has asked to shrink it, unless automatic growth explains it (`isGrown`, `maxSize`).
     if (amountOf(requested) > amountOf(size) && !exceedsManifest && !claim.isGrown && volume.maxSize === null)
-      return { requested, failure: `${about} and cannot shrink` }
+      return { requested, failure: `${sizeMismatch} and cannot shrink` }
     // Only a claim that has a volume can be changed.
     if (amountOf(requested) >= amountOf(size) || capacity === null) return { requested, failure: null }
     // The annotation marks a claim that the operator has grown beyond the manifest's size.
@@ -175,10 +176,10 @@ async function resize(scope: Scope, group: VolumeGroup, members: Members, report
     const changes = { metadata, spec: { resources: { requests: { storage: size } } } }
     const outcome = await api.merge(claimReference(scope, name), changes, budget)
     if (!('reason' in outcome)) return { requested: size, failure: null }
-    return { requested, failure: `${about}: ${outcome.reason}` }
+    return { requested, failure: `${sizeMismatch}: ${outcome.reason}` }
   }
-  const changed = await Promise.all(claims.map(resizeClaim))
-  const hasGrown = changed.some(({ requested }) => requested === size)
+  const outcomes = await Promise.all(claims.map(resizeClaim))
+  const hasGrown = outcomes.some(({ requested }) => requested === size)
   if (cause && hasGrown) {
     const message = growthText(cause, size, kind === 'data' ? await members.contents() : '')
     await report.createEvent(
@@ -188,9 +189,9 @@ async function resize(scope: Scope, group: VolumeGroup, members: Members, report
     )
   }
   return {
-    size: largest(changed.map(({ requested }) => requested)),
-    claims: claims.map((claim, i) => ({ ...claim, requested: changed[i]?.requested ?? claim.requested })),
-    failure: changed.find(({ failure }) => failure)?.failure ?? (await whyNoGrowth(scope, { ...group, claims })),
+    size: largest(outcomes.map(({ requested }) => requested)),
+    claims: claims.map((claim, i) => ({ ...claim, requested: outcomes[i]?.requested ?? claim.requested })),
+    failure: outcomes.find(({ failure }) => failure)?.failure ?? (await whyNoGrowth(scope, { ...group, claims })),
     warnings: [...warnings, ...(cause && !hasGrown ? [warningText(cause, 'it cannot be expanded')] : [])],
     disks: volume.maxSize === null ? [] : [...group.disks.values()],
   }
@@ -203,10 +204,12 @@ async function resize(scope: Scope, group: VolumeGroup, members: Members, report
 function whyNoGrowth(scope: Scope, { kind, volume: { maxSize }, claims }: VolumeGroup): Promise<string | null> {
   const { api, recent, manifest, budget } = scope
   if (maxSize === null) return Promise.resolve(null)
-  const small = claims.filter(({ requested, capacity }) => capacity !== null && amountOf(requested) < amountOf(maxSize))
+  const belowMaxSize = claims.filter(
+    ({ requested, capacity }) => capacity !== null && amountOf(requested) < amountOf(maxSize),
+  )
   // The dry run asks for one byte more. It is skipped if it has succeeded for the same claims within the last minute.
-  return recent.unlessDone(`${manifest.namespace}/${manifest.name} ${kind} grows`, small, async () => {
-    for (const { name, requested, capacity } of small) {
+  return recent.unlessDone(`${manifest.namespace}/${manifest.name} ${kind} grows`, belowMaxSize, async () => {
+    for (const { name, requested, capacity } of belowMaxSize) {
       const storage = String(Math.ceil(Math.max(amountOf(requested), amountOf(capacity ?? ''))) + 1)
       const changes = { spec: { resources: { requests: { storage } } } }
       const outcome = await api.dryRunMerge(claimReference(scope, name), changes, budget)

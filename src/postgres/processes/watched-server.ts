@@ -44,7 +44,10 @@ const KILL_LIMIT_MS = 200
 /** The pauses between the checks after `recheckSoon()`. Backends and sockets may end some milliseconds before their dying postmaster does. */
 const RECHECK_PAUSES_MS = [0, 5, 15, 30, 50, 100, 200, 400] as const
 
-/** The postmasters that this process has launched, through any adapter. `judgePostmaster` takes every other child of the agent for a tool. */
+/**
+ * The postmasters that this process has launched, shared by all instances of `WatchedServer`. `judgePostmaster` takes every other child of the agent
+ * for a tool that the agent runs, and never for the server.
+ */
 const launchedHere = new Set<string>()
 
 /** The postmaster that is being watched. `child` is `null` if the agent has found it running. */
@@ -115,9 +118,9 @@ export class WatchedServer extends ServerStatus implements LocalServer {
    * is looked for, because postmaster.pid may still name one of them.
    */
   current(): Postmaster | null {
-    const known = this.#tracked
-    if (known && !hasExited(known.child) && known.watched.isAlive()) return known.postmaster
-    if (known) this.#forget()
+    const tracked = this.#tracked
+    if (tracked && !hasExited(tracked.child) && tracked.watched.isAlive()) return tracked.postmaster
+    if (tracked) this.#forget()
     const found = this.killed.anyRemain ? null : this.#findByPidFile()
     if (found) this.#track(found, null)
     return found
@@ -193,12 +196,12 @@ export class WatchedServer extends ServerStatus implements LocalServer {
 
   /** What the running postmaster has written about itself. */
   pidFile(): PostmasterFile | null {
-    const known = this.#tracked
+    const tracked = this.#tracked
     // The cached file is used, because the read is synchronous and on a hung disk would stop the whole agent.
-    if (this.state === 'running' && this.#readyFile?.of === known) return this.#readyFile.file
+    if (this.state === 'running' && this.#readyFile?.of === tracked) return this.#readyFile.file
     const file = this.#readFile()
-    if (!file || !known || Math.abs(file.pid) !== known.postmaster.pid) return null
-    this.#readyFile = file.status === 'ready' ? { of: known, file } : null
+    if (!file || !tracked || Math.abs(file.pid) !== tracked.postmaster.pid) return null
+    this.#readyFile = file.status === 'ready' ? { of: tracked, file } : null
     return file
   }
 
@@ -254,8 +257,8 @@ export class WatchedServer extends ServerStatus implements LocalServer {
    */
   async watch(connected: () => boolean): Promise<void> {
     while (!this.watchSignal.aborted) {
-      const exitEvent = this.#tracked === null || this.#tracked.child !== null || connected()
-      await this.#context.clock.sleep(exitEvent ? BACKSTOP_MS : POLL_MS, this.watchSignal)
+      const isBackstop = this.#tracked === null || this.#tracked.child !== null || connected()
+      await this.#context.clock.sleep(isBackstop ? BACKSTOP_MS : POLL_MS, this.watchSignal)
       if (this.#tracked) this.current()
     }
   }

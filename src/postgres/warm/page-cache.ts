@@ -19,12 +19,12 @@ import {
  * shared_buffers, from its own relation files, which leaves them in the kernel's page cache. PostgreSQL takes no part, so there is no lock, snapshot
  * or pin that replay could wait for, and shared_buffers keeps what it has. One read is under way at a time, and no file stays open while the reading
  * sleeps.
+ *
+ * A round is one pass over the primary's list of hot blocks. For each file that list has `entries`, a buffer of packed runs. A run is a range of
+ * `length` blocks that is read at once, and `hot` of them are hot. `subtractBlocks(a, b)` returns the blocks of `a` that are not in `b`.
  */
 
-/**
- * How fast a round may read. A round is one pass over the primary's list of hot blocks. That list has `entries` for each file: a packed list of
- * runs, each a range of blocks (`length`) of which some are hot (`hot`).
- */
+/** How fast a round may read. */
 export interface Pace {
   /** The limits in bytes and in reads count only what comes from the disk. */
   readonly bytesPerSecond: number
@@ -72,6 +72,7 @@ export class PageCache {
   /** The runs that have been read, by the path of their file. */
   #loaded = new Map<string, Buffer>()
   #plan: Omit<Plan, 'files'> | null = null
+  /** The number of hot blocks that are estimated to be in the page cache. */
   #warmBlocks = 0
   /** The sleep that the pace demands, and that is still too short to take. */
   #owedMs = 0
@@ -104,30 +105,36 @@ export class PageCache {
   }
 
   /**
-   * Reads the hot blocks into the page cache. New blocks come first. Then the others are read again, because the kernel may have evicted them or
-   * would evict them next.
+   * Runs one round:
+   * 1. Plan which blocks to read, and count those that earlier rounds have read.
+   * 2. Read the new blocks, and then call `prewarm`.
+   * 3. Read the others again, because the kernel may have evicted them or would evict them next. The share that comes from the disk shows how many it
+   * has evicted.
    * @throws an error of the file system, other than a missing file
    */
   async load(hot: HotBlocks, loading: LoadOptions): Promise<void> {
-    const before = this.#loaded
+    const readEarlier = this.#loaded
     const { files, ...plan } = await planFor(hot, loading)
-    // `warmBlocks` counts the hot blocks that earlier rounds have read. `subtractBlocks(a, b)` returns the blocks of `a` that are not in `b`.
-    let warmBlocks = 0
+    // The count of the planned blocks, less the new ones.
+    let blocksReadEarlier = 0
     for (const { path, entries } of files) {
-      warmBlocks += countBlocks(entries, 'hot') - countBlocks(subtractBlocks(entries, before.get(path)), 'hot')
+      blocksReadEarlier +=
+        countBlocks(entries, 'hot') - countBlocks(subtractBlocks(entries, readEarlier.get(path)), 'hot')
       // A long list must not hold up the heartbeats of fast failover.
       if (entries.length > 1024) await this.#clock.sleep(0, loading.signal)
     }
     if (!loading.shouldContinue()) return
-    const loaded = new Map(files.flatMap(({ path }) => (before.has(path) ? [[path, before.get(path) as Buffer]] : [])))
+    const loaded = new Map(
+      files.flatMap(({ path }) => (readEarlier.has(path) ? [[path, readEarlier.get(path) as Buffer]] : [])),
+    )
     this.#loaded = loaded
     this.#plan = plan
-    this.#warmBlocks = warmBlocks
+    this.#warmBlocks = blocksReadEarlier
     this.#spentMs = 0
     // The buffer holds the longest possible run, which has `STRETCH_BLOCKS` blocks.
     const buffer = Buffer.allocUnsafe(STRETCH_BLOCKS * hot.blockBytes)
     for (const { path, entries } of files) {
-      for await (const { blocks } of this.#read(path, subtractBlocks(entries, before.get(path)), buffer, loading))
+      for await (const { blocks } of this.#read(path, subtractBlocks(entries, readEarlier.get(path)), buffer, loading))
         this.#warmBlocks += blocks
       if (!loading.shouldContinue()) return
       loaded.set(path, entries)
@@ -137,12 +144,13 @@ export class PageCache {
     let [reread, evicted] = [0, 0]
     for (const { path, entries } of files) {
       if (prewarmed?.has(path)) continue
-      const loadedBefore = subtractBlocks(entries, subtractBlocks(entries, before.get(path)))
-      for await (const { blocks, fromDisk } of this.#read(path, loadedBefore, buffer, loading)) {
+      // Subtracting the new blocks leaves those that an earlier round has read too.
+      const toReread = subtractBlocks(entries, subtractBlocks(entries, readEarlier.get(path)))
+      for await (const { blocks, fromDisk } of this.#read(path, toReread, buffer, loading)) {
         reread += blocks
         evicted += fromDisk
         // The blocks that are not checked yet are assumed to have been evicted in the same proportion.
-        this.#warmBlocks = blocksIfNoneEvicted - ((warmBlocks - reread) * evicted) / reread
+        this.#warmBlocks = blocksIfNoneEvicted - ((blocksReadEarlier - reread) * evicted) / reread
       }
       if (!loading.shouldContinue()) return
     }
@@ -150,7 +158,7 @@ export class PageCache {
     this.#lastRoundBytes = plan.bytes
   }
 
-  /** Yields the number of hot blocks in each batch, and how many of them were not cached. */
+  /** Reads the runs in batches, at the given pace. For each batch it yields the number of hot blocks, and how many of them came from the disk. */
   async *#read(
     path: string,
     entries: Buffer,

@@ -1,6 +1,7 @@
 /*
- * The server side of the built-in Raft's requests: reads, writes (`submit`), status, and changes of the membership. Before a member is admitted, its
- * `MembershipReport` shows which Raft group its log belongs to, because a log of another group must never be mixed with this group's.
+ * The server side of the built-in Raft's requests: reads, writes (`submit`), status, and changes of the membership. A member that is to be admitted
+ * describes itself in a `MembershipReport`. That report shows which Raft group its log belongs to, because a log of another group must never be mixed
+ * with this group's.
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
@@ -28,7 +29,7 @@ interface ServiceDeps {
   readonly startedAt: Instant
   /** Keeps the list of members that were found to have another group's log. */
   readonly outsiders: Outsiders
-  /** Says why this member takes no part in a group, or returns `null` if it does. */
+  /** Returns why this member is still waiting to take part in a group, or `null` if it takes part. */
   readonly waiting: () => string | null
 }
 
@@ -173,7 +174,7 @@ export class RaftRequestHandler {
     return parseMembershipReport(outcome.body) ?? `${address} does not answer as a member does`
   }
 
-  /** Admits a member, unless its log belongs to another group. */
+  /** Takes the next step of a member's admission, unless its log belongs to another group. */
   #admit(report: MembershipReport): JsonObject {
     const { replica } = this.#driver
     // A member of a release without group IDs cannot tell that `matriarchctl recover` has replaced its group. So a group that `recover` has founded
@@ -197,14 +198,14 @@ export class RaftRequestHandler {
 
   /** The new member must be running, because its node ID includes a random part that only its data directory has. */
   async #add(address: string): Promise<JsonObject> {
-    const known = memberAt(this.#driver.replica.raft.log.membership, address)
+    const existingId = memberAt(this.#driver.replica.raft.log.membership, address)
     const report = await this.#reportFrom(address)
     if (typeof report === 'string') {
-      return known
+      return existingId
         ? { failed: `${address} belongs to the group already` }
         : { failed: `${address} must be running to be added: ${report}` }
     }
-    if (report.id === known) return { failed: `${address} belongs to the group already` }
+    if (report.id === existingId) return { failed: `${address} belongs to the group already` }
     if (addressOf(report.id) !== address) return { failed: `the member there has the address ${addressOf(report.id)}` }
     // A member that `matriarchctl recover` has left out comes back only by this request, `matriarchctl raft add`. It learns that it is wanted when
     // it finds itself in the new group's membership.

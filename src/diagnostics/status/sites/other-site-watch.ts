@@ -46,7 +46,7 @@ const SWAP_MS = 300_000
  * After this time an urgent fault is reported as lasting: another system identifier, two primaries, or a primary site that does not answer at all.
  * A failover explains none of these, because the standbys of a site go on answering during it.
  */
-const CONFIRMED_MS = 12_000
+const URGENT_FAULT_MS = 12_000
 /** A standby site that restores from an archive may lag by this much, because the archive lacks the segment that the primary is still writing. */
 const SEGMENT_BYTES = 16 * 1024 * 1024
 const SAMPLES_MAX = 1000
@@ -75,16 +75,19 @@ export class OtherSiteWatch {
     this.#isStandbySite = isStandbySite
   }
 
+  /** Takes one round's answers: it chooses the server that represents the other site, measures the lag, and then names the fault, if there is one. */
   addRound(round: SiteRound): void {
     const { at, own } = round
     const server = representative(round)
     const before = { standbyLsn: this.#standbyLsn, heard: this.#last?.round.own?.heard ?? null }
-    const isAlive = own?.stream === 'connected' && before.heard !== null && own.heard !== before.heard
+    const hasStreamTraffic = own?.stream === 'connected' && before.heard !== null && own.heard !== before.heard
     const mismatch = server && this.#roleOrDataFault(server, round)
     const lag =
-      mismatch === 'other_data' || mismatch === 'two_primaries' ? null : this.#measureLag(round, server, isAlive)
+      mismatch === 'other_data' || mismatch === 'two_primaries'
+        ? null
+        : this.#measureLag(round, server, hasStreamTraffic)
     const hasAdvanced = before.standbyLsn === null || (this.#standbyLsn ?? 0) > before.standbyLsn
-    const cause = faultOf(round, { server, mismatch, isAlive, isFed: isFed(own, lag, hasAdvanced) })
+    const cause = faultOf(round, { server, mismatch, isAlive: hasStreamTraffic, isFed: isFed(own, lag, hasAdvanced) })
     const since = this.#fault?.cause === cause ? this.#fault.since : at
     this.#fault = cause && { cause, since, unwellSince: this.#fault?.unwellSince ?? at }
     this.#name = server?.cluster ?? this.#name
@@ -123,9 +126,9 @@ export class OtherSiteWatch {
     const { at, own } = round
     const remote = server?.kind === (this.#isStandbySite ? 'primary' : 'standby') ? server.lsn : null
     const primaryLsn = this.#isStandbySite ? remote : (own?.lsn ?? null)
-    const confirmed = Math.max(this.#standbyLsn ?? 0, own?.confirmedLsn ?? 0) || null
+    const highestKnownLsn = Math.max(this.#standbyLsn ?? 0, own?.confirmedLsn ?? 0) || null
     // A standby site knows its own position. A primary site prefers the other site's answer, and otherwise takes the highest position known so far.
-    const standbyLsn = this.#isStandbySite ? (own?.lsn ?? this.#standbyLsn) : (remote ?? confirmed)
+    const standbyLsn = this.#isStandbySite ? (own?.lsn ?? this.#standbyLsn) : (remote ?? highestKnownLsn)
     this.#standbyLsn = standbyLsn
     if (primaryLsn !== null) this.#addSample(at, primaryLsn)
     const newest = this.#samples.at(-1)
@@ -163,7 +166,7 @@ export class OtherSiteWatch {
     const forMs = Math.round(elapsedMs(since, now))
     const isUrgent = cause === 'other_data' || cause === 'two_primaries' || (cause === 'silent' && this.#isStandbySite)
     const isLasting =
-      (isUrgent && forMs >= CONFIRMED_MS) || elapsedMs(unwellSince, now) >= (round.isSwapping ? SWAP_MS : ROUTINE_MS)
+      (isUrgent && forMs >= URGENT_FAULT_MS) || elapsedMs(unwellSince, now) >= (round.isSwapping ? SWAP_MS : ROUTINE_MS)
     const foreign = cause === 'other_data' ? server : null
     const detail = foreign?.systemIdentifier ?? (cause === 'silent' || cause === 'unasked' ? errorOf(round) : null)
     return { cause, forMs, isLasting, detail, major: foreign && foreign.major !== round.major ? foreign.major : null }
@@ -180,8 +183,8 @@ function isForeign(server: AnsweringServer, { systemIdentifier }: SiteRound): bo
  */
 function representative(round: SiteRound): AnsweringServer | null {
   const rank = (one: AnsweringServer): number => 2 * Number(one.kind === 'primary') + Number(!isForeign(one, round))
-  const heard = round.answers.filter((one): one is AnsweringServer => 'lsn' in one)
-  return heard.sort((a, b) => rank(b) - rank(a) || b.lsn - a.lsn)[0] ?? null
+  const answering = round.answers.filter((one): one is AnsweringServer => 'lsn' in one)
+  return answering.sort((a, b) => rank(b) - rank(a) || b.lsn - a.lsn)[0] ?? null
 }
 
 /**
@@ -198,6 +201,7 @@ function isFed(own: LocalReplicationEnd | null, lag: SiteLag | null, hasAdvanced
 
 interface RoundFindings {
   readonly server: AnsweringServer | null
+  /** What is wrong with the role or the data of `server` (`#roleOrDataFault`). */
   readonly mismatch: SiteFault | null
   /**
    * Something has arrived over the stream since the last round. An open stream alone proves nothing, because it stays open for a minute after its

@@ -35,15 +35,17 @@ interface Votes {
 export function votesOf(facts: ClusterFacts): Votes | null {
   const voters = facts.raftGroup?.members.filter(({ isVoter }) => isVoter) ?? []
   if (voters.length === 0) return null
-  const gone = facts.members
+  const goneAddresses = facts.members
     .filter(({ name, report }) => report === null && !(hasRecentDcsContact(facts) && memberNamed(facts.view, name)))
     .map(({ raftAddress }) => raftAddress)
   const addresses = (isPresent: boolean): readonly string[] =>
-    voters.filter((one) => (one.isConnected && !gone.includes(one.address)) === isPresent).map(({ address }) => address)
+    voters
+      .filter((one) => (one.isConnected && !goneAddresses.includes(one.address)) === isPresent)
+      .map(({ address }) => address)
   return { present: addresses(true), absent: addresses(false), needed: majority(voters.length) }
 }
 
-/** Reports a lost Raft majority. Returns `null` with another DCS, or if the number of voters is not why the DCS is silent. */
+/** Reports a lost Raft majority. Returns `null` with another DCS, or if the number of voters is not why the DCS does not answer. */
 export function lostMajority(facts: ClusterFacts): FoundProblem | null {
   const votes = votesOf(facts)
   if (!votes || votes.present.length >= votes.needed || hasRecentDcsContact(facts)) return null
@@ -94,10 +96,10 @@ export function recoverWay(member: string | null): FoundWay {
 
 /** Reports the absent voters that are not listed as silent members, such as a witness or a member that was stopped or is long gone. */
 export function absentVoters(facts: ClusterFacts): FoundProblem | null {
-  const silent = facts.members.filter(({ report }) => report === null).map(({ raftAddress }) => raftAddress)
-  const absent = votesOf(facts)?.absent.filter((address) => !silent.includes(address)) ?? []
+  const silentAddresses = facts.members.filter(({ report }) => report === null).map(({ raftAddress }) => raftAddress)
+  const absent = votesOf(facts)?.absent.filter((address) => !silentAddresses.includes(address)) ?? []
   // A member of an older release does not publish its Raft address, so if such a member is silent, any absent voter may be that member.
-  if (absent.length === 0 || silent.includes(undefined) || !hasRecentDcsContact(facts)) return null
+  if (absent.length === 0 || silentAddresses.includes(undefined) || !hasRecentDcsContact(facts)) return null
   const ways = absent.map((member) =>
     proposeRemedy('start_host', 'Start the agent there, or repair the network.', { member }),
   )
@@ -105,19 +107,19 @@ export function absentVoters(facts: ClusterFacts): FoundProblem | null {
     code: 'voter_absent',
     severity: 'warning',
     text: `${facts.teller} does not reach the Raft ${absent.length === 1 ? 'voter' : 'voters'} at ${namesText(absent)}`,
-    ways: [...ways, ...absent.flatMap((address) => removalRemedies(facts, address, address))],
+    ways: [...ways, ...absent.flatMap((address) => removalCommands(facts, address, address))],
   }
 }
 
-/** Returns the remedies that take a silent member out of the Raft group. There are none if it is in no group or may still be running. */
+/** Returns `removalCommands` for a silent member. There are none if it is in no group or may still be running. */
 export function removalWays(facts: ClusterFacts, { name, raftAddress }: SeenMember): readonly FoundWay[] {
   const isInGroup = facts.raftGroup?.members.some(({ address }) => address === raftAddress)
   if (raftAddress === undefined || !isInGroup || !hasRecentDcsContact(facts) || memberNamed(facts.view, name)) return []
-  return removalRemedies(facts, name, raftAddress)
+  return removalCommands(facts, name, raftAddress)
 }
 
 /** Proposes `member replace` and `member remove` where they work, and otherwise `raft remove`. */
-function removalRemedies(facts: ClusterFacts, member: string, address: string): readonly FoundWay[] {
+function removalCommands(facts: ClusterFacts, member: string, address: string): readonly FoundWay[] {
   // Until a member leads and is promoted, an absent host may have the only copy of the newest commits.
   const leader = leaderOf(facts)
   if (leader === null || (leader.report.inRecovery !== false && !facts.settings.standbyCluster)) return []
@@ -148,14 +150,14 @@ export interface Witness {
 
 /** Lists the Raft voters that are not known to run PostgreSQL: no member has their address, and `pg_hba` does not list their host for replication. */
 export function witnessesOf(facts: ClusterFacts): readonly Witness[] {
-  const servers = pgHbaListsHosts(facts) ? hostsIn(rulesIn(facts.view.config?.document ?? {})) : []
+  const serverHosts = pgHbaListsHosts(facts) ? hostsIn(rulesIn(facts.view.config?.document ?? {})) : []
   // A member of an older release does not publish its Raft address, but it is on the host of its REST address.
   const hostsWithoutRaftAddress = facts.members.flatMap(({ raftAddress, apiUrl }) =>
     raftAddress === undefined && apiUrl !== null ? [hostOf(apiUrl)] : [],
   )
   return (facts.raftGroup?.members ?? [])
     .filter(({ address, isVoter }) => isVoter && !facts.members.some(({ raftAddress }) => raftAddress === address))
-    .filter(({ address }) => ![...servers, ...hostsWithoutRaftAddress].includes(splitHostPort(address, null).host))
+    .filter(({ address }) => ![...serverHosts, ...hostsWithoutRaftAddress].includes(splitHostPort(address, null).host))
     .map(({ address, isConnected }) => ({ address, isConnected }))
 }
 

@@ -32,8 +32,9 @@ import {
 export type OutdatedDcsFacts = Pick<RaceFacts, 'view' | 'settings' | 'name' | 'trust' | 'position' | 'answers'>
 
 /**
- * The DCS is outdated if this agent has seen newer keys, or a member on a timeline that the DCS has not recorded. Timelines count only if the DCS
- * has `last_leader`. A timeline that a PITR began on the last leader, after a recorded clean shutdown, is no evidence for that member.
+ * The DCS is outdated if this agent has seen newer keys, or a member on a timeline that the DCS has not recorded. Timelines are compared only if the
+ * DCS is sure to have recorded the last one (`highestDcsTimeline`). A timeline that the DBA has begun on this member, by a PITR after its clean
+ * shutdown as the last leader, counts as recorded (`timelineOfPitr`).
  * @returns the evidence that the DCS is older than the data; `null`: there is none
  */
 export function whyDcsIsOutdated(facts: OutdatedDcsFacts): string | null {
@@ -41,7 +42,7 @@ export function whyDcsIsOutdated(facts: OutdatedDcsFacts): string | null {
   if (trust.isConfirmed || settings.standbyCluster) return null
   // `trust.syncVersion` and `trust.timeline` are the newest version of the `sync` key and the highest timeline that this agent has seen.
   if (isOlder(view.sync.version, trust.syncVersion)) return 'its sync key was rolled back'
-  const dcsTimeline = timelineOfPitr(facts) ?? lastTimeline(facts)
+  const dcsTimeline = timelineOfPitr(facts) ?? highestDcsTimeline(facts)
   if (dcsTimeline === null) return null
   const timelines = answers.map((peer) => ({ name: peer.name, timeline: walOf(peer)?.timeline }))
   const newer = [{ name, timeline: position?.timeline }, ...timelines].find(
@@ -52,10 +53,10 @@ export function whyDcsIsOutdated(facts: OutdatedDcsFacts): string | null {
 }
 
 /**
- * The highest timeline that the DCS knows. `null`: the last leader may be Patroni, which records a timeline only after the promotion and can
- * be lost before it has done so.
+ * The highest timeline that the DCS knows. It is `null` if `last_leader` is missing or the `sync` key names another leader. The last leader may then
+ * be Patroni, which records a timeline only after the promotion and can be lost before it has done so.
  */
-function lastTimeline({ view: { status, sync, history } }: ClusterFacts): number | null {
+function highestDcsTimeline({ view: { status, sync, history } }: ClusterFacts): number | null {
   if (!status.leader || (sync.leader !== null && !isSyncLeader(sync, status.leader.name))) return null
   return Math.max(status.timeline ?? 1, clusterTimeline(history))
 }
@@ -64,7 +65,7 @@ function lastTimeline({ view: { status, sync, history } }: ClusterFacts): number
 export function memberAhead(facts: OutdatedDcsFacts): { readonly peer: PeerStatus; readonly because: string } | null {
   const { position, answers } = facts
   if (position === null) return null
-  const dcsTimeline = lastTimeline(facts) ?? Number.POSITIVE_INFINITY
+  const dcsTimeline = highestDcsTimeline(facts) ?? Number.POSITIVE_INFINITY
   const [best] = answers
     .flatMap((peer) => {
       const wal = walOf(peer)
@@ -84,8 +85,8 @@ export function memberAhead(facts: OutdatedDcsFacts): { readonly peer: PeerStatu
 }
 
 /**
- * The known members that have not answered. Member keys expire, so the names also come from `sync`, and from the slots that are retained for
- * members.
+ * The known members that have not answered with their timeline. Member keys expire, so the names also come from `sync`, and from the slots that are
+ * retained for members. Those give only a slot's name, so members are compared by their slot names.
  */
 function silentMembers({ view, name, answers }: OutdatedDcsFacts): readonly string[] {
   const { sync, status } = view
@@ -105,14 +106,14 @@ function possibleLoss(facts: OutdatedDcsFacts): string | null {
 }
 
 /**
- * Reports a timeline that this agent has heard of, but that no answering member is on. The members on that timeline may be missing from a restored
- * DCS, and would publish their keys within `ttl`. The timeline may also have been reserved and never begun.
+ * Reports a timeline that this agent has heard of, but that neither the DCS nor an answering member has reached. The members on that timeline may be
+ * missing from a restored DCS, and would publish their keys within `ttl`. The timeline may also have been reserved and never begun.
  */
-function unlistedTimeline(facts: OutdatedDcsFacts): string | null {
+function unexplainedTimeline(facts: OutdatedDcsFacts): string | null {
   const { trust, position, answers } = facts
-  const listed = [lastTimeline(facts), position?.timeline, ...answers.map((peer) => walOf(peer)?.timeline)]
-  const isListed = listed.some((timeline) => (timeline ?? 0) >= trust.timeline)
-  return isListed ? null : `no member that answers is on timeline ${trust.timeline}`
+  const explained = [highestDcsTimeline(facts), position?.timeline, ...answers.map((peer) => walOf(peer)?.timeline)]
+  const isExplained = explained.some((timeline) => (timeline ?? 0) >= trust.timeline)
+  return isExplained ? null : `no member that answers is on timeline ${trust.timeline}`
 }
 
 /** The waits count from when this member noticed the restore, because the lock may have been free for long before. */
@@ -121,8 +122,8 @@ function waitBegin({ outdatedSeenAt, freeSince }: RaceFacts): Instant {
 }
 
 /**
- * Streams from the member that is ahead, because the `sync` key or its tags may not allow that member to lead. Streaming is safe whether or
- * not the key is current.
+ * What the member does during its wait. It polls for a limited time. It also streams from a standby that is ahead, because the `sync` key or its tags
+ * may not allow that member to lead. Streaming is safe whether or not the key is current.
  */
 function waitAndCatchUp(facts: RaceFacts): Pick<Ruling, 'lookAgainAt' | 'catchUpFrom'> {
   const peer = memberAhead(facts)?.peer
@@ -134,8 +135,8 @@ function waitAndCatchUp(facts: RaceFacts): Pick<Ruling, 'lookAgainAt' | 'catchUp
 }
 
 function primaryAlive({ answers }: OutdatedDcsFacts): string | null {
-  const alive = primaryAmong(answers)
-  return alive ? `${alive.name} is still a primary` : null
+  const primary = primaryAmong(answers)
+  return primary ? `${primary.name} is still a primary` : null
 }
 
 /**
@@ -161,19 +162,20 @@ export const outdatedDcs: Rule<RaceFacts> = {
     const evidence = whyDcsIsOutdated(facts)
     if (evidence === null) return null
     const outdated = `the DCS is older than the data (${evidence})`
-    const knownLoss = possibleLoss(facts)
-    const loss = knownLoss ?? unlistedTimeline(facts)
+    const doubtAboutMembers = possibleLoss(facts)
+    const doubt = doubtAboutMembers ?? unexplainedTimeline(facts)
     // Asynchronous mode prefers availability, as in any failover. The wait also has a limit if the only doubt is a timeline that no member is on.
-    const hasTimeLimit = syncMode(settings) === 'off' || knownLoss === null
-    const alive = primaryAlive(facts)
-    const because = `${outdated}, and ${alive ?? loss}. ${adviceFor(facts, hasTimeLimit)}`
+    const hasTimeLimit = syncMode(settings) === 'off' || doubtAboutMembers === null
+    const runningPrimary = primaryAlive(facts)
+    const because = `${outdated}, and ${runningPrimary ?? doubt}. ${adviceFor(facts, hasTimeLimit)}`
     const waitForMissingWal = hasTimeLimit
       ? waitAtMost('doubtful DCS', waitBegin(facts), facts, because)
       : waitWithoutEnd('acknowledged commits', because)
     // The member waits for as long as a primary runs. Otherwise it waits only if WAL may be lost, and until the time limit if there is one.
-    const waiting = alive === null ? loss !== null && waitForMissingWal : waitWithoutEnd('living primary', because)
+    const waiting =
+      runningPrimary === null ? doubt !== null && waitForMissingWal : waitWithoutEnd('living primary', because)
     if (waiting) return { ...waiting, ...waitAndCatchUp(facts) }
-    const text = `Racing for the lock although ${outdated}: ${loss ?? 'no member has more WAL'}`
+    const text = `Racing for the lock although ${outdated}: ${doubt ?? 'no member has more WAL'}`
     return { verdict: 'undecided', notes: [warning(text)] }
   },
 }

@@ -72,8 +72,8 @@ export class RefusedConfigCheck {
   }
 
   /**
-   * Asks the running server what it has refused, each time after it has read its files. A custom bootstrap, which uses temporary rules, is not
-   * checked.
+   * Call this each time after the running server has read its files. It asks what the server has refused, takes that out of the agent's files, and
+   * reports it together with the errors in the user's files. A custom bootstrap, which uses temporary rules, is not checked.
    */
   async check(signal: AbortSignal): Promise<void> {
     const { customBootstrap, refusedAccess } = this.#files.state
@@ -161,6 +161,7 @@ export class RefusedConfigCheck {
     return `PostgreSQL will not start again, and may use no change of its configuration: ${lines.join('; ')}`
   }
 
+  /** Records the list of libraries in the parameter `name` as refused if one is missing. `accepted`, the list without those, is written instead. */
   async #leaveOutMissing(name: string, signal: AbortSignal): Promise<void> {
     const { parameters } = this.#files.computeParameters()
     const refused = this.#files.state.refusedValues.get(name)
@@ -187,13 +188,13 @@ export class RefusedConfigCheck {
       verdicts.flatMap(({ name, value: kept, leftOut: why }) =>
         why && reasons.includes(why.reason) && name !== 'promote_trigger_file' ? [{ name, kept, ...why }] : [],
       )
-    const refused = leftOut('refused value')
+    const refusedByPlan = leftOut('refused value')
     const shown = (list: readonly Setting[]): string => list.map(({ name, value }) => `${name} = '${value}'`).join(', ')
-    const reverted = Array.from(refusedValues, ([name, { value }]) => ({ name, value }))
-    // `reverted` are the values that the running server has refused, and `refused` those that the settings plan has left out. `kept` is the value
-    // that the file has instead, or `null` for none.
-    const values = shown([...reverted, ...refused.filter(({ kept }) => kept !== null)])
-    const unset = shown(refused.filter(({ kept }) => kept === null))
+    const refusedByServer = Array.from(refusedValues, ([name, { value }]) => ({ name, value }))
+    // `refusedByServer` are the values that the running server has refused. `refusedByPlan` are those that `planSettings` has left out before the
+    // server could read them. `kept` is the value that the file has instead, or `null` for none.
+    const values = shown([...refusedByServer, ...refusedByPlan.filter(({ kept }) => kept !== null)])
+    const unset = shown(refusedByPlan.filter(({ kept }) => kept === null))
     const names = (...reasons: readonly LeftOut[]): string =>
       leftOut(...reasons)
         .map(({ name }) => name)
@@ -207,7 +208,7 @@ export class RefusedConfigCheck {
       readOnly && `the agent leaves out what is read-only in PostgreSQL: ${readOnly}`,
     ]
     const text = sentences.filter(Boolean).join('; ')
-    const isLibrary = [...reverted, ...refused].some(({ name }) => name.endsWith('_preload_libraries'))
+    const isLibrary = [...refusedByServer, ...refusedByPlan].some(({ name }) => name.endsWith('_preload_libraries'))
     return text === '' ? null : { text, reasons: isLibrary ? ['preload_library_refused'] : [] }
   }
 }

@@ -71,12 +71,14 @@ function remedyFor(name: string): string {
 /** Whether two values of a parameter mean the same, such as `1GB` and `1024MB`. The unit and the type come from pg_settings. */
 function isSame({ live }: EditFacts, name: string, one: string | undefined, other: string): boolean {
   const row = live.get(name.toLowerCase())
+  // `hot_standby` is an old name for the `wal_level` that PostgreSQL shows as `replica`.
   const meant = name === 'wal_level' ? other.replace(/^hot_standby$/i, 'replica') : other
   return one === meant || (one !== undefined && row !== undefined && runsWith({ ...row, setting: one }, meant))
 }
 
 /**
  * Finds the lines of PostgreSQL's own files that the agent has dropped or overrides, and those of ALTER SYSTEM that conflict with the agent's value.
+ * In such a conflict the agent's value is the one without effect, unless the agent passes it on the command line.
  */
 function inServerFiles(facts: EditFacts): readonly Finding[] {
   const { written, live, dropped, altered, included } = facts
@@ -163,13 +165,13 @@ const RULES_CHANGED_AFTER_BOOTSTRAP: Finding = [
 /** Whether a rule was added to `bootstrap.pg_hba` or removed from it, and `postgresql.pg_hba` does not show the same change. */
 function hasRulesChangedAfterBootstrap({ config, firstRules }: EditFacts): boolean {
   const listOf = (value: Json | undefined): readonly Json[] => (Array.isArray(value) ? value : [])
-  const [first, now] = [listOf(firstRules), listOf(valueAt(config.local, ['bootstrap', 'pg_hba']))]
-  const managed = listOf(config.postgresql.section['pg_hba'])
+  const [rulesAtStart, rulesNow] = [listOf(firstRules), listOf(valueAt(config.local, ['bootstrap', 'pg_hba']))]
+  const managedRules = listOf(config.postgresql.section['pg_hba'])
   // A user who removes the whole list is tidying up, and expects no effect.
-  if (now.length === 0) return false
-  return [...first, ...now]
-    .filter((rule) => first.includes(rule) !== now.includes(rule))
-    .some((rule) => managed.length === 0 || managed.includes(rule) !== now.includes(rule))
+  if (rulesNow.length === 0) return false
+  return [...rulesAtStart, ...rulesNow]
+    .filter((rule) => rulesAtStart.includes(rule) !== rulesNow.includes(rule))
+    .some((rule) => managedRules.length === 0 || managedRules.includes(rule) !== rulesNow.includes(rule))
 }
 
 export function valueAt(document: Json | undefined, path: readonly string[]): Json | undefined {

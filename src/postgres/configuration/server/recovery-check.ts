@@ -41,11 +41,11 @@ type Receiver = Pick<NonNullable<Observation['walReceiver']>, 'sender' | 'slotNa
  */
 export class RecoveryCheck {
   readonly #parts: CheckParts
-  /** The inputs (`question`) and the time of the last check, if it found no difference. */
+  /** The fingerprint of the last check's inputs (`question`), and its time, if it found no difference. */
   #lastMatch: { readonly question: string; readonly at: Instant } | null = null
   /**
-   * The recovery settings that the agent last wanted for this postmaster. `isByHand`: if the server's settings differ from them, only the DBA can
-   * have caused that.
+   * The recovery settings that the agent last wanted (`text`), and for which postmaster (`server`). `isByHand` does not say that there is a
+   * difference from them, but that any difference, now or later, counts as the DBA's doing.
    */
   #lastWanted: { readonly server: string; readonly text: string; isByHand: boolean } | null = null
   /** A pause has kept the agent from undoing a change that the DBA made to the recovery settings. */
@@ -66,8 +66,8 @@ export class RecoveryCheck {
       ? { sender: seen.walReceiver.sender ?? null, slotName: seen.walReceiver.slotName }
       : null
     const wantedText = JSON.stringify([wanted.connection, ...wanted.settings(passwordFile.path)])
-    // A fingerprint of the inputs. While it stays the same, an earlier check that found no difference is reused.
-    const question = JSON.stringify([
+    // While the inputs stay the same, an earlier check that found no difference is reused.
+    const fingerprint = JSON.stringify([
       wantedText,
       receiver,
       files.state.hasInheritedFile,
@@ -75,13 +75,13 @@ export class RecoveryCheck {
       seen?.configurationLoadedAt,
     ])
     const lastMatch = this.#lastMatch
-    if (lastMatch?.question === question && elapsedMs(lastMatch.at, clock.now()) < MATCH_VALID_MS) return 'none'
+    if (lastMatch?.question === fingerprint && elapsedMs(lastMatch.at, clock.now()) < MATCH_VALID_MS) return 'none'
     const found = await this.#findDifference(wanted, seen !== null, receiver, signal)
-    this.#lastMatch = found === 'none' ? { question, at: clock.now() } : null
+    this.#lastMatch = found === 'none' ? { question: fingerprint, at: clock.now() } : null
     if (found === 'unknown') return 'none'
-    const isByHand = await this.#isCausedByDba(wantedText, found)
+    const isCausedByDba = await this.#isCausedByDba(wantedText, found)
     // The write scope `nothing` means that the agent may not repair any configuration file now, as in a pause.
-    this.isKeptInPause = found !== 'none' && isByHand && (await files.writeScopeFor('repair')) === 'nothing'
+    this.isKeptInPause = found !== 'none' && isCausedByDba && (await files.writeScopeFor('repair')) === 'nothing'
     if (this.isKeptInPause || found === 'none') return 'none'
     // A missing standby.signal normally calls for a restart. It does not if the file is gone because the DBA is promoting the server.
     return isPromotedByHand(await promotionSigns(files.dataDir), settings().paused) ? 'none' : found
@@ -97,25 +97,34 @@ export class RecoveryCheck {
    * Whether only the DBA can have caused the difference, in which case it stays during a pause. A difference that comes from a new leader or a
    * changed configuration is removed even in a pause.
    */
-  async #isCausedByDba(text: string, found: RecoveryDifference): Promise<boolean> {
+  async #isCausedByDba(wantedText: string, found: RecoveryDifference): Promise<boolean> {
     const { files } = this.#parts
     const server = this.#serverKey
     if (this.#lastWanted?.server !== server) {
-      // This is the first check of this postmaster. A difference is the DBA's if ALTER SYSTEM has set a recovery parameter. It is also the DBA's if
-      // that held for the previous postmaster, and neither the wanted settings nor the owner of postgresql.conf have changed. postgresql.auto.conf is
-      // skipped if the server reads another postgresql.conf than the agent's (`isReadElsewhere`).
+      // This is the first check of this postmaster. A difference counts as the DBA's doing in two cases:
+      // - ALTER SYSTEM has set a recovery parameter. This is not checked if the server reads another postgresql.conf than the agent's
+      //   (`isReadElsewhere`).
+      // - It counted so for the previous postmaster, the wanted settings are the same, and postgresql.conf is still this member's own.
       const alterSystemSettings = settingsIn(
         files.state.isReadElsewhere ? null : await readText(autoConfPath(files.config())),
       )
-      const isEdited = this.#lastWanted?.text === text && this.#lastWanted.isByHand && (await this.#hasOwnFile())
-      this.#lastWanted = { server, text, isByHand: isEdited || [...alterSystemSettings.keys()].some(isRecoverySetting) }
-    } else if (this.#lastWanted.text !== text) this.#lastWanted = { server, text, isByHand: false }
+      const stillBlamesDba =
+        this.#lastWanted?.text === wantedText && this.#lastWanted.isByHand && (await this.#hasOwnFile())
+      this.#lastWanted = {
+        server,
+        text: wantedText,
+        isByHand: stillBlamesDba || [...alterSystemSettings.keys()].some(isRecoverySetting),
+      }
+    } else if (this.#lastWanted.text !== wantedText) this.#lastWanted = { server, text: wantedText, isByHand: false }
     // The server has the wanted settings now, so any later difference from them is the DBA's doing.
     if (found === 'none') this.#lastWanted.isByHand = true
     return this.#lastWanted.isByHand
   }
 
-  /** Whether postgresql.conf is this member's own. A copy by hand brings that of another member, whose recovery settings the DBA has not chosen. */
+  /**
+   * Whether postgresql.conf was written for this member. A data directory that the DBA has copied from another member brings that member's file,
+   * whose recovery settings are nobody's choice for this one.
+   */
   async #hasOwnFile(): Promise<boolean> {
     const config = this.#parts.files.config()
     const words = (await readText(mainFilePath(config)))?.split(/[\s']/) ?? []
@@ -130,12 +139,12 @@ export class RecoveryCheck {
     signal: AbortSignal,
   ): Promise<RecoveryDifference | 'unknown'> {
     const { files, passwordFile } = this.#parts
-    const found = {
+    const dataDirState = {
       hasStandbySignal: await exists(join(files.dataDir, 'standby.signal')),
       // A former primary has to pass the checks of former-primary/prepare-standby.ts, at a restart, before it gets an upstream.
       isUnprepared: await needsPreparingRestart(files.dataDir),
     }
-    if (mustRestartToFollow(found, wanted.connection !== null)) return 'restart'
+    if (mustRestartToFollow(dataDirState, wanted.connection !== null)) return 'restart'
     const difference = await this.#settingsDifference(wanted, acceptsQueries, receiver, signal)
     if (difference !== 'none' && difference !== 'on its way') return difference
     // libpq reads the password file at each attempt, so no version needs a restart for a new password.
@@ -166,6 +175,7 @@ export class RecoveryCheck {
     if (isStarting(server.state)) return differenceFromFile((await readText(path)) ?? '')
     const isReloading = server.reloadedAt !== null && elapsedMs(server.reloadedAt, clock.now()) < RELOAD_MS
     const live = acceptsQueries ? await liveSettings(sql, path, RECOVERY_NAMES, signal) : null
+    // The file is the one that the agent last wrote. It counts as unknown while the agent has no recovery settings for it (`state.recovery`).
     const fileDifference = differenceFromFile(files.state.recovery && files.managed.textOf(path))
     if (!live) return fileDifference === 'none' ? 'on its way' : fileDifference
     const difference = this.#compare(wanted, [...live.values()], receiver)
