@@ -32,6 +32,7 @@ export interface LeaseGuardDeps {
   readonly postmaster: () => {
     readonly pid: number
     readonly startTicks: number
+    /** This agent has started the postmaster, and has not taken it over from an earlier agent. */
     readonly isLaunchedHere?: true
   } | null
   /** Kills a server that the lease file names, if it still runs. @returns whether it cannot run again */
@@ -54,6 +55,7 @@ const READY_MS = 2000
  * It cannot cover a host on which no process gets to run, nor a server that another program starts again.
  */
 export class LeaseGuard implements Fence {
+  /** Always true, because a member may lead without a guard: the agent then enforces the lease alone. */
   readonly isHealthy = true
   readonly #options: LeaseGuardOptions
   readonly #deps: LeaseGuardDeps
@@ -71,6 +73,7 @@ export class LeaseGuard implements Fence {
   #killed: Server | null = null
   /** Each new guard gets a higher generation in the lease file, by which an older guard sees that it has been replaced. */
   #generation = 0
+  /** Numbers the writes of the lease file. The guard does not act on it. */
   #sequence = 0
   #activating: Promise<boolean> | null = null
   #isDisabled = false

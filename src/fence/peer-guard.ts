@@ -27,7 +27,10 @@ interface Binding {
   readonly file: FileHandle
   /** The offset from the agent's clock to the guard's. It is never measured again, so that the lease stays expired after a sleep of the host. */
   readonly offsetMs: number
-  /** What the file tells the guard: the postmaster, the deadline, and how long after that deadline a suspended server is killed. */
+  /**
+   * What the file tells the guard: the postmaster, the deadline, and how long after that deadline a suspended server is killed. Two values of
+   * `deadlineMs` are orders instead of times: 0 to resume the server, and 1 to kill it.
+   */
   record: PeerRecord
   /**
    * The bytes of `record` as last written, which `extend` updates in place. It is `null` if an earlier agent wrote the record, or if it orders the
@@ -76,6 +79,7 @@ export class PeerLeaseGuard implements PeerGuard {
     const { buffer } = await file.read(Buffer.alloc(RECORD_BYTES), 0, RECORD_BYTES, 0)
     const record = parsePeerRecord(buffer)
     if (record && record.deadlineMs !== 0 && this.#isRunningPostmaster(record)) {
+      // An inherited lease is never extended (`printed: null`), so it needs no offset between the clocks.
       this.#binding = { path, file, offsetMs: 0, record, printed: null, watcher: null, echoes: [] }
       const { buffer: text, bytesRead } = await file.read(
         Buffer.alloc(TERMS_AREA.maxBytes),
@@ -259,7 +263,7 @@ export class PeerLeaseGuard implements PeerGuard {
   }
 }
 
-/** The deadline 0 orders the guard to resume the server, and 1 to kill it. Any other deadline may have been extended by echoes. */
+/** The deadline that the guard acts on. Echoes may have extended the one in the record, unless that is an order (0 or 1). */
 function deadlineOf({ record: { deadlineMs }, file }: Binding): number {
   return deadlineMs <= 1 ? deadlineMs : Math.max(deadlineMs, echoedUntil(file.fd))
 }

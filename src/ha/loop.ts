@@ -82,15 +82,18 @@ export class Loop {
   }
 
   /**
-   * Runs a cycle for new problems, because only a cycle writes the member key. It never does so twice in a row, because a problem's text
-   * may change with every cycle.
+   * Wakes the loop if the problems have changed, because only a cycle writes the member key. It never does so twice in a row: a problem's text may
+   * change with every cycle, and the loop would then never sleep.
    */
   #publishSoon(hasNewProblems: boolean): void {
     this.#ranForProblems = hasNewProblems && !this.#ranForProblems
     if (this.#ranForProblems) this.wake()
   }
 
-  /** If a hung disk has a short stall timeout, starts the one watcher that wakes the loop while a test write is late. */
+  /**
+   * A primary with synchronous standbys may fail over from a hung disk sooner than from other stalls (`quickStallLimitMs`). While that applies, one
+   * watcher runs, which wakes the loop if a test write to the disk is late.
+   */
   #watchDisk(ha: Sleeper & Pick<Ha, 'sql' | 'probes' | 'wake'>, signal: AbortSignal): void {
     if (this.#watchesDisk || quickStallLimitMs(ha) === null) return
     this.#watchesDisk = true
@@ -161,41 +164,41 @@ export class Loop {
       case 'sync':
       case 'initialize':
       case 'members':
-        return this.#wakeIfMembersChanged(ha, signal)
+        return this.#wakeIfStateChanged(ha, signal)
       case 'status':
         return
     }
   }
 
-  /** What `#membersChanged` last saw of the keys whose change wakes the loop. */
-  #lastMembers = ''
-  /** Whether a read for `#membersChanged` is running. `again`: an event has arrived during that read. */
-  #membersRead: 'none' | 'running' | 'again' = 'none'
+  /** The waking state as last read: the `initialize` key, the version of the `sync` key, and the `wakingFields` of each member. */
+  #lastWakingState = ''
+  /** Whether a read for `#wakingStateChanged` is running. `again`: an event has arrived during that read. */
+  #wakingStateRead: 'none' | 'running' | 'again' = 'none'
 
   /** Only one read runs at a time, however many events arrive. One more read follows for the events that arrived meanwhile. */
-  async #wakeIfMembersChanged(ha: Pick<Ha, 'clock' | 'dcs'>, signal: AbortSignal): Promise<void> {
-    if (this.#membersRead !== 'none') {
-      this.#membersRead = 'again'
+  async #wakeIfStateChanged(ha: Pick<Ha, 'clock' | 'dcs'>, signal: AbortSignal): Promise<void> {
+    if (this.#wakingStateRead !== 'none') {
+      this.#wakingStateRead = 'again'
       return
     }
     do {
-      this.#membersRead = 'running'
-      if (await this.#membersChanged(ha, signal)) this.wake()
+      this.#wakingStateRead = 'running'
+      if (await this.#wakingStateChanged(ha, signal)) this.wake()
     } while (this.#mustReadAgain())
-    this.#membersRead = 'none'
+    this.#wakingStateRead = 'none'
   }
 
   #mustReadAgain(): boolean {
-    return this.#membersRead === 'again'
+    return this.#wakingStateRead === 'again'
   }
 
-  async #membersChanged(ha: Pick<Ha, 'clock' | 'dcs'>, signal: AbortSignal): Promise<boolean> {
+  async #wakingStateChanged(ha: Pick<Ha, 'clock' | 'dcs'>, signal: AbortSignal): Promise<boolean> {
     const outcome = await withBudget(ha.clock, 1000, signal, (budget) => ha.dcs.load(budget))
     if (outcome.kind !== 'done') return false
     const { members, sync, initialize } = outcome.value
     const seen = JSON.stringify([initialize, sync.version, members.map(wakingFields)])
-    const changed = seen !== this.#lastMembers
-    this.#lastMembers = seen
+    const changed = seen !== this.#lastWakingState
+    this.#lastWakingState = seen
     return changed
   }
 }

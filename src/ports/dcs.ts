@@ -27,7 +27,10 @@ export interface Lease {
   readonly sentAt: Instant
   /** The DCS promises to keep the lock for this long after `sentAt`. Its own rules may make that less than the requested `ttl`. */
   readonly lastsMs: number
-  /** The DCS keeps the lock for this long if a renewal reaches it without delay. This is set only if it is more than `lastsMs`. */
+  /**
+   * The full length of a lease: the DCS keeps the lock for this long if a renewal reaches it without delay. It is set only by a DCS that may promise
+   * less in `lastsMs`, such as ZooKeeper. `lastsMs` gives the end of this lease, and `termMs` sizes the watchdog's timeout and the leader's cycle.
+   */
   readonly termMs?: number
 }
 

@@ -96,6 +96,7 @@ export class Scheduler {
   #isDue(task: Task): boolean {
     const now = this.#parts.clock.now()
     try {
+      // A job without a `key` function gets the constant key '', because `null` would keep it from running.
       const key = task.job.key ? task.job.key() : ''
       if (task.job.key && key !== task.key) task.dueAt = later(now, task.schedule.delayMs ?? 0)
       if (key === null) task.failures = 0

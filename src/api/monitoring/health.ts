@@ -21,8 +21,8 @@ interface Conditions {
 }
 
 /** A health check answers 200 or 503, whatever its path (spec rest-api.md 6.2). */
-export function healthCode(target: Target, picture: MemberSnapshot): 200 | 503 {
-  return isHealthy(target, picture) ? 200 : 503
+export function healthCode(target: Target, snapshot: MemberSnapshot): 200 | 503 {
+  return isHealthy(target, snapshot) ? 200 : 503
 }
 
 /**
@@ -36,21 +36,21 @@ export function isDecidedByLock({ path, query }: Target, { view, settings }: Mem
   )
 }
 
-function isHealthy({ path: asked, query }: Target, picture: MemberSnapshot): boolean {
+function isHealthy({ path: asked, query }: Target, snapshot: MemberSnapshot): boolean {
   const path = asked === '/' ? '/primary' : asked
   const has = (...words: readonly string[]): boolean => words.some((word) => path.includes(word))
-  const ok = conditions(picture, query)
-  const withTags = (condition: boolean): boolean => condition && tagsMatch(picture.status.configuredTags, query)
+  const ok = conditions(snapshot, query)
+  const withTags = (condition: boolean): boolean => condition && tagsMatch(snapshot.status.configuredTags, query)
   const leads = ok.primary || ok.standbyLeader
   // `standby` is the role that the `sync` key gives this standby, or `null` for an asynchronous one.
-  const { standby } = picture
+  const { standby } = snapshot
 
   if (has('standby_leader', 'standby-leader')) return ok.standbyLeader
   if (has('leader')) return ok.leader
   if (has('master', 'primary', 'read-write')) return ok.primary
   if (has('replica')) return withTags(ok.replica)
   if (has('read-only') && !has('sync', 'quorum')) return withTags(leads || ok.replica)
-  if (has('health')) return withTags(picture.state === 'running')
+  if (has('health')) return withTags(snapshot.state === 'running')
   switch (path) {
     case '/sync':
     case '/synchronous':
@@ -60,7 +60,7 @@ function isHealthy({ path: asked, query }: Target, picture: MemberSnapshot): boo
     case '/async':
     case '/asynchronous':
       // Without a view of the DCS, a standby cannot know that it is not a synchronous one.
-      return withTags(picture.status.view !== null && standby === null && ok.replica)
+      return withTags(snapshot.status.view !== null && standby === null && ok.replica)
     case '/read-only-quorum':
       return withTags(leads || (standby === 'quorum_standby' && ok.replica))
     case '/read-only-sync':
@@ -71,9 +71,9 @@ function isHealthy({ path: asked, query }: Target, picture: MemberSnapshot): boo
   }
 }
 
-function conditions(picture: MemberSnapshot, query: Target['query']): Conditions {
-  const { status, role } = picture
-  const replica = isReplicaOk(picture, query)
+function conditions(snapshot: MemberSnapshot, query: Target['query']): Conditions {
+  const { status, role } = snapshot
+  const replica = isReplicaOk(snapshot, query)
   // In a pause without the DCS, the lock is unknown and the server's role alone decides.
   if (!status.view && status.settings.paused) {
     const primary = role === 'primary'
@@ -83,10 +83,10 @@ function conditions(picture: MemberSnapshot, query: Target['query']): Conditions
   if (!status.holdsLock) return { primary: false, standbyLeader: false, leader: false, replica }
   if (!status.settings.standbyCluster) {
     // A new leader holds the lock for some time before its server takes writes.
-    const leader = !query.has('writable') || isWritable(picture)
+    const leader = !query.has('writable') || isWritable(snapshot)
     return {
-      // In an upgrade with a second cluster, only the active one passes `/primary`, so a load balancer follows the cutover. A new leader also fails
-      // the check while its promotion waits for the synchronous standbys (`awaitsStandbys`).
+      // In an upgrade with a second cluster, the cluster without the clients (`isClosed`) fails `/primary`, so a load balancer follows the cutover. A
+      // new leader also fails the check while its promotion waits for the synchronous standbys (`awaitsStandbys`).
       primary: leader && status.isClosed !== true && status.awaitsStandbys !== true,
       standbyLeader: false,
       leader,
@@ -121,17 +121,17 @@ function isWritable({ observation, status }: MemberSnapshot): boolean {
 }
 
 /** Whether this is a running replica that may serve reads. One whose data are not in the leader's history (`onDeadTimeline`) may not. */
-function isReplicaOk(picture: MemberSnapshot, query: Target['query']): boolean {
+function isReplicaOk(snapshot: MemberSnapshot, query: Target['query']): boolean {
   const wanted = query.get('replication_state')
   return (
-    picture.role === 'replica' &&
+    snapshot.role === 'replica' &&
     // The observation of the server is cached, so it may be from before a promotion.
-    !['promoted', 'primary'].includes(picture.status.role) &&
-    picture.state === 'running' &&
-    picture.status.onDeadTimeline !== true &&
-    !isNoloadbalance(picture.status.configuredTags) &&
-    !isLagging(picture, query.get('lag')) &&
-    (wanted === undefined || wanted === picture.replicationState)
+    !['promoted', 'primary'].includes(snapshot.status.role) &&
+    snapshot.state === 'running' &&
+    snapshot.status.onDeadTimeline !== true &&
+    !isNoloadbalance(snapshot.status.configuredTags) &&
+    !isLagging(snapshot, query.get('lag')) &&
+    (wanted === undefined || wanted === snapshot.replicationState)
   )
 }
 

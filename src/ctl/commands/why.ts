@@ -25,7 +25,11 @@ import { stalledMembersText } from '../why/present-trouble.ts'
 /** At most this many other incidents are listed below the one that is explained. */
 const OTHERS_MAX = 5
 
-/** Explains what happened and why. It merges the journals of all members, and divides their events into incidents (`stories` in the JSON). */
+/**
+ * Explains what happened and why. It merges the journals of all members, and divides their events into incidents. A second round asks the former
+ * leaders that have no key in the DCS. `stories` are the incidents that are explained in full: the last major one, or with `--since` all of that
+ * time. The text has the present state, the missing journals, the stories, and the titles of other incidents, in that order.
+ */
 export default defineCommand({
   description:
     'Explain the last failover, switchover, demotion, refusal or restart: the observations, the deciding rule, the other candidates and the duration.',
@@ -40,7 +44,7 @@ export default defineCommand({
     const sinceMs = since === null ? null : parseSince(since, clock.wallMs())
     const name = clusterName(session, args.cluster)
     const present = await presentState(session, name, groupOrConfigured(session, group))
-    const [{ journals, withoutJournal }, trouble] = await Promise.all([
+    const [{ journals, withoutJournal }, stallText] = await Promise.all([
       readJournals(session, present.members, sinceMs),
       json ? '' : stalledMembersText(session, present.members),
     ])
@@ -54,10 +58,11 @@ export default defineCommand({
       : []
     const unlistedJournals =
       unlistedMembers.length > 0 ? (await readJournals(session, unlistedMembers, sinceMs)).journals : []
-    const found =
+    const incidents =
       unlistedJournals.length > 0 ? findIncidents(mergedEvents([...journals, ...unlistedJournals])) : incidentsOfListed
-    const main = lastMajorIncident(found)
-    const stories = sinceMs === null ? (main ? [main] : []) : found.filter(({ until }) => until >= sinceMs)
+    const lastMajor = lastMajorIncident(incidents)
+    const stories =
+      sinceMs === null ? (lastMajor ? [lastMajor] : []) : incidents.filter(({ until }) => until >= sinceMs)
     // These former leaders have no key in the DCS, and gave no journal.
     const gone = formerLeaders(stories)
       .filter(
@@ -79,7 +84,7 @@ export default defineCommand({
       terminal.write(`${JSON.stringify(JSON.parse(printJson(document)), null, 2)}\n`)
       return
     }
-    terminal.write(`Now: ${present.words(withoutJournal)}\n${trouble}`)
+    terminal.write(`Now: ${present.words(withoutJournal)}\n${stallText}`)
     for (const { member, reason } of present.namesUnreachableMembers ? [] : missingJournals)
       terminal.write(`${member} gave no journal: ${reason}\n`)
     if (present.lastLeader && ![...journals, ...unlistedJournals].some(({ member }) => member === present.lastLeader))
@@ -93,9 +98,9 @@ export default defineCommand({
     if (stories.length === 0) terminal.write(sinceMs === null ? NOTHING : `Nothing has happened since ${since}.\n`)
     terminal.write(stories.map(incidentText).join('\n'))
     // The incident may have ended with another leader than the present one. It is then not the whole explanation.
-    if (main && stories.includes(main) && hasLeaderChangedSince(main, present.leader))
+    if (lastMajor && stories.includes(lastMajor) && hasLeaderChangedSince(lastMajor, present.leader))
       terminal.write(`\n${leaderChangedText(present.leader)}\n`)
-    const rest = sinceMs === null ? found.filter((one) => one !== main) : []
+    const rest = sinceMs === null ? incidents.filter((one) => one !== lastMajor) : []
     // If the list is too long, agent starts are left out. Each reboot causes one, and they must not push a failover out of the list.
     const others = (rest.length > OTHERS_MAX ? rest.filter(({ kind }) => kind !== 'start') : rest).slice(-OTHERS_MAX)
     if (others.length > 0)

@@ -140,14 +140,18 @@ export interface RaftTrouble {
   readonly waitingAgent?: string
 }
 
-/** Explains why the built-in Raft does not work, as when too few voters run. Returns `null` with another DCS, or if no voter answers. */
+/**
+ * Explains why the built-in Raft does not work, as when too few voters run. Returns `null` with another DCS, if no voter answers, or if a majority of
+ * the voters is there.
+ */
 export async function raftTrouble({ raft, clock, signal }: Session): Promise<RaftTrouble | null> {
   const deadline = later(clock.now(), LIMIT_MS)
   const time = clock.deadline(deadline, signal)
   try {
     const { self, members, waiting } = await raft.status({ deadline, signal: time.signal })
     const voters = members.filter(({ isVoter }) => isVoter)
-    // `waiting` says why the member that answers takes no part in a group yet. `isThere` means that this member is in contact with a voter.
+    // `self` is the member that has answered, and `waiting` says why it takes no part in a group yet. A voter `isThere` if `self` is in contact with
+    // it.
     if (waiting) {
       const absent = voters.filter((one) => !one.isThere && one.address !== self).map(({ address }) => address)
       const unreached = absent.length === 0 ? '' : `\nIt has no connection to the voters at ${absent.join(', ')}.`

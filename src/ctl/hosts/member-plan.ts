@@ -32,7 +32,7 @@ export interface MemberFacts {
   readonly leader: string | null
   /** The synchronous standbys in the `sync` key. */
   readonly synchronous: readonly string[]
-  /** The members of the Raft group, including witnesses and hosts that are down. */
+  /** The members of the Raft group, including witnesses and hosts that are down. `isThere` says that one is reachable. */
   readonly group: readonly RaftMember[]
 }
 
@@ -56,7 +56,10 @@ export interface MemberPlan {
 
 const HBA = ['postgresql', 'pg_hba']
 
-/** Returns the plan, or the reason for a refusal. */
+/**
+ * Returns the plan, or the reason for a refusal. It first identifies the leaving host and checks the request. It then changes the `pg_hba` rules,
+ * adapts the synchronous settings to the new number of servers, and derives the new host's file from the result.
+ */
 export function planMembers(
   facts: MemberFacts,
   { leaving: named, joining, isWitness }: MemberRequest,
@@ -84,8 +87,8 @@ export function planMembers(
   const strict = strictChange(facts, hosts.length, hostsIn(changed).length)
   const leavingVoters = group.filter((one) => voterHost(one) === leaving).map((one) => one.address)
   const voters = group.filter((one) => voterHost(one) !== leaving)
-  const recorded = statusSettings(facts, leaving, joining, voters.length + (joining ? 1 : 0))
-  const next = mergePatch(dynamic, { ...patch, ...strict.patch, ...recorded, postgresql: { pg_hba: changed } })
+  const statusPatch = statusSettings(facts, leaving, joining, voters.length + (joining ? 1 : 0))
+  const next = mergePatch(dynamic, { ...patch, ...strict.patch, ...statusPatch, postgresql: { pg_hba: changed } })
   const file = joining && joiningFile(facts, joining, voters, next)
   return {
     leaving,
@@ -110,6 +113,7 @@ export function withHosts(dynamic: JsonObject, addresses: readonly string[]): Js
   const gone = hosts.filter((address) => !addresses.includes(address))
   const changed = rules.flatMap((rule) => [
     ...(gone.some((address) => isFor(rule, address)) ? [] : [rule]),
+    // `withRuleCopy` returns the rule itself first, so `slice(1)` leaves only the copy.
     ...added.flatMap((address) => withRuleCopy(rule, model, address).slice(1)),
   ])
   return mergePatch(dynamic, { postgresql: { pg_hba: changed } })
@@ -139,7 +143,7 @@ const awaitedHosts = (dynamic: JsonObject): readonly string[] => clusterSettings
  * Forecasts the single points of failure once the new host runs and all standbys have caught up. A host that is down now is assumed to stay down.
  */
 function forecastNotes(
-  { own, running, leader: present, members }: MemberFacts,
+  { own, running, leader: currentLeader, members }: MemberFacts,
   dynamic: JsonObject,
   staying: readonly RaftMember[],
   { joining, isWitness }: MemberRequest,
@@ -151,7 +155,7 @@ function forecastNotes(
   const added = joining ? [{ name: joining.name, data: memberDataFrom({}), session: null, version: version('0') }] : []
   const planned = [...members.filter(({ name }) => up.includes(name)), ...(isWitness ? [] : added)]
   const cluster = { view: { ...EMPTY_VIEW, members: planned }, settings }
-  const leader = present ?? own.name
+  const leader = currentLeader ?? own.name
   return singlePointsOfFailure({
     settings,
     leader,

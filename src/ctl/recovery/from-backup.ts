@@ -65,8 +65,12 @@ const NO_SETTINGS =
   'This host has no repository settings from matriarchctl backups --setup, so pgBackRest used its own configuration or its default path. If the backups are elsewhere, pass --repository DIRECTORY or --repository s3://BUCKET/PATH'
 
 /**
- * Runs `matriarchctl recover --from-backup`. It restores into a separate folder, and renames that to the data directory last, so a run that is
- * killed starts over.
+ * Runs `matriarchctl recover --from-backup`. It restores into a separate folder, and renames that to the data directory last, so a run that is killed
+ * starts over. The stages are:
+ * 1. Check that the old cluster is dead, and plan the restore.
+ * 2. Restore the backup.
+ * 3. Ask the user to confirm, and repeat the checks. A refusal removes the restored copy.
+ * 4. Write the dynamic configuration and the DCS keys, and move the copy into place.
  */
 export async function recoverFromBackup(
   session: Session,
@@ -88,10 +92,10 @@ export async function recoverFromBackup(
   const copyDir = recoveryStagingDir(member.dataDir)
   // `place` describes the temporary server that has run on the restored copy, with its directory and its log file.
   const { systemIdentifier, place } = await restore(session, member, origin, copyDir)
-  const found = await dynamicConfig(session, view, copyDir)
-  terminal.write(`${shortfallText(origin)}The dynamic configuration is that of ${found.source}.
+  const dynamic = await dynamicConfig(session, view, copyDir)
+  terminal.write(`${shortfallText(origin)}The dynamic configuration is that of ${dynamic.source}.
 All later commits are lost. Make sure that the old hosts are off: if they run, this causes split-brain.
-${strictModeText(settingsOf(found.document), true)}`)
+${strictModeText(settingsOf(dynamic.document), true)}`)
   // A lost primary's last WAL can take `QUIET_MS` to reach the archive, so a write this recent is only a warning.
   if (lastWriteMs !== null && clock.wallMs() - lastWriteMs < QUIET_MS)
     terminal.write(`WARNING: ${cluster} has archived WAL at ${printUtcSeconds(lastWriteMs)}, and may still run.\n`)
@@ -100,12 +104,12 @@ ${strictModeText(settingsOf(found.document), true)}`)
     // The checks are repeated, because the restore may have taken hours.
     await requireDeadCluster(session, cluster)
     await requireQuietArchive(session, origin, lastWriteMs)
-    await refuseBesidePartner(session, found.document, systemIdentifier)
+    await refuseBesidePartner(session, dynamic.document, systemIdentifier)
   } catch (error) {
     await removeUnfinished(place)
     throw error
   }
-  const document = await withStorageOfHost(session, { cluster, member, storage }, found.document)
+  const document = await withStorageOfHost(session, { cluster, member, storage }, dynamic.document)
   const config = recoveredConfig(withOwnHosts(session, document), clock.wallMs())
   // The configuration is cached in the restored directory, and then written to the DCS. Each step returns why it has failed, or `null`.
   const failed =
@@ -226,7 +230,7 @@ function restore(
   const { terminal, clock, signal } = session
   const { binDir, backup, until } = origin
   return withPrivateServerSettings(dataDir, binDir, async (place) => {
-    // This removes what a killed run has left. Root removes nothing.
+    // This removes what a killed run has left. A run as root removes nothing, because `copyPlaceObstacle` is about to refuse it.
     if (process.geteuid?.() !== 0) await removeUnfinished(place)
     const obstacle = await copyPlaceObstacle(place, backup)
     if (obstacle !== null) throw new CtlError(`Nothing was changed: ${obstacle}`)
@@ -283,10 +287,10 @@ async function prepareDcs(
     return createGroupOffline(ownRaftOptions(session), withPrefix(clusterPrefix(session, cluster), keys))
   }
   // The old keys describe WAL and standbys that no longer exist.
-  const place = { cluster, group: null }
-  await askStore(session, place, (store, budget) => store.deleteCluster(budget))
-  await askStore(session, place, (store, budget) => store.writeConfig(config, null, budget))
-  await askStore(session, place, (store, budget) =>
+  const clusterRef = { cluster, group: null }
+  await askStore(session, clusterRef, (store, budget) => store.deleteCluster(budget))
+  await askStore(session, clusterRef, (store, budget) => store.writeConfig(config, null, budget))
+  await askStore(session, clusterRef, (store, budget) =>
     store.writeInitialize(systemIdentifier, { createOnly: true }, budget),
   )
   return null

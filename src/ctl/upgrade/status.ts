@@ -49,7 +49,7 @@ export interface Waivers {
 
 export interface Obstacle {
   readonly text: string
-  /** True if the obstacle may go away by itself in a moment. */
+  /** The obstacle is temporary: it may pass by itself in a moment. */
   readonly passes: boolean
 }
 
@@ -67,7 +67,7 @@ export async function upgradeStatus(
   const promoted = await Promise.all(
     [sides.old, sides.new].map(async ({ scope, server }) => ((await hasNewLeader(server)) ? [scope] : [])),
   )
-  const [activeRouters, standbyRouters] = [
+  const [publisherRouters, subscriberRouters] = [
     await sides[record.clients].routers(),
     await sides[otherSide(record.clients)].routers(),
   ]
@@ -78,7 +78,7 @@ export async function upgradeStatus(
   return {
     mismatchRisks,
     verification: await lastVerification([publisher, subscriber]),
-    strandedRouters: activeRouters.filter((router) => !standbyRouters.includes(router)),
+    strandedRouters: publisherRouters.filter((router) => !subscriberRouters.includes(router)),
     newLeaders: promoted.flat(),
     record,
     followers: await subscriptionStates(publisher, record.slots),
@@ -183,7 +183,10 @@ export function statusText(scope: string, status: UpgradeStatus): string {
   return `${lines.join('\n')}\n`
 }
 
-/** Lists the definitions that only one cluster has. `activeCluster` names the cluster that has the clients. */
+/**
+ * Lists the definitions that only one cluster has. `activeCluster` names the cluster that has the clients. `onlyThere` has its definitions, and
+ * `onlyHere` those of the `other` cluster.
+ */
 export function differenceLines(
   differences: readonly Differences[],
   activeCluster: string,
@@ -221,7 +224,7 @@ function limitedLines(where: string, lines: readonly string[]): readonly string[
   ]
 }
 
-/** The roles that the configuration of a member names. */
+/** The roles that the agents may log in with: `postgres`, and each user in this member's `postgresql.authentication`. */
 export function agentRoles({ config: { document } }: Session): readonly string[] {
   const postgresql = isObject(document['postgresql']) ? document['postgresql'] : {}
   const authentication = isObject(postgresql['authentication']) ? postgresql['authentication'] : {}

@@ -13,11 +13,11 @@ import { actionText, fromToPhrase, stepWords } from './step-words.ts'
 import type { Incident, Outage } from './story.ts'
 
 /**
- * Writes the line "Why" of an incident (`Incident`) for `matriarchctl why`, and works out how long its phases took. Both come from the members'
- * journals. The incident's `subject` is the member that it concerns, and its `anchor` is the event that gives it its kind, such as the acquisition of
- * the lock. `from` is the time of its first sign. `leaders` names the leader before and after, if the lock was taken. `isFormerSilent` means that the
- * former leader's journal cannot be read. `request` is the switchover or failover that was asked for, and `outage` is set if all members were down.
- * `causesOf` gives the events that can have caused the incident, which are mainly those up to its anchor.
+ * Writes the line "Why" of an incident (an `Incident`, named `story` in the code) for `matriarchctl why`, and works out how long its phases took.
+ * Both come from the members' journals. The incident's `subject` is the member that it concerns, and its `anchor` is the event that gives it its
+ * kind, such as the acquisition of the lock. `from` is the time of its first sign. `leaders` names the leader before and after, if the lock was
+ * taken. `isFormerSilent` means that the former leader's journal cannot be read. `request` is the switchover or failover that was asked for, and
+ * `outage` is set if all members were down. `causesOf` gives the events that can have caused the incident, which are mainly those up to its anchor.
  */
 
 /** Explains why the incident happened, and what delayed it. */
@@ -43,7 +43,11 @@ function delaySentences({ events, subject }: Incident): readonly string[] {
   ]
 }
 
-/** Names the first cause of an incident. The text says "may" if the journal that would prove it cannot be read. */
+/**
+ * Names the first cause of an incident. Planned work, requests, outages and special kinds of incident explain themselves. Otherwise the first of
+ * these that says anything is used: a revocation by fast failover, the journal of the former leader or the subject, and what other members saw. The
+ * text says "may" if the journal that would prove the cause cannot be read.
+ */
 function firstCause(story: Incident): string {
   const { leaders, subject, request, anchor } = story
   // A step of an upgrade or of a restore brings its own explanation.
@@ -265,7 +269,7 @@ export function takeoverPhases(story: Incident): readonly StoryTime[] {
   if (!isLockTaking(anchor) || outage) return []
   const revoked = causesOf(story).find((event) => isStep(event, 'did', 'revoke leader key'))
   const silentMs = numberOf(revoked?.detail.silentMs)
-  // Outside an outage, the only upper bound among the times is the wait for the lease.
+  // Without an outage, the only time that `storyTimes` marks with `isLimit` is the wait for the lease.
   const leaseMs = storyTimes(story).find(({ isLimit }) => isLimit)?.ms
   const start = revoked ? 'then' : request ? 'the request' : 'the first sign'
   const promoted = endOfPromotion(events)

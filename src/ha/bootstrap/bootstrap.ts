@@ -118,6 +118,7 @@ function mustWaitForData(
   updateBootstrap(memory, { missingSince })
   const mustWait = missingSince !== null && elapsedMs(missingSince, clock.now()) < settings.ttlMs
   if (!obstacle && !mustWait) return false
+  // If the obstacle is only that a member is `absent`, nothing has been seen that hints at data.
   if (obstacle?.kind !== 'absent')
     journalSeen(c, 'no initialize key, yet there may be data', { member: obstacle?.member ?? null })
   return true
@@ -254,8 +255,8 @@ async function attemptFacts(
   // `result` is `null` until the setup (the roles and the user's script) has run. It is also `false` if the data could not be created.
   const { result: isSetUp } = memory.bootstrap
   const setup = isSetUp === null ? 'due' : isSetUp ? 'done' : 'failed'
-  // A restored backup can have the same system identifier as an existing cluster that the bootstrap must yield to. So the identifier is read
-  // only after the check for such a cluster.
+  // `whyToAbandon` takes an `initialize` key with this member's system identifier for this bootstrap's own write. But a restored backup can have the
+  // same identifier as an existing cluster that the bootstrap must yield to. So the identifier is read only after the check for such a cluster.
   if (setup === 'done' && !mustYieldBootstrap(c)) {
     dataDirectory.forgetSystemIdentifier()
     setSystemIdentifier(memory, await dataDirectory.systemIdentifier(c.signal))
@@ -275,6 +276,7 @@ async function publishNewCluster(c: Cycle, identifier: string): Promise<CycleRes
   const { memory, settings, callbacks, postgres, name, clock } = c
   if (!(await c.fence.activate(later(clock.now(), settings.ttlMs), settings.ttlMs)))
     return giveUp(c, 'The watchdog or the lease guard could not be armed, so this member cannot lead the new cluster')
+  // With `all`, the keys that the view already shows are written too, so that a write that got no answer is repeated.
   const keysWritten = await writeClusterKeys(c, 'all')
   if (keysWritten === 'refused') return result('initialize-lost')
   const isSynchronous = syncMode(settings) !== 'off'
@@ -318,8 +320,9 @@ async function giveUp(
     log.info('The bootstrap has failed, so the initialize key is deleted and any member may try again')
     await withDcsBudget(c, (budget) => c.dcs.deleteInitialize(budget))
   }
+  // The data directory is renamed to `<name>.failed`. If that fails, `abandon` deletes the data, or marks them so that no agent starts them.
   await c.dataDirectory.moveAside()
-  // Data whose system identifier is already in `initialize` are kept: they are set up, and no other bootstrap could take their place.
+  // Data whose system identifier is already in `initialize` are spared that: they are set up, and no other bootstrap could take their place.
   if (c.view.initialize === null || c.view.initialize !== c.memory.bootstrap.systemIdentifier)
     await c.bootstrap.abandon()
   updateBootstrap(c.memory, { active: false })

@@ -17,6 +17,7 @@ type Enrolling = Pick<PeerLeaseContext, 'name' | 'clock' | 'signal' | 'send'> & 
   readonly evidence: Pick<TimeoutEvidence, 'recordRoundTrip' | 'hadSlowRoundTrip'>
 }
 
+/** A replica or a witness that may become a voter. It is not a candidate in an election. */
 export interface Candidate {
   readonly name: string
   readonly url: string | null
@@ -98,6 +99,8 @@ async function enrollOne(
   // A timeout below the default must not exclude a voter, so the round trip is judged by the default. The heartbeats show later whether the
   // shorter timeout can be used.
   const referenceTimeoutMs = Math.max(timeoutMs, PEER_LEASE_MS.default)
+  // `roundTripMs` is the longest acceptable round trip, the timeout divided by `ROUND_TRIP_SHARE`. The request may take up to `silenceMs`, half the
+  // timeout, so that a slower round trip can still be measured and reported.
   const { roundTripMs, silenceMs } = peerTiming(referenceTimeoutMs)
   const sentAt = c.clock.now()
   const answer = await withBudget(c.clock, silenceMs, c.signal, (budget) =>

@@ -1,6 +1,6 @@
 /**
  * With fast failover the primary may write only while it holds a short peer lease from its voters, usually its replicas. One such lease with fixed
- * voters is an *epoch*. A voter answers three requests:
+ * voters is an *epoch*. Apart from a notice that the leader key has been revoked, an enrolled voter answers three requests:
  * - a heartbeat, by which it *promises* not to help revoke the leader key for one timeout;
  * - once that promise has expired, another voter's request to *consent* to the revocation;
  * - the primary's request to be *released*, when it gives the lease up (disarms).
@@ -27,9 +27,9 @@ export interface Vote {
   /** The voter gives no consent before this moment. It never moves back, because the primary may hold a lease from any granted heartbeat. */
   readonly promisedUntil: Instant
   /**
-   * The wait before this voter revokes the leader key counts from here. That is normally `promisedUntil`. But the primary's lease guard can also
-   * renew the lease by an *echo*, a query to this voter's PostgreSQL. The promise then counts from when the agent saw the echo, and this time from
-   * when it may have been sent, which is much earlier if the agent has stalled.
+   * The wait before this voter revokes the leader key counts from here. That is normally `promisedUntil`. The two differ after an *echo*, a query to
+   * this voter's PostgreSQL by which the primary's lease guard renews the lease. `promisedUntil` then counts from when this agent saw the echo, and
+   * `revocableFrom` from the earliest time at which it may have been sent. That is much earlier if this agent has stalled.
    */
   readonly revocableFrom: Instant
   /** The newest heartbeat; `null`: the primary has not armed this epoch yet. */
@@ -61,7 +61,7 @@ function renewed(vote: Vote, heartbeat: Heartbeat, now: Instant): Vote {
 
 /**
  * The vote after an echo that the primary's guard has sent between `since` and `now`. If `since` is `null`, the guard may have sent none: the promise
- * is then extended all the same, but `revocableFrom` stays.
+ * is then extended in case it has sent one, but `revocableFrom` stays.
  */
 export function voteAfterEcho(vote: Vote, since: Instant | null, now: Instant): Vote {
   const { enrolledMs } = vote

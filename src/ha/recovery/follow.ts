@@ -46,7 +46,10 @@ export function followLeader(c: Follower, { lock, isPaused, isStandbyCluster }: 
  */
 export async function follow(c: Follower, following: CycleResult, isBehindRemote = false): Promise<CycleResult> {
   const own = await runningTimeline(c)
+  // After a restore of the DCS, the leader may have begun a timeline with the same number as this standby's (data/reused-timeline.ts). With a sign of
+  // that, `chooseUpstream` gives no upstream until the WAL of the two has been compared.
   await watchForReuse(c, own, !own?.isStreaming && (await hasLeaderAsUpstream(c)))
+  // `reconcile` returns `null` if the upstream has to be chosen again, and then gets one more try in this cycle.
   return (await reconcile(c, following, isBehindRemote)) ?? (await reconcile(c, following, isBehindRemote)) ?? following
 }
 
@@ -62,7 +65,13 @@ async function runningTimeline(c: Follower): Promise<OwnTimeline | null> {
   return seen && timeline ? { timeline, isStreaming: streamedTimeline(seen) !== null } : null
 }
 
-/** @returns `null`: the comparison with the leader has withheld or released the upstream, which has to be chosen again */
+/**
+ * Brings the standby in line with its upstream, in three stages:
+ * 1. Find how its recovery settings have to change, unless there is a reason to keep its connection.
+ * 2. If there are signs of divergence, compare its history with the leader's. A repair that this begins ends the call.
+ * 3. Apply the change by a reload or a restart. A standby that is stuck at the leader's fork is restarted too.
+ * @returns `null` if the comparison has changed whether this standby may have an upstream, so that the one chosen before it is outdated
+ */
 async function reconcile(c: Follower, following: CycleResult, isBehindRemote: boolean): Promise<CycleResult | null> {
   const upstream = chooseUpstream(c)
   const keepReason = whyKeepConnection({
@@ -116,12 +125,12 @@ async function historyFacts(c: Follower, isBehindRemote: boolean): Promise<Omit<
   const seen = await observeServer(c)
   const leaderTimeline = leaderMember(c.view)?.data.timeline ?? null
   // A promotion by hand in a standby cluster leaves the history file of a timeline that the leader does not have.
-  const next =
+  const laterHistory =
     c.settings.standbyCluster && leaderTimeline && (await c.dataDirectory.timelineHistory(timeline(leaderTimeline + 1)))
   return {
     timeline: isStarting(c.postgres.state) ? null : c.memory.position.timeline,
     leaderTimeline,
     isStreaming: seen !== null && streamedTimeline(seen) !== null,
-    mayHaveForked: isBehindRemote || Boolean(next) || (await startsOnAnotherTimeline(c)),
+    mayHaveForked: isBehindRemote || Boolean(laterHistory) || (await startsOnAnotherTimeline(c)),
   }
 }

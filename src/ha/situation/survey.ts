@@ -74,10 +74,12 @@ export async function surveyOutage(
 ): Promise<Survey> {
   const { settings, postgres } = c
   reportOutage(c)
-  const isInCharge = !settings.paused && !c.signal.aborted && postgres.isAlive()
+  const managesLiveServer = !settings.paused && !c.signal.aborted && postgres.isAlive()
   const mayWrite =
-    isInCharge && ((await isPrimaryOrPromoting(c)) || (isStarting(postgres.state) && (await comesUpAsPrimary(c))))
+    managesLiveServer &&
+    ((await isPrimaryOrPromoting(c)) || (isStarting(postgres.state) && (await comesUpAsPrimary(c))))
   const role = mayWrite ? 'primary' : 'standby'
+  // `server` and `isStandbyCluster` are fixed values here, and not observations.
   return { server: 'running', lock: 'unknown', role, isPaused: settings.paused, isStandbyCluster: false }
 }
 
@@ -150,9 +152,9 @@ function beginsStandbyCluster(c: Pick<Cycle, 'settings' | 'dataDirectory'>): boo
 async function renewOrRunForLock(c: Cycle, server: Facts['server']): Promise<Facts['lock']> {
   const isRunning = server === 'running'
   if (isRunning && !isLocked(c.view)) {
-    const standing = await runForLock(c)
+    const outcome = await runForLock(c)
     // `own key`: the first read was outdated, and a second one shows that this member still has the lock. It is then renewed as usual.
-    if (standing !== 'own key') return standing
+    if (outcome !== 'own key') return outcome
   }
   logLockOwner(c)
   if (!holdsLock(c)) return isLocked(c.view) ? 'held by another' : 'free'
@@ -179,7 +181,8 @@ async function hasUseForLock(
   const { isRequestedInPause, prePromote } = c.memory.promotion
   // A requested promotion can take several cycles, and the old primary has already stopped.
   if (isRequestedInPause && prePromote !== 'failed') return true
-  // A winner that waits for its standbys goes on. Without the lock, no member would be promoted until the cluster is resumed.
+  // A winner of the election that waits for its standbys to receive its WAL (`catchUp`) keeps the lock. Without the lock, no member would be promoted
+  // until the cluster is resumed.
   if (c.memory.sync.catchUp !== null || (await isPrimary(c))) return true
   // What remains is a standby in a pause. That is normal for a standby leader, which keeps the lock unless a pending request names it as the
   // candidate.

@@ -33,7 +33,8 @@ import {
  */
 export async function excludeForeignSenders(c: SyncScope & Pick<Cycle, 'problems'>): Promise<boolean> {
   const seen = await observeServer(c)
-  // A leader that is still in recovery is being promoted. For `ttl` after that, `judgeNames` treats it as a new primary.
+  // A leader that is still in recovery is being promoted. For `ttl` after that, `judgeNames` does not reject a sender merely because it lacks its
+  // member's slot.
   if (seen?.inRecovery) recordPromotionTime(c.memory, c.clock.now())
   if (!seen || seen.inRecovery) return true
   const liveSetting = parseStandbyNames(seen.synchronousStandbyNames)
@@ -41,14 +42,15 @@ export async function excludeForeignSenders(c: SyncScope & Pick<Cycle, 'problems
   // The names under which a sender's confirmation counts: those in `synchronous_standby_names`, and the standbys in the `sync` key.
   const syncNames = listed.with(c.view.sync.voters)
   const otherMembers = c.view.members.map(({ name }) => name).filter((name) => name !== c.name)
-  const uses = judgeNames(c, seen, syncNames.with(otherMembers))
-  updateSyncMemory(c.memory, { nameUses: uses })
+  const nameStates = judgeNames(c, seen, syncNames.with(otherMembers))
+  updateSyncMemory(c.memory, { nameUses: nameStates })
   // A client that sees the `sync` key change may ask the REST API why, so the problem is reported now and not at the end of the cycle.
   reportForeignSenders(c)
   // WAL is written because on an idle primary only new WAL shows whether a member really streams from a sender, and which of two senders is
   // stale.
-  if ([...uses.values()].some(({ verdict }) => verdict !== null && verdict !== 'proven')) await c.sql.nudgeWal(c.signal)
-  const foreign = syncNames.names().filter((name) => mayHaveForeignSender(uses.get(name.toLowerCase())))
+  if ([...nameStates.values()].some(({ verdict }) => verdict !== null && verdict !== 'proven'))
+    await c.sql.nudgeWal(c.signal)
+  const foreign = syncNames.names().filter((name) => mayHaveForeignSender(nameStates.get(name.toLowerCase())))
   if (foreign.length === 0) return true
   c.log.warning(`A foreign WAL sender may have confirmed commits as ${foreign.join(', ')}: emptying the sync key`)
   // A new primary would otherwise keep the misused name in `synchronous_standby_names` while it waits for its standbys.
@@ -62,11 +64,11 @@ function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMa
   const nameOf = memberNames(c)
   const senders = seen.walSenders.filter(canConfirm)
   const { promotingAt } = memory.sync
-  const uses = names.names().map((name): [string, SenderNameState] => {
+  const nameStates = names.names().map((name): [string, SenderNameState] => {
     const key = name.toLowerCase()
     const member = view.members.find((one) => one.name.toLowerCase() === key) ?? null
     const upstream = member && replicatefrom(member.data.tags)
-    const use = judgeSenderIdentity(memory.sync.nameUses.get(key), {
+    const nameState = judgeSenderIdentity(memory.sync.nameUses.get(key), {
       name,
       member,
       // The member should stream from another running standby, and so should have no WAL sender here.
@@ -78,29 +80,32 @@ function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMa
       now: clock.now(),
       patienceMs: settings.ttlMs,
     })
-    return [key, use]
+    return [key, nameState]
   })
-  return new Map(uses)
+  return new Map(nameStates)
 }
 
 /**
- * Whether the positions of this sender count as the member's. A sender that is not yet proven to be the member keeps a synchronous member
- * synchronous, but cannot make a member synchronous. A sender that has connected during this cycle is judged in the next. Until then it
- * counts if it holds the member's slot, but from a new address it cannot make the member synchronous either.
+ * Whether the positions of this sender count as the member's. The first case that applies decides:
+ * - It is stale, or a foreign client may use the name: they do not count.
+ * - It is proven to be the member: they count.
+ * - It has been judged without a proof, or slots are not in use: they count only if the member is a synchronous standby already.
+ * - It has connected during this cycle, and is judged in the next: they count if it holds the member's slot. But from another address than the last
+ *   proven one, they cannot make the member synchronous.
  */
 export function senderCountsAsMember(
   { memory, settings, view }: Pick<Cycle, 'memory' | 'settings' | 'view'>,
   name: string,
   sender: WalSender,
 ): boolean {
-  const use = memory.sync.nameUses.get(name.toLowerCase())
-  const judged = use?.senders.find(({ pid }) => pid === sender.pid)
-  // A stale sender is a leftover of an earlier connection. `use.proof` is the last sender that was proven to be the member.
-  if (mayHaveForeignSender(use) || judged?.isStale) return false
-  if (judged && use?.verdict === 'proven') return true
+  const nameState = memory.sync.nameUses.get(name.toLowerCase())
+  const judged = nameState?.senders.find(({ pid }) => pid === sender.pid)
+  // A stale sender is a leftover of an earlier connection. `nameState.proof` is the last sender that was proven to be the member.
+  if (mayHaveForeignSender(nameState) || judged?.isStale) return false
+  if (judged && nameState?.verdict === 'proven') return true
   const isVoter = new NameSet(view.sync.voters).has(name)
   if (judged || !settings.useSlots) return isVoter
-  return holdsSlotOf(name, sender) && (isVoter || !use?.proof || use.proof.address === sender.clientAddr)
+  return holdsSlotOf(name, sender) && (isVoter || !nameState?.proof || nameState.proof.address === sender.clientAddr)
 }
 
 /** Publishes the first misused name as the problem `foreign_sender`, or clears that problem. */
@@ -111,7 +116,9 @@ export function reportForeignSenders({
   log,
 }: Pick<Ha, 'memory' | 'postgres' | 'problems' | 'log'>): void {
   const isJudged = postgres.role === 'primary' && syncMode(memory.settings) !== 'off'
-  const texts = isJudged ? [...memory.sync.nameUses].flatMap(([name, use]) => foreignSenderText(name, use) ?? []) : []
+  const texts = isJudged
+    ? [...memory.sync.nameUses].flatMap(([name, nameState]) => foreignSenderText(name, nameState) ?? [])
+    : []
   const [text = null] = texts
   if (problems.report('foreign_sender', text) && text) log.error(text)
 }

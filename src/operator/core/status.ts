@@ -65,25 +65,27 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
   const { manifest, members, previous } = facts
   const healthy = members?.filter(({ isHealthy }) => isHealthy).length ?? 0
   const wanted = manifest.spec.instances
-  const waiting = activityText(facts)
+  const underWay = activityText(facts)
   // For a cluster that has never run, a crash loop is quoted instead of the wait, whose text changes between two crashes.
   const crash = hasNeverRun(previous) ? crashLoop(facts) : null
+  // `stalledSince` is the start of a wait that has a deadline. `disruptedSince` is the time since which a pod or the writes have been missing for
+  // another reason than a change of the manifest, such as the drain of a node.
   const { word, stalledSince, disruptedSince, isOverdue } = judgeStatusWord(facts, nowIso)
   // A wait or an outage that has lasted too long (`isOverdue`) counts as a failure. An outage gets a fixed text. The agents' own sentence may say how
   // long it has lasted, and each new text would cause an Event.
   const failures = isOverdue
-    ? [...facts.failures, crash ?? waiting ?? 'the cluster does not take writes']
+    ? [...facts.failures, crash ?? underWay ?? 'the cluster does not take writes']
     : facts.failures
   const ignored = manifest.ignored.length === 0 ? '' : `; ${ignoredText(manifest.ignored)}`
   const teams = teamsCondition(facts)
   const unsynced = teams?.status === 'False' ? `; ${teams.message}` : ''
   const health = healthConditions({ ...facts, isChanging: word === 'Creating' || word === 'Updating' }, previous)
-  const refusal = facts.verdict && !isServing(facts.verdict) ? facts.verdict.message : null
+  const writeRefusal = facts.verdict && !isServing(facts.verdict) ? facts.verdict.message : null
   const expansion = facts.unexpanded === undefined ? null : expansionCondition(facts.unexpanded, previous, nowIso)
   const runningText = [
     `${healthy} of ${wanted} members run`,
     wanted === 0 && HIBERNATED,
-    refusal,
+    writeRefusal,
     firstFailureMessage(health),
     facts.unexpanded?.[0],
     facts.imageDelay,
@@ -91,7 +93,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
     .filter(Boolean)
     .join('; ')
   // The status gives the first failure, or else what is under way, or else a summary of the running cluster.
-  const state = failures[0] ?? waiting ?? `${runningText}${ignored}${unsynced}`
+  const state = failures[0] ?? underWay ?? `${runningText}${ignored}${unsynced}`
   const reason = manifest.isDeleted ? `${DELETION_PENDING} ${manifest.deletionAwaits.join(' and ')}; ${state}` : state
   return {
     PostgresClusterStatus: word,
@@ -215,7 +217,10 @@ export function writesEndedPatch(
   return wasTrue && now.status !== 'True' ? { conditions: withConditions(previous, [now], nowIso) } : {}
 }
 
-/** Builds the part of the status that describes the running members. It needs no manifest. */
+/**
+ * Builds the part of the status that describes the running members. It needs no manifest.
+ * @param pods the number of pods, which stands in for the manifest's number of members
+ */
 export function membersStatus(
   facts: MemberFacts & HealthFacts,
   pods: number,

@@ -1,6 +1,7 @@
 /*
- * Reconciles the Secret that holds each database user's password. Invariants: renaming a Secret never changes the password, and a Secret that is not
- * this user's is neither read for a password nor written.
+ * Reconciles the Secret that holds each database user's password. Invariants: renaming a Secret never changes the password, and a Secret that merely
+ * has the custom name that the manifest asks for is neither read for a password nor written. The `usual` name of a Secret is its default name, from
+ * `secret_name_template`, and a custom name comes from `spec.userSecrets`.
  */
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { apiFailureText, type Reference } from '../api.ts'
@@ -177,11 +178,11 @@ async function findOrCreate(scope: Scope, wanted: WantedSecret): Promise<FoundSe
   if ('reason' in found) return apiFailureText(reference, found)
   if (found.kind === 'done' && (!hasCustomName || belongsToUser(scope, user, reference, found.object)))
     return { reference, secret: found.object }
-  const before = hasCustomName || wanted.mayHaveMoved ? await findEarlier(scope, wanted) : null
-  if (typeof before === 'string') return before
-  if (found.kind === 'absent') return create(scope, wanted, reference, before)
+  const earlier = hasCustomName || wanted.mayHaveMoved ? await findEarlier(scope, wanted) : null
+  if (typeof earlier === 'string') return earlier
+  if (found.kind === 'absent') return create(scope, wanted, reference, earlier)
   // The custom name is taken by an unrelated Secret.
-  const kept = before ?? (await create(scope, wanted, usual, null))
+  const kept = earlier ?? (await create(scope, wanted, usual, null))
   if (typeof kept === 'string') return kept
   const failure = `spec.userSecrets.${user}.name is ${reference.name}, and that Secret is in use: choose another name. Until then ${user} has the Secret ${kept.reference.name}`
   return { ...kept, failure }
@@ -216,18 +217,18 @@ async function findEarlier(scope: Scope, { user, usual }: WantedSecret): Promise
 
 /**
  * Creates the user's Secret at `reference`. A returned text says what went wrong.
- * @param before the earlier Secret, whose entries move into the new one; it is deleted only if it has the cluster's labels
+ * @param earlier the earlier Secret, whose entries move into the new one; it is deleted only if it has the cluster's labels
  */
 async function create(
   scope: Scope,
   wanted: WantedSecret,
   reference: Reference,
-  before: FoundSecret | null,
+  earlier: FoundSecret | null,
 ): Promise<FoundSecret | string> {
   const { api, manifest, budget } = scope
   const { user, usual } = wanted
   const { apiVersion, kind, namespace, name } = reference
-  const data = before ? secretData(before.secret) : wanted.make()
+  const data = earlier ? secretData(earlier.secret) : wanted.make()
   if (typeof data === 'string') return data
   // The host, port, database and URIs are dropped from the entries, and derived anew.
   const bare = { ...withoutConnection(data), username: loginOf(scope, user, data['username']) }
@@ -240,8 +241,8 @@ async function create(
   if (made.kind !== 'done') return apiFailureText(reference, made)
   if (hasCustomName && !belongsToUser(scope, user, reference, made.object))
     return `Secret ${name} has just been created by another`
-  const isOurs = before && hasLabels(scope, before.reference, before.secret)
-  const deleted = isOurs ? await api.delete(before.reference, budget) : null
-  const failure = before && deleted && 'reason' in deleted ? apiFailureText(before.reference, deleted) : null
+  const isOurs = earlier && hasLabels(scope, earlier.reference, earlier.secret)
+  const deleted = isOurs ? await api.delete(earlier.reference, budget) : null
+  const failure = earlier && deleted && 'reason' in deleted ? apiFailureText(earlier.reference, deleted) : null
   return { reference, secret: made.object, failure }
 }

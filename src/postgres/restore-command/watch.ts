@@ -37,11 +37,11 @@ export interface RestoreWatchParts extends Pick<Context, 'settings' | 'clock' | 
   readonly dataDirectory: Pick<LocalDataDirectory, 'path' | 'hasBackupLabel'>
 }
 
-const IDLE_MS = 500
-const BUSY_MS = 100
+const IDLE_POLL_MS = 500
+const BUSY_POLL_MS = 100
 /** A primary calls no restore_command, so it is only polled for a change of role. */
-const PRIMARY_MS = 2000
-const ASK_MS = 1000
+const PRIMARY_POLL_MS = 2000
+const QUERY_LIMIT_MS = 1000
 /** A call of restore_command is reported after this time, even if it is allowed to take longer. */
 const REPORT_AFTER_MS = 10_000
 /** For how long the report stays. It outlasts a failover, so that the DBA still finds it in `status`. */
@@ -52,13 +52,13 @@ interface StartupState {
   readonly startup: ProcessIdentity
   readonly watched: WatchedProcess
   readonly skipFile: string
-  /** How long the calls have delivered nothing, and whether the archive is being skipped. */
+  /** The agent's patience with the archive: how long the calls have delivered nothing, and whether the archive is being skipped. */
   patience: ArchiveSkipState
   /** The time of the last sample. */
   at: Instant
   /** The segment that the startup process replayed at the last sample. It is read only while the archive is skipped. */
   segment: string | null
-  /** The last call whose command had an exit code above 125. */
+  /** The last call in which the wrapper was seen waiting to retry the command after an exit code above 125 (`isRetrying`). */
   failingPid: number | null
   /** The last call of restore_command that was seen, the time since which it has delivered nothing, and the state of its files at that sample. */
   last: { readonly call: RestoreCall; readonly since: Instant; readonly fetched: FetchProgress } | null
@@ -95,9 +95,9 @@ export class RestoreWatch {
     while (!signal.aborted) {
       await this.check(signal)
       const { waitedMs, skip } = this.#startup?.patience ?? INITIAL_SKIP_STATE
-      const idleMs = this.#startup === null && this.#parts.server.role === 'primary' ? PRIMARY_MS : IDLE_MS
+      const idleMs = this.#startup === null && this.#parts.server.role === 'primary' ? PRIMARY_POLL_MS : IDLE_POLL_MS
       // The samples come more often while calls have delivered nothing, or the archive is skipped.
-      await (waitedMs > 0 || skip ? clock.sleep(BUSY_MS, signal) : nextTick(clock, idleMs, signal))
+      await (waitedMs > 0 || skip ? clock.sleep(BUSY_POLL_MS, signal) : nextTick(clock, idleMs, signal))
     }
     await this.#forget().catch(() => undefined)
   }
@@ -117,27 +117,27 @@ export class RestoreWatch {
   async #check(signal: AbortSignal): Promise<void> {
     const { clock, problems, log } = this.#parts
     if (elapsedMs(this.#reportedAt, clock.now()) >= REPORT_FOR_MS) problems.report('restore_hangs', null)
-    const recovery = await this.#currentStartup()
-    if (!recovery) return
-    // No call was seen, none counts against the archive (`isFull`), and the startup process has no child. This is the state of a standby that
-    // streams, in which a sample would change nothing.
-    if (recovery.last === null && isFull(recovery.patience) && !recovery.watched.mayHaveChildren()) {
-      recovery.at = clock.now()
+    const startupState = await this.#currentStartup()
+    if (!startupState) return
+    // No call was seen, the archive still has its full time limit (`isFull`), and the startup process has no child. This is the state of a standby
+    // that streams, in which a sample would change nothing.
+    if (startupState.last === null && isFull(startupState.patience) && !startupState.watched.mayHaveChildren()) {
+      startupState.at = clock.now()
       return
     }
-    const call = restoreCall(recovery.startup)
-    const sample = await this.#sample(recovery, call, signal)
-    const before = recovery.patience
+    const call = restoreCall(startupState.startup)
+    const sample = await this.#sample(startupState, call, signal)
+    const before = startupState.patience
     const after = nextSkipState(before, sample)
-    if (call && isRetrying(call)) recovery.failingPid = call.pid
-    if (call && !before.skip) this.#reportSlowCall(recovery, call, sample, after)
+    if (call && isRetrying(call)) startupState.failingPid = call.pid
+    if (call && !before.skip) this.#reportSlowCall(startupState, call, sample, after)
     if (call && after.skip && !before.skip) {
-      await writeFile(recovery.skipFile, '')
+      await writeFile(startupState.skipFile, '')
       const waited = `has delivered no WAL for ${Math.round(after.skip.limitMs / 1000)} s`
       log.warning(`restore_command ${waited}: PostgreSQL goes on without the archive for now`)
     }
-    if (before.skip && !after.skip) await rm(recovery.skipFile, { force: true })
-    recovery.patience = after
+    if (before.skip && !after.skip) await rm(startupState.skipFile, { force: true })
+    startupState.patience = after
     if (call && after.skip) killRestoreCommand(call)
   }
 
@@ -162,28 +162,28 @@ export class RestoreWatch {
   }
 
   async #forget(): Promise<void> {
-    const recovery = this.#startup
+    const startupState = this.#startup
     this.#startup = null
-    recovery?.watched.close()
-    if (recovery?.patience.skip) await rm(recovery.skipFile, { force: true })
+    startupState?.watched.close()
+    if (startupState?.patience.skip) await rm(startupState.skipFile, { force: true })
   }
 
-  async #sample(recovery: StartupState, call: RestoreCall | null, signal: AbortSignal): Promise<RestoreSample> {
+  async #sample(startupState: StartupState, call: RestoreCall | null, signal: AbortSignal): Promise<RestoreSample> {
     const { clock, server, settings } = this.#parts
-    const { at, segment, patience } = recovery
+    const { at, segment, patience } = startupState
     const { skip, waitedMs } = patience
-    recovery.at = clock.now()
-    recovery.segment = skip ? replayingSegmentOf(recovery.startup) : null
-    const passedMs = elapsedMs(at, recovery.at)
-    const hasReplayed = segment !== null && recovery.segment !== segment
+    startupState.at = clock.now()
+    startupState.segment = skip ? replayingSegmentOf(startupState.startup) : null
+    const passedMs = elapsedMs(at, startupState.at)
+    const hasReplayed = segment !== null && startupState.segment !== segment
     const isSkipOver = skip !== null && skip.forMs + passedMs >= SKIP_MS
     return {
       // A call that is seen for the first time may have begun just now, so only a short part of the interval counts.
-      elapsedMs: call && !skip && waitedMs === 0 ? Math.min(passedMs, BUSY_MS) : passedMs,
+      elapsedMs: call && !skip && waitedMs === 0 ? Math.min(passedMs, BUSY_POLL_MS) : passedMs,
       need: call || skip ? await this.#archiveNeed(call) : this.#clusterNeed(),
       timeoutMs: settings().restoreCommandTimeoutMs,
       isCalling: call !== null,
-      hasDelivered: await this.#detectDelivery(recovery, call),
+      hasDelivered: await this.#detectDelivery(startupState, call),
       hasReplayed,
       isStreaming: (isSkipOver || hasReplayed) && (await this.#isStreaming(signal)),
       isPromoting: server.role === 'promoted',
@@ -201,12 +201,13 @@ export class RestoreWatch {
   }
 
   /** @returns whether WAL has come from the archive since the last sample */
-  async #detectDelivery(recovery: StartupState, call: RestoreCall | null): Promise<boolean> {
-    const { last } = recovery
-    const now = last && (await this.#readFetchProgress(last.call))
-    const hasDelivered = now !== null && (now.bytes > (last?.fetched.bytes ?? 0) || now.inode !== last?.fetched.inode)
-    const since = last && last.call.pid === call?.pid && !hasDelivered ? last.since : recovery.at
-    recovery.last = call && { call, since, fetched: await this.#readFetchProgress(call) }
+  async #detectDelivery(startupState: StartupState, call: RestoreCall | null): Promise<boolean> {
+    const { last } = startupState
+    const fetchedNow = last && (await this.#readFetchProgress(last.call))
+    const hasDelivered =
+      fetchedNow !== null && (fetchedNow.bytes > (last?.fetched.bytes ?? 0) || fetchedNow.inode !== last?.fetched.inode)
+    const since = last && last.call.pid === call?.pid && !hasDelivered ? last.since : startupState.at
+    startupState.last = call && { call, since, fetched: await this.#readFetchProgress(call) }
     return hasDelivered
   }
 
@@ -219,7 +220,7 @@ export class RestoreWatch {
 
   async #isStreaming(signal: AbortSignal): Promise<boolean> {
     const { clock, sql } = this.#parts
-    const seen = await withBudget(clock, ASK_MS, signal, (budget) => sql.observeNow(budget.signal))
+    const seen = await withBudget(clock, QUERY_LIMIT_MS, signal, (budget) => sql.observeNow(budget.signal))
     return seen.kind === 'observed' && seen.observation.walReceiver?.status === 'streaming'
   }
 
@@ -227,8 +228,8 @@ export class RestoreWatch {
    * Only a single long call is a problem. A healthy but distant archive shows several calls that each fail after a moment. So when a skip begins, a
    * call is reported only if it has used up 80% of the time limit by itself.
    */
-  #reportSlowCall(recovery: StartupState, call: RestoreCall, sample: RestoreSample, after: ArchiveSkipState): void {
-    const { last, at, patience, failingPid } = recovery
+  #reportSlowCall(startupState: StartupState, call: RestoreCall, sample: RestoreSample, after: ArchiveSkipState): void {
+    const { last, at, patience, failingPid } = startupState
     const callMs = elapsedMs(last?.since ?? at, at)
     const isLong = callMs >= (after.skip ? limitMs(patience, sample) * 0.8 : REPORT_AFTER_MS)
     if (!isLong) return

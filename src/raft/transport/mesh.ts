@@ -160,7 +160,7 @@ export class Mesh {
     })
   }
 
-  /** Pings each peer, and closes connections that have fallen silent. The caller must call this about every second. */
+  /** Pings each peer, and closes connections that have fallen silent. The owner of the mesh must call this about every second. */
   checkConnections(): void {
     const now = this.#options.clock.now()
     for (const caller of this.#callers.values()) caller.checkLiveness(now)
@@ -227,10 +227,10 @@ export class Mesh {
         // That member is evidently up, so the outgoing connection to it need not wait for its backoff.
         if (peer.kind === 'member') this.#callers.get(addressOf(peer.id))?.retryNow()
       },
-      onText: (own, text) => this.#onText(own, text),
-      onClose: (own, reason) => {
-        this.#incoming.delete(own)
-        if (!own.wasReady) this.#refused(from, reason)
+      onText: (accepted, text) => this.#onText(accepted, text),
+      onClose: (accepted, reason) => {
+        this.#incoming.delete(accepted)
+        if (!accepted.wasReady) this.#refused(from, reason)
       },
     })
     this.#incoming.set(link, clock.now())
@@ -279,8 +279,8 @@ export class Mesh {
   }
 
   #failCallsOn(link: Link, reason: string): void {
-    for (const { link: own, done } of this.#waiting.values()) {
-      if (own === link) done({ kind: 'unknown', reason })
+    for (const { link: callLink, done } of this.#waiting.values()) {
+      if (callLink === link) done({ kind: 'unknown', reason })
     }
   }
 }

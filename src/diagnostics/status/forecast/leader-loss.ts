@@ -115,6 +115,7 @@ function forecastOf(
   if (isLeader && facts.settings.paused) return { host, leaders: [], writes: 'stop', because: PAUSED, lostBytes: null }
   // `writers` are the possible leaders that could also commit, and `obstacle` is what would stop the writes of the others, or of all.
   const { leaders: possibleLeaders, writers, obstacle } = outcomeOfHostLoss(layout, host)
+  // If the leader is lost, the forecast names only those possible leaders that would win with the present WAL positions.
   const leaders = isLeader ? winners(facts).filter((name) => possibleLeaders.includes(name)) : possibleLeaders
   const blocked = possibleLeaders.filter((name) => !writers.includes(name))
   const doubt =
@@ -163,6 +164,7 @@ function whyForecastIsUnknown(
     return doubt === null ? [] : [`${member.name} ${doubt}`]
   })
   return (
+    // The doubts about single members count only if the reporting member has heard from the DCS lately.
     (hasRecentDcsContact(facts) ? doubts[0] : null) ??
     whyKeysAreUnsettled(facts, leader) ??
     // Broken connections between standbys matter only in a synchronous mode, because otherwise the new leader needs no other member.
@@ -216,9 +218,9 @@ export function leaderLossText(facts: ClusterFacts): string | null {
   // If the new leader would lack a synchronous standby, the text adds why: standbys cannot log in to it, or would follow it late.
   const lacksStandby = outcomeOfHostLoss(layout, leader.name).obstacle === 'no standby'
   const causes = lacksStandby ? [lockedOutText(facts, leader.name), lateStandbysText(facts, leader.name)] : []
-  const remedy = causes.map((cause) => cause && ` ${cause}`).join('')
+  const causesText = causes.map((cause) => cause && ` ${cause}`).join('')
   if (writes === 'stop')
-    return `${start} ${leaders.length === 0 ? 'no failover' : `${names} would lead but take no writes`}, because ${because}.${remedy}`
+    return `${start} ${leaders.length === 0 ? 'no failover' : `${names} would lead but take no writes`}, because ${because}.${causesText}`
   const condition = dcsQuorumCaveat(facts, layout)
   const takeover = (): string =>
     `${condition ? `provided that ${condition}, ` : ''}${names} takes over, ${failoverDelay(facts, networkDelay(facts, leader.name, leaders))}${backlogText(facts, leader.name, leaders)}; ${lossOf(facts, leader, leaders).text}`
@@ -226,7 +228,7 @@ export function leaderLossText(facts: ClusterFacts): string | null {
   // During a change of leader no likely outcome is given, because the former leader may have commits beyond all reported WAL positions.
   const isCurrent = hasRecentDcsContact(facts) && !isLeaderChanging(facts, leader)
   const isLikely = isCurrent && leaders.length > 0 && outcomeOfHostLoss(layout, leader.name).obstacle === null
-  return `${start} unknown, because ${because}.${isLikely ? ` Otherwise ${takeover()}.` : remedy}`
+  return `${start} unknown, because ${because}.${isLikely ? ` Otherwise ${takeover()}.` : causesText}`
 }
 
 /** Estimates which commits a failover to one of `leaders` would lose. `bytes` is `null` if the amount is unknown. */

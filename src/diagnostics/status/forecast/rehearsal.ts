@@ -62,12 +62,13 @@ function whyLockedOut(facts: ClusterFacts, primary: string, lost: string): strin
   // `minimumSync` is 0 without strict mode, where a primary commits even without a standby.
   if (syncMode(facts.settings) === 'off' || minimumSync(facts.settings) === 0) return null
   const standbys = standbysOf(facts, primary, lost)
-  const isLocked = standbys.length > 0 && standbys.every((name) => cannotFollow(facts, name, primary))
-  return isLocked ? `${namesText(standbys)} cannot log in to ${primary}` : null
+  const isLockedOut = standbys.length > 0 && standbys.every((name) => cannotFollow(facts, name, primary))
+  return isLockedOut ? `${namesText(standbys)} cannot log in to ${primary}` : null
 }
 
 /** Returns why the member would take no commits even after a switchover, as a phrase to follow its name. */
 export function whyNoCommits(facts: ClusterFacts, member: string): string | null {
+  // A switchover loses no member, so `lost` is empty.
   const reason = whyLockedOut(facts, member, '')
   return reason && `would take no commits, because ${reason}`
 }
@@ -104,10 +105,10 @@ export function refusedLogins(facts: ClusterFacts): readonly FoundProblem[] {
           code === 'cannot_reach_leader' && ((name === from && to === leader) || text.includes(login?.error ?? '')),
       ),
     )
-  const refused = neededLogins(facts).filter((link) => link.login?.outcome === 'refused' && !isReported(link))
+  const refused = neededLogins(facts).filter((pair) => pair.login?.outcome === 'refused' && !isReported(pair))
   return [...new Set(refused.map(({ login }) => login?.error ?? ''))].map((error): FoundProblem => {
-    const links = refused.filter(({ login }) => login?.error === error)
-    const names = (end: 'from' | 'to'): string => namesText([...new Set(links.map((link) => link[end]))].sort())
+    const pairs = refused.filter(({ login }) => login?.error === error)
+    const names = (end: 'from' | 'to'): string => namesText([...new Set(pairs.map((pair) => pair[end]))].sort())
     // The general remedy speaks of "this member" and "that server", so the members' names are put in.
     const remedy = remedyForError(error)
       ?.replace(/this (member|host)/, names('from'))
@@ -148,8 +149,8 @@ export function otherAccessRules(facts: ClusterFacts): FoundProblem | null {
  * no leader, nothing to rehearse, or no member that rehearses.
  */
 export function rehearsalOf(facts: ClusterFacts): RehearsalState | null {
-  const links = neededLogins(facts)
-  if (links.length === 0 || !leaderOf(facts) || !facts.members.some(({ report }) => report?.logins)) return null
+  const pairs = neededLogins(facts)
+  if (pairs.length === 0 || !leaderOf(facts) || !facts.members.some(({ report }) => report?.logins)) return null
   const decided = (result: 'passed' | 'failed', by: readonly LoginPair[]): RehearsalState => {
     const ageMs = Math.max(...by.map(({ login }) => login?.ageMs ?? 0))
     return {
@@ -158,10 +159,10 @@ export function rehearsalOf(facts: ClusterFacts): RehearsalState | null {
       text: `The test of the replication logins that a failover needs has ${result} ${spanText(ageMs)} ago.`,
     }
   }
-  const refused = links.filter(({ login }) => login?.outcome === 'refused')
+  const refused = pairs.filter(({ login }) => login?.outcome === 'refused')
   if (refused.length > 0) return decided('failed', refused)
-  const unproven = links.find(({ login }) => !login || !hasPassed(login))
-  if (!unproven) return decided('passed', links)
+  const unproven = pairs.find(({ login }) => !login || !hasPassed(login))
+  if (!unproven) return decided('passed', pairs)
   const text = `A failover may need ${unproven.from} to log in to ${unproven.to}, and whether it can is unknown (${whyUnknown(facts, unproven)}).`
   return { result: 'unknown', ageMs: null, text }
 }

@@ -77,6 +77,7 @@ export function previewSuccession(
 
 /** The forecast for a planned cluster, in which all members run, have the same WAL, and are synchronous if they may be. */
 export function previewHealthyCluster({ view, settings }: ClusterFacts, leader: string): readonly ElectionProspect[] {
+  // No standby is lost here, so the leader is passed as `lost`, which leaves out no further member.
   const sync = { ...EMPTY_VIEW.sync, leader, voters: previewStandbys({ view, settings }, leader, leader) }
   const peerAnswers = view.members.map((member) => standbyAt(member, walEnd(1), clusterTimeline(EMPTY_VIEW.history)))
   return previewSuccession({ view: { ...EMPTY_VIEW, members: view.members, sync }, settings }, leader, peerAnswers)
@@ -173,6 +174,7 @@ function simulateCandidacy(
   if (verdict.objection !== null || position === null || !isQuorumActive(facts) || contestOf(facts) === 'ordered-to-me')
     return verdict
   // In quorum mode the winner also needs promises: enough synchronous standbys must have stopped confirming the old primary's WAL.
+  // `reserved` is the highest timeline that a promotion has reserved. `hasEnded` assumes that the old primary has stopped before the standbys answer.
   const reserved = view.status.timeline ?? null
   const promised = judgePromises({ name, sync: view.sync, position, answers, reserved, hasEnded: true })
   if (promised.kind === 'promote') return verdict
@@ -211,12 +213,13 @@ function prospectOfLoser(
   if (rule === knownPosition.name) return withVerdict('unreachable')
   if (peer.kind === 'unreachable')
     return withVerdict(OWN_RULES.some(({ name }) => name === rule) ? 'not-allowed' : 'unreachable')
-  // `own` is an objection that needs no rival: the member reports that it cannot take over, or its WAL is too old.
-  const own = whyCannotTakeOver(peer) ?? dataObjection({ ...cluster, position: positionOf(peer) })
+  // `ownObjection` is an objection that needs no rival: the member reports that it cannot take over, or its WAL is too old.
+  const ownObjection = whyCannotTakeOver(peer) ?? dataObjection({ ...cluster, position: positionOf(peer) })
   const onOldTimeline = { ...withVerdict('old-timeline'), detail: { timeline: peer.timeline } }
   // The member lacks more than the positions show, because its WAL past the fork does not count.
-  if (own?.rule === 'too-far-behind' && own.lostBytes > own.neededLsn - peer.lsn) return onOldTimeline
-  if (own) return consideredAs(peer, own)
+  if (ownObjection?.rule === 'too-far-behind' && ownObjection.lostBytes > ownObjection.neededLsn - peer.lsn)
+    return onOldTimeline
+  if (ownObjection) return consideredAs(peer, ownObjection)
   const rival = considered.find(({ verdict }) => verdict === 'primary' || verdict === 'ahead')
   // Here `passed-over` stands for any loss that the comparison of WAL does not explain, and comes with the rule's own reason.
   if (!WAL_COMPARISON_RULES.includes(rule ?? '') || rival?.verdict === 'primary')
