@@ -70,7 +70,8 @@ export class NodeWork {
   }
 
   /**
-   * Notes which groups have a leader. The failures of other groups are no longer reported, and an open transaction learns whether its group has one.
+   * Notes which groups have a leader. The failures of the other groups are no longer reported. If the group of the open transaction has no leader,
+   * that transaction is rolled back at its deadline even though no task is queued.
    */
   setGroupsWithLeader(groups: readonly number[]): void {
     for (const group of this.#failures.keys()) if (!groups.includes(group)) this.#reportOutcome(group, null)
@@ -140,6 +141,7 @@ export class NodeWork {
     // A step that is a string only begins or ends the transaction.
     const areRowsPredictable = steps.every((step) => typeof step === 'string' || step.kind === 'move')
     this.#rows = areRowsPredictable ? rowsAfterMoves(rows, steps) : null
+    // `after_promote` has committed. Any other task has begun the transaction if it had steps, or prolongs the one that is open.
     if (task.type === 'after_promote') this.#openTransaction = null
     else if (this.#openTransaction || steps.length > 0)
       this.#openTransaction = { group: task.group, until: later(clock.now(), task.timeoutMs), isLeaderless: false }

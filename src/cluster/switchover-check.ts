@@ -169,12 +169,12 @@ export function requestProgress(
   leaderBefore: string | null,
 ): RequestProgress {
   const verb = request.action === 'switchover' ? 'Switched' : 'Failed'
-  const now = lockOwner(view)
-  if (now !== null && now !== leaderBefore) {
-    const isRequestedLeader = request.candidate === null || request.candidate === now
+  const owner = lockOwner(view)
+  if (owner !== null && owner !== leaderBefore) {
+    const isRequestedLeader = request.candidate === null || request.candidate === owner
     const text = isRequestedLeader
-      ? `Successfully ${verb.toLowerCase()} over to "${now}"`
-      : `${verb} over to "${now}" instead of "${request.candidate}"`
+      ? `Successfully ${verb.toLowerCase()} over to "${owner}"`
+      : `${verb} over to "${owner}" instead of "${request.candidate}"`
     return { kind: 'succeeded', text }
   }
   const asked = view.failover
@@ -200,7 +200,10 @@ function title(action: ManualAction): string {
   return action === 'switchover' ? 'Switchover' : 'Failover'
 }
 
-/** Whether the successor of a switchover could commit. */
+/**
+ * Whether the successor of a switchover could commit, as `checkSuccessors` finds. In strict mode it cannot if it refuses the replication login of
+ * every member that could be its synchronous standby.
+ */
 export type SuccessorCheck =
   | { readonly kind: 'go' }
   /** The election might choose a member that cannot commit, so the request has to name this one. */

@@ -49,7 +49,7 @@ interface ArmedDevice {
   readonly driver: WatchdogConfig['driver']
   /** The timeout that was requested, in seconds. */
   wanted: number
-  /** The timeout is below `wanted` until the next renewal. */
+  /** `#fireBy` has set a timeout below `wanted`, because the lease ends sooner. */
   isShortened?: boolean
 }
 
@@ -101,7 +101,10 @@ export class Watchdog implements Fence {
     return (this.#deps.isWritable ?? isWritable)(settings.device)
   }
 
-  /** Arms the watchdog, so that it fires by `leaseEnd`. @returns false only if that fails and the configuration requires a watchdog */
+  /**
+   * Arms the watchdog, so that it fires by `leaseEnd`. `termMs` is how much of `ttl` the DCS has granted.
+   * @returns false only if that fails and the configuration requires a watchdog
+   */
   activate(leaseEnd?: Instant, termMs = Infinity): Promise<boolean> {
     return this.#serialized(async () => {
       this.#grantedTtlMs = termMs
@@ -140,13 +143,16 @@ export class Watchdog implements Fence {
 
   disable(): Promise<void> {
     return this.#serialized(async () => {
-      if (this.#mayBeLeftArmed) await this.#takeOverIfLeftArmed()
+      if (this.#mayBeLeftArmed) await this.#openIfLeftArmed()
       await this.#close()
     })
   }
 
-  /** Disarms a watchdog that a killed agent has left armed. The kernel keeps counting, and only a process that opens the device again can stop it. */
-  async #takeOverIfLeftArmed(): Promise<void> {
+  /**
+   * Opens a watchdog that a killed agent has left armed, so that `#close` can disarm it. The kernel keeps counting, and only a process that opens the
+   * device again can stop it.
+   */
+  async #openIfLeftArmed(): Promise<void> {
     this.#mayBeLeftArmed = false
     const { mode, driver, device: path } = this.#deps.settings()
     const openDevice = this.#deps.driver(driver)
@@ -159,7 +165,7 @@ export class Watchdog implements Fence {
     }
   }
 
-  /** Applies a changed configuration. The mode `off` takes effect now, and every other change at the next keepalive. */
+  /** Is called after a change of the configuration. It applies only the mode `off`; every other change waits for the next keepalive. */
   async reconfigured(): Promise<void> {
     if (this.#deps.settings().mode === 'off') await this.disable()
   }
@@ -215,16 +221,16 @@ export class Watchdog implements Fence {
    * lease allows that.
    */
   async #fireBy(leaseEnd: Instant | undefined): Promise<void> {
-    const open = this.#armed
-    if (!open || leaseEnd === undefined) return
+    const armed = this.#armed
+    if (!armed || leaseEnd === undefined) return
     const left = Math.max(1, Math.floor(elapsedMs(this.#deps.now(), leaseEnd) / 1000))
-    if (left >= open.wanted && !open.isShortened) return
-    const timeout = Math.min(left, open.wanted)
-    const failure = `Could not set the timeout of ${open.device.description} to ${timeout} seconds to match the lease`
+    if (left >= armed.wanted && !armed.isShortened) return
+    const timeout = Math.min(left, armed.wanted)
+    const failure = `Could not set the timeout of ${armed.device.description} to ${timeout} seconds to match the lease`
     try {
-      const actual = await open.device.setTimeout(timeout)
+      const actual = await armed.device.setTimeout(timeout)
       this.#timeout = actual
-      open.isShortened = timeout < open.wanted
+      armed.isShortened = timeout < armed.wanted
       if (actual > timeout) this.#deps.log.warning(`${failure}: it is ${actual} seconds`)
     } catch (error) {
       this.#deps.log.warning(`${failure}: ${errorText(error)}`)
@@ -233,29 +239,29 @@ export class Watchdog implements Fence {
 
   /** Applies another device, driver or timeout while the watchdog runs. */
   async #applyChanges(): Promise<void> {
-    const open = this.#armed
+    const armed = this.#armed
     const settings = this.#deps.settings()
-    if (!open || settings.mode === 'off') return
-    if (open.path !== settings.device || open.driver !== settings.driver) {
+    if (!armed || settings.mode === 'off') return
+    if (armed.path !== settings.device || armed.driver !== settings.driver) {
       await this.#close()
       const reason = await this.#start(settings)
       if (reason !== null) this.#logFailure(`Could not activate watchdog ${settings.device}: ${reason}`, settings.mode)
       return
     }
     const { timeout } = watchdogTiming(settings, this.#grantedTtlMs)
-    if (timeout === open.wanted) return
-    open.wanted = timeout
-    const reason = await this.#setTimeout(open.device, timeout, settings, 'updated')
+    if (timeout === armed.wanted) return
+    armed.wanted = timeout
+    const reason = await this.#setTimeout(armed.device, timeout, settings, 'updated')
     if (reason === null) return
     this.#logFailure(`Could not update watchdog ${settings.device}: ${reason}`, settings.mode)
     await this.#close()
   }
 
   async #close(): Promise<void> {
-    const open = this.#armed
+    const armed = this.#armed
     this.#armed = null
-    if (!open) return
-    const { device } = open
+    if (!armed) return
+    const { device } = armed
     if (!device.canBeDisabled)
       this.#deps.log.warning(
         `${device.description} cannot be switched off: the machine resets when its timeout is over`,

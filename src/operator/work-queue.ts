@@ -40,7 +40,7 @@ interface Entry<T> {
   readonly item: T
   readonly group: string
   readonly dueAt: Record<Lane, Instant>
-  /** The time at which earlier work has asked to run again. A run that happens before this time does not cancel it. */
+  /** The time for which an earlier run has asked to be repeated. It is kept apart from `dueAt`, so that a run before that time does not cancel it. */
   againAt: Instant
 }
 
@@ -116,8 +116,9 @@ export class WorkQueue<T> {
     const slow = new Set(busy.filter(({ slowAt }) => slowAt <= now).slice(0, SLOW_FACTOR * workers))
     // This has one entry for each occupied worker, so its length is their number.
     const groups = busy.filter((one) => !slow.has(one)).map(({ group }) => group)
-    // Once the regular workers are busy, only groups without running work get one of the spare workers.
+    // The regular and the spare workers are all occupied.
     if (groups.length >= 2 * workers) return null
+    // Once the regular workers are occupied, only a group without running work gets a spare one.
     const busyGroups = new Set(groups.length < workers ? [] : groups)
     let first: DueItem<T> | null = null
     let firstAt = NEVER
@@ -134,6 +135,7 @@ export class WorkQueue<T> {
     const { clock, restMs, work } = this.#deps
     const { item, group, dueAt } = entry
     this.#busy.set(key, { lane, group, slowAt: lane === 'urgent' ? later(clock.now(), SLOW_MS) : NEVER })
+    // This run serves all three lanes. An `add` during the run makes the item due again.
     for (const one of LANES) dueAt[one] = NEVER
     if (entry.againAt <= clock.now()) entry.againAt = NEVER
     const againMs = await work(item, signal)

@@ -26,8 +26,9 @@ import { memberDocument } from './member.ts'
 
 /** A member that has not answered within this time, plus that of the network, counts as silent. */
 const ASK_LIMIT_MS = 1_500
-/** The least time limit for a new session with PostgreSQL or the DCS, and the part of it that is not spent on the network. */
+/** The least time limit for a new session with PostgreSQL or the DCS. */
 const SERVER_LIMIT_MS = 800
+/** The time that a server may work on a new session. The network's time is added to it. */
 const SERVER_WORK_MS = 300
 /** All requests within this time get the same answer, so sixteen open pages cost as much as one. */
 const SHARED_FOR_MS = 900
@@ -91,12 +92,12 @@ export class Dashboard {
    * @returns `null` if there are no recent answers, there is no other member, or it is unknown whether any member could take over
    */
   successors(call: ReadingCall): number | null {
-    const seen = this.#lastSurvey
+    const survey = this.#lastSurvey
     this.document(call).catch((error: unknown) => call.log.error('The members could not be asked', error))
-    if (!seen || elapsedMs(seen.at, call.clock.now()) > ANSWERS_VALID_MS || seen.members.length < 2) return null
+    if (!survey || elapsedMs(survey.at, call.clock.now()) > ANSWERS_VALID_MS || survey.members.length < 2) return null
     // `takeover` is the election's verdict on a member. With `onlyBySwitchover` it could lead only while the present leader's host stays up.
-    const canTakeOver = seen.members.filter(({ takeover }) => takeover?.can && !takeover.onlyBySwitchover).length
-    return canTakeOver === 0 && seen.members.some(({ takeover }) => takeover?.unknown) ? null : canTakeOver
+    const canTakeOver = survey.members.filter(({ takeover }) => takeover?.can && !takeover.onlyBySwitchover).length
+    return canTakeOver === 0 && survey.members.some(({ takeover }) => takeover?.unknown) ? null : canTakeOver
   }
 
   /**
@@ -104,18 +105,20 @@ export class Dashboard {
    * `status`, that setting counts only in a cluster of fewer than three hosts.
    */
   isNoFailoverAccepted({ status }: ReadingCall): boolean {
-    const seen = this.#lastSurvey
-    if (status.settings.expectsRedundancy !== false || !seen || seen.hosts >= 3) return false
-    return seen.members.some(({ takeover }) => takeover?.onlyBySwitchover)
+    const survey = this.#lastSurvey
+    if (status.settings.expectsRedundancy !== false || !survey || survey.hosts >= 3) return false
+    return survey.members.some(({ takeover }) => takeover?.onlyBySwitchover)
   }
 
-  /** Tells for each other member whether it was silent in the answers that `successors` has requested. It is empty without recent answers. */
+  /** Tells for each other member, and each absent Raft voter, whether it was silent in the last survey. It is empty without a recent survey. */
   silences({ clock, status }: ReadingCall): ReadonlyMap<string, boolean> {
-    const seen = this.#lastSurvey
-    if (!seen || elapsedMs(seen.at, clock.now()) > ANSWERS_VALID_MS) return new Map()
+    const survey = this.#lastSurvey
+    if (!survey || elapsedMs(survey.at, clock.now()) > ANSWERS_VALID_MS) return new Map()
     return new Map([
-      ...seen.members.filter(({ name }) => name !== status.name).map(({ name, answers }) => [name, !answers] as const),
-      ...seen.absentVoters.map((address) => [address, true] as const),
+      ...survey.members
+        .filter(({ name }) => name !== status.name)
+        .map(({ name, answers }) => [name, !answers] as const),
+      ...survey.absentVoters.map((address) => [address, true] as const),
     ])
   }
 
@@ -203,7 +206,8 @@ export class Dashboard {
     if (!needsFreshView(facts)) return facts
     const view = await withDetachedBudget(call, serverLimitMs(call), async (budget) => {
       const fresh = await call.control.insight.freshView?.(budget)
-      // Kubernetes keeps an expired lock, and only a connection that has watched it for `ttl` knows that it has expired.
+      // Kubernetes keeps an expired lock, and only a connection that has watched it for `ttl` knows that it has expired. `freshView` uses a
+      // connection of its own, so a view with a leader is read again through the agent's connection (`loadView`).
       return fresh?.leader && facts.isOnKubernetes ? call.control.loadView(budget) : fresh
     })
     return view ? { ...facts, view, storeHeardMsAgo: 0 } : facts

@@ -85,7 +85,8 @@ export async function setUpBackups(session: Session, request: SetupRequest): Pro
     throw new CtlError('Nothing was changed')
   // `create` makes the stanza. `offer` hands the storage settings to each member, which uses them once the dynamic configuration has their ID.
   const { salt } = await runStep('create', [leader]).catch(rethrowAsUnchanged)
-  // If these settings are installed already, the leader returns their salt, so that a repeated setup computes the same storage ID.
+  // The storage ID is a salted hash of the settings. If they are installed already, the leader returns their salt, so that a repeated setup computes
+  // the same ID.
   const savedStorage = typeof salt === 'string' ? { ...storage, salt } : storage
   await stepRunner(session, savedStorage, folder, members)('offer', members).catch(rethrowAsUnchanged)
 
@@ -122,15 +123,15 @@ async function groupToSetUp(session: Session, cluster: string): Promise<Group> {
 async function awaitReadyCluster(session: Session, cluster: string, id: string | null): Promise<ClusterState> {
   const display = new ProgressDisplay(session)
   let reason = ''
-  const members = await poll(session, { everyMs: POLL_MS, limitMs: SETTLE_MS }, async () => {
+  const ready = await poll(session, { everyMs: POLL_MS, limitMs: SETTLE_MS }, async () => {
     const found = await readMembers(session, cluster, id)
     if (typeof found !== 'string') return found
     reason = found
     display.show([`Waiting for at most ${SETTLE_MS / 1000} s: ${reason}`])
     return null
   }).finally(() => display.clear())
-  if (!members) throw new CtlError(`after ${SETTLE_MS / 1000} s ${reason}`)
-  return members
+  if (!ready) throw new CtlError(`after ${SETTLE_MS / 1000} s ${reason}`)
+  return ready
 }
 
 /** Returns the cluster's state, or a text that says what is still awaited. */

@@ -1,6 +1,7 @@
 /**
  * A drill measures what a fault costs. Clients commit numbered rows at every member, the fault happens, and the drill waits until the cluster has
- * healed. It then reads which rows the final primary has, and leaves the analysis to `checker.ts`.
+ * healed. It then reads which rows the final primary has, and leaves the analysis to `checker.ts`. Each client has a `target`: the name of a member,
+ * or `null` for the application's address (`--via`).
  */
 
 import { pendingRequest } from '../../cluster/keys/failover-request.ts'
@@ -103,31 +104,29 @@ export class Drill {
   /** @throws {CtlError} if the clients cannot begin */
   async run(): Promise<DrillResult> {
     const { table, logins, group, primary } = this.#plan
-    const ending: DrillEndParts = { clock: this.#session.clock, watch: this.#watch, table, login: logins.member }
+    const endParts: DrillEndParts = { clock: this.#session.clock, watch: this.#watch, table, login: logins.member }
     const created = await table.create(
       serversOf(group, logins.member).get(primary) ?? {},
       logins.application?.role ?? null,
     )
     const refusal = 'kind' in created && new CtlError(`The table cannot be created on ${primary}: ${created.message}`)
-    // With an SQLSTATE the server has refused the table. Without one the table may exist, so the error is thrown where `finally` drops it.
+    // With an SQLSTATE the server has refused the table. Without one the connection has failed and the table may exist, so that error is thrown
+    // inside the `try`, whose `finally` drops the table.
     if (refusal && created.sqlState !== null) throw refusal
     try {
       if (refusal) throw refusal
       const { recording, ...rest } = await this.#measure()
       this.#print(`Reading the final rows, for at most ${ENDING_MS / 1000} s.`)
-      return { ...rest, recording: { ...recording, final: await readFinalRows(ending) } }
+      return { ...rest, recording: { ...recording, final: await readFinalRows(endParts) } }
     } finally {
       this.#print(`Removing the table, for at most ${ENDING_MS / 1000} s.`)
-      const reason = await dropTable(ending)
+      const reason = await dropTable(endParts)
       const left = `The table is still there (${reason}). In database ${logins.member['dbname']}, run: DROP TABLE ${table.name}`
       if (reason !== null) this.#reportFailedStep(left)
     }
   }
 
-  /**
-   * Runs the clients from before the fault until the drill ends, and returns what they recorded. A client's target is the name of a member, or `null`
-   * for the application's address.
-   */
+  /** Runs the clients from before the fault until the drill ends, and returns what they recorded. */
   async #measure(): Promise<Omit<DrillResult, 'recording'> & { readonly recording: Omit<Recording, 'final'> }> {
     const { clock, config } = this.#session
     const { logins, group, options } = this.#plan
@@ -220,12 +219,12 @@ export class Drill {
    */
   #faultDetector(): () => boolean {
     const { attempts } = this.#writers
-    const source = this.#primarySeenBy(this.#plan.primary)
+    const primarySeen = this.#primarySeenBy(this.#plan.primary)
     let checkedCount = attempts.length
     let isSeen = false
     return () => {
       const showsFault = (one: Attempt): boolean =>
-        isFaultEvidence(one, this.#expected) || (one.kind === 'acknowledged' && one.server !== source)
+        isFaultEvidence(one, this.#expected) || (one.kind === 'acknowledged' && one.server !== primarySeen)
       isSeen ||= attempts.slice(checkedCount).some(showsFault)
       checkedCount = attempts.length
       return isSeen
@@ -354,9 +353,9 @@ export class Drill {
     if (leader === null || failure !== null || !this.#takesCommits(leader)) return false
     const isSynchronous = ({ sync }: ClusterView): boolean => sync.voters.length > 0
     if (isSynchronous(group.view) && !(isSynchronous(view) && view.sync.leader === leader)) return false
-    const source = this.#primarySeenBy(leader)
+    const primarySeen = this.#primarySeenBy(leader)
     return [...this.#expected, ...(logins.application ? [null] : [])].every(
-      (one) => this.#primarySeenBy(one) === source,
+      (one) => this.#primarySeenBy(one) === primarySeen,
     )
   }
 

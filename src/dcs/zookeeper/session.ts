@@ -49,8 +49,8 @@ export class Session {
   #session: SessionState | null = null
   #connection: Connection | null = null
   #connecting: Promise<Connection | string> | null = null
-  /** The time of the last call of `keepAlive`. */
-  #neededAt: Instant = LONG_AGO
+  /** The time of the last call of `keepAlive`. The agent's next renewal of the lock is expected one `loop_wait` later. */
+  #keepAliveAt: Instant = LONG_AGO
   #lastAnswerAt: Instant = LONG_AGO
   /** The newest zxid that any server has reported. A server that is behind it refuses the session, so reads never go back in time. */
   #lastZxid = 0n
@@ -72,7 +72,10 @@ export class Session {
     return this.#closing.signal
   }
 
-  /** The lease after a request that a quorum has carried out on this connection. */
+  /**
+   * Returns the lease that a renewal has earned. Its request, sent at `sentAt`, must be one that a quorum has carried out, because a single server
+   * may answer a read although it has lost the ZooKeeper leader, which decides when the session expires.
+   */
   lease(sentAt: Instant): Lease {
     return this.#session?.lifetime.lease(sentAt) ?? { sentAt, lastsMs: 0 }
   }
@@ -89,13 +92,13 @@ export class Session {
 
   /** Records that the agent is still at work, so that pings keep its keys alive. */
   keepAlive(): void {
-    this.#neededAt = this.#deps.clock.now()
+    this.#keepAliveAt = this.#deps.clock.now()
   }
 
   /**
    * Returns the present connection with its session, or else the first one that can be opened.
    * @param effort `once`: one round through the servers
-   * @returns why there is none within the budget
+   * @returns the connection, or a text that says why none was opened within the budget
    */
   async connected(budget: Budget, effort: RetryPolicy): Promise<Connection | string> {
     const pauses = new RetryBackoff(this.#deps.random)
@@ -233,11 +236,11 @@ export class Session {
   }
 
   /**
-   * Pings as long as the session is needed, and gives up a server whose answer is overdue.
+   * Pings while the agent goes on calling `keepAlive`, and closes the connection if an answer is overdue.
    *
-   * The lease of the lock counts from the last request that has been reported to the ZooKeeper leader (see `SessionLifetime`), so a recent ping makes it
-   * longer. One ping is therefore sent at the last moment at which it is still reported before the next renewal of the lock. Another is sent about
-   * halfway through the cycle.
+   * A server tells the ZooKeeper leader of a client's activity only after up to `reportMs`, and the lock's lease counts from the last request that
+   * the leader is sure to know of (see `SessionLifetime`). The lease is therefore longest if a ping is sent just over `reportMs` before the next
+   * renewal of the lock. Besides that final ping, one is sent at least every half `loop_wait`.
    */
   async #pingLoop(connection: Connection, lifetime: SessionLifetime): Promise<void> {
     const { clock, timing } = this.#deps
@@ -246,7 +249,7 @@ export class Session {
     while (connection.ended === null) {
       // The last ping before the next renewal is sent early by half of `pauseMs`, so that its answer has time to arrive.
       const finalPingMs = timing().loopWaitMs - lifetime.reportMs - pauseMs / 2
-      const finalPingAt = later(this.#neededAt, finalPingMs)
+      const finalPingAt = later(this.#keepAliveAt, finalPingMs)
       const leftMs = elapsedMs(clock.now(), finalPingAt)
       await clock.sleep(leftMs > 0 ? Math.min(pauseMs, leftMs) : pauseMs, connection.gone)
       const { unansweredSince } = connection
@@ -255,10 +258,10 @@ export class Session {
       const answerLimitMs = retryTimeoutMs / 3
       const pingIntervalMs = Math.min(loopWaitMs / 2, lifetime.timeoutMs / 4)
       const isDue = elapsedMs(pingedAt, now) >= pingIntervalMs || (pingedAt < finalPingAt && finalPingAt <= now)
-      // A due ping is sent only within about one `loop_wait` of the last `keepAlive`, so that the session of a hung agent expires.
+      // The second branch pings only within about one `loop_wait` of the last `keepAlive`, so that the session of a hung agent expires.
       if (unansweredSince !== null && elapsedMs(unansweredSince, now) > answerLimitMs) {
         connection.close(`no answer for ${(answerLimitMs / 1000).toFixed(1)} s`)
-      } else if (isDue && elapsedMs(this.#neededAt, now) < loopWaitMs + pauseMs) {
+      } else if (isDue && elapsedMs(this.#keepAliveAt, now) < loopWaitMs + pauseMs) {
         connection.ping()
         pingedAt = now
       }

@@ -1,16 +1,21 @@
 /**
- * After a failover a member may have WAL that the new leader never got. It cannot follow that leader until it is rewound or copied anew, and
- * timeline numbers alone do not show it. This pure comparison finds from both histories whether the local WAL is a prefix of the leader's, and what
- * a repair would discard.
+ * After a failover a member may have WAL that the new leader never got. It cannot follow that leader until it is rewound or copied anew, and timeline
+ * numbers alone do not show it. This pure comparison finds from both histories whether the local WAL is a prefix of the leader's, and what a rewind
+ * or a new copy would discard. A timeline's "number" is its ID, and a "line" is one timeline switch in a history file.
  */
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import { maxLsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { type Ancestry, asWritten, type Timeline, type TimelineSwitch } from '../../cluster/wal/timeline.ts'
 import type { LastChange, LocalPosition, WalQuestion } from '../../ports/postgres-recovery.ts'
 
-/** What the comparison found, in the words of the log. `switchpoint` is where the leader left the local timeline. */
+/** What the comparison found. `switchpoint` is where the leader left the local timeline. */
 export interface HistoryComparison {
+  /** The member needs a rewind or a new copy before it can follow the leader. */
   readonly needed: boolean
+  /**
+   * `behind-switch`, `past-switch`: the local WAL ends by `switchpoint`, or goes beyond it. `shutdown-checkpoint-lost`: a former primary's last
+   * checkpoint begins before `switchpoint`, but does not end there. `number-used-twice`, `other-wal`: see `isNumberUsedTwice`.
+   */
   readonly because:
     | 'local-timeline-newer'
     | 'same-timeline'
@@ -44,18 +49,19 @@ export function compareHistories(local: LocalPosition, leader: LeaderHistory, fi
   const { history } = leader
   const { checkpointEnd } = files
   if (local.timeline > leader.timeline) return { needed: true, because: 'local-timeline-newer', switchpoint: null }
-  if (local.timeline === leader.timeline) return compareOnOneNumber(local, leader, files)
+  if (local.timeline === leader.timeline) return compareOnSameTimelineId(local, leader, files)
   const line = history.find((one) => one.timeline >= local.timeline)
   if (!line || line.timeline !== local.timeline) return { needed: true, because: 'not-an-ancestor', switchpoint: null }
   const { switchpoint } = line
-  // The leader's timeline of that number may have begun at another LSN. pg_rewind sees that, and goes back to the earlier one.
-  // The leader's history begins with this line if it lacked the history file of that timeline at its promotion.
-  if (line !== history[0] && !cameTheSameWay(local, leader, files))
+  // The leader's timeline of that number may have begun at another LSN than the local one, which is then no ancestor of the leader's. That cannot be
+  // checked if `line` is the first in the leader's history, as it is if the leader lacked the earlier history file at its promotion.
+  if (line !== history[0] && !hasSameAncestors(local, leader, files))
     return { needed: true, because: 'not-an-ancestor', switchpoint: null }
   if (local.inRecovery) {
     const past = local.lsn > switchpoint
     return { needed: past, because: past ? 'past-switch' : 'behind-switch', switchpoint }
   }
+  // For a former primary, `local.lsn` is where its shutdown checkpoint begins, so its WAL goes on beyond that position.
   if (local.lsn >= switchpoint) return { needed: true, because: 'past-switch', switchpoint }
   if (checkpointEnd !== switchpoint) return { needed: true, because: 'shutdown-checkpoint-lost', switchpoint }
   return { needed: false, because: 'behind-switch', switchpoint }
@@ -65,13 +71,13 @@ export function compareHistories(local: LocalPosition, leader: LeaderHistory, fi
  * Compares two servers whose timelines have the same number. If the DCS has lost its record of a promotion, two members may each have begun a
  * timeline with that number. PostgreSQL and pg_rewind take both for one timeline, so the WAL of one would be replayed on top of the other.
  */
-function compareOnOneNumber(local: LocalPosition, leader: LeaderHistory, files: LocalFiles): HistoryComparison {
-  const isPrefix = cameTheSameWay(local, leader, files) && local.lsn <= leader.lsn
+function compareOnSameTimelineId(local: LocalPosition, leader: LeaderHistory, files: LocalFiles): HistoryComparison {
+  const isPrefix = hasSameAncestors(local, leader, files) && local.lsn <= leader.lsn
   return { needed: !isPrefix, because: isPrefix ? 'same-timeline' : 'number-used-twice', switchpoint: null }
 }
 
 /** Whether the same switches lead to the number of the local timeline in both histories. */
-function cameTheSameWay(local: LocalPosition, leader: LeaderHistory, files: LocalFiles): boolean {
+function hasSameAncestors(local: LocalPosition, leader: LeaderHistory, files: LocalFiles): boolean {
   const own = asWritten(files.history ?? [])
   const theirs = asWritten(leader.history).filter(({ timeline }) => timeline < local.timeline)
   const isSame = (line: TimelineSwitch, i: number): boolean =>
@@ -97,7 +103,7 @@ export function sharedWal(
   return end > (files.history?.at(-1)?.switchpoint ?? 0) ? { timeline: local.timeline, end, leader } : null
 }
 
-/** The result if that WAL differs. Nothing shows where the two histories part. */
+/** The result if the WAL that `sharedWal` names differs between the two servers. Nothing shows where the two histories part. */
 export const OTHER_WAL: HistoryComparison = { needed: true, because: 'other-wal', switchpoint: null }
 
 /** Whether the leader has another history under the number of the local timeline, which neither PostgreSQL nor pg_rewind would notice. */
@@ -122,7 +128,9 @@ export interface LocalEnd {
   readonly lastChange: LastChange | null
 }
 
-/** @returns `null` where nothing is lost */
+/**
+ * Describes what a rewind or a new copy would discard. Returns `null` if neither is needed, or if the last change by a client lies before the fork.
+ */
 export function lossOf(
   local: LocalPosition,
   found: HistoryComparison,

@@ -29,7 +29,10 @@ export function failoverBarredForMs(lastAt: number | undefined, wallMs: number):
 interface StepDown {
   /** `immediate` releases the lock. In the other modes the lock is already lost, or the DCS cannot be reached. */
   readonly mode: Exclude<DemotionMode, 'graceful'>
-  /** Which long action is ended first. `any start`: also a start of PostgreSQL that has outlived its action. */
+  /**
+   * The running long action is ended first if its kind is listed, or with `any`. `any start` is like `any`, but also cancels a start of PostgreSQL
+   * that goes on while no long action runs.
+   */
   readonly ends?: 'any' | 'any start' | readonly LongActionKind[]
   /** The server probably cannot exit by itself, so it gets little time before it is killed. */
   readonly seemsHung?: true

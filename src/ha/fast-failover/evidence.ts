@@ -16,10 +16,10 @@ const RECENT_MINUTES = 5
 const TRIAL_MS = 5000
 
 /**
- * What the primary has measured of its host and network, and whether that allows a short timeout. That needs three
- * things: no recent silence exceeded half of the timeout, every voter answers in time, and the lease guard (the process
- * that suspends PostgreSQL when the lease ends) needs at most 1/`GUARD_SHARE` of the timeout. Packet loss or a busy
- * host can rule it out later, and the primary then returns to the default.
+ * What the primary has measured of its host and network, and whether that allows a short timeout. No recent silence may have exceeded half of the
+ * timeout, and the lease guard (the process that suspends PostgreSQL when the lease ends) may need at most 1/`GUARD_SHARE` of it. If either stops
+ * being true, the primary returns to the default. To change to a short timeout, it must also have measured for `TRIAL_MS`, and every voter must
+ * answer in time.
  */
 export class TimeoutEvidence {
   #intervalMs = 0
@@ -27,9 +27,14 @@ export class TimeoutEvidence {
   #since: Instant = LONG_AGO
   #silencesOfDay = new Silences()
   #recentSilences = new Silences()
-  /** The round trips to each voter that were too slow. `Silences` serves here only to keep the longest recent ones. */
+  /**
+   * The round trips to each voter that took longer than the timeout allows; the caller records no others. `Silences` serves here only to keep the
+   * longest recent ones.
+   */
   readonly #roundTrips = new Map<string, Silences>()
-  /** How long the guard takes to suspend a server, or why that is unknown. */
+  /**
+   * How many milliseconds the lease guard takes to suspend a server, or why that is unknown. The owner of this object sets it after each measurement.
+   */
   guard: number | string = 'it has not run yet'
 
   /** Sets the heartbeat interval. Each measured gap between acknowledgements includes that interval, so a change discards the measurements. */

@@ -1,11 +1,10 @@
 /*
  * `failsafe_mode`: a primary that cannot reach the DCS goes on taking writes while every other member consents. A member's consent is a promise not
- * to run ("race") for the leader lock.
- *
- * Invariant: while a primary leads by failsafe consent, every other member keeps its promise. A promise lasts `ttl`. It ends earlier only when the
- * primary says that the DCS outage is over, which it does after it has renewed its lock or its server has stopped. It says so in its member key, and
- * after a clean shutdown also in a "farewell", the request `DELETE /failsafe`. Each outage has a number that is never used again, so a late request,
- * a late or repeated farewell, an old member key and a restored DCS end no promise that is still needed.
+ * to run ("race") for the leader lock. In this file "promise" always means that, and never a vote in quorum mode. Invariant: while a primary leads by
+ * failsafe consent, every other member keeps its promise. A promise lasts `ttl`. It ends earlier only when the primary says that the DCS outage is
+ * over, which it does after it has renewed its lock or its server has stopped. It says so in its member key, and after a clean shutdown also in a
+ * "farewell", the request `DELETE /failsafe`. Each outage has a number that is never used again, so a late request, a late or repeated farewell, an
+ * old member key and a restored DCS end no promise that is still needed.
  */
 import { roleClass } from '../../cluster/instance.ts'
 import { type ClusterView, failsafeMembers, memberNamed } from '../../cluster/keys/view.ts'
@@ -26,7 +25,7 @@ export function noConsent(agentStartedAt: Instant): Consent {
   return { agentStartedAt, at: LONG_AGO, leader: null, slots: null, written: null, ...outages }
 }
 
-function change(memory: Pick<Memory, 'failsafe'>, changes: Partial<Consent>): void {
+function updateConsent(memory: Pick<Memory, 'failsafe'>, changes: Partial<Consent>): void {
   memory.failsafe = { ...memory.failsafe, ...changes }
 }
 
@@ -46,7 +45,7 @@ export async function publishFailsafeRecord(
   const urls: Record<string, string> = {}
   for (const member of c.view.members) if (member.data.apiUrl !== null) urls[member.name] = member.data.apiUrl
   urls[c.name] = c.identity().apiUrl
-  change(c.memory, { written: c.settings.failsafeMode ? urls : null })
+  updateConsent(c.memory, { written: c.settings.failsafeMode ? urls : null })
   if (c.settings.failsafeMode) await withDcsBudget(c, (budget) => c.dcs.writeFailsafe(urls, budget))
 }
 
@@ -58,7 +57,8 @@ export async function allMembersConsent(
   c: ServerScope & Pick<Cycle, 'name' | 'clock' | 'identity' | 'peers' | 'fence' | 'journal'>,
 ): Promise<boolean> {
   const { memory, clock, identity, peers } = c
-  // The members go by the failsafe record in the DCS, which may be the one last read or the one last written. So the members of both are asked.
+  // The other members trust the failsafe record in the DCS. That may be the one that this agent last read, or the one that it last tried to write, so
+  // it asks the members of both.
   const read = memory.store.lockedView && failsafeMembers(memory.store.lockedView)
   const known = { ...read, ...memory.failsafe.written }
   // A primary that is in neither record cannot count on failsafe mode.
@@ -72,10 +72,11 @@ export async function allMembersConsent(
     const seen = await observeServer(c)
     const positions = seen && slotPositions(c, seen)
     const { connUrl, apiUrl } = identity()
+    // A new outage is numbered by the wall clock, so that a restarted agent reuses no number, and always above the last one.
     const outage =
       memory.failsafe.outage ?? Math.max(Math.floor(clock.wallMs()), (memory.failsafe.endedOutage ?? 0) + 1)
-    // A new outage is numbered by the wall clock, so that a restarted agent reuses no number, and always above the last one.
-    change(memory, { outage, asked: { members: others, at: askedAt } })
+    // The request is remembered before it is sent, because a member may consent although its answer is lost.
+    updateConsent(memory, { outage, asked: { members: others, at: askedAt } })
     const body = {
       name: c.name,
       conn_url: connUrl,
@@ -87,11 +88,12 @@ export async function allMembersConsent(
     const accepted = answers.filter((answer) => answer.accepted).map(({ name }) => name)
     journalAction(c, 'ask failsafe', { asked: others.map(({ name }) => name), accepted })
     if (!others.every((one) => answers.some((answer) => answer.name === one.name && answer.accepted))) return false
-    // The members' WAL positions stand in for the slot positions in the DCS. Below, `guardLease` tells the fence of the longer lease.
+    // The members' WAL positions stand in for the slot positions in the DCS, which cannot be read now.
     for (const answer of answers) if (answer.lsn !== null) slots[answer.name] = answer.lsn
   }
   extendLease(memory, later(askedAt, memory.settings.ttlMs), memory.settings.ttlMs)
-  change(memory, { at: askedAt, slots })
+  updateConsent(memory, { at: askedAt, slots })
+  // The lease guard and the watchdog must learn of the longer lease, or they would stop this primary when the old one ends.
   await guardLease(c)
   return true
 }
@@ -101,21 +103,21 @@ export function hasGivenFailsafeConsent(ha: Pick<Ha, 'memory' | 'clock'>): boole
   return ha.memory.settings.failsafeMode && ha.memory.failsafe.leader !== null && isFailsafeActive(ha)
 }
 
+/** Drops the consent that this member has given, or has received as the primary. The numbers of the outages are kept. */
 export function forgetFailsafe(ha: Pick<Ha, 'memory'>): void {
-  change(ha.memory, { at: LONG_AGO, leader: null, slots: null })
+  updateConsent(ha.memory, { at: LONG_AGO, leader: null, slots: null })
 }
 
 /** The DCS has confirmed this member's lock, or its server has stopped for good, so no write rests on consent any more. */
 export function endFailsafeOutage(ha: Pick<Ha, 'memory'>): void {
   const { outage, endedOutage } = ha.memory.failsafe
-  change(ha.memory, { outage: null, endedOutage: outage ?? endedOutage })
+  updateConsent(ha.memory, { outage: null, endedOutage: outage ?? endedOutage })
   forgetFailsafe(ha)
 }
 
 /**
- * Ends a promise once its primary has published the end of the outage. Otherwise a switchover or a fast failover soon afterwards would
- * leave the cluster without a leader for the rest of `ttl`. That still happens if this member has missed the end of one outage before the next
- * began.
+ * Ends a promise once its primary has published the end of the outage. Otherwise a switchover or a fast failover soon afterwards would leave the
+ * cluster without a leader for the rest of `ttl`. A promise that covers several outages (`promisedFor` is `null`) does not end early.
  */
 export function endNeedlessPromise(ha: Pick<Ha, 'memory'>, view: ClusterView): void {
   const { leader, promisedFor } = ha.memory.failsafe
@@ -144,7 +146,7 @@ export function receiveFarewell(ha: Pick<Ha, 'memory' | 'clock' | 'log' | 'wake'
   if (leader === null || !isFailsafeActive(ha)) return true
   if (leader.name !== farewell.name || promisedFor !== farewell.outage) return false
   forgetFailsafe(ha)
-  change(ha.memory, { farewell })
+  updateConsent(ha.memory, { farewell })
   ha.log.info(`${leader.name} has shut down, and has released this member from its failsafe consent`)
   ha.wake()
   return true
@@ -172,7 +174,7 @@ export function receiveFailsafe(
   // `since` keeps the time of the first request for as long as the same primary goes on asking.
   const isRepeated = isFailsafeActive(ha) && leader?.name === name && leader.apiUrl === apiUrl
   const at = clock.now()
-  change(memory, {
+  updateConsent(memory, {
     at,
     promisedFor: isOnlyPromise && typeof outage === 'number' ? outage : null,
     leader: { name, connUrl, apiUrl, since: isRepeated ? leader.since : at },

@@ -1,6 +1,7 @@
 /*
  * Decides whether a member may start PostgreSQL, or lead, in a site that has a partner, its standby cluster in another site. The two sites share no
- * lock, so a site that returns after its partner's promotion would be a second primary. This module is pure.
+ * lock, so a site that returns after its partner's promotion would be a second primary. This module is pure. A "drill" is a promotion of the partner
+ * for practice. A "takeover" is a promotion that the partner's timeline history shows.
  *
  * Invariants:
  * - Only a primary shows that a site is in service. A standby, a witness or a leader key can outlive the loss of its site.
@@ -9,7 +10,7 @@
  * - A member waits for the partner's answer only if it has not been watching, as after its own start or an outage of the DCS.
  * - A partner that cannot be reached is no reason to close this site. A partner whose PostgreSQL sends any error counts as reached.
  * - If the last primary's agent has outlasted an outage of the DCS, it has a record of what it had seen of the partner (watch.ts). Only findings that
- * are not in that record (news) then close the site.
+ *   are not in that record (news) then close the site.
  */
 import { WAITS } from '../../cluster/reports/waits.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
@@ -38,7 +39,9 @@ export interface SiteStartFacts extends Pick<Partner, 'inServiceUntil' | 'mayLea
   readonly isPrimary: boolean
   /** The DCS names another member as a running primary with the lock. A DCS that returns from an outage may name one that is long gone. */
   readonly isPrimaryListed: boolean
-  /** Another member answers that it is a primary. It is `null` if the members were not asked in this cycle. */
+  /**
+   * Another member of this site answers that it is a primary, so the site is in service. It is `null` if the members were not asked in this cycle.
+   */
   readonly isSiteOpen: boolean | null
   /** Another member that reports `site_held`: it stays down because it suspects that the partner was promoted. */
   readonly heldMember: string | null
@@ -49,8 +52,11 @@ export type SiteStartVerdict =
   /** The verdict needs the answers of the other members and of the partner. */
   | { readonly kind: 'ask' }
   /**
-   * The member may start and lead. `open`: the site is in service. `cleared`: it is not, but nothing shows a promotion of the partner. `still
-   * cleared`: the next answers are on their way. `open for now`: the cluster is paused or has no partner, and a later cycle decides again.
+   * The member may start and lead. The kinds differ in how long that counts:
+   * - `open`: the site is in service, so the partner is not asked for the length of an ordinary failover.
+   * - `cleared`: no primary is seen, but nothing speaks against leading. That renews `mayLeadUntil`.
+   * - `still cleared`: the next answers are on their way, and `mayLeadUntil` stays as it is.
+   * - `open for now`: the cluster is paused or has no partner. That counts only for this cycle.
    */
   | { readonly kind: 'open' | 'cleared' | 'still cleared' | 'open for now'; readonly doubt?: string }
   /**
@@ -116,6 +122,7 @@ export function judgeSiteStart(f: SiteStartFacts): SiteStartVerdict {
   // primary was started by hand, which the agent respects only in a pause.
   if (f.isPrimary && (f.isPaused || f.mayLeadUntil !== null || !isSuspected)) return { kind: 'open' }
   if (f.isAlive && !f.hasPartner) return { kind: 'open' }
+  // This member has seen the site's primary lately, so this is normal operation or an ordinary failover, and the partner is not asked.
   if (f.now < f.inServiceUntil) return { kind: f.isPrimaryListed ? 'open' : 'cleared' }
   if (!f.hasPartner || (f.isAlive && f.isPaused)) return { kind: 'open for now' }
   return judgeAnswers(f, news)
@@ -127,10 +134,10 @@ export function judgeSiteStart(f: SiteStartFacts): SiteStartVerdict {
  */
 function judgeAnswers(f: SiteStartFacts, { findings, proof, suspicion }: News): SiteStartVerdict {
   const { round, hasAsked } = f.inquiry
-  const openKind = f.isPaused ? 'open for now' : 'cleared'
+  const passKind = f.isPaused ? 'open for now' : 'cleared'
   // A pause can last for days, and the agent starts nothing in it. So the partner is asked only once, and again when the cluster is resumed.
   if (f.isPaused && hasAsked && suspicion === null)
-    return proof ? { kind: 'closed', reason: proof } : { kind: openKind }
+    return proof ? { kind: 'closed', reason: proof } : { kind: passKind }
   if (f.isSiteOpen === null) return { kind: 'ask' }
   if (f.isSiteOpen) return { kind: 'open' }
   if (proof !== null) return { kind: 'closed', reason: proof }
@@ -140,7 +147,8 @@ function judgeAnswers(f: SiteStartFacts, { findings, proof, suspicion }: News): 
   const wait = f.isPaused || mayStillLead ? null : waitForSlowServer(f, findings)
   if (wait) return wait
   if (!round?.isDone) return { kind: 'asking', reason: 'the agent asks whether the partner site was promoted' }
-  // This member does not report `site_held` itself, or two such members would keep each other down for ever.
+  // Only `heldMember` has evidence, so this member waits too. Its verdict is `asking` and not `held`: with `held` it would report `site_held` as
+  // well, and the two would keep each other down for ever.
   if (f.heldMember !== null && !f.isPaused && !findings.some(isAnswer))
     return { kind: 'asking', reason: `the partner site does not answer, and ${f.heldMember} suspects its promotion` }
   // The site opens. `doubt` is the gravest finding that leaves the partner's role open. Outside a pause, a server that is still slow or failing
@@ -148,7 +156,7 @@ function judgeAnswers(f: SiteStartFacts, { findings, proof, suspicion }: News): 
   const [doubt] = (f.isPaused ? DOUBTFUL_KINDS : [...DOUBTFUL_KINDS, 'failing', 'slow']).flatMap((kind) =>
     findings.filter((one) => one.kind === kind),
   )
-  return { kind: openKind, ...(doubt && { doubt: findingText(doubt) }) }
+  return { kind: passKind, ...(doubt && { doubt: findingText(doubt) }) }
 }
 
 /**

@@ -65,7 +65,7 @@ const ANSWER_LIMIT_MS = 3000
 const NOT_READY = '57P03'
 
 /** What every replica method is given for one copy. */
-interface Copy {
+interface MethodInput {
   readonly config: Config
   /** `null`: there is no source. */
   readonly keywords: ConnectionKeywords | null
@@ -119,6 +119,7 @@ export class ReplicaCopies implements Copies {
     const methods = methodNames(config, request)
     const wouldDestroyData =
       request.destroysData === true && (await this.#parts.dataDirectory.inspect()).kind === 'present'
+    // A method that needs no source is enough only if no data are at stake. Otherwise the source must answer, as proof that another copy exists.
     if (!wouldDestroyData && methods.some((name) => needsNoSource(config, name))) return null
     const keywords = upstreamKeywords(request.source, config.postgresql.replication, config)
     if (!keywords) return 'the source has no address'
@@ -131,7 +132,7 @@ export class ReplicaCopies implements Copies {
 
   /**
    * Refuses a source with another system identifier: it was created anew, and has none of the data that the copy would destroy. The exception is
-   * local data that are only an unfinished copy of a database other than the cluster's.
+   * local data that are only an unfinished copy (their marker is still on disk) of a database other than the cluster's.
    */
   async #otherDatabaseObstacle({ systemIdentifier }: CopyRequest, source: string): Promise<string | null> {
     const { dataDirectory, note } = this.#parts
@@ -182,21 +183,25 @@ export class ReplicaCopies implements Copies {
     } finally {
       server.setState('stopped')
     }
-    const old = (await oldDirectories(dataDirectory.path)).at(-1)
-    const kept = old ? ` (its old data are in ${old.path})` : ''
+    const oldDirectory = (await oldDirectories(dataDirectory.path)).at(-1)
+    const kept = oldDirectory ? ` (its old data are in ${oldDirectory.path})` : ''
     if (!signal.aborted)
       problems.report('cannot_copy', `no copy of the cluster's data could be made${kept}: ${this.#lastFailure}`)
     return false
   }
 
+  /**
+   * Has three stages: clean up after an interrupted copy, try the replica methods under the marker, and prepare the copied data for their first
+   * start.
+   */
   async #make(request: CopyRequest, signal: AbortSignal): Promise<boolean> {
     const { dataDirectory, files, log, note, passwordFile, server } = this.#parts
     const config = this.#parts.config()
     const { dataDir } = config.postgresql
     dataDirectory.forgetSystemIdentifier()
-    const earlier = await note().read()
+    const earlierMarker = await note().read()
     // An interrupted copy may have left files in WAL and tablespace directories, which its marker lists as `places`.
-    if (earlier?.kind === 'copy' && request.source) await emptyOutsideDirectories(earlier.places ?? [], log)
+    if (earlierMarker?.kind === 'copy' && request.source) await emptyOutsideDirectories(earlierMarker.places ?? [], log)
     // A killed agent may have moved the old data directory aside, but not yet its WAL and tablespace directories.
     if ((await dataDirectory.inspect()).kind === 'empty') await finishSettingAside(dataDir)
     await note().write(COPY_MARKER)
@@ -211,11 +216,12 @@ export class ReplicaCopies implements Copies {
     )
     if (done) {
       await files.repairFilesAfterCopy()
-      // This is the first copy of a new standby cluster. The mark keeps it from archiving into a repository that does not list it as a writer.
+      // This is the first copy of a new standby cluster, which has the system identifier of its source. `markNewCluster` writes a file that keeps it
+      // from archiving into its source's backup repository (pg-tools/copy-mark.ts).
       if (upstream?.kind === 'remote' && systemIdentifier === null)
         await markNewCluster(dataDir, 'standby', config.postgresql.parameters)
-      // `doubt` says why the copy may lack WAL that this member has confirmed. The marker `matriarch.incomplete`
-      // records that.
+      // `doubt` says why the copy may lack WAL that this member has confirmed to a primary. The file `matriarch.incomplete` records that, so that the
+      // member neither votes nor leads without that WAL.
       if (request.doubt) await writeIncompleteWalFile(dataDir, request.doubt)
       await syncData(this.#parts)
     }
@@ -228,7 +234,7 @@ export class ReplicaCopies implements Copies {
     return done
   }
 
-  async #firstThatWorks(methods: readonly string[], copy: Copy, signal: AbortSignal): Promise<boolean> {
+  async #firstThatWorks(methods: readonly string[], copy: MethodInput, signal: AbortSignal): Promise<boolean> {
     let hasOldFiles = (await this.#parts.dataDirectory.inspect()).kind === 'present'
     for (const [i, name] of methods.entries()) {
       if (signal.aborted) return false
@@ -251,7 +257,7 @@ export class ReplicaCopies implements Copies {
    */
   async #mayGiveUpOldFiles(
     method: string,
-    { upstream, systemIdentifier }: Copy,
+    { upstream, systemIdentifier }: MethodInput,
     signal: AbortSignal,
   ): Promise<boolean> {
     const request = { source: upstream, systemIdentifier, methods: [method], destroysData: true }
@@ -262,7 +268,7 @@ export class ReplicaCopies implements Copies {
     return false
   }
 
-  async #basebackup(copy: Copy, signal: AbortSignal): Promise<boolean> {
+  async #basebackup(copy: MethodInput, signal: AbortSignal): Promise<boolean> {
     const { clock, commands, log } = this.#parts
     const { postgresql } = copy.config
     const source = copy.keywords
@@ -302,7 +308,7 @@ export class ReplicaCopies implements Copies {
     return false
   }
 
-  async #customMethod(name: string, copy: Copy, signal: AbortSignal): Promise<boolean> {
+  async #customMethod(name: string, copy: MethodInput, signal: AbortSignal): Promise<boolean> {
     const { commands, log } = this.#parts
     const { config } = copy
     const section = methodSection(config, name)
@@ -318,6 +324,8 @@ export class ReplicaCopies implements Copies {
       ...methodArguments(section, config, copy.keywords ? this.#conninfo(copy.keywords, config) : ''),
     ]
     this.#progress.begin(name)
+    // `withUnfinishedMarker` adds the identity of the method's control file to the marker, so that the next agent can tell the method's remains from
+    // a DBA's restore.
     const run = (): Promise<RunResult> =>
       withUnfinishedMarker(this.#parts, COPY_MARKER, () =>
         commands.run(argv, { env: copy.env, inheritOutput: true, signal }),
@@ -339,9 +347,10 @@ export class ReplicaCopies implements Copies {
   }
 
   /** After a copy has filled the disk, deletes the data that were set aside, if that is safe. Otherwise it adds the reason to the failure's text. */
-  async #makeRoom({ config, upstream }: Copy, method: string, signal: AbortSignal): Promise<void> {
+  async #makeRoom({ config, upstream }: MethodInput, method: string, signal: AbortSignal): Promise<void> {
     const refusal = await this.replacement.makeRoom({ source: upstream }, method, signal)
     if (refusal !== null) this.#lastFailure += `. The old data are not deleted to make room: ${refusal}`
+    // Unusable data that were moved out of the way earlier, as after a failed rewind, have this name.
     const failed = `${config.postgresql.dataDir}.failed`
     if (await exists(failed)) this.#lastFailure += `. Moving ${failed} to another disk would make room`
   }
@@ -356,7 +365,11 @@ export class ReplicaCopies implements Copies {
    * Sets leftover WAL and tablespace directories aside, because pg_basebackup needs them empty.
    * @returns the directories outside the data directory that only this copy writes to
    */
-  async #prepareOutsideDirs(copy: Copy, args: readonly string[], signal: AbortSignal): Promise<readonly string[]> {
+  async #prepareOutsideDirs(
+    copy: MethodInput,
+    args: readonly string[],
+    signal: AbortSignal,
+  ): Promise<readonly string[]> {
     const wal = walDirectoryOf(args)
     if (wal !== null) await setOldWalAside(wal, this.#parts.log)
     const tablespaces = await tablespaceDirectories(this.#parts, copy.upstream, args, signal)
@@ -369,7 +382,7 @@ export class ReplicaCopies implements Copies {
    * string omits keywords that an older one would not know.
    */
   #conninfo(
-    { password: _hidden, sslpassword: _lent, ...publicKeywords }: ConnectionKeywords,
+    { password: _password, sslpassword: _sslpassword, ...publicKeywords }: ConnectionKeywords,
     { postgresql: { krbsrvname } }: Config,
   ): string {
     const withService = krbsrvname ? { ...publicKeywords, krbsrvname } : publicKeywords

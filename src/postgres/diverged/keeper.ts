@@ -40,7 +40,7 @@ export class DivergedWalKeeper {
   readonly saved: SavedWal
   readonly #parts: KeeperParts
   /** The last divergence that was handled. It prevents repeated work, because a postponed rewind asks again in every cycle. */
-  #lastDone = ''
+  #lastHandled = ''
 
   constructor(parts: KeeperParts) {
     this.#parts = parts
@@ -54,14 +54,17 @@ export class DivergedWalKeeper {
       // A data directory without a control file and without its WAL files has nothing to save. Any other error goes into the report.
       if (!job.control && errorCode(error) === 'ENOENT') return null
       const emptyReport = this.#emptyReport(job, job.control?.checkpointTimeline ?? UNKNOWN_TIMELINE, null)
-      return this.#isNew(emptyReport)
+      return this.#markIfNew(emptyReport)
         ? { report: { ...emptyReport, read_error: errorText(error) }, files: NO_FILES }
         : null
     })
-    const nothing = found?.files.segments.length === 0 ? { save_error: 'pg_wal has no readable segment of it' } : {}
+    const noSegmentError =
+      found?.files.segments.length === 0 ? { save_error: 'pg_wal has no readable segment of it' } : {}
     const report =
-      found && !signal.aborted ? await this.saved.save({ ...found.report, ...nothing }, found.files, signal) : null
-    if (signal.aborted) this.#lastDone = ''
+      found && !signal.aborted
+        ? await this.saved.save({ ...found.report, ...noSegmentError }, found.files, signal)
+        : null
+    if (signal.aborted) this.#lastHandled = ''
     return report && abridged(report)
   }
 
@@ -73,13 +76,14 @@ export class DivergedWalKeeper {
     if (await note().read()) return null
     const wal = await readLocalWal(dataDirectory, job.control)
     if (!wal) return null
+    // `leader` is the leader's timeline history, or a text that says why it cannot be asked. `theirs` is only the history.
     const leader = await new UpstreamQueries(this.#parts).historyOf(job.leader, job.signal)
     const theirs = typeof leader === 'string' ? null : leader
-    // No divergence is known, but a standby may have received WAL beyond the leader's fork point without replaying it. That WAL is examined only if
-    // the fork point is not before the position in the control file (`knownEnd`).
+    // No divergence is known, but a standby may have received WAL beyond the fork point without replaying it. Such WAL begins at or after the
+    // position that the control file shows as replayed (`knownEnd`), so an earlier fork point is not examined here.
     if (job.isUnreplayed) {
-      const ahead = theirs && (wal.timeline === 1 || wal.history.length > 0) ? forkPoint(wal, theirs) : null
-      return ahead && ahead >= wal.knownEnd ? this.#afterFork(job, wal, ahead, theirs) : null
+      const unreplayedFork = theirs && (wal.timeline === 1 || wal.history.length > 0) ? forkPoint(wal, theirs) : null
+      return unreplayedFork && unreplayedFork >= wal.knownEnd ? this.#afterFork(job, wal, unreplayedFork, theirs) : null
     }
     // Without the local history file, the fork point is known only if the divergence check has found it (`knownFork`). Nothing is then saved if the
     // leader is on the same timeline, unless the two have different histories under that timeline ID (`numberUsedTwice`).
@@ -94,12 +98,13 @@ export class DivergedWalKeeper {
   }
 
   /**
-   * Counts the commits and prepared transactions after the fork point. Returns `null` if there are none, or if this divergence was handled before.
+   * Counts the commits and prepared transactions after the fork point. `leader` is the leader's timeline history, if it is known. Returns `null` if
+   * there are none, or if this divergence was handled before.
    */
   async #afterFork(job: Job, wal: LocalWal, fork: Lsn, leader: Ancestry | null): Promise<Examined | null> {
     const { log } = this.#parts
     const emptyReport = this.#emptyReport(job, wal.timeline, fork)
-    if (!this.#isNew(emptyReport)) return null
+    if (!this.#markIfNew(emptyReport)) return null
     log.info(`Looking for commits in the local WAL after the fork point ${printLsn(fork)}`)
     const runs = runsFrom(wal, fork)
     const { tally, error } = await scanWal(this.#parts, { wal, fork, runs }, job.signal)
@@ -121,27 +126,28 @@ export class DivergedWalKeeper {
       read_error: error,
       ...(isUndone && { undone_by_pitr: true }),
     }
-    // The oldest segments come first, because WAL can be replayed only from the fork point on.
+    // Segments are saved in this order until the size limit is reached. The oldest come first, because WAL can be replayed only from the fork point
+    // on.
     return { report: abridged(report, TABLES_IN_REPORT), files: { ...wal, segments: namesIn(runs) } }
   }
 
-  /** Without a fork point no commits can be counted. The newest segments come first, because they have diverged if any have. */
+  /** Without a fork point no commits can be counted. The newest segments are saved first, because they have diverged if any have. */
   #withoutFork(job: Job, wal: LocalWal, reason: string): Examined | null {
     const report = {
       ...this.#emptyReport(job, wal.timeline, null),
       read_error: `the fork point is not known (${reason})`,
     }
     const segments = namesIn(runsFrom(wal, ZERO_LSN)).toReversed()
-    return this.#isNew(report) ? { report, files: { ...wal, segments } } : null
+    return this.#markIfNew(report) ? { report, files: { ...wal, segments } } : null
   }
 
   /**
-   * Whether this divergence has yet to be saved. A failed save is tried again only if the data are now about to be discarded in another way, for
-   * example by a new copy after a rewind.
+   * Remembers this divergence as handled, and returns whether it has yet to be saved. A failed save is tried again only if the data are now about to
+   * be discarded in another way, for example by a new copy after a rewind.
    */
-  #isNew({ directory, discarded_by: by }: DivergedWal): boolean {
-    const isRepeated = this.#lastDone === `${directory} ${by}`
-    this.#lastDone = `${directory} ${by}`
+  #markIfNew({ directory, discarded_by: by }: DivergedWal): boolean {
+    const isRepeated = this.#lastHandled === `${directory} ${by}`
+    this.#lastHandled = `${directory} ${by}`
     return !isRepeated && !this.saved.reports.some((one) => one.directory === directory && one.save_error === null)
   }
 

@@ -112,7 +112,8 @@ export class LocalProbes implements ServerProbes {
       disk: this.#disk.state,
       connection: this.#connection.state,
       lateAnswerAt: this.#lateAnswerAt,
-      // While connections go unanswered, this tells whether the postmaster sleeps elsewhere than in its wait for them, as in a frozen cgroup.
+      // A healthy postmaster sleeps only in its poll for new connections. While those go unanswered, this tells whether it sleeps elsewhere, as in a
+      // frozen cgroup.
       isBlockedOutsidePoll: this.#connection.state.openSince === null ? null : isBlockedOutsidePoll(postmaster.pid),
       ...(login ? { login } : {}),
       ...(loginLock === null ? {} : { loginLock }),
@@ -205,13 +206,13 @@ export function probeConnection(
   watchSignal: AbortSignal,
   onLateAnswer: () => void,
 ): Promise<ProbeOutcome> {
-  return withBudget(clock, CONNECTION_LIMIT_MS, watchSignal, ({ signal: late }) => {
+  return withBudget(clock, CONNECTION_LIMIT_MS, watchSignal, ({ signal: testLimit }) => {
     const answer = withBudget(clock, LATE_ANSWER_LIMIT_MS, watchSignal, async ({ signal }) => {
       const outcome = await probePostmaster(address, signal)
-      if (late.aborted && outcome.kind === 'passed') onLateAnswer()
+      if (testLimit.aborted && outcome.kind === 'passed') onLateAnswer()
       return outcome
     })
-    return Promise.race([answer, once(late, 'abort').then(() => NO_ANSWER)])
+    return Promise.race([answer, once(testLimit, 'abort').then(() => NO_ANSWER)])
   })
 }
 

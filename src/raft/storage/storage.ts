@@ -109,9 +109,9 @@ export class Storage {
   }
 
   /**
-   * Writes and syncs one batch.
-   * @throws {StorageError} With `full`, nothing was written and the caller may retry. With `broken`, the state of the disk is unknown, and
-   * every later call fails too.
+   * Writes and syncs one batch. A `snapshot` in it comes from the Raft leader, and the record `installed` says that it replaces the log so far.
+   * @throws {StorageError} With `full`, nothing was written and the caller may retry. With `broken`, the state of the disk is unknown, and every
+   * later call fails too.
    */
   async save({ snapshot, entries, hardState }: Write): Promise<void> {
     if (this.#broken) throw this.#broken

@@ -37,7 +37,10 @@ const ERRORS_MAX = 5
 const MESSAGE_MAX = 200
 const PORT = '5432'
 const TRIAL_USER = `${OWN_PREFIX}_trial`
-/** The settings of the dump's session on the running cluster. `major: 0` stands for an unknown version. */
+/**
+ * The settings of the dump's session on the running cluster. `major: 0` stands for an unknown version, for which `event_triggers` cannot be turned
+ * off. The role `replica` keeps event triggers from firing instead.
+ */
 const DUMP_SESSION = sessionOptions({ major: 0, isSuperuser: true }, { session_replication_role: 'replica' })
 const DUMP_OPTIONS = [
   '--schema-only',
@@ -127,7 +130,7 @@ export async function trySchema(
       for (const database of databases) {
         if (trial.kind !== 'tried') return
         await run('createdb', ...trialServerArgs, 'trial')
-        // The dump keeps the owners, because index expressions run with their privileges.
+        // The dump keeps the owners (no `--no-owner`), because an index expression runs with the privileges of its table's owner.
         const output = await dumpAndRestore(['pg_dump', ...DUMP_OPTIONS, '-d', dbnameArgument(database)], 'trial')
         trial =
           typeof output === 'string'

@@ -19,6 +19,7 @@ import type { Installation } from '../check/target.ts'
 import { firstError, logFiles, refusedObjects } from './logs.ts'
 import { PgUpgradeProgress } from './pg-upgrade-progress.ts'
 
+/** Where pg_upgrade's progress is reported. The fields named `watch` have it, and without one no progress is measured. */
 export interface ProgressReporting {
   readonly clock: Clock
   readonly onProgress: ReportProgress
@@ -40,7 +41,9 @@ export type Converted =
 
 const DAY_MS = 86_400_000
 const SETTINGS_FILE = 'postgresql.auto.conf'
-/** Matches the first line of pg_upgrade that is neither a heading nor a successful step. */
+/**
+ * Matches a line of pg_upgrade's output that is neither a heading, a successful step nor its standing warning. The first such line names the failure.
+ */
 const FAILED_CHECK = /^(?!Performing |-+$|.* ok$|If pg_upgrade fails|new cluster before)/
 
 /**
@@ -133,7 +136,7 @@ export async function runPgUpgrade(run: PgUpgradeRun, signal: AbortSignal): Prom
   const env = { ...(await sessionEnvironmentOf(old.dataDir)), ...run.env, LC_ALL: 'C' }
   const work = (): Promise<ToolOutcome> =>
     runTool(command, { limitMs: DAY_MS, signal, env, reasonAt: FAILED_CHECK, onOutputLine })
-  // pg_upgrade copies no unknown file, so the file that marks this cluster as a copy of another is carried over here.
+  // A clone has a marker file that keeps it from archiving into its source's repository. pg_upgrade copies no unknown file, so that is done here.
   await carryMarkToUpgradedData(old.dataDir, next.dataDir)
   const upgraded = await (watch && progress
     ? whileMeasuring(watch.clock, (ended) => progress.measure(ended), work)

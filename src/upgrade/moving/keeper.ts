@@ -51,8 +51,8 @@ export interface UpgradeRouting {
   readonly members: Readonly<Record<string, string>>
 }
 
-/** What has triggered a check of the upgrade record: the agent's cycle, or a request of `matriarchctl`. */
-type Cause = 'cycle' | 'tool'
+/** What has triggered a check of the upgrade record: the agent's cycle, or a request of `matriarchctl` (`tool`). */
+type Trigger = 'cycle' | 'tool'
 
 /**
  * The cycle does not check the upgrade record for this long after a request of `matriarchctl`, because the next such request would queue behind
@@ -68,7 +68,7 @@ const CHECK_LIMIT_MS = 5000
  * The slots of a cluster that is closed to clients are advanced this often, because a slot without a reader retains all WAL. That WAL is decoded
  * first, to find the writes of superusers.
  */
-const SKIP_EVERY_MS = 60_000
+const ADVANCE_SLOTS_EVERY_MS = 60_000
 
 /**
  * In a logical upgrade, one of two clusters (sides) is open to clients, and the other is closed and subscribes to it. The upgrade record in the DCS
@@ -86,14 +86,14 @@ export class UpgradeKeeper {
   #ctlAskedAt: Instant | null = null
   /** The cutover or rollback that is under way, and when this leader first saw it. */
   #moving: { readonly step: number; readonly since: Instant } | null = null
-  /** The step for which the routers were asked to hold the clients, and how many transactions were still open then. */
-  #held: { readonly step: number; readonly open: number } | null = null
-  #skippedAt: Instant | null = null
-  #isSkipping = false
+  /** The step for which the routers were asked to hold the clients, and how many transactions had not ended by then (`open`). */
+  #routerHold: { readonly step: number; readonly open: number } | null = null
+  #slotsAdvancedAt: Instant | null = null
+  #isAdvancingSlots = false
   #lastLogged = ''
   #isSubscribed = false
   /** The servers of the other cluster that this leader has written into the subscriptions. */
-  #hosts: readonly string[] = []
+  #subscribedHosts: readonly string[] = []
 
   constructor(parts: KeeperParts) {
     this.#parts = parts
@@ -126,10 +126,10 @@ export class UpgradeKeeper {
     return this.#queueCheck('tool', signal)
   }
 
-  async #queueCheck(cause: Cause, signal: AbortSignal): Promise<RequestAnswer> {
+  async #queueCheck(trigger: Trigger, signal: AbortSignal): Promise<RequestAnswer> {
     this.#pendingChecks += 1
     const check = this.#checkQueue.then(() =>
-      withBudget(this.#parts.clock, CHECK_LIMIT_MS, signal, (budget) => this.#check(cause, budget)),
+      withBudget(this.#parts.clock, CHECK_LIMIT_MS, signal, (budget) => this.#check(trigger, budget)),
     )
     this.#checkQueue = check.catch(() => undefined)
     try {
@@ -183,7 +183,8 @@ export class UpgradeKeeper {
   async #obstacleWithoutRecord(home: Tree, budget: Budget): Promise<string | null> {
     const loaded = await home.load(budget)
     if (loaded.kind !== 'done') return `the DCS does not answer: ${loaded.reason}`
-    // An abort leaves a pointer with its own step in the old cluster's keys. This standby must know its cluster as closed since the step before.
+    // An abort leaves a pointer in the old cluster's keys, whose `finishedAt` is the step of the abort. Nothing shows any more when the clients last
+    // left this cluster, so this standby must know it as closed at the last step before the abort.
     const abortStep = parseUpgradePointer(loaded.value.config?.document['upgrade'])?.finishedAt ?? null
     return abortStep === null ? null : this.#unlessClosedSince(abortStep - 1)
   }
@@ -209,10 +210,11 @@ export class UpgradeKeeper {
   }
 
   /**
-   * Reads the upgrade record and, on the leader, applies it. The record is in the old cluster's keys (`home`). The new cluster's section `upgrade` is
+   * Reads the upgrade record and tells the routers what it says. The leader also calls off an abandoned move, opens or closes its server, and
+   * releases the held clients once no move is under way. The record is in the old cluster's keys (`home`). The new cluster's section `upgrade` is
    * only a `pointer` to them.
    */
-  async #check(cause: Cause, budget: Budget): Promise<RequestAnswer> {
+  async #check(trigger: Trigger, budget: Budget): Promise<RequestAnswer> {
     const { facts, tree } = this.#parts
     const { scope, section, leads } = facts()
     const pointer = parseUpgradePointer(section)
@@ -237,15 +239,15 @@ export class UpgradeKeeper {
       members,
     })
     if (!leads) {
-      this.#hosts = []
+      this.#subscribedHosts = []
       const other = await this.#loadOtherCluster(side, record, view, budget)
       this.#publishRouting(routed(other ? addressesOf(other) : (this.#routed?.members ?? {})))
       return { ok: true, text: 'this member does not lead' }
     }
-    if (await this.#cancelAbandonedMove(home, read.value, budget)) return this.#check(cause, budget)
+    if (await this.#cancelAbandonedMove(home, read.value, budget)) return this.#check(trigger, budget)
     // During a cutover or rollback, a check that the cycle has triggered does not close this cluster to clients, because `matriarchctl` decides
     // when they begin to wait. Such a check continues below only if the cluster is not known to be open.
-    if (record.isMoving && cause === 'cycle' && this.#routed?.isOpen) return { ok: true, text: 'a move has begun' }
+    if (record.isMoving && trigger === 'cycle' && this.#routed?.isOpen) return { ok: true, text: 'a move has begun' }
     const problem = await this.#applyToServer(record, side, budget.signal)
     if (problem !== null) return { ok: false, text: problem }
     this.#publishRouting(routed(this.#routed?.members ?? {}))
@@ -256,7 +258,7 @@ export class UpgradeKeeper {
         (other) => other && this.#applyOtherMembers(record, other),
       )
     }
-    if (cause === 'cycle') await this.#checkSubscribers(record, isOpenHere)
+    if (trigger === 'cycle') await this.#checkFollowers(record, isOpenHere)
     return { ok: true, text: `step ${record.step}: this cluster is ${isOpenHere ? 'open' : 'closed'}` }
   }
 
@@ -293,10 +295,10 @@ export class UpgradeKeeper {
     const servers = serversOf(other)
     const hosts = servers.map(({ host, port }) => `${host}:${port}`)
     // Each change of the subscriptions' hosts interrupts replication, so they are changed only for a new member, not for one that has left.
-    if (!this.#isSubscribed || hosts.every((host) => this.#hosts.includes(host))) return
-    this.#hosts = hosts
+    if (!this.#isSubscribed || hosts.every((host) => this.#subscribedHosts.includes(host))) return
+    this.#subscribedHosts = hosts
     await this.#parts.server.setHosts(record, servers).catch((error: unknown) => {
-      this.#hosts = []
+      this.#subscribedHosts = []
       this.#parts.log.warning(
         `Upgrade: the subscriptions do not know all members of the other cluster: ${String(error)}`,
       )
@@ -310,7 +312,7 @@ export class UpgradeKeeper {
     const found = await server.state()
     if (!found) return 'this cluster is not prepared yet'
     this.#isSubscribed = found.follows !== null
-    if (!this.#isSubscribed) this.#hosts = []
+    if (!this.#isSubscribed) this.#subscribedHosts = []
     // The routers hold the clients first, so that the clients see no error when their server sessions end.
     if (found.isOpen && record.isMoving) {
       const problem = await this.#holdClients(record, signal)
@@ -318,11 +320,11 @@ export class UpgradeKeeper {
     }
     if (found.step !== wanted.step || found.isOpen !== wanted.isOpen) await server.set(wanted)
     if (record.isMoving || record.isFinished) return null
-    // Subscriptions (`follows`; `null` if there are none) must be enabled on the closed cluster, and disabled on the open one.
-    // The cluster that serves the clients can still have enabled subscriptions, if its former leader was lost in the middle of a cutover or rollback.
-    // They are disabled here, or each row would circle between the clusters for ever.
+    // Subscriptions must be enabled (`follows`) on the closed cluster and disabled on the open one, so `follows` is wrong if it equals `isOpen`. The
+    // open cluster can still have enabled ones if its former leader was lost in the middle of a move, and each row would then circle between the
+    // clusters for ever.
     if (found.follows === wanted.isOpen) await server.setFollowing(record, !wanted.isOpen)
-    if (!wanted.isOpen) void this.#skipOwnWal(record)
+    if (!wanted.isOpen) void this.#advanceSlots(record)
     return null
   }
 
@@ -330,32 +332,36 @@ export class UpgradeKeeper {
    * Advances the slots of a cluster that is closed to clients. It runs outside the queue of checks, because it decodes the WAL that it skips and
    * a cutover or rollback must not wait for that.
    */
-  async #skipOwnWal(record: UpgradeRecord): Promise<void> {
+  async #advanceSlots(record: UpgradeRecord): Promise<void> {
     const { server, clock, log } = this.#parts
-    if (this.#isSkipping || (this.#skippedAt !== null && elapsedMs(this.#skippedAt, clock.now()) < SKIP_EVERY_MS))
+    if (
+      this.#isAdvancingSlots ||
+      (this.#slotsAdvancedAt !== null && elapsedMs(this.#slotsAdvancedAt, clock.now()) < ADVANCE_SLOTS_EVERY_MS)
+    )
       return
-    this.#isSkipping = true
-    this.#skippedAt = clock.now()
+    this.#isAdvancingSlots = true
+    this.#slotsAdvancedAt = clock.now()
     await server
       .skipOwnWal(record)
       .catch((error: unknown) => log.warning(`Upgrade: the slots for the way back were not advanced: ${String(error)}`))
-    this.#isSkipping = false
+    this.#isAdvancingSlots = false
   }
 
   /**
-   * Asks the routers to hold the clients, once in each cutover or rollback.
+   * Asks the routers to hold the clients, once in each cutover or rollback. `patience` says how long to wait for running transactions, and whether to
+   * end those that remain.
    * @returns the reason why this cluster stays open to clients, or `null` if it may close
    */
   async #holdClients(
     { step, patience = DEFAULT_TRANSACTION_POLICY }: UpgradeRecord,
     signal: AbortSignal,
   ): Promise<string | null> {
-    if (this.#held?.step !== step) {
+    if (this.#routerHold?.step !== step) {
       const { open } = await this.#parts.routers.hold('upgrade', patience.waitMs, signal)
-      this.#held = { step, open }
+      this.#routerHold = { step, open }
     }
-    if (this.#held.open === 0 || patience.endsThem) return null
-    return `transactions are still open (${this.#held.open}). Try again, wait longer with --limit, or end them with --force`
+    if (this.#routerHold.open === 0 || patience.endsThem) return null
+    return `transactions are still open (${this.#routerHold.open}). Try again, wait longer with --limit, or end them with --force`
   }
 
   /**
@@ -377,7 +383,8 @@ export class UpgradeKeeper {
     return true
   }
 
-  async #checkSubscribers(record: UpgradeRecord, isOpenHere: boolean): Promise<void> {
+  /** On the open cluster, sets `problem` from the state of its followers, which are the subscriptions of the closed cluster. */
+  async #checkFollowers(record: UpgradeRecord, isOpenHere: boolean): Promise<void> {
     const { server, clock } = this.#parts
     const followers = isOpenHere && !record.isFinished ? await server.followers(record) : []
     this.#problem = this.#followers.findProblem(followers, this.#isSubscribed, clock.now())

@@ -113,8 +113,8 @@ function notReady(member: SeenMember, facts: ClusterFacts): readonly FoundProble
   if (report.problems.some(({ code }) => code === 'bootstrap_waits' || closesSite({ code }))) return []
   const doing = report.action ?? (hasNoData(member) ? 'it has no data yet' : report.state)
   // A member without data is not worth waiting for if there is no leader to copy from.
-  const isIdle = hasNoData(member) && lockOwner(facts.view) === null && isSystemIdentifier(facts.view.initialize)
-  const ways = isIdle ? [] : [proposeRemedy('wait', 'Wait for its agent to finish.')]
+  const lacksSource = hasNoData(member) && lockOwner(facts.view) === null && isSystemIdentifier(facts.view.initialize)
+  const ways = lacksSource ? [] : [proposeRemedy('wait', 'Wait for its agent to finish.')]
   return [{ reason: 'not_ready', severity: 'note', text: `not ready: ${doing}`, ways }]
 }
 
@@ -221,13 +221,16 @@ function reportedProblems({ name, report }: AnsweringMember, facts: ClusterFacts
       const { code, text } = problem
       const advice = adviceOn(problem, facts, name)
       const command = commandLine`matriarchctl doctor ${facts.scope}`
-      const check = { ways: [...advice.ways, proposeRemedy('inspect', 'Then check again.', { command })], command }
+      const adviceWithDoctor = {
+        ways: [...advice.ways, proposeRemedy('inspect', 'Then check again.', { command })],
+        command,
+      }
       return {
         code,
         severity: ONLY_WARNINGS.includes(code) ? 'warning' : 'error',
         text,
         // A defect, such as a missing library, is found by a checkup, so its remedies end with `doctor`, which checks again.
-        ...(isDefect(problem) ? check : advice),
+        ...(isDefect(problem) ? adviceWithDoctor : advice),
       }
     })
 }

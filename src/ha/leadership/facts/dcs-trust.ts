@@ -18,14 +18,21 @@ export interface DcsTrust {
   readonly readAt: Instant
   /** The previous read; `null`: it failed, or there was none. */
   readonly previous: Read | null
-  /** Since when the same running primary has had the lock in every read. */
+  /** Since when the same running primary has had the lock in every read; `null`: the last two reads did not show one. */
   readonly ledSince: Instant | null
   /** Since when every read has had this member's key, without a gap; `null`: the last one lacked it. */
   readonly listedSince: Instant | null
-  /** The highest version of `sync`, and the highest timeline that was reserved or that a member was on, since a working primary was last seen. */
+  /** The highest version of `sync` since a working primary was last seen. A lower one in the DCS is a sign of a restore. */
   readonly syncVersion: Version | null
+  /**
+   * The highest timeline since a working primary was last seen: one reserved in the DCS or, while the keys are unconfirmed, one that a member has
+   * reported. A lower one in the DCS is a sign of a restore.
+   */
   readonly timeline: number
-  /** The highest timeline in the members' answers since then, even while the keys are confirmed. It proves no restore, but a promotion skips it. */
+  /**
+   * Like `timeline`, but only from the members' answers, and counted even while the keys are confirmed. It is no sign of a restore. It serves only to
+   * give the next promotion a higher timeline.
+   */
   readonly answeredTimeline: number
   /** The version of a `failover` key that was already there after a gap or a rollback: it may come from a snapshot. */
   readonly staleRequestVersion: Version | null
@@ -34,7 +41,9 @@ export interface DcsTrust {
    * mark, so this is the time of the last read before such a change.
    */
   readonly renewedAfter: Instant | null
-  /** The renewal mark in `status`, a number that the leader changes with each renewal of its lease, and when this agent first read it. */
+  /**
+   * The renewal mark in `status`, a number that the leader changes with each renewal of its lease, and when this agent first read its present value.
+   */
   readonly renewal: { readonly mark: number; readonly seenAt: Instant } | null
 }
 
@@ -76,8 +85,8 @@ export function walOf(peer: PeerStatus): { readonly lsn: Lsn; readonly timeline:
 }
 
 /**
- * Remembers the highest timeline in the answers. A timeline that the DCS does not know is a sign of a restore, even after the member on it
- * has stopped answering.
+ * Remembers the highest timeline that the answering members are on, or have heard of from others (`heardTimeline`). A timeline that the DCS does not
+ * know is a sign of a restore, even after the member on it has stopped answering.
  */
 export function trustAfterAnswers(trust: DcsTrust, answers: readonly PeerStatus[]): DcsTrust {
   const timelines = answers.map((peer) => Math.max(walOf(peer)?.timeline ?? 0, peer.heardTimeline ?? 0))
@@ -108,10 +117,11 @@ export function trustAfterRead(
     status: status.version,
     sync: sync.version,
   }
-  const current = { syncVersion: sync.version, timeline: status.timeline ?? 0, answeredTimeline: 0 }
-  const highest = {
+  // A working primary vouches for this read, whose values then replace the remembered ones. Without one, the highest values are kept.
+  const onlyThisRead = { syncVersion: sync.version, timeline: status.timeline ?? 0, answeredTimeline: 0 }
+  const highestSeen = {
     syncVersion: isOlder(sync.version, trust.syncVersion) ? trust.syncVersion : sync.version,
-    timeline: Math.max(current.timeline, trust.timeline),
+    timeline: Math.max(onlyThisRead.timeline, trust.timeline),
     answeredTimeline: trust.answeredTimeline,
   }
   const { previous } = trust
@@ -122,7 +132,7 @@ export function trustAfterRead(
   const listedSince = memberNamed(view, self) ? ((isAfterGap ? null : trust.listedSince) ?? now) : null
   const fromThisRead = { readAt: now, previous: read, listedSince, renewal }
   if (previous === null || isAfterGap || isRolledBack(read, previous))
-    return { ...NO_TRUST, ...highest, ...fromThisRead, staleRequestVersion: view.failover?.version ?? null }
+    return { ...NO_TRUST, ...highestSeen, ...fromThisRead, staleRequestVersion: view.failover?.version ?? null }
   const leader = leaderMember(view)?.data
   const hasSamePrimary = read.owner === previous.owner && leader?.role === 'primary' && leader.state === 'running'
   const ledSince = hasSamePrimary ? (trust.ledSince ?? now) : null
@@ -130,7 +140,7 @@ export function trustAfterRead(
   const hasWorkingPrimary = ledSince !== null && (hasAdvanced || elapsedMs(ledSince, now) >= LIVE_AFTER_TTLS * ttlMs)
   return {
     ...trust,
-    ...(hasWorkingPrimary ? { ...current, isConfirmed: true } : highest),
+    ...(hasWorkingPrimary ? { ...onlyThisRead, isConfirmed: true } : highestSeen),
     ...fromThisRead,
     ledSince,
     renewedAfter: hasAdvanced || hasRenewed ? trust.readAt : trust.renewedAfter,

@@ -26,8 +26,8 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
       // `lockedView` is the last view with a leader. If that leader was still a replica, its promotion has failed too, or never began.
       const wasUnpromoted = lockedView !== null && leaderMember(lockedView)?.data.role === 'replica'
       if (waiting || !wasUnpromoted) return waiting
-      // The next winner fails only after this member's wait has ended. So this member waits once more, to give a third member a head start. Otherwise
-      // the two failing members could pass the lock back and forth.
+      // By the time that a second member has won the lock and failed too, this member's wait of `ttl` may be over. The two could then pass the lock
+      // back and forth, so this member waits once more, to give a third member a head start.
       const earlier = 'its last promotion has failed, and another member may not have tried yet'
       return waitAtMost(
         'head start',

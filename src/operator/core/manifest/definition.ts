@@ -10,14 +10,14 @@ import { OBJECT_RULES, SPEC_RULES } from './rules.ts'
 import { WINDOW } from './windows.ts'
 
 const text = { type: 'string' } as const
-/** CEL rules can use only strings whose length is limited. */
-const short = { type: 'string', maxLength: 32 } as const
+/** A string that a validation rule (CEL, see rules.ts) may use, because the API server accepts such a rule only for strings of limited length. */
+const shortText = { type: 'string', maxLength: 32 } as const
 const flag = { type: 'boolean' } as const
 const texts = { type: 'array', items: text } as const
 const textMap = { type: 'object', additionalProperties: text } as const
 const anything = { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } as const
 const list = { type: 'array', items: anything } as const
-const matching = (pattern: RegExp): JsonObject => ({ ...short, pattern: pattern.source })
+const matching = (pattern: RegExp): JsonObject => ({ ...shortText, pattern: pattern.source })
 const count = (minimum: number, maximum?: number): JsonObject => ({
   type: 'integer',
   minimum,
@@ -79,7 +79,7 @@ const SPEC = map(
     numberOfInstances: count(0, 100),
     dockerImage: text,
     postgresql: map(
-      { version: { ...short, enum: ['12', '13', '14', '15', '16', '17', '18', '19'] }, parameters: textMap },
+      { version: { ...shortText, enum: ['12', '13', '14', '15', '16', '17', '18', '19'] }, parameters: textMap },
       ['version'],
     ),
     volume: VOLUME,
@@ -157,8 +157,8 @@ const SPEC = map(
 const column = (name: string, jsonPath: string, type = 'string'): JsonObject => ({ name, type, jsonPath })
 
 /**
- * The definition of the kind `postgresql`, with the columns of `kubectl get postgresql`. `Primary` names the leader's pod, and `Ready` does not count
- * a replica that only replays the archive.
+ * The definition of the kind `postgresql`, with the columns of `kubectl get postgresql`. `Primary` names the leader's pod, and `Ready` counts the
+ * healthy members, to which a replica that only replays the archive does not belong.
  */
 export function clusterDefinition(): JsonObject {
   return {
@@ -207,11 +207,11 @@ export function clusterDefinition(): JsonObject {
                 metadata: { type: 'object' },
                 spec: { ...SPEC, 'x-kubernetes-validations': SPEC_RULES },
                 status: map({
-                  PostgresClusterStatus: short,
-                  majorVersion: short,
-                  previousMajorVersion: short,
-                  volumeSize: short,
-                  walVolumeSize: short,
+                  PostgresClusterStatus: shortText,
+                  majorVersion: shortText,
+                  previousMajorVersion: shortText,
+                  volumeSize: shortText,
+                  walVolumeSize: shortText,
                 }),
               },
               'x-kubernetes-validations': OBJECT_RULES,

@@ -43,7 +43,8 @@ export class CommitRelease {
   }
 
   /**
-   * Ends the receiver. `onlySender` is the PID of the one WAL sender that gets the receiver's name, so the next write of the files drops that name.
+   * Ends the receiver. The configuration files give the receiver's name to the WAL sender whose PID is `onlySender`. This clears that field, so that
+   * the next write of the files drops the name.
    */
   stop(): void {
     this.#run?.abort()
@@ -129,8 +130,8 @@ export class CommitRelease {
       signal.throwIfAborted()
       files.standbyNames.onlySender = pid
       await files.writeServerConfiguration(signal)
-      // Only this connection's WAL sender is told to reload. The file with the standby names is included by a path that only that process can open,
-      // so every other process would log that it skips the file.
+      // Only this connection's WAL sender is told to reload. postgresql.conf includes the file with the receiver's name by a path that only this WAL
+      // sender can open, so on a general reload every other process would log that it skips the file.
       signalProcess(pid, 'SIGHUP')
       const names = await ask("current_setting('synchronous_standby_names')")
       if (names !== STRICT_PLACEHOLDER) return 'the server does not read the postgresql.conf of the agent'
