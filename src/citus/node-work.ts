@@ -27,7 +27,7 @@ export class NodeWork {
   /** Maps each group to the reason why its last task failed. */
   readonly #failures = new Map<number, string>()
   #queue: readonly Task[] = []
-  /** The group whose queries wait for the open transaction; `null`: no transaction is open. */
+  /** The open transaction: the group whose queries wait for it, and its deadline. `null`: no transaction is open. */
   #openTransaction: GroupHold | null = null
   /** The cached rows of `pg_dist_node`. With `null` they have to be read again. */
   #rows: readonly NodeRow[] | null = null

@@ -282,20 +282,20 @@ export class Drill {
     const { options, group, primary } = this.#plan
     if (signal.aborted) return
     const stop = new AbortController()
-    let faultSince: number | null = null
+    let faultCountsFrom: number | null = null
     let succeeded: boolean | null = null
     this.#faultAt = this.#now()
     const running = this.#runUserCommand('fault', fault, stop.signal).then((result) => {
       succeeded = result
-      faultSince = this.#now()
+      faultCountsFrom = this.#now()
     })
     // The fault counts from the end of its command, or from the first disturbance while that command runs. The wait for the failover ends at once if
     // the command has failed, or if the clients are disturbed and there is no repair command.
     const isRepairDue = (): boolean => {
-      if (isDisturbed()) faultSince ??= this.#now()
+      if (isDisturbed()) faultCountsFrom ??= this.#now()
       if (succeeded === false || (options.repair === null && isDisturbed())) return true
       const lastsMs = options.repairAfterMs ?? group.settings.ttlMs + BEYOND_TTL_MS
-      return faultSince !== null && this.#now() >= faultSince + lastsMs
+      return faultCountsFrom !== null && this.#now() >= faultCountsFrom + lastsMs
     }
     // With `--repair-after`, a failover does not bring the repair forward.
     const hasFailedOver = (): boolean => {

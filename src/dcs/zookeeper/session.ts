@@ -34,7 +34,7 @@ export type ZooKeeperReply<T> =
 interface SessionState {
   readonly id: bigint
   readonly password: Buffer
-  /** The session timeout that was requested, which is the `ttl` of that time. The server may have granted less. */
+  /** The session timeout that the handshake has asked for, which is the `ttl` of that time. The server may have granted less. */
   readonly askedMs: number
   readonly lifetime: SessionLifetime
 }

@@ -1,9 +1,7 @@
 /*
  * Decides whether a member may start PostgreSQL, or lead, in a site that has a partner, its standby cluster in another site. The two sites share no
  * lock, so a site that returns after its partner's promotion would be a second primary. This module is pure. A "drill" is a promotion of the partner
- * for practice. A "takeover" is a promotion that the partner's timeline history shows.
- *
- * Invariants:
+ * for practice. A server "shows a takeover" if its answer says that the partner was promoted in place of this site. Invariants:
  * - Only a primary shows that a site is in service. A standby, a witness or a leader key can outlive the loss of its site.
  * - A member that has just seen its site in service does not ask the partner. So an ordinary failover neither waits for the partner, nor is it
  *   stopped by a drill there. If the failover takes longer, the member asks in the background until the site has a primary.

@@ -245,8 +245,8 @@ export class UpgradeKeeper {
       return { ok: true, text: 'this member does not lead' }
     }
     if (await this.#cancelAbandonedMove(home, read.value, budget)) return this.#check(trigger, budget)
-    // During a cutover or rollback, a check that the cycle has triggered does not close this cluster to clients, because `matriarchctl` decides
-    // when they begin to wait. Such a check continues below only if the cluster is not known to be open.
+    // During a move, only a check that `matriarchctl` has triggered closes an open cluster, because `matriarchctl` decides when the clients begin to
+    // wait. A check from the cycle goes on only if this keeper has not told the routers that the cluster is open.
     if (record.isMoving && trigger === 'cycle' && this.#routed?.isOpen) return { ok: true, text: 'a move has begun' }
     const problem = await this.#applyToServer(record, side, budget.signal)
     if (problem !== null) return { ok: false, text: problem }

@@ -24,15 +24,15 @@ const count = (minimum: number, maximum?: number): JsonObject => ({
   ...(maximum === undefined ? {} : { maximum }),
 })
 /** The schema of an object with these properties. The API server keeps the fields that are not listed. */
-const map = (properties: JsonObject, required: readonly string[] = []): JsonObject => ({
+const objectOf = (properties: JsonObject, required: readonly string[] = []): JsonObject => ({
   type: 'object',
   'x-kubernetes-preserve-unknown-fields': true,
   properties,
   ...(required.length > 0 ? { required } : {}),
 })
 
-const AMOUNTS = map({ cpu: matching(CPU), memory: matching(MEMORY) })
-const VOLUME = map(
+const AMOUNTS = objectOf({ cpu: matching(CPU), memory: matching(MEMORY) })
+const VOLUME = objectOf(
   {
     size: matching(MEMORY),
     storageClass: text,
@@ -41,11 +41,11 @@ const VOLUME = map(
   },
   ['size'],
 )
-const RESOURCES = map({ requests: AMOUNTS, limits: AMOUNTS })
+const RESOURCES = objectOf({ requests: AMOUNTS, limits: AMOUNTS })
 /** A reference to one key of a Secret or a ConfigMap. */
-const SECRET_KEY = map({ name: text, key: text }, ['name', 'key'])
+const SECRET_KEY = objectOf({ name: text, key: text }, ['name', 'key'])
 const WORD = { ...text, pattern: BACKUP_PATTERNS.word.source }
-const BACKUP = map({
+const BACKUP = objectOf({
   tool: { ...text, enum: BACKUP_TOOLS },
   schedule: text,
   keepFull: count(KEEP_FULL.least, KEEP_FULL.most),
@@ -53,7 +53,7 @@ const BACKUP = map({
   takeOver: text,
   fromStandby: { type: 'boolean' },
   encryptionKey: SECRET_KEY,
-  s3: map(
+  s3: objectOf(
     {
       bucket: WORD,
       region: WORD,
@@ -64,21 +64,24 @@ const BACKUP = map({
     },
     ['bucket'],
   ),
-  gcs: map({ bucket: WORD, credentials: SECRET_KEY }, ['bucket']),
-  azure: map({ account: WORD, container: WORD, accessKey: SECRET_KEY, sasToken: SECRET_KEY }, ['account', 'container']),
-  volume: map({ claimName: text }, ['claimName']),
+  gcs: objectOf({ bucket: WORD, credentials: SECRET_KEY }, ['bucket']),
+  azure: objectOf({ account: WORD, container: WORD, accessKey: SECRET_KEY, sasToken: SECRET_KEY }, [
+    'account',
+    'container',
+  ]),
+  volume: objectOf({ claimName: text }, ['claimName']),
 })
 
 /**
  * `kubectl apply` refuses at once what this schema forbids. Other fields are kept, and the status names those that the operator does not
  * understand.
  */
-const SPEC = map(
+const SPEC = objectOf(
   {
     teamId: text,
     numberOfInstances: count(0, 100),
     dockerImage: text,
-    postgresql: map(
+    postgresql: objectOf(
       { version: { ...shortText, enum: ['12', '13', '14', '15', '16', '17', '18', '19'] }, parameters: textMap },
       ['version'],
     ),
@@ -86,7 +89,7 @@ const SPEC = map(
     walVolume: VOLUME,
     backup: BACKUP,
     resources: RESOURCES,
-    patroni: map({
+    patroni: objectOf({
       initdb: textMap,
       pg_hba: texts,
       ttl: count(0),
@@ -100,12 +103,12 @@ const SPEC = map(
       dynamicConfig: anything,
     }),
     users: { type: 'object', additionalProperties: { type: 'array', nullable: true, items: text } },
-    userSecrets: { type: 'object', additionalProperties: map({ name: text, database: text }) },
+    userSecrets: { type: 'object', additionalProperties: objectOf({ name: text, database: text }) },
     databases: textMap,
-    databaseObjects: map({ namespaces: texts, extensions: texts }),
+    databaseObjects: objectOf({ namespaces: texts, extensions: texts }),
     bootstrapSQL: {
       type: 'array',
-      items: map({ database: text, configMapKeyRef: SECRET_KEY, secretKeyRef: SECRET_KEY }, ['database']),
+      items: objectOf({ database: text, configMapKeyRef: SECRET_KEY, secretKeyRef: SECRET_KEY }, ['database']),
     },
     maintenanceWindows: { type: 'array', items: matching(WINDOW) },
     env: list,
@@ -118,7 +121,7 @@ const SPEC = map(
     allowedSourceRanges: { ...texts, nullable: true },
     enableConnectionPooler: flag,
     enableReplicaConnectionPooler: flag,
-    connectionPooler: map({
+    connectionPooler: objectOf({
       numberOfInstances: count(1, 100),
       mode: { ...text, enum: ['session', 'transaction'] },
       maxDBConnections: count(1),
@@ -127,7 +130,7 @@ const SPEC = map(
       parameters: anything,
       resources: RESOURCES,
     }),
-    tls: map({ secretName: text, certificateFile: text, privateKeyFile: text, caFile: text, caSecretName: text }, [
+    tls: objectOf({ secretName: text, certificateFile: text, privateKeyFile: text, caFile: text, caSecretName: text }, [
       'secretName',
     ]),
     spiloRunAsUser: count(1),
@@ -135,7 +138,7 @@ const SPEC = map(
     podAnnotations: textMap,
     podLabels: textMap,
     nodeSelector: textMap,
-    imagePullSecrets: { type: 'array', items: map({ name: text }, ['name']) },
+    imagePullSecrets: { type: 'array', items: objectOf({ name: text }, ['name']) },
     serviceAnnotations: textMap,
     deletionProtection: flag,
     secureConnections: flag,
@@ -143,7 +146,7 @@ const SPEC = map(
     enableLogicalBackup: flag,
     logicalBackupSchedule: text,
     logicalBackupRetention: text,
-    monitoring: map({
+    monitoring: objectOf({
       exporter: flag,
       exporterImage: text,
       podMonitor: flag,
@@ -206,7 +209,7 @@ export function clusterDefinition(): JsonObject {
                 kind: text,
                 metadata: { type: 'object' },
                 spec: { ...SPEC, 'x-kubernetes-validations': SPEC_RULES },
-                status: map({
+                status: objectOf({
                   PostgresClusterStatus: shortText,
                   majorVersion: shortText,
                   previousMajorVersion: shortText,
