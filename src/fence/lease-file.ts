@@ -15,6 +15,7 @@ export interface LeaseRecord {
   readonly pid: number
   /** Start of the process in clock ticks since boot, as in /proc/PID/stat. */
   readonly startTicks: number
+  /** Counts the writes of the record. The guard does not use it. */
   readonly sequence: number
   /** The wall-clock time of the write, which is only for an operator to read. */
   readonly writtenMs: number

@@ -194,10 +194,13 @@ interface Foundation {
   readonly connections: Connections
   /** How many pods the cluster had when it was scaled to 0. It is 0 unless the cluster is starting again now. */
   readonly stoppedWith: number
-  /** Maps each login to the password in its Secret. */
+  /** The known passwords. This maps each login to the password in its Secret. */
   readonly known: ReadonlyMap<string, string>
   readonly secrets: Omit<UserSecrets, 'passwords'>
-  /** The passwords that the Secrets ask for, of the logins that the agents and the operator use. `applied` has those that are in effect. */
+  /**
+   * The passwords that the Secrets ask for, of the logins that the agents and the operator use. `applied` has those that are in effect. They are
+   * unrelated to `store.system`.
+   */
   readonly system: SystemPasswords
   readonly applied: AppliedPasswords | null
 }
@@ -219,15 +222,15 @@ async function keepFoundation(
     api.listOrFailure({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf(manifest, settings), budget),
   ])
   if ('reason' in pods) return failed(pods.reason)
-  const [secrets, agents, certificates] = await Promise.all([
+  const [secrets, agentPasswords, certificateFailure] = await Promise.all([
     reconcileUserSecrets(scope, { applied, hasData: store.system !== '' }, report),
     agentPassword(scope, applied),
     ensureCertificates(scope),
   ])
   if (secrets.kind !== 'done') return secrets
   const known = secrets.value.passwords
-  if (agents.kind !== 'done') return agents
-  const obstacle = certificates ?? whyPodsUseOtherDcs(pods.items, settings)
+  if (agentPasswords.kind !== 'done') return agentPasswords
+  const obstacle = certificateFailure ?? whyPodsUseOtherDcs(pods.items, settings)
   if (obstacle !== null) return failed(obstacle)
   const stoppedWith = pods.items.length === 0 && spec.instances > 0 ? await readStoppedSize(scope) : done(0)
   if (stoppedWith.kind !== 'done') return stoppedWith
@@ -249,7 +252,7 @@ async function keepFoundation(
   })
   if (connections.kind !== 'done') return connections
   const system = {
-    ...agents.value,
+    ...agentPasswords.value,
     superuser: known.get(settings.super_username) ?? '',
     replication: known.get(settings.replication_username) ?? '',
     pooler: known.get(spec.pooler?.user ?? '') ?? '',
@@ -285,7 +288,9 @@ async function keepFoundation(
 }
 
 /**
- * Applies all objects of the cluster, and then takes the next step for its members.
+ * Runs the three stages of a reconcile. Before them it checks what could forbid the pods: a name that is taken, an unusable backup section, or a
+ * clone whose source is not ready (`prepareOrigin`). It also plans the scripts of a new cluster, and adds the infrastructure roles to the manifest's
+ * users.
  * @returns when to reconcile again, or why this reconcile has ended early
  */
 async function followManifest(
@@ -296,8 +301,8 @@ async function followManifest(
   const { settings } = given
   if (settings.docker_image === '' && given.manifest.spec.image === null) return failed(NO_IMAGE)
   const firstScope = withDeadline(given, APPLY_OBJECTS_MS)
-  const taken = await findNameConflict(firstScope)
-  if (taken !== null) return failed(taken)
+  const nameConflict = await findNameConflict(firstScope)
+  if (nameConflict !== null) return failed(nameConflict)
   const read = await readStore(firstScope)
   if (read.kind !== 'done') return read
   const store = read.value
@@ -378,6 +383,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   ].filter((one) => typeof one === 'string')
   const nodes = nodesCondition({ ...members, protects: parts.protects })
   const isIdleAndWritable = step.kind === 'nothing' && seen.verdict?.writes === 'yes'
+  // These facts go only into the status. `isHandingOver` means that a switchover which a user has requested is under way.
   const causes = {
     isUpgrading: previousMajorVersion !== null,
     isHandingOver:
@@ -451,6 +457,7 @@ async function keepParts(
   const { set, seen, known, applied, connections } = state
   const budgets = await ensureDisruptionBudgets(withDeadline(scope, APPLY_OBJECTS_MS), state.pods, members)
   const configured = await reconcileDynamicConfig(withDeadline(scope, APPLY_OBJECTS_MS), seen)
+  // `contents` describes the sizes of the databases for the Event of an expansion, so its SQL runs only when a data volume grows.
   const contents = (): Promise<string> => databaseSizes(scope, seen.leader, known)
   const volumes = await growVolumes(
     withDeadline(scope, APPLY_OBJECTS_MS),
@@ -461,20 +468,20 @@ async function keepParts(
   // SQL can hang for minutes, so it is skipped while the leader has to leave a drained node. For the same reason, volumes are expanded before any of
   // this SQL runs.
   const isDraining = drainStep({ ...members, protects: budgets.protects }).kind === 'switchover'
-  const areCurrent = set.revision !== null && seen.pods.every(({ isCurrent }) => isCurrent)
+  const arePodsCurrent = set.revision !== null && seen.pods.every(({ isCurrent }) => isCurrent)
   const passwordChange = isDraining
     ? done({ isChanged: false, lockout: null })
-    : await applySystemPasswords(scope, seen, state, areCurrent, report)
+    : await applySystemPasswords(scope, seen, state, arePodsCurrent, report)
   if (passwordChange.kind === 'done' && passwordChange.value.isChanged) return 'new password'
   // `lockout` says why the operator cannot log in although no password change is pending.
   const passwordFailure = passwordChange.kind === 'done' ? passwordChange.value.lockout : passwordChange.reason
   const skipsSql = isDraining || passwordFailure !== null
-  const { failure: databases, slowQuery } = skipsSql ? NO_SQL : await runSql(scope, report, state)
+  const { failure: sqlFailure, slowQuery } = skipsSql ? NO_SQL : await runSql(scope, report, state)
   // Without a leader, `reconcileTeamRoles` runs no SQL and only says whether the cluster has team roles.
   const forTeams = skipsSql ? { leader: null, members: null } : seen
   const teams = await reconcileTeamRoles(withDeadline(scope, APPLY_OBJECTS_MS), state.directory, forTeams, known)
   const restScope = withDeadline(scope, APPLY_OBJECTS_MS)
-  const [{ poolers, rollout: poolerRollout, failures: poolerFailures }, optional] = await Promise.all([
+  const [{ poolers, rollout: poolerRollout, failures: poolerFailures }, optionalFailures] = await Promise.all([
     keepPoolers({ ...restScope, manifest: connections.ofPoolers }, applied),
     keepOptionalObjects(restScope, connections.hasRestTls),
   ])
@@ -487,12 +494,12 @@ async function keepParts(
       failureOf(configured),
       passwordFailure,
       ...volumes.failures,
-      databases,
+      sqlFailure,
       ...poolerFailures,
       overdue,
     ].filter((one) => typeof one === 'string'),
     refusedFields: configured.kind === 'failed' ? [] : refusedFields(manifest, configured.value.problems),
-    failedObjects: [...budgets.failures, ...optional],
+    failedObjects: [...budgets.failures, ...optionalFailures],
     protects: budgets.protects,
     // After a failed password change no pod is replaced, because a pod with an older template would start with a password that the server lacks.
     hold: passwordChange.kind === 'failed' ? { kind: 'wait', reason: passwordChange.reason } : connections.hold,

@@ -146,7 +146,7 @@ export interface RestartAnswer {
   readonly text: string
 }
 
-/** The REST server makes its requests to the agent here. Each method only hands a request over, and the HA loop decides. */
+/** The REST server makes its requests to the agent here, and decides nothing itself. */
 export interface AgentControl {
   status(): MemberStatus
   /**

@@ -109,7 +109,10 @@ export interface DivergedWalRequest {
   readonly knownFork: Lsn | null
   /** This member and the leader have different histories under the same timeline ID. */
   readonly numberUsedTwice: boolean
-  /** No divergence is known. WAL is saved only if the leader names a fork that this standby's control file has not passed. */
+  /**
+   * No divergence is known, but a standby may have received WAL beyond the leader's fork without replaying it. That WAL is saved only if the fork is
+   * not before the position in the standby's control file.
+   */
   readonly isUnreplayed?: true
 }
 

@@ -59,6 +59,7 @@ export function createPostgres(surroundings: ContextOptions): LocalPostgres {
     async adopt(signal) {
       // Files that child processes create get the access of the data directory: the owner only, or also the group (spec 2.1).
       process.umask((await dataDirectoryModes(dataDirectory.path)).directory === 0o750 ? 0o027 : 0o077)
+      // The postmaster is polled. While the cycle's connection is open, its loss announces the server's end, and the poll is only a backstop.
       void postgres.watch(() => sql.heartbeat.isOpen)
       try {
         // An earlier agent may have been interrupted in a bootstrap, or while it moved `pg_wal`. In a pause the remains of a bootstrap are left to
@@ -122,7 +123,8 @@ function createPorts(context: Context) {
       ])
     },
     newestTimeline: () => timelines.newest,
-    inherit: (left) => void backlog.archiveFormerPrimaryWal(left),
+    // A standby that is promoted archives, from its own `pg_wal`, the segments that the last primary may have left unarchived.
+    inherit: (unarchived) => void backlog.archiveFormerPrimaryWal(unarchived),
   }
   const hooks: LifecycleHooks = {
     beforeFollowing: (signal, hasUpstream) => backlog.beforeFollowing(signal, hasUpstream),

@@ -39,6 +39,7 @@ export interface CopyWork {
   readonly awaitsSetup?: true
 }
 
+/** A marker as it was found on disk. `paths` are its copies, and `isInside` says that one of them is in the data directory. */
 export interface Marker {
   readonly work: UnfinishedWork
   readonly paths: readonly string[]

@@ -128,9 +128,8 @@ function installedBinDir(): string {
   const found = findPostgres(path)
   if (found === null) throw new Error('PostgreSQL is not installed on this host: install it, or pass --bin-dir')
   if (found !== '') return found
-  // The directory that PATH leads to becomes `bin_dir` in the generated configuration, because the systemd service will have another PATH than this
-  // shell.
-  // `findPostgres` returns an empty text if the given PATH has the binaries.
+  // `findPostgres` returns an empty text if the given PATH has the binaries. Their directory then becomes `bin_dir` in the generated configuration,
+  // because the systemd service will have another PATH than this shell.
   const directory = path.split(delimiter).find((one) => findPostgres(one, []) === '') ?? ''
   return dirname(realpathSync(join(directory, 'postgres')))
 }

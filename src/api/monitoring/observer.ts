@@ -45,8 +45,8 @@ export class Observer {
   }
 
   /**
-   * Returns an observation that is at most a second old. A cached one is returned without a promise, so the hot path stays synchronous. A server is
-   * asked only if its state is `running`, `starting` or `restarting` (`isWorthAsking`).
+   * Returns an observation that this class asked for at most a second ago, or waits for a new one. A cached one is returned without a promise, so the
+   * hot path stays synchronous. A server is asked only if its state is `query`, `starting` or `restarting` (`isWorthAsking`).
    * @param patienceMs how long to wait for the server before reporting that it does not answer
    */
   recent(status: MemberStatus, patienceMs: number): ServerQueryResult | Promise<ServerQueryResult> {
@@ -76,7 +76,7 @@ export class Observer {
   }
 
   /**
-   * Caches the outcome, unless it is a quick refusal by a server that is not `running` yet. A starting server may
+   * Caches the outcome, unless it is a quick refusal by a server that is not `query` yet. A starting server may
    * accept connections at any moment, so its refusal must not answer a later request or count as a hang.
    */
   #remember(outcome: ObservationOutcome, at: Instant, { role, state }: MemberStatus): void {
@@ -91,13 +91,13 @@ export class Observer {
   async #wait(status: MemberStatus, patienceMs: number): Promise<ServerQueryResult> {
     const hasFailed = this.#last?.outcome.kind === 'unreachable' && this.#last.state === status.state
     const sharesEarlierQuery = this.#pendingQuery !== null
-    const running = this.#refresh(status)
-    const waited = elapsedMs(running.since, this.#clock.now())
+    const query = this.#refresh(status)
+    const waited = elapsedMs(query.since, this.#clock.now())
     const limitMs = hasFailed ? Math.max(0, WAIT_AFTER_FAILURE_MS - waited) : patienceMs
     const timer = new AbortController()
     const inTime = await Promise.race([
       // A starting server may have refused the shared query before this request came, so it is asked once more.
-      running.done
+      query.done
         .then(() => (sharesEarlierQuery && !this.#last ? this.#refresh(status).done : undefined))
         .then(() => true),
       this.#clock.sleep(limitMs, timer.signal).then(() => false),

@@ -251,6 +251,7 @@ export function dateHeader(wallMs: number): string {
 
 function send(request: IncomingMessage, response: ServerResponse, answer: ApiResponse, service: RestServerState): void {
   if (response.destroyed || response.headersSent) return
+  // The shape `bare` is a status without a body, and `page` is an HTML error page, which always ends the connection.
   const isBare = answer.shape === 'bare' || request.method === 'HEAD' || request.method === 'OPTIONS'
   const shown = isBare ? bare(answer.status) : answer
   // The connection is closed rather than wait for the rest of a body that no handler reads.

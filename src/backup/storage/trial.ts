@@ -61,7 +61,8 @@ export async function tryRepository(
     const abandoned = await whyArchiveHasAbandonedWal(tool, read.repository, trial, signal)
     if (abandoned !== null) return abandoned
     // A clone or a standby cluster has its source's system identifier, and could archive into its source's repository. So such a copy (the claimant)
-    // must be listed in the repository as a writer, which is checked and done here.
+    // must be listed in the repository as a writer, which is checked and done here. A trial ignores `backup.take_over`, so it never takes a
+    // repository over from its former writer.
     const claimant = await readClaimant(source.dataDir, {})
     const ownership = new RepositoryClaim(() => performance.now())
     const given = { repository: read.repository, takeOverMs: null, nowMs: Date.now() }

@@ -84,23 +84,23 @@ export function isRouterName(name: string): boolean {
   return /^[\w.:-]{1,64}$/.test(name)
 }
 
-/** Builds the JSON body of `GET /routing`. */
-export function printRoutingPicture(picture: RoutingState): JsonObject {
-  const { handover } = picture
+/** Builds the JSON body of `GET /routing`. That body is the "routing picture", the form in which a `RoutingState` is sent. */
+export function printRoutingPicture(routing: RoutingState): JsonObject {
+  const { handover } = routing
   return {
-    seq: picture.seq,
-    scope: picture.scope,
-    member: picture.member,
-    system_identifier: picture.systemIdentifier,
-    epoch: picture.epoch,
-    ...(picture.recoveredAt === undefined ? {} : { recovered_at: picture.recoveredAt }),
-    ...(picture.yieldsToPartner && { yields_to_partner: true }),
-    server: picture.server,
-    timeline: picture.timeline,
-    reads: picture.reads,
-    host: picture.host,
-    port: picture.port,
-    members: picture.members,
+    seq: routing.seq,
+    scope: routing.scope,
+    member: routing.member,
+    system_identifier: routing.systemIdentifier,
+    epoch: routing.epoch,
+    ...(routing.recoveredAt === undefined ? {} : { recovered_at: routing.recoveredAt }),
+    ...(routing.yieldsToPartner && { yields_to_partner: true }),
+    server: routing.server,
+    timeline: routing.timeline,
+    reads: routing.reads,
+    host: routing.host,
+    port: routing.port,
+    members: routing.members,
     handover: handover && {
       id: handover.id,
       because: handover.because,

@@ -21,8 +21,8 @@ const RETRY_MS = 2000
 const COPY_POLL_MS = 100
 const COPY_ATTEMPTS = 3
 /**
- * A running replica that makes no progress and reports no reason gets this long, plus three cycles, to begin a rewind. A replica also gets this long
- * to accept a `reinit`, and again to begin the copy.
+ * A replica that is not starting, makes no progress and reports no reason gets this long, plus three cycles, to begin a rewind. A replica also gets
+ * this long to accept a `reinit`, and again to begin the copy.
  */
 const PATIENCE_MS = 60_000
 /** The first release whose agent knows when a PITR would mislead pg_rewind. */

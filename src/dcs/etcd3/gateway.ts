@@ -125,8 +125,8 @@ export class Gateway {
       }
       call.reason = `${endpoint}: ${attempt.error.message}`
       if (!isLeaseNotFound(attempt.error)) this.#logFailure(endpoint, attempt.error.message)
-      // A final refusal (`no`) or a refused token ends the call. After `unclear` and `elsewhere` the next server is tried, and `later` ends this
-      // pass.
+      // A final refusal (`no`) or a refused token ends the call. The next server is tried after an unknown error (`unclear`), or if this one cannot
+      // serve now (`elsewhere`). An error that may pass after a pause (`later`) ends this pass.
       switch (classifyEtcdError(attempt.error)) {
         case 'no':
         case 'token':

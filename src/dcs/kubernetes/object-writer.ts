@@ -38,8 +38,8 @@ const INITIALIZER = 'initializer'
 export class ObjectWriter {
   readonly #parts: Parts
   /**
-   * Whether this agent has written the lock yet. Its first renewal counts as a rewrite (`Write.strictVersion`). After a restart, replicas therefore
-   * cannot revoke the lock by a version that the earlier agent announced for fast failover.
+   * Whether this agent has written the lock yet. Its first write never counts as a mere renewal (see `#changes`), so that replicas cannot revoke the
+   * lock by a version that an earlier agent of this member announced for fast failover.
    */
   #hasWrittenLock = false
 
@@ -97,6 +97,7 @@ export class ObjectWriter {
         return { kind: answer.doubtful || answer.status < 400 ? 'unknown' : 'forbidden', reason }
       }
       if (answer.doubtful) unanswered = { changes, lease }
+      // The conflict shows that the mirror may have missed a change, so its keys are discarded too.
       this.#parts.member?.mirror.drop(reason)
       const read = await this.readAgain(part, budget)
       if (typeof read === 'string') return { kind: 'unknown', reason: read }
@@ -145,6 +146,7 @@ export class ObjectWriter {
   ): Promise<Answer> {
     const { gateway, places, known, member } = this.#parts
     const after = withAnnotationChanges(object?.annotations ?? {}, changes)
+    // `keysOf` reads the keys from an object, so it gets a stand-in with the annotations as they will be after this write.
     const preview = { name: '', uid: '', resourceVersion: '0', labels: {}, isTerminating: false, annotations: after }
     const keys = known.keysOf(part, preview)
     // The write is announced to the mirror (the agent's watched copy of the keys), so that its own watch event does not wake the HA loop.
@@ -180,7 +182,8 @@ export class ObjectWriter {
     const holder = member?.pod.holder ?? { name, uid: '' }
     const changes = lockChanges(object?.annotations ?? {}, holder, timing.now.ttlMs, clock.wallMs())
     // In fast failover, replicas may delete the lock by a version that the leader has announced. Every write changes that version here, so a write
-    // that is more than a renewal records the previous version in `REWRITTEN_AFTER`, which withdraws that permission.
+    // that is more than a renewal records the previous version in `REWRITTEN_AFTER`, which withdraws that permission. A renewal is recognized by its
+    // conditions: they concern only the text of a key, which for the lock is its holder's name.
     const isRenewal = this.#hasWrittenLock && when.flat().every(({ kind }) => kind === 'text')
     const isMarked = object && (strictVersion || (!isRenewal && REWRITTEN_AFTER in object.annotations))
     return isMarked ? { ...changes, [REWRITTEN_AFTER]: object.resourceVersion } : changes

@@ -168,7 +168,8 @@ export class ZnodeWriter {
       return { kind: 'not-applied', present, lease }
     }
     // `strictVersion` marks the writes of fast failover, in which a late deletion must never hit the next leader's znode. A new znode starts at
-    // version 0 again, so these writes also check the persistent znode `REVOCATION_GUARD_KEY` (see `plan.ts`).
+    // version 0 again, so these writes also check the persistent znode `REVOCATION_GUARD_KEY` (see `plan.ts`). Such a write leaves its znode at a
+    // version above 0, so a znode at version 0 has been created anew, and is not deleted.
     if (write.strictVersion && !nodes.found.has(REVOCATION_GUARD_KEY))
       return { kind: 'unknown', reason: `the key ${REVOCATION_GUARD_KEY} is missing` }
     if (write.strictVersion && to === null && node?.stat.version === 0)

@@ -31,6 +31,7 @@ export interface DoctorFacts {
   readonly checkups: ReadonlyMap<string, Checkup | string>
   /** The names given with `--members`. A member that stops cleanly leaves the DCS, so only these names and `memberSlots` show that it is missing. */
   readonly expected: readonly string[]
+  /** The names of the replication slots that the cluster keeps for members. */
   readonly memberSlots: readonly string[]
 }
 
@@ -75,16 +76,16 @@ export function findingsOf(facts: DoctorFacts): readonly Finding[] {
   }
   found.push(...latentFindings(members))
   const outage = outageOf(state)
-  // Whether a problem from `status` would repeat a finding, and so is left out. The problems of a member that does not answer are normally left out
-  // too. They are kept while clients cannot write, because one of them may say how to end the outage.
-  const isDuplicate = ({ member, reason, text }: Problem): boolean =>
+  // A problem from `status` is left out if it would repeat a finding. The problems of a member that does not answer are normally left out too. They
+  // are kept while clients cannot write, because one of them may say how to end the outage.
+  const isLeftOut = ({ member, reason, text }: Problem): boolean =>
     (reason === 'login_refused' && found.some(({ code }) => code === 'replication_login')) ||
     found.some((one) => one.text === text || (one.code === 'no_backup' && reason === 'site_without_backups')) ||
     (outage ? text === state.verdict.sentence : state.members.some(({ name, answers }) => name === member && !answers))
   return [
     ...(outage ? [outage] : []),
     ...found,
-    ...state.problems.filter((one) => !isDuplicate(one)).map(fromStatus),
+    ...state.problems.filter((one) => !isLeftOut(one)).map(fromStatus),
   ].sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity))
 }
 

@@ -1,7 +1,11 @@
 /**
  * A member whose WAL has diverged from the leader's needs pg_rewind or a new copy, and finding and repairing that takes several cycles. This file
  * keeps the state between them (state/divergence.ts). A comparison of timeline histories is first due (`isUnanswered`). It then ends in a `finding`,
- * which is a divergence to repair, or in a clearance (`clearedFor`), which lets the member follow that leader.
+ * which is a divergence to repair, or in a clearance (`clearedFor`), which lets the member follow that leader. The `source` of a comparison is the
+ * leader, or in a standby cluster the remote primary.
+ *
+ * Two more results are kept. `judged` says whether the local data may be discarded. `reuse` is a sign that the number of the local timeline is also
+ * used for another history (reused-timeline.ts). While such a sign holds the standby back, it waits for a comparison of its WAL with the leader's.
  */
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
@@ -33,7 +37,7 @@ export const NO_DIVERGENCE: Divergence = {
 }
 
 /** After a failed repair the next one waits for `loop_wait`, then for twice that, and so on up to this multiple of `loop_wait`. */
-const PAUSE_MAX_LOOPS = 32
+const BACKOFF_MAX_LOOPS = 32
 
 type Known = Pick<Memory, 'divergence'>
 type Scope = Pick<Cycle, 'memory' | 'recovery' | 'clock' | 'signal'>
@@ -47,13 +51,17 @@ export function forgetDivergence(memory: Known): void {
   change(memory, { ...NOTHING_FOUND, reuse: null })
 }
 
+/**
+ * Forgets a divergence and also a clearance. A member that leads has no other history to compare with, and must compare anew when it follows again.
+ */
 export function endComparison({ memory }: { readonly memory: Known }): void {
   change(memory, { ...NOTHING_FOUND, clearedFor: null, reuse: null })
 }
 
 /**
- * Forgets the results of comparisons with another leader or an earlier timeline than that of `source`, and marks a new comparison as due if
- * one is needed.
+ * Forgets the results of comparisons with another leader or an earlier timeline than that of `source`, and marks a new comparison as due if one is
+ * needed.
+ * @param mayRemove a `remove_data_directory_*` setting allows the data to be replaced by a new copy
  */
 export async function refreshComparisonState(
   c: Scope,
@@ -64,19 +72,21 @@ export async function refreshComparisonState(
   const { memory } = c
   const { finding, judged, awaitsRemoval } = memory.divergence
   const isPaused = memory.settings.paused
-  const term = source && sourceAndTimelineOf(source)
-  if (term && judged && judged.leader !== term.name) change(memory, { judged: null })
-  if (term && finding && awaitsRepair(memory.divergence) && !isValidForSource(finding, term)) markComparisonDue(memory)
+  const current = source && sourceAndTimelineOf(source)
+  if (current && judged && judged.leader !== current.name) change(memory, { judged: null })
+  if (current && finding && awaitsRepair(memory.divergence) && !isValidForSource(finding, current))
+    markComparisonDue(memory)
   // If a setting now allows the data to be replaced by a new copy, the backoff ends. The histories are compared again first, because data are never
   // removed on the strength of an old comparison.
   if (awaitsRemoval && mayRemove && !isPaused)
     change(memory, { ...COMPARISON_DUE, awaitsRemoval: false, retryAt: LONG_AGO })
-  const facts = { server, leader: source?.kind === 'member' ? term : null, isPaused, now: c.clock.now() }
+  const facts = { server, leader: source?.kind === 'member' ? current : null, isPaused, now: c.clock.now() }
   if (isComparisonDue(memory.divergence, facts)) await requestComparison(c, source)
 }
 
 /**
- * Marks a new comparison with the leader as due, but only if a repair could follow it or the standby waits for it. After a failed repair, that repair's error remains the
+ * Marks a new comparison with the leader as due, but only if a repair could follow it or a sign of reuse holds the standby back until then. Otherwise
+ * the source is cleared without a comparison, and the reason is kept as the `obstacle`. After a failed repair, that repair's error remains the
  * obstacle to report.
  */
 export async function requestComparison({ memory, recovery, signal }: Scope, source: Upstream | null): Promise<void> {
@@ -115,15 +125,19 @@ export function noteReuse(memory: Known, reuse: Reuse | null): void {
   change(memory, { reuse })
 }
 
-/** Ends the wait for a comparison that only the given sign has asked for. If a repair is possible, the comparison becomes due again. */
+/**
+ * Lets the standby stream although its sign of reuse could be neither proven nor refuted. If a repair is possible, the comparison becomes due again.
+ */
 export function endReuseWait(memory: Known, reuse: Reuse): void {
   change(memory, { reuse: { ...reuse, until: null }, isUnanswered: false })
 }
 
+/** Records when the timeline of a starting standby was last compared with the leader's. */
 export function setStartCheckedAt(memory: Known, startCheckedAt: Instant): void {
   change(memory, { startCheckedAt })
 }
 
+/** Records the timeline for which a standby that was stuck at the fork has been restarted, because a second restart would change nothing. */
 export function setRestartedFor(memory: Known, restartedFor: Divergence['restartedFor']): void {
   change(memory, { restartedFor })
 }
@@ -145,7 +159,7 @@ export function resetForNewData(memory: Known, lastRepair: 'rewound' | null = nu
 /** Records a failed repair and sets a backoff, because each attempt stops the server and so interrupts its read-only clients. */
 export function recordFailedRepair(memory: Known & Pick<Memory, 'settings'>, obstacle: string, now: Instant): void {
   const { failures } = memory.divergence
-  const loops = Math.min(2 ** failures, PAUSE_MAX_LOOPS)
+  const loops = Math.min(2 ** failures, BACKOFF_MAX_LOOPS)
   const retryAt = later(now, loops * memory.settings.loopWaitMs)
   change(memory, { lastRepair: 'failed', isUnanswered: false, obstacle, failures: failures + 1, retryAt })
 }
@@ -155,7 +169,7 @@ export function recordFailedRepair(memory: Known & Pick<Memory, 'settings'>, obs
  * made the source read all its files.
  */
 export function recordRefusedCopy(memory: Known & Pick<Memory, 'settings'>, obstacle: string, now: Instant): void {
-  change(memory, { obstacle, retryAt: later(now, PAUSE_MAX_LOOPS * memory.settings.loopWaitMs) })
+  change(memory, { obstacle, retryAt: later(now, BACKOFF_MAX_LOOPS * memory.settings.loopWaitMs) })
 }
 
 /** Records that a rewind has failed and no setting allows a new copy in its place, so that the repair resumes when one does. */
@@ -178,6 +192,7 @@ export function clearFailedRepair(memory: Known): void {
  * a promotion or a PITR by hand, a diverged member may have data that the DBA still needs.
  */
 export function repairAwaitsResume({ memory, postgres }: Pick<Ha, 'memory' | 'postgres'>): boolean {
+  // The role `demoted` shows that the agent itself has stopped this former primary, so it also finishes the repair.
   if (!memory.settings.paused || postgres.role === 'demoted') return false
   const { view } = memory.store
   const isRequested = view !== null && leaderMember(view)?.data.raw['promoted_in_pause'] === true

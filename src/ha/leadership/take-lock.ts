@@ -36,9 +36,13 @@ import {
 import { decide, type Verdict } from './rules/rule.ts'
 
 /**
- * Whether this member should try to take the free lock. `OWN_RULES` judge it first without asking any other member. If they do not decide, it asks
- * the others, and `elect` compares them (the race). An order is a manual failover, or any request in a pause, that names this member. It skips the
- * comparison of WAL, and `noteWin` records whether the lock would be won that way or by the usual rules (`votes`).
+ * Whether this member should try to take the free lock. `OWN_RULES` judge it first, without asking any other member. Three cases follow:
+ * 1. They let a standby lead, which they do only for an order in a pause. `judgeOrderInPause` then checks that the old primary has stopped.
+ * 2. They decide otherwise, and their verdict stands.
+ * 3. They do not decide. The member asks the others, and `elect` compares them (the race).
+ *
+ * An order is a manual failover, or any request in a pause, that names this member. It skips the comparison of WAL, and `noteWin` records whether the
+ * lock would be won that way or by the usual rules (`votes`).
  */
 export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'alarm' | 'problems'>): Promise<boolean> {
   const own = await gatherOwnFacts(c)
@@ -48,7 +52,7 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
   const rivals = otherAddresses(own)
   const ownVerdict = decide(OWN_RULES, own)
   await recordVerdict(c, ownVerdict)
-  // The own rules let a server that is not a primary lead only by an order in a pause.
+  // `OWN_RULES` say `lead` for a server that is not a primary only if it has an order in a pause.
   if (ownVerdict.verdict === 'lead' && own.server.kind !== 'primary') {
     const verdict = await judgeOrderInPause(c, own)
     await recordVerdict(c, verdict)
@@ -78,10 +82,10 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
 }
 
 /**
- * Judges a manual failover in a pause. The candidate skips the race, but the old primary may still run. The other members are not asked if that
- * server has itself shown that it takes no writes. They are asked after the first probe, so that their own probes have had time too. `unattended` is
- * what this member's probe of the old primary has found. `unknownToSuspendedPrimary` makes a new member wait, because a primary that fast failover
- * has suspended would not ask it before resuming.
+ * Judges a manual failover in a pause. The candidate skips the race, but the old primary may still run. So it first probes that server itself, and
+ * `unattended` is the result. If the server is down or a standby, that is enough. Otherwise the other members are asked, whose own probes have had
+ * time meanwhile, and `OLD_PRIMARY_RULES` decide. They also decide if `unknownToSuspendedPrimary` objects. That rule makes a new member wait, because
+ * a primary that fast failover has suspended would not ask it before resuming.
  */
 async function judgeOrderInPause(c: ElectionSources, own: OwnFacts): Promise<Verdict> {
   const factsWithoutAnswers = { ...own, unattended: await probeSuspectedPrimary(c), position: null, answers: [] }

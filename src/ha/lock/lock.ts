@@ -50,7 +50,10 @@ function recordOutcome(
   return outcome.kind
 }
 
-/** With fast failover, the leader key is created only once no earlier peer lease binds this member's server. */
+/**
+ * Creates the leader key by `write`. With fast failover, `gateCreation` first ends a peer lease that this member still has from an earlier leader
+ * key, and refuses if it cannot.
+ */
 function createKey(
   c: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'fastFailover'>,
   write: (budget: Budget) => Promise<StoreOutcome<Lease>>,
@@ -98,8 +101,8 @@ export async function renewLock(
   const mayCreate = isLeader(c)
   if (!mayCreate) recordLeaseLapsed(c.memory)
   const outcome = await withDcsBudget(c, (budget) => {
-    const renew = (isAllowed: boolean): Promise<StoreOutcome<Lease>> =>
-      c.dcs.renew(c.view, budget, isAllowed && mayCreate, status)
+    const renew = (gateAllowsCreation: boolean): Promise<StoreOutcome<Lease>> =>
+      c.dcs.renew(c.view, budget, gateAllowsCreation && mayCreate, status)
     // With fast failover, the gate refuses a renewal of a key that the voters may have revoked, and says whether a missing key may be created.
     return c.fastFailover?.gateRenewal(budget, renew) ?? renew(true)
   })

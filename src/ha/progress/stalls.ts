@@ -18,8 +18,8 @@ export interface OpenStall extends StallSign {
   /** Time in which the agent itself did not run, and so saw nothing. */
   readonly blindMs: number
   /**
-   * The longest time for which a sample found the agent starved of CPU. The clock remembers only two minutes, so starvation delays a failover by no
-   * more than that.
+   * The longest time for which a sample found the agent starved of CPU. The agent's clock measures starvation only over the last two minutes, so it
+   * delays a failover by no more than that.
    */
   readonly starvedMs: number
 }

@@ -76,7 +76,7 @@ interface CloneOptions {
   readonly destroysData?: boolean
 }
 
-/** A standby cluster makes every copy with its own replica methods, whatever the source is (spec postgres.md 5.2). */
+/** Unless `basebackupOnly` is set, a standby cluster copies with its own replica methods, whatever the source is (spec postgres.md 5.2). */
 function cloneRequest(ha: Pick<Ha, 'memory'>, source: Upstream | null, options: CloneOptions = {}): CopyRequest {
   const methods = ha.memory.settings.standbyCluster?.createReplicaMethods
   const initialize = ha.memory.store.view?.initialize ?? null

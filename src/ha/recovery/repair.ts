@@ -43,7 +43,10 @@ import { archiveIfAnotherLeads } from './wal-check.ts'
 /** What the repair of diverged data needs. */
 export type RepairScope = CopyScope & Pick<Cycle, 'view' | 'settings' | 'signal' | 'recovery' | 'postgres' | 'actions'>
 
-/** One attempt at the repair, which begins in a cycle and may go on in a long action. */
+/**
+ * One attempt at the repair, which begins in a cycle and may go on in a long action. `done` lists the steps taken so far. `crash` is set for a former
+ * primary that has crashed, and `files` is `null` until the step `inspect` has run.
+ */
 interface Pass extends RepairProgress {
   readonly server: LocalServerState
   readonly done: RepairNeed['step'][]
@@ -55,6 +58,7 @@ interface Pass extends RepairProgress {
 /**
  * Takes the plan's steps until one begins a long action, or the plan says `start`. The `source` of a pass is the server that a rewind or a copy would
  * use: the leader, or in a standby cluster the remote primary.
+ * @param known the facts of the pass that the caller already has, such as `crash`
  * @returns the result of the long action that it has begun; `null`: nothing to do, or nothing that can be done
  */
 export async function repairDivergence(
@@ -84,6 +88,8 @@ type Step<Input extends unknown[], T> = (c: RepairScope, ...input: Input) => Pro
 
 /** The steps that run inside the cycle. A step that returns a result has begun a long action, which ends the cycle. */
 const IN_CYCLE: Record<CycleStep, Step<[pass: Pass, because: string], CycleResult>> = {
+  // Runs crash recovery in single-user mode. It is noted as `declined` if `mayAddWal` forbids it. If another member leads, the unarchived WAL is
+  // saved first.
   'end crash'(c, { crash, mayAddWal }) {
     noteCrashRecovery(c.memory, 'tried')
     return beginOrBusy(c, longAction('single-user-recovery'), result('single-user-recovery'), async (signal) => {
@@ -94,6 +100,7 @@ const IN_CYCLE: Record<CycleStep, Step<[pass: Pass, because: string], CycleResul
   },
   // Compares the local timeline history with that of the source. "Reuse" means that one timeline number has two different histories.
   async compare(c, { source, server }) {
+    // With `null`, the server's timeline is read from its files.
     if (server === 'stopped') await watchForReuse(c, null)
     await refreshComparisonState(c, source, server, removalSetting(c.recovery) !== null)
     // A stopped server for which no comparison is due is still checked for reuse, the one divergence that PostgreSQL itself does not notice.
@@ -165,8 +172,8 @@ const IN_ACTION: Record<ActionStep, Step<[source: Upstream, because: string, sig
   },
   async 'move aside'(c, _, because) {
     if (await c.recovery.startGuard?.giveUpRewind(because)) return true
-    // The failure is recorded as a failed start. Otherwise this member would go on saying that it is about to start, and an election would wait for
-    // it.
+    // The data could not be moved. That is recorded as a failed start (`true`), and the plan is asked again. Otherwise this member would go on saying
+    // that it is about to start, and an election would wait for it.
     return recordStandbyStart(c.memory, true, c.clock.now())
   },
   discard: (c, source, because, signal) => discardData(c, source, because, signal).then(() => true),

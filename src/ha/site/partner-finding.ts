@@ -6,6 +6,8 @@
  * - `suspect`: it runs, and may belong to a site that has taken over.
  * - `primary`, `standby`, or `any role` if its role is unknown: it shows no takeover.
  * - `failing` (an error), `slow` (only a TCP connection) or `absent`: it has given no usable answer.
+ *
+ * A finding `isHarmless` if the server has told its timeline history, and that history shows no takeover.
  */
 import { clusterTimeline, isSkippedTimeline } from '../../cluster/keys/history.ts'
 import { partnerTakeoverProof } from '../../cluster/partner-moved-on.ts'

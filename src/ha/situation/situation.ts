@@ -2,8 +2,10 @@
  * In each cycle a member is in exactly one situation, for which duties.ts says what the agent does. It follows from the facts below and from nothing
  * else, so an agent that has just started acts like one that has run for a year.
  *
- * Invariant: outside a pause, a server that takes writes, or is about to, is left running only while the DCS confirms this member's lock. Every other
- * such server is `deposed` or a `primary cut off`. Without this rule two primaries could accept commits (split-brain).
+ * Invariant: outside a pause, a server that takes writes, or is about to, is left running only while the DCS confirms this member's lock. Without
+ * this rule two primaries could accept commits (split-brain). Every other such server is `deposed` or a `primary cut off`, unless a rule above
+ * `deposed` gives it another duty, such as `site closed`. The one exception is a lock that this member has just taken, and that the next read of the
+ * DCS did not show (`unconfirmed`).
  */
 
 /** What the agent finds on its host. It needs no SQL for this, because a server that hangs must not delay the renewal of the lock. */
@@ -37,7 +39,9 @@ export interface ProcessFacts {
   /** Killed processes have not exited. */
   readonly isStuck: boolean
   readonly isBusy: boolean
-  /** `beaten`: another member has the data or the lock, so this member's new cluster must end even in the middle of a step. */
+  /**
+   * The state of this member's bootstrap. It is `beaten` if another member has the data or the lock, and must then end even in the middle of a step.
+   */
   readonly bootstrap: 'under way' | 'beaten' | null
   /**
    * The server is starting as the leader or as a primary. A starting standby does not count, because it may need a new upstream in order to

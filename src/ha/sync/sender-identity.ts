@@ -72,8 +72,8 @@ export function holdsSlotOf(name: string, sender: WalSender): boolean {
 }
 
 /** A sender that is not the member may be confirming commits under this name, so the member must not count as synchronous. */
-export function mayHaveForeignSender(use: SenderNameState | undefined): boolean {
-  return use?.verdict === 'duplicate' || use?.verdict === 'unproven'
+export function mayHaveForeignSender(nameState: SenderNameState | undefined): boolean {
+  return nameState?.verdict === 'duplicate' || nameState?.verdict === 'unproven'
 }
 
 /**
@@ -141,12 +141,12 @@ function seenSender(sender: WalSender, before: SenderNameState | undefined, { se
 }
 
 /** The text of the problem `foreign_sender` that the leader reports; `null`: no WAL sender with this name is suspected of being foreign. */
-export function foreignSenderText(name: string, use: SenderNameState): string | null {
-  if (!mayHaveForeignSender(use)) return null
-  const live = use.senders.filter(({ isStale }) => !isStale)
+export function foreignSenderText(name: string, nameState: SenderNameState): string | null {
+  if (!mayHaveForeignSender(nameState)) return null
+  const live = nameState.senders.filter(({ isStale }) => !isStale)
   const from = [...new Set(live.map(({ address }) => address ?? 'a local socket'))].sort().join(' and ')
   const found =
-    use.verdict === 'duplicate'
+    nameState.verdict === 'duplicate'
       ? `${live.length} replication connections, from ${from}, use the application_name of ${name}`
       : `A replication connection from ${from} uses the application_name of ${name}, and nothing shows that it is that member`
   return `${found}. So ${name} is no synchronous standby. Find the foreign client in pg_stat_replication, and rename or stop it`

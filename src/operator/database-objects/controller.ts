@@ -55,6 +55,7 @@ export class DatabaseController {
       clock: deps.clock,
       workers: WORKERS,
       groupOf: ({ namespace }) => namespace,
+      // `restMs` is the idle time after which a Database is due even if nothing has changed.
       restMs: durationMs(deps.settings.resync_period) ?? 1_800_000,
       work: (object, signal) => this.#reconcileAbortably(object, signal),
     })

@@ -53,8 +53,9 @@ class State {
   isReadElsewhere = false
   pendingRestart: PendingRestart = {}
   /**
-   * Which access rules a start gets. After a failed start, the next one uses the last accepted rules. Once the server runs, a reload applies the
-   * configured rules, and the server reports any errors in them.
+   * Which rules of pg_hba.conf and pg_ident.conf a start gets. They are normally the `configured` ones. A failed start leads to `start failed`, and
+   * the next start then uses the `last accepted` rules. Once the server runs, a reload returns to the configured rules, and the server reports any
+   * errors in them.
    */
   accessRules: 'configured' | 'start failed' | 'last accepted' = 'configured'
   /** The pending restarts that only the agent knows of, because it started the server with higher limits than are configured. */

@@ -100,13 +100,10 @@ interface SessionHooks {
 
 /**
  * The agent's own connections to its server, and the statements that it runs there. Two connections stay open: `heartbeat` for the HA cycle, and one
- * for the REST server. Slow statements, such as a checkpoint, get a connection of their own.
- *
- * An observation is the result of the one status query (monitoring/observation.ts). `observe` runs it once per HA cycle, and `observeNow` runs it
- * afresh for other callers.
- *
- * An exclusive lock on a system catalog, as VACUUM FULL takes, blocks every login although the server is healthy. This class also detects that
- * (`loginLock`), so that it is not taken for a hang.
+ * for the REST server. The name `heartbeat` is that of the session in pg_stat_activity, and has nothing to do with fast failover. Slow statements,
+ * such as a checkpoint, get a connection of their own. An observation is the result of the one status query (monitoring/observation.ts). `observe`
+ * runs it once per HA cycle, and `observeNow` runs it afresh for other callers. An exclusive lock on a system catalog, as VACUUM FULL takes, blocks
+ * every login although the server is healthy. This class also detects that (`loginLock`), so that it is not taken for a hang.
  */
 export class SqlSessions implements ServerSql {
   readonly #context: Context
@@ -283,9 +280,9 @@ export class SqlSessions implements ServerSql {
   // -- observations
 
   async observe(signal: AbortSignal): Promise<ObservationOutcome> {
-    this.#cycleObservation ??= this.#observeWithRetry(signal).then(async (look) => {
-      await this.#updateLoginLock(look, signal)
-      return this.#reportRefusal(look)
+    this.#cycleObservation ??= this.#observeWithRetry(signal).then(async (result) => {
+      await this.#updateLoginLock(result, signal)
+      return this.#reportRefusal(result)
     })
     const seen = await this.#cycleObservation
     if (seen.kind !== 'observed') return seen
@@ -310,22 +307,22 @@ export class SqlSessions implements ServerSql {
    * Updates `loginLock`. The locks are read only after a timeout or a lock wait was seen, because reading them stops PostgreSQL's lock manager for a
    * moment.
    */
-  async #updateLoginLock(look: StatusQueryResult, signal: AbortSignal): Promise<void> {
-    if (look.kind !== 'observed' && look.sqlState === QUERY_CANCELLED) {
+  async #updateLoginLock(result: StatusQueryResult, signal: AbortSignal): Promise<void> {
+    if (result.kind !== 'observed' && result.sqlState === QUERY_CANCELLED) {
       // The status query has timed out. A server that is only slow should get no further query, so the locks are read only if an earlier timeout has
       // already made the agent suspect one.
       if (this.#suspectsCatalogLock) this.loginLock = await this.#readLock(signal)
       this.#suspectsCatalogLock = true
       return
     }
-    if (look.kind !== 'observed') {
+    if (result.kind !== 'observed') {
       // Who holds the lock is no longer known, which `UNSEEN_LOCK` stands for. The attempts to reopen the heartbeat connection find out whether it is
       // still there.
       if (this.loginLock !== null) this.loginLock = this.heartbeat.isOpen ? null : UNSEEN_LOCK
       if (this.loginLock !== null && this.#reopenLoops === 0) this.#reopenInBackground()
       return
     }
-    if (!this.#suspectsCatalogLock && this.loginLock === null && !look.observation.activity?.waitsForRelation) return
+    if (!this.#suspectsCatalogLock && this.loginLock === null && !result.observation.activity?.waitsForRelation) return
     this.loginLock = await this.#readLock(signal)
     this.#suspectsCatalogLock = false
   }
@@ -350,14 +347,14 @@ export class SqlSessions implements ServerSql {
   }
 
   /** Reports the problem `cannot_query` while the server answers the status query with an error, and clears it otherwise. */
-  #reportRefusal({ isQueryRefused, ...look }: StatusQueryResult): ObservationOutcome {
+  #reportRefusal({ isQueryRefused, ...result }: StatusQueryResult): ObservationOutcome {
     const { log, problems } = this.#context
     const text =
-      isQueryRefused && look.kind === 'unreachable'
-        ? `the agent cannot query its own PostgreSQL: ERROR: ${look.reason}`
+      isQueryRefused && result.kind === 'unreachable'
+        ? `the agent cannot query its own PostgreSQL: ERROR: ${result.reason}`
         : null
     if (problems.report('cannot_query', text) && text) log.error(text)
-    return look
+    return result
   }
 
   /** Runs the cycle's status query, and repeats it once unless the failure is final. */
@@ -401,6 +398,7 @@ export class SqlSessions implements ServerSql {
   async #open(connection: SqlConnection, budget: Budget): Promise<SqlOutcome | null> {
     const wasOpen = connection.isOpen
     const failure = await connection.open(budget)
+    // A failure has the type `SqlOutcome`, but never has rows. The test for `rows` only narrows that type.
     if (!wasOpen) this.logins.recordAttempt(failure?.kind === 'rows' ? null : failure)
     return failure
   }
@@ -415,7 +413,8 @@ export class SqlSessions implements ServerSql {
     if (!this.#server.isAlive()) return finalFailure('PostgreSQL is not running')
     if (this.#server.state === 'restarting') return finalFailure('PostgreSQL is restarting')
     if (this.isNotThereYet()) return finalFailure('PostgreSQL is starting')
-    // In the next two cases a new login would only hang. `silent` means that the server gave no answer at all, not even an error.
+    // In the next two cases a new login would only hang. A lock is `final` only for the heartbeat connection, because `observeNow` can still turn to
+    // that one. `silent` means that the server gave no answer at all, not even an error.
     if (!connection.isOpen && this.#hooks?.isPostmasterSilent())
       return { kind: 'unreachable', reason: 'the postmaster does not answer', silent: true, final: true }
     if (!connection.isOpen && this.loginLock !== null)
@@ -528,7 +527,12 @@ export class SqlSessions implements ServerSql {
     if (outcome.kind === 'error') log.error(`Could not resume the replay of WAL: ${outcome.message}`)
   }
 
-  /** Terminates the sessions and the archive commands that hold up WAL replay or a promotion. @returns the PIDs of those sessions */
+  /**
+   * Terminates the sessions and the archive commands that hold up WAL replay or a promotion.
+   * @param when the second value spares the sessions if a DBA has raised `max_standby_streaming_delay`, and so has chosen to let replay wait for
+   * queries
+   * @returns the PIDs of the terminated sessions
+   */
   async unblockReplay(
     signal: AbortSignal,
     when: 'always' | 'unless the standby delay is raised',

@@ -50,7 +50,7 @@ export interface WantedSlots {
   readonly errors: readonly string[]
 }
 
-/** Which slots must exist on this node (spec postgres.md 7.3). */
+/** Which slots must exist on this server (spec postgres.md 7.3). */
 export function wantedSlots(situation: SlotSituation): WantedSlots {
   if (!situation.settings.useSlots) return { slots: new Map(), errors: [] }
   const errors: string[] = []
@@ -81,7 +81,10 @@ function shouldStreamFromHere(member: Member, situation: SlotSituation): boolean
   return from === null || from === name || !view.members.some((one) => one.name === from)
 }
 
-/** Whether every node keeps a slot for each member, and advances it without a connection, so that a failover loses no WAL that a member needs. */
+/**
+ * Whether `member_slots_ttl` is above 0. Every server then keeps a slot for each member, and advances it without a connection, so that a failover
+ * loses no WAL that a member needs.
+ */
 function keepsAllSlots({ settings }: SlotSituation): boolean {
   return settings.memberSlotsTtlMs > 0
 }
@@ -196,7 +199,7 @@ function permanentPhysical(name: string, { view, role }: SlotSituation): WantedS
   return { kind: 'physical', name, expectedActive: actsAsLeader(role) && cascading.length === 0, lsn }
 }
 
-/** Whether WAL reaches this node from the primary by streaming alone, through every member of its `replicatefrom` chain. */
+/** Whether WAL reaches this server from the primary by streaming alone, through every member of its `replicatefrom` chain. */
 function hasStreamingChain({ view, name, tags }: SlotSituation): boolean {
   const seen = new Set([name])
   let current: Tags = tags
@@ -211,7 +214,7 @@ function hasStreamingChain({ view, name, tags }: SlotSituation): boolean {
   }
 }
 
-/** The member at the top of this node's `replicatefrom` chain. Its slot on the primary retains the catalog rows that this node needs. */
+/** The member at the top of this server's `replicatefrom` chain. Its slot on the primary retains the catalog rows that this server needs. */
 export function topOfChain({ view, name, tags }: Pick<SlotSituation, 'view' | 'name' | 'tags'>): string {
   const seen = new Set([name])
   let top = name

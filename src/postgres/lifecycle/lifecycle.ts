@@ -81,8 +81,8 @@ export class Lifecycle implements ServerLifecycle {
   }
 
   /**
-   * Waits for the backup of the configuration files. A rewind, a new copy or a DBA may take over the directory of a server that is down, and must
-   * not meet a late write.
+   * Waits for the backup of the configuration files, which a `Launch` writes in the background after the start (`copying`). A rewind, a new copy or a
+   * DBA may take over the directory of a server that is down, and must not meet a late write.
    */
   async #awaitConfigurationBackup(signal: AbortSignal): Promise<void> {
     const launch = this.#latestLaunch
@@ -126,8 +126,9 @@ export class Lifecycle implements ServerLifecycle {
   async stop(request: StopRequest, signal: AbortSignal): Promise<'stopped' | 'failed'> {
     const { settings, sql } = this.#parts
     sql.forgetObservation()
-    // A pause may begin during the restartpoint before the stop, so `mayBePromoted` is set in `isCalledOff`, the last check before the stop signal.
-    // After the stop, a missing standby.signal shows a promotion by hand only if that check still found the file.
+    // A promotion by hand is looked for twice. `isCalledOff` is the last check before the stop signal. It also notes whether the cluster is paused at
+    // that moment (`mayBePromoted`), because a pause may begin during the restartpoint before the stop. If that check has let the stop go on in a
+    // pause, the files are checked again after the stop: a standby.signal that has gone since then shows a promotion.
     let mayBePromoted = false
     const isCalledOff = (): Promise<boolean> => {
       mayBePromoted = settings().paused
@@ -174,6 +175,7 @@ export class Lifecycle implements ServerLifecycle {
     const { server, files } = this.#parts
     // If a setting such as `max_connections` was lowered, a standby can start with the new value only after it has replayed the primary's change.
     if (server.role === 'replica') await awaitLoweredMinima(files.pendingRestart, this.#parts, signal)
+    // `triesTwice` repeats a start that has failed, because a user waits for the result, and the first failure may be chance.
     return this.#restart({ ...request, triesTwice: true }, callback ? 'on_restart' : null, signal)
   }
 

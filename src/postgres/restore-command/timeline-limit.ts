@@ -128,7 +128,8 @@ export class TimelineLimit {
     const limitMs = backup ? null : settings().restoreCommandTimeoutMs || null
     await withBudget(clock, limitMs, signal, (budget) => this.#checkHistoryFile(budget.signal))
     await this.#writeLimitFile()
-    // A promotion that never happened may have left history files, and the standby would take the highest of them for its target.
+    // A promotion that never happened may have left history files (the "placeholders" here), and the standby would take the highest of them for its
+    // target.
     await removeTrailingPlaceholders(dataDirectory.path)
     const limit = await this.#limit()
     const wal = walFolder(dataDirectory.path)
@@ -167,8 +168,8 @@ export class TimelineLimit {
     const cluster = this.#clusterTimelines()
     if (cluster === 'unknown') return written
     if (cluster === 'any') return NO_LIMIT
-    // The DCS has an older timeline than these data, because the DCS or the data were restored, or this was a standby cluster. Any later timeline
-    // may hold commits, so there is no limit.
+    // The DCS has an older timeline than these data, because the DCS or the data were restored, or this was a standby cluster. Until a primary has
+    // published the cluster's timeline (`hasPrimary`), any later timeline may hold commits, so there is no limit.
     if (!cluster.hasPrimary && Math.max(written ?? 0, this.#backupTimeline) > cluster.current) return NO_LIMIT
     return Math.max(
       this.#backupTimeline,

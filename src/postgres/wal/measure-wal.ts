@@ -54,8 +54,9 @@ export async function measureWal(
 }
 
 /**
- * The value that the OID counter will have after the recovery of a crashed primary. `atCheckpoint` is its value at the last checkpoint. @returns
- * `null`: the WAL is unreadable or damaged
+ * The value that the OID counter will have after the recovery of a crashed primary.
+ * @param atCheckpoint its value at the last checkpoint
+ * @returns `null`: the WAL is unreadable or damaged
  */
 export async function nextOidInWal(parts: WalParts, atCheckpoint: number, signal: AbortSignal): Promise<number | null> {
   let nextOid = atCheckpoint
@@ -95,6 +96,7 @@ async function readToEnd(
   const wal = await readLocalWal(dataDirectory, control).catch(() => null)
   if (!wal) return null
   const reader = new WalReader(commands, wal, signal)
+  // A standby has already replayed the WAL up to its minimum recovery point, so the reading can begin there.
   const isStandby = control.clusterState.endsWith('in recovery') || control.clusterState === 'in archive recovery'
   const from = replayed ?? maxLsn(control.redoLsn, isStandby ? control.minRecoveryLsn : null)
   // The last checkpoint record must be readable. Otherwise the WAL may be encrypted, or pg_waldump of another version, and its end cannot be found.

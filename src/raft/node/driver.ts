@@ -27,7 +27,10 @@ const FULL_LOG_EVERY = 30
 const LATE_TICKS = 3
 const HUNG_MS = 10_000
 const HUNG_TICKS = HUNG_MS / TIMING.tickMs
-/** A campaign skips a random number of terms below this one, so that no term is won twice after a voter's disk was reverted. */
+/**
+ * A campaign skips a random number of terms below this one. A voter whose disk was reverted has forgotten its votes, and could help to win a term a
+ * second time. The skip makes that unlikely.
+ */
 const TERMS_TO_SKIP_MAX = 10_000
 
 /**

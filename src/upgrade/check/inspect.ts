@@ -14,7 +14,7 @@ export const MAINTENANCE_DATABASE = 'postgres'
 /** The slots, publications and roles of an upgrade have this prefix, so that the check does not mistake them for the user's. */
 export const OWN_PREFIX = 'matriarch_upgrade'
 
-/** Lists of names are cut to this length. Their full count is still reported. */
+/** Lists of names are cut to this length. Their full count is still reported, except for the tables in `without_key`. */
 const NAMES_MAX = 100
 
 /** Builds SQL that turns a query with the column `name` into a JSON object with the count and the list of those names. */

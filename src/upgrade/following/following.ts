@@ -1,6 +1,7 @@
 /*
  * The logical replication between the two clusters of a logical upgrade: role, publications, slots and subscriptions. The cluster that is closed to
- * clients subscribes to ("follows") the one that serves them, and a cutover or rollback reverses that direction.
+ * clients subscribes to ("follows") the one that serves them, and a cutover or rollback reverses that direction. The upgrade's state is a record in
+ * the DCS, whose `step` is a number that grows as the upgrade goes on.
  */
 import type { ClusterView } from '../../cluster/keys/view.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
@@ -244,7 +245,8 @@ export async function subscriptionStates(server: Server, slots: Slots): Promise<
 }
 
 /**
- * Drops the subscriptions but not their slots, which are on the other cluster and belong to its configuration.
+ * Drops the subscriptions but not their slots, which are on the other cluster and belong to its configuration. The slot names are left empty here,
+ * because `databasesWithoutSubscription` reads only the databases.
  * @throws {ServerRefused}
  */
 export async function unsubscribe(server: Server, databases: readonly string[]): Promise<void> {

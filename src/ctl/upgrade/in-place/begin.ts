@@ -51,6 +51,7 @@ export function refusalsInPlace(
 export async function upgradeInPlace(session: Session, scope: string, options: InPlaceOptions): Promise<void> {
   if (session.config.citus) throw new CtlError(NO_CITUS)
   const existing = await readInPlace(session, scope)
+  // A standby cluster only follows its partner's upgrade, so it has none to resume. `begin` refuses it, and says what to do instead.
   if (!existing || isInPlaceUpgradeOver(existing.record) || existing.group.settings.standbyCluster)
     await begin(session, scope, options)
   else if (existing.record.new.major !== options.to)
@@ -110,8 +111,8 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
   // If an earlier upgrade has recorded a directory of programs for the running version, the new record keeps it.
   const binDir = [earlier?.old, earlier?.new].find((one) => one?.major === major)?.binDir ?? null
   const record = {
-    // The step number goes on from that of earlier upgrades, because routers remember the last one that they saw. `finishedAt` is the last step of a
-    // logical upgrade, and no time.
+    // The step number goes on from that of earlier upgrades, because routers remember the last one that they saw. `finishedAt` is a step number too:
+    // the one at which a logical upgrade has finished.
     step: Math.max(earlier?.step ?? 0, parseUpgradePointer(dynamic?.['upgrade'])?.finishedAt ?? 0) + 1,
     phase: 'preparing',
     old: { major, binDir, system: view.initialize },

@@ -26,7 +26,7 @@ export interface InPlaceState {
 }
 
 const POLL_MS = 250
-const ASK_EVERY_MS = 1000
+const ASK_LEADER_EVERY_MS = 1000
 const LIMIT_MS = 3_600_000
 
 /** Returns `null` if the cluster has never begun an in-place upgrade. */
@@ -77,14 +77,18 @@ export async function awaitPrimary(session: Session, scope: string): Promise<InP
 function leaderWorkDisplay(session: Session, display: ProgressDisplay): (upgrade: InPlaceState) => void {
   const { clock } = session
   const began = clock.now()
-  let nextAt = later(began, ASK_EVERY_MS)
+  let nextAt = later(began, ASK_LEADER_EVERY_MS)
   let work: WorkProgress | undefined
   return ({ group, record }) => {
     const now = clock.now()
     const apiUrl = memberNamed(group.view, record.leader)?.data.apiUrl
     if (apiUrl && now >= nextAt) {
-      nextAt = later(now, ASK_EVERY_MS)
-      void callAt(session, apiUrl, { method: 'GET', endpoint: 'dashboard/member', limitMs: 2 * ASK_EVERY_MS }).then(
+      nextAt = later(now, ASK_LEADER_EVERY_MS)
+      void callAt(session, apiUrl, {
+        method: 'GET',
+        endpoint: 'dashboard/member',
+        limitMs: 2 * ASK_LEADER_EVERY_MS,
+      }).then(
         (answer) => {
           const report = answer.kind === 'answered' ? readReport(parseJson(answer.body)) : null
           work = report?.work.find(({ operation }) => operation === 'in-place upgrade')

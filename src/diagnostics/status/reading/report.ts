@@ -25,6 +25,7 @@ import { type ReportedWait, readWait } from './waits.ts'
  * are in bytes.
  */
 export interface MemberReport {
+  /** The version that its agent reports. */
   readonly version: string | null
   /** The agent serves the dashboard. */
   readonly hasPage: boolean

@@ -36,9 +36,9 @@ export function handoverQuestion(c: Pick<Cycle, 'name' | 'view' | 'settings' | '
 }
 
 /**
- * Why the request that is due cannot be carried out; `null`: it can. A switchover needs a successor that could also commit (`writers`), and not
- * only win the election (`winners`). A manual failover needs only a winner, because it is the way out of any state. So does a switchover in a
- * pause, in which no agent makes commits wait.
+ * Why the request that is due cannot be carried out; `null`: it can. A switchover needs a successor that could also commit (`writers`), and not only
+ * win the election (`winners`). A manual failover needs only a winner, because it is the way out of any state. A winner is also enough for a
+ * switchover in a pause, in which no agent makes commits wait.
  */
 export async function handoverObstacle(c: SuccessorSearch): Promise<string | null> {
   const question = handoverQuestion(c)

@@ -48,8 +48,8 @@ export class StandbyNamesFile {
   /** The include path in the postgresql.conf that this agent wrote last; `null`: none. `undefined`: it has not written postgresql.conf yet. */
   #includedPath: string | null | undefined
   /**
-   * The PID of the one WAL sender that is to read the placeholder. The agent connects to it under that name to release waiting commits
-   * (commit-release.ts).
+   * The PID of the one WAL sender that is to read the placeholder. The agent is that sender's client, with the placeholder as its `application_name`,
+   * and releases waiting commits by confirming their WAL (commit-release.ts).
    */
   onlySender: number | null = null
 
