@@ -100,10 +100,14 @@ interface SessionHooks {
 
 /**
  * The agent's own connections to its server, and the statements that it runs there. Two connections stay open: `heartbeat` for the HA cycle, and one
- * for the REST server. The name `heartbeat` is that of the session in pg_stat_activity, and has nothing to do with fast failover. Slow statements,
- * such as a checkpoint, get a connection of their own. An observation is the result of the one status query (monitoring/observation.ts). `observe`
- * runs it once per HA cycle, and `observeNow` runs it afresh for other callers. An exclusive lock on a system catalog, as VACUUM FULL takes, blocks
- * every login although the server is healthy. This class also detects that (`loginLock`), so that it is not taken for a hang.
+ * for the REST server. The name `heartbeat` comes from the session's `application_name`, and has nothing to do with fast failover. Slow statements,
+ * such as a checkpoint, get a connection of their own.
+ *
+ * An observation is the result of the one status query (monitoring/observation.ts). `observe` runs it once per HA cycle, and `observeNow` runs it
+ * afresh for other callers.
+ *
+ * An exclusive lock on a system catalog, as VACUUM FULL takes, blocks every login although the server is healthy. This class also detects that
+ * (`loginLock`), so that it is not taken for a hang.
  */
 export class SqlSessions implements ServerSql {
   readonly #context: Context
