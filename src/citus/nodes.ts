@@ -55,7 +55,7 @@ export function nodeChanges(
     const [from, to] = [obsoleteRows.shift(), missing.shift()]
     if (from && to) moves.push(move(from, to))
   }
-  // Rows are added or removed only in a plan that changes no address.
+  // Rows are added or removed only in a plan that changes no address, so after a move they are left to the next plan.
   if (movesOnly || moves.length > 0) return moves
   return [...obsoleteRows.map(removal), ...missing.map((node): NodeChange => ({ kind: 'add', group, node }))]
 }
@@ -68,11 +68,12 @@ function movePrimary(row: NodeRow, target: Node, obsoleteRows: NodeRow[], missin
   const inTheWay = obsoleteRows.findIndex((one) => isAt(one, target))
   const [other] = inTheWay < 0 ? [] : obsoleteRows.splice(inTheWay, 1)
   if (!other) return [move(row, target)]
-  // The new primary still has a row as a replica (`other`). Usually that row and the primary's row swap addresses. `other` gets the former primary's
-  // address even if that server is down, and is then removed once no query waits.
+  // The new primary still has a row as a replica (`other`), which must give up its address. It gets the first of these that exists:
+  // 1. the former primary's address, if that server is now a replica without a row;
+  // 2. the address of another replica without a row;
+  // 3. the former primary's address as a stand-in, although that server is down. A later plan removes the row.
   const former = { ...row, host: row.host.endsWith(DEMOTED) ? row.host.slice(0, -DEMOTED.length) : row.host }
   const formerIndex = missing.findIndex((node) => isAt(former, node))
-  // If replicas lack a row, `other` is used for one of them: for the former primary if that is among them, and otherwise for the first.
   const [otherAddress = former] = missing.length === 0 ? [] : missing.splice(Math.max(0, formerIndex), 1)
   // If the primary's row still has the address that `other` is to get, it first moves to the dummy host.
   const aside = isAt(row, otherAddress) ? [move(row, { ...row, host: row.host + DEMOTED })] : []

@@ -9,7 +9,7 @@ const OLD = 'old'
 const NEW = 'new'
 
 /**
- * Removes the folder now, and when this program ends in any way.
+ * Removes the folder now, and again when this program exits.
  * @returns the places for the copy of the old version and for the converted data
  * @throws {CtlError} if the folder holds other files, which then stay
  */

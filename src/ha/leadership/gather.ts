@@ -68,8 +68,8 @@ async function ownServer(c: ServerScope & Pick<Cycle, 'settings' | 'dataDirector
 }
 
 /**
- * Gathers the facts for the race, the election for the free lock. The other members are asked in parallel and only once, so that all rules see the
- * same answers. They are asked again only if an old primary that was still running has ended meanwhile, because until then they may have received and
+ * Gathers the facts for the race, the election for the free lock. The other members are asked in parallel, and all rules see the same answers. The
+ * facts are gathered a second time if an old primary that was still running has ended meanwhile, because until then the members may have received and
  * confirmed more WAL than they reported.
  */
 export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
@@ -87,8 +87,8 @@ export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promis
  */
 async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const position = await ownPosition(c)
-  // The first three are the starts of waits, as earlier cycles have recorded them. `returnedAt` is when this member regained the DCS after a long
-  // outage.
+  // Earlier cycles have recorded when a member answered as a primary (`primarySeen`), since when one has been about to start (`startSeenAt`), when
+  // this member first left the lock to a better one (`gaveWayAt`), and when it regained the DCS after a long outage (`returnedAt`).
   const { primarySeen, startSeenAt, gaveWayAt, returnedAt } = c.memory.freeLock
   // A leader whose key fast failover has just revoked is suspended. It is not asked, and counts as stopped.
   const revokedLeader = c.fastFailover?.revokedLeader() ?? null
@@ -124,8 +124,8 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
     isStandbyAhead: standbyToCatchUpFrom(facts) !== null,
     isDcsOutdated: whyDcsIsOutdated(facts) !== null,
   }
-  // A member that was cut off from the DCS cannot know what has happened meanwhile. If a standby is silent too, all members may have been down. The
-  // lock need not be free at the very first read after the return, because that may come from a cache that still shows the old lock.
+  // If this member finds the lock free just after it has regained the DCS, and a standby is silent, all members may have been down. The election then
+  // waits for the others to return. "Just after" means within `retry_timeout`, because the first read may come from a cache with the old lock.
   const hasJustRegainedDcs = elapsedMs(returnedAt, own.freeSince) < own.settings.retryTimeoutMs
   const mayFollowFullOutage = own.mayFollowFullOutage || (hasJustRegainedDcs && isKnownStandbySilent(facts))
   return {

@@ -2,7 +2,7 @@ import type { CommitSettings } from '../../ports/postgres-sql.ts'
 import { type SqlRow, textColumn } from '../connection/sql.ts'
 import { SERVER_SETTINGS } from './server-settings.ts'
 
-/** The query finds every default of `synchronous_commit` (of the server, a role or a database) with which commits wait for no standby. */
+/** The query finds up to five defaults of `synchronous_commit` (of the server, a role or a database) with which commits wait for no standby. */
 export const commitSettingsQuery = (settings: string): string => `WITH defaults(source, value) AS (
   SELECT CASE WHEN sourcefile LIKE '%/postgresql.auto.conf' THEN 'ALTER SYSTEM' ELSE 'the configuration' END, setting
   FROM ${settings} s WHERE name = 'synchronous_commit'

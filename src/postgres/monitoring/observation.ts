@@ -31,7 +31,7 @@ const TRACKED_WAIT = `CASE WHEN pg_catalog.current_setting('track_activities')::
 export type CatalogUse = 'read' | 'cache' | 'avoid'
 
 /**
- * The one statement that asks a server for everything the agent wants to know.
+ * The status query, which the agent sends to its server in every cycle.
  * Positions come as text, lists as JSON, so that no number can lose digits on the way.
  *
  * It calls the functions behind the statistics views, because those views join catalogs that VACUUM FULL or REINDEX can lock. Names come from the
