@@ -116,7 +116,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
   [
     "a voter ignores the statements of the primary's guard",
     'agentStalls',
-    [`${HERE}/echo-watch.js`, 'look.mark !== this.#mark', 'false'],
+    [`${HERE}/echo-watch.js`, 'found.mark !== this.#mark', 'false'],
   ],
   [
     "a voter that cannot see the guard's session takes it for idle",
