@@ -216,7 +216,7 @@ export const PROBLEMS = {
     meaning:
       'The built-in Raft cannot write its log, so this member neither votes nor takes the lock. A leader keeps the lock only if the write hangs and PostgreSQL still works.',
     remedy:
-      'Free up space on the disk of `raft.data_dir`; the member then rejoins by itself. After another error, repair the disk and restart the agent.',
+      'Free up space on the disk of `raft.data_dir`; the member then rejoins by itself, as it does after a lack of memory. After another error, repair the disk and restart the agent.',
   },
   certificate_unusable: {
     meaning:

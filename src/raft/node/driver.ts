@@ -2,7 +2,7 @@ import { type Clock, nextTick } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Message, NodeId, Restored } from '../core/types.ts'
 import { Replica } from '../replica/replica.ts'
-import { StorageError } from '../storage/files.ts'
+import { isShortage, StorageError } from '../storage/files.ts'
 import type { Storage } from '../storage/storage.ts'
 import { APPEND_BYTES_MAX, KEEP_ENTRIES, SNAPSHOT_EVERY, TIMING } from './options.ts'
 
@@ -20,7 +20,7 @@ export interface DriverDeps {
   readonly onStorage?: (problem: string | null) => void
 }
 
-/** A write to a full disk is retried at this interval, and one in `FULL_LOG_EVERY` attempts is logged. */
+/** A write that lacks disk space or memory is retried at this interval, and one in `FULL_LOG_EVERY` attempts is logged. */
 const FULL_PAUSE_MS = 1000
 const FULL_LOG_EVERY = 30
 /** A write is late after this many ticks, and is reported as hung after `HUNG_MS`. */
@@ -42,7 +42,7 @@ export class Driver {
   readonly #deps: DriverDeps
   readonly #end = new AbortController()
   #isWorking = false
-  #isDiskFull = false
+  #isWriteRefused = false
   #ticksOfRunningWrite = 0
   #late = new AbortController()
   #failure: string | null = null
@@ -124,7 +124,7 @@ export class Driver {
   }
 
   #isSuspended(): boolean {
-    return this.#isDiskFull || this.#failure !== null || this.#end.signal.aborted
+    return this.#isWriteRefused || this.#failure !== null || this.#end.signal.aborted
   }
 
   async #tick(): Promise<void> {
@@ -166,7 +166,7 @@ export class Driver {
     )
     try {
       for (const job of jobs) {
-        await this.#writeUntilRoom(() =>
+        await this.#writeWithRetries(() =>
           'compactTo' in job ? storage.compact(job.compactTo, job.entries) : storage.save(job),
         )
         // After a stop the job may not have reached the disk, so the replica must not be resumed as if it had.
@@ -186,24 +186,28 @@ export class Driver {
     if (message.body.kind === 'snapshot') this.replica.raft.reportLost(message.to)
   }
 
-  /** Retries the write until the disk has room. Meanwhile this member sends no message, answers none and counts no tick. */
-  async #writeUntilRoom(write: () => Promise<void>): Promise<void> {
+  /** Retries the write while it lacks disk space, memory or file descriptors. Meanwhile this member sends no message, answers none and counts no tick. */
+  async #writeWithRetries(write: () => Promise<void>): Promise<void> {
     const { clock, log, onStorage } = this.#deps
+    let wasFull = false
     for (let attempt = 0; ; attempt += 1) {
       try {
         await write().finally(() => this.#endWrite())
         if (attempt > 0) {
-          log.info('raft: there is room on the disk again')
+          log.info(wasFull ? 'raft: there is room on the disk again' : 'raft: the log can be written again')
           onStorage?.(null)
         }
-        this.#isDiskFull = false
+        this.#isWriteRefused = false
         return
       } catch (error) {
-        if (!(error instanceof StorageError) || error.kind !== 'full') throw error
-        this.#isDiskFull = true
-        onStorage?.(`${error.message}. Free up space on that disk`)
+        const kind = error instanceof StorageError ? error.kind : isShortage(error) ? 'shortage' : 'broken'
+        if (kind === 'broken') throw error
+        const { message } = error as Error
+        wasFull = kind === 'full'
+        this.#isWriteRefused = true
+        onStorage?.(`${message}. ${wasFull ? 'Free up space on that disk' : 'The agent tries again every second'}`)
         if (attempt % FULL_LOG_EVERY === 0)
-          log.error(`raft: ${error.message}: this member takes no part until there is`)
+          log.error(`raft: ${message}: this member takes no part until ${wasFull ? 'there is' : 'that ends'}`)
         await clock.sleep(FULL_PAUSE_MS, this.#end.signal)
         if (this.#end.signal.aborted) return
       }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,6 +13,7 @@ import type { Message, Write } from '../core/types.ts'
 import { foundingSnapshotData } from '../replica/group.ts'
 import { makeNodeId } from '../replica/identity.ts'
 import { StorageError } from '../storage/files.ts'
+import { Storage } from '../storage/storage.ts'
 import { Mesh } from '../transport/mesh.ts'
 import { Driver } from './driver.ts'
 import { RaftNode } from './node.ts'
@@ -232,6 +234,64 @@ test('while its disk is full a member answers no request for a vote; once there 
     sent.map(({ term, body }) => [term, body.kind]),
     [[7, 'vote-answer']],
   )
+})
+
+const systemError = (code: string, syscall: string): Error =>
+  Object.assign(new Error(`${code}: ${syscall}`), { code, syscall })
+
+/** A driver on real storage, on which these methods of open files fail with ENOMEM until `recover` is called. */
+async function shortOfMemory(t: TestContext, methods: readonly ('write' | 'truncate' | 'datasync')[]) {
+  const folder = mkdtempSync(join(tmpdir(), 'raft-memory-'))
+  const opened = await Storage.open(folder, ID)
+  assert.equal(opened.kind, 'opened')
+  const file = await open(join(folder, 'log-1'))
+  const mocks = methods.map((name) =>
+    t.mock.method(Object.getPrototypeOf(file), name, () => Promise.reject(systemError('ENOMEM', name))),
+  )
+  await file.close()
+  const { driver, sent } = driverOn((write) => opened.storage.save(write))
+  t.after(async () => {
+    await driver.stop()
+    await opened.storage.close()
+    rmSync(folder, { recursive: true })
+  })
+  driver.step(voteRequest(7))
+  await until('the write has failed', () => mocks.every(({ mock }) => mock.callCount() > 0))
+  await pause(20)
+  const recover = (): void => {
+    for (const { mock } of mocks) mock.restore()
+  }
+  return { driver, sent, folder, recover }
+}
+
+for (const methods of [['write'], ['write', 'truncate']] as const)
+  test(`a member whose ${methods.join(' and ')} failed for lack of memory stores its vote and sends it once there is memory again`, async (t) => {
+    const { driver, sent, folder, recover } = await shortOfMemory(t, methods)
+    assert.deepEqual([sent.length, driver.failure], [0, null])
+    recover()
+    await until('the vote is sent', () => sent.length > 0)
+    const again = await Storage.open(folder, ID)
+    assert.equal(again.kind, 'opened')
+    await again.storage.close()
+    assert.deepEqual(again.restored.hardState, { term: 7, vote: OTHER })
+  })
+
+test('a sync that failed for lack of memory is not repeated, because the kernel may have dropped the data', async (t) => {
+  const { driver, sent } = await shortOfMemory(t, ['datasync'])
+  assert.match(driver.failure ?? '', /cannot be synced: ENOMEM/)
+  assert.equal(sent.length, 0)
+})
+
+test('a member that could not open a file for lack of file descriptors tries again', async (t) => {
+  const errors = [systemError('EMFILE', 'open')]
+  const { driver, sent } = driverOn(async () => {
+    const error = errors.shift()
+    if (error) throw error
+  })
+  t.after(() => driver.stop())
+  driver.step(voteRequest(7))
+  await until('the vote is sent or the member gives up', () => sent.length > 0 || driver.failure !== null)
+  assert.equal(driver.failure, null)
 })
 
 test('a message that arrives just after the Raft driver has gone idle is answered at once, not at the next tick', async (t) => {

@@ -6,23 +6,33 @@ import { cp, type FileHandle, mkdir, open, readdir, readFile, rename, unlink } f
 import { dirname, join } from 'node:path'
 import { ownFolder } from '../../files/own-folder.ts'
 
-/** A disk operation failed. With `full`, none of the data were written, and a later attempt may succeed. */
+/**
+ * A disk operation failed. With `full` (no disk space) and `shortage` (no memory or file descriptor), the data do not count as written, and a later
+ * attempt may succeed.
+ */
 export class StorageError extends Error {
-  readonly kind: 'full' | 'broken'
+  readonly kind: 'full' | 'shortage' | 'broken'
 
-  constructor(kind: 'full' | 'broken', text: string) {
+  constructor(kind: StorageError['kind'], text: string) {
     super(text)
     this.kind = kind
   }
 }
 
 const NO_SPACE = new Set(['ENOSPC', 'EDQUOT', 'EFBIG'])
+const SHORTAGES = new Set(['ENOMEM', 'EMFILE', 'ENFILE'])
+
+/** Whether a call failed only for lack of memory or file descriptors. A failed sync never counts, because the kernel may have dropped the data. */
+export function isShortage(error: unknown): boolean {
+  const { code = '', syscall = '' } = error as NodeJS.ErrnoException
+  return SHORTAGES.has(code) && !syscall.endsWith('sync')
+}
 
 /** Classifies a failed write. It must not be used for a failed sync, after which the state of the disk is unknown. */
 export function writeError(error: unknown, path: string): StorageError {
   const { code, message } = error as NodeJS.ErrnoException
   if (code !== undefined && NO_SPACE.has(code)) return new StorageError('full', `no space left to write ${path}`)
-  return new StorageError('broken', `${path}: ${message}`)
+  return new StorageError(isShortage(error) ? 'shortage' : 'broken', `${path}: ${message}`)
 }
 
 /**

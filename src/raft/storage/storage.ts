@@ -4,6 +4,7 @@ import type { Entry, HardState, NodeId, Restored, Snapshot, Write } from '../cor
 import { FORMAT, type LogRecord, replay } from './contents.ts'
 import {
   fileNumbers,
+  isShortage,
   makeFolder,
   readWhole,
   removeFiles,
@@ -110,8 +111,8 @@ export class Storage {
 
   /**
    * Writes and syncs one batch. A `snapshot` in it comes from the Raft leader, and the record `installed` says that it replaces the log so far.
-   * @throws {StorageError} With `full`, nothing was written and the caller may retry. With `broken`, the state of the disk is unknown, and every
-   * later call fails too.
+   * @throws {StorageError} With `full` or `shortage`, the caller may retry the same batch. With `broken`, the state of the disk is unknown, and
+   * every later call fails too.
    */
   async save({ snapshot, entries, hardState }: Write): Promise<void> {
     if (this.#broken) throw this.#broken
@@ -161,6 +162,8 @@ export class Storage {
     try {
       await this.#file.truncate(this.#size)
     } catch (error) {
+      // The next attempt writes the same bytes over the remains, and after a crash they are a torn record at the end of the log.
+      if (isShortage(error)) return
       throw this.#rememberIfBroken(
         new StorageError('broken', `${path} cannot be cut back: ${(error as Error).message}`),
       )
