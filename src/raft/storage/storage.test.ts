@@ -9,6 +9,7 @@ import {
   truncateSync,
   writeFileSync,
 } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -103,6 +104,43 @@ test('a torn write at the end of the log is discarded, wherever it was interrupt
       assert.deepEqual((await reopened(folder, again.storage)).entries, [entry(1), entry(2, 5)])
     }
   }
+})
+
+/** The prototype of open files, on which a test can count or fail their calls. */
+async function fileMethods(folder: string) {
+  const file = await open(folder)
+  await file.close()
+  return Object.getPrototypeOf(file)
+}
+
+test('a batch that is retried after its next log file was created is not appended to the older file again', async (t) => {
+  const folder = folderOf(t)
+  const { storage } = await opened(folder)
+  const methods = await fileMethods(folder)
+  const { sync } = methods
+  const failing = t.mock.method(methods, 'sync', function (this: unknown) {
+    return readdirSync(folder).includes('log-2') ? Promise.reject(new Error('interrupted')) : sync.call(this)
+  })
+  const snapshot: Snapshot = { index: 5, term: 1, membership: { voters: [ID], learners: [] }, data: '' }
+  const batch = { snapshot, entries: [entry(6)], hardState: null }
+  await assert.rejects(storage.save(batch), /interrupted/)
+  failing.mock.restore()
+  const appends = t.mock.method(methods, 'write')
+  await storage.save(batch)
+  assert.equal(appends.mock.callCount(), 0)
+  assert.deepEqual((await reopened(folder, storage)).entries, [entry(6)])
+})
+
+test('opening a log syncs it and its folder, because the last run may have ended before it did', async (t) => {
+  const folder = folderOf(t)
+  const { storage } = await opened(folder)
+  const methods = await fileMethods(folder)
+  const syncs = [t.mock.method(methods, 'datasync'), t.mock.method(methods, 'sync')]
+  await reopened(folder, storage)
+  assert.deepEqual(
+    syncs.map(({ mock }) => mock.callCount()),
+    [1, 1],
+  )
 })
 
 test('damage to completely written records is not mistaken for a torn write: the storage refuses to open', async (t) => {

@@ -41,6 +41,8 @@ export class Storage {
   #size: number
   #hardState: HardState
   #broken: StorageError | null = null
+  /** The batch that is in the log already, while its `save` has yet to begin the next log file. */
+  #appended: Write | null = null
 
   private constructor(
     folder: string,
@@ -99,10 +101,10 @@ export class Storage {
     const restored = replay(snapshot, records)
     if (typeof restored === 'string') return damaged(folder, restored)
     const file = await open(join(folder, logName(last.number)), 'r+')
-    if (last.cutBytes > 0) {
-      await file.truncate(last.size)
-      await file.datasync()
-    }
+    if (last.cutBytes > 0) await file.truncate(last.size)
+    // The last run may have ended between a write or a rename and its sync. This run acknowledges all that it has read, so that must be durable.
+    await file.datasync()
+    await syncFolder(folder)
     const storage = new Storage(folder, restored.id, { file, ...last }, restored.hardState)
     // Older snapshots remain if the program ended between writing a snapshot and deleting its predecessor. They are harmless.
     await removeFiles(folder, snapshots.slice(0, -1).map(snapshotName))
@@ -114,8 +116,16 @@ export class Storage {
    * @throws {StorageError} With `full` or `shortage`, the caller may retry the same batch. With `broken`, the state of the disk is unknown, and
    * every later call fails too.
    */
-  async save({ snapshot, entries, hardState }: Write): Promise<void> {
+  async save(write: Write): Promise<void> {
     if (this.#broken) throw this.#broken
+    // The failed attempt may have created the next file. A retry must not append to the older one, because only the newest may end in a torn record.
+    if (write !== this.#appended) await this.#appendBatch(write)
+    this.#appended = write
+    if (write.snapshot) await this.#beginNewLog(write.snapshot, write.entries)
+    this.#appended = null
+  }
+
+  async #appendBatch({ snapshot, entries, hardState }: Write): Promise<void> {
     const records: LogRecord[] = []
     if (snapshot) {
       await this.#writeSnapshot(snapshot)
@@ -125,7 +135,6 @@ export class Storage {
     for (const entry of entries) records.push({ kind: 'entry', entry })
     if (records.length > 0) await this.#append(encodeLog(records))
     this.#hardState = hardState ?? this.#hardState
-    if (snapshot) await this.#beginNewLog(snapshot, entries)
   }
 
   /** Replaces the log up to the snapshot's index with the snapshot. `entries` are those that follow it. */
