@@ -81,7 +81,7 @@ export class SettingsSource {
       return false
     }
     if (sameDocument(loaded.local.document, this.#local.document)) {
-      // The warnings about secrets are repeated, because a user who has added a password file beside a password expects a change.
+      // The agent repeats its warnings about secrets, because the DBA may have added a password file beside a password and expect a change.
       for (const { path, message } of loaded.local.secrets?.findings ?? [])
         this.#log.warning(`${path.join('.')}: ${message}`)
       this.#log.info('The configuration file was read again, and has no changes.')

@@ -44,8 +44,8 @@ async function page(call: ReadingCall): Promise<ApiResponse> {
 }
 
 /**
- * Serves the dashboard page. Its HTML has its own Content-Security-Policy, which allows only the page's inline script and style. The header adds whom
- * the page may call, and forbids framing it.
+ * Serves the dashboard page. Its HTML has its own Content-Security-Policy, which allows only the page's inline script and style. The header adds the
+ * addresses that the page may call, and forbids framing it.
  * @param body the page, compressed with gzip; `null`: it is not installed
  * @param members the origins that the page may call
  */

@@ -112,8 +112,8 @@ function callHandler<Control extends ReadingControl>(
   if (route.guard === null) return route.handler({ method, ...target, body: NO_BODY }, call)
   return accessRefusal(message, route, () => call.status, service).then(async (refusal) => {
     if (refusal) return refusal
-    // The journal records who has asked for a change. Requests of routers are left out, and so are the failsafe calls and the heartbeats, which have
-    // other guards than `members-of-view`.
+    // The journal records each client that asks for a change. Requests of routers are left out, and so are the failsafe calls and the heartbeats,
+    // which have other guards than `members-of-view`.
     if (method !== 'GET' && route.guard === 'members-of-view' && !route.isForRouters)
       service.control.noteRequest?.({
         request: `${method} /${target.segment}${forwardedActionText(target)}`,

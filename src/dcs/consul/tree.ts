@@ -207,7 +207,7 @@ export class ConsulTree implements Tree {
       if (verdict.kind === 'applied') return this.#applied(write, id, lease, verdict.revision)
       const isLast = round === MAX_ATTEMPTS
       // Unlike a session's `held`, the verdict `held` means that another session has the key. `held-back` means that the key is in its lock delay,
-      // the time after the end of a session in which Consul gives that session's keys to nobody.
+      // the time after the end of a session in which Consul lets no other session acquire that session's keys.
       if (verdict.kind === 'held' && !deletesFirst && !isLast) {
         deletesFirst = true
         continue

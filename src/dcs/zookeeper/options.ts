@@ -91,7 +91,7 @@ function parseExhibitor(section: JsonObject, reader: SectionReader): ExhibitorOp
 
 /**
  * Reads `set_acls`, which maps principals (`scheme:id`) to permissions. A principal without a scheme is the subject of a client certificate. If the
- * setting is missing or empty, anybody may do anything.
+ * setting is missing or empty, every ZooKeeper client has all permissions.
  */
 function parseAcl(value: Json | undefined, reader: SectionReader): readonly AclEntry[] {
   if (!isTruthy(value)) return [ANYBODY]

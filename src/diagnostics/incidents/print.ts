@@ -38,9 +38,9 @@ const TITLES: Readonly<Record<Incident['kind'], string>> = {
 }
 
 /**
- * Returns the heading: what happened, when and to whom. `leaders` has the former and the new leader, and is `null` if the leader has not changed. The
- * heading then names `subject`, the member whose role or state has changed. `isSeenLate` means that the incident began at an unknown time before its
- * first event.
+ * Returns the heading: what happened, when, and to which member. `leaders` has the former and the new leader, and is `null` if the leader has not
+ * changed. The heading then names `subject`, the member whose role or state has changed. `isSeenLate` means that the incident began at an unknown time
+ * before its first event.
  */
 export function incidentTitle(incident: Incident): string {
   const { from, leaders, subject, outage } = incident

@@ -90,7 +90,7 @@ function ownPublishedLsn({ view: { status, history }, name, wal }: WalCheckFacts
   return isOwn && wal.timeline <= current ? status.lastLsn : null
 }
 
-/** Says who has WAL beyond this member's on the same timeline: the cluster's history, or another member. Returns `null` if neither has. */
+/** Says whether the `history` key or another member shows WAL beyond this member's on the same timeline. Returns `null` if neither does. */
 function evidenceOfMoreWal({ view, wal, answers }: WalCheckFacts): string | null {
   const ended = view.history?.records?.find(({ timeline }) => timeline === wal.timeline)
   if (ended && ended.lsn > wal.lsn) return `timeline ${wal.timeline} went on to ${printLsn(ended.lsn)}`
