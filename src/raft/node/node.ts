@@ -150,6 +150,11 @@ export class RaftNode implements KeyAccess {
     const newId = makeNodeId(selfAddress, randomBytes(6).toString('hex'))
     const opened = await Storage.open(folderOf(options), newId)
     if (opened.kind === 'unusable') return { kind: 'impossible', text: `raft: ${opened.text}` }
+    const successor = await storedSuccessor(folderOf(options))
+    if (typeof successor === 'string') {
+      await opened.storage.close()
+      return { kind: 'impossible', text: `raft: ${successor}` }
+    }
     if (opened.cutBytes > 0)
       deps.log.warning(`raft: ${opened.cutBytes} bytes of an unfinished write were cut off the log`)
     const secret = password === null ? null : await stretchPassword(password)
@@ -159,7 +164,7 @@ export class RaftNode implements KeyAccess {
         `raft: no password: any client that reaches ${place} can change the keys of the cluster, and by them run commands on its hosts. Set raft.password`,
       )
     }
-    const node = new RaftNode(options, deps, opened, { secret, tls }, await storedSuccessor(folderOf(options)))
+    const node = new RaftNode(options, deps, opened, { secret, tls }, successor)
     const problem = await node.#mesh.listen(bind.host, bind.port)
     if (problem !== null) {
       await node.stop()

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -8,6 +8,7 @@ import { RaftClient } from '../client/client.ts'
 import { Session } from '../client/session.ts'
 import { parseSurvey } from './lineage.ts'
 import { RaftNode } from './node.ts'
+import { folderOf } from './options.ts'
 
 const LIMIT_MS = 30_000
 const deps = { clock: systemClock, random: systemRandom, log: new LogBook() }
@@ -119,4 +120,24 @@ test('if hosts that lost their disks have founded a working group, and a survivi
   )
   assert.equal(rebuilt[1]?.replica.kvs.get('/k')?.value, 'kept')
   assert.deepEqual(rebuilt[0]?.outsiders, [])
+})
+
+test('a member that cannot read whether its group was replaced does not start, and says why', async (t) => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'raft-succession-'))
+  t.after(() => rmSync(dataDir, { recursive: true }))
+  const [port = 0] = await freePorts(1)
+  const bind = { host: '127.0.0.1', port }
+  const options = { selfAddress: `127.0.0.1:${port}`, bind, partners: [], dataDir, password: null, tls: null }
+  const startAndStop = async () => {
+    const started = await RaftNode.start(options, deps)
+    if (started.kind === 'impossible') return started.text
+    await started.node.stop()
+    return 'started'
+  }
+  assert.equal(await startAndStop(), 'started')
+  const record = join(folderOf(options), 'successor')
+  mkdirSync(record)
+  assert.match(await startAndStop(), /^raft: cannot read .*\/successor, .*EISDIR/)
+  rmdirSync(record)
+  assert.equal(await startAndStop(), 'started')
 })

@@ -9,6 +9,7 @@
  * This file also answers the two requests of `recover` itself: `survey` reports this member's log and data, and `refound` makes it found the
  * successor.
  */
+import { join } from 'node:path'
 import { type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { type Budget, type Clock, nextTick, withBudget } from '../../ports/clock.ts'
@@ -51,9 +52,18 @@ const CALL_LIMIT_MS = 3000
  */
 const CATCH_UP_REPLIES: readonly MessageKind[] = ['append-accepted', 'append-rejected', 'heartbeat-answer']
 
-/** The successor that this member had heard of before its restart, or `null`. */
-export async function storedSuccessor(folder: string): Promise<Successor | null> {
-  return parseSuccessor(parseJson(String(await readWhole(folder, FILE).catch(() => ''))))
+/**
+ * The successor that this member had heard of before its restart, or `null`. A string says why that is unknown. The member must then not start,
+ * because it might bring a replaced group back to life.
+ */
+export async function storedSuccessor(folder: string): Promise<Successor | null | string> {
+  try {
+    return parseSuccessor(parseJson(String(await readWhole(folder, FILE))))
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    if (code === 'ENOENT') return null
+    return `cannot read ${join(folder, FILE)}, which says whether this member's group was replaced: ${message}`
+  }
 }
 
 export class Succession {
