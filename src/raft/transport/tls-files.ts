@@ -21,9 +21,11 @@ export interface TlsMaterial {
 export class TlsFiles {
   readonly #paths: TlsPaths
   readonly #warn: (text: string) => void
-  /** The inode, size and modification time of each file at the last read, by which a change is noticed. */
+  /** The inode, size and modification time of each file from which `#material` was read, by which a change is noticed. */
   #stamp: string
   #material: TlsMaterial
+  /** Why the changed files could not be used at the last attempt. */
+  #problem: string | null = null
 
   private constructor(paths: TlsPaths, warn: (text: string) => void, read: { stamp: string; material: TlsMaterial }) {
     this.#paths = paths
@@ -42,14 +44,20 @@ export class TlsFiles {
     return typeof material === 'string' ? material : new TlsFiles(paths, warn, { stamp, material })
   }
 
-  /** Returns the same object for as long as no file changes. If changed files cannot be used, the former ones stay in force. */
+  /**
+   * Returns the same object for as long as no file changes. If changed files cannot be used, the former ones stay in force. They are then tried again
+   * at each call, because a remedy such as `chown` does not change their stamp.
+   */
   get material(): TlsMaterial {
     const stamp = stampOf(this.#paths)
-    if (stamp !== this.#stamp) {
+    const fresh = stamp === this.#stamp ? this.#material : read(this.#paths)
+    if (typeof fresh === 'string') {
+      if (fresh !== this.#problem) this.#warn(`${fresh}; the former certificate stays in use`)
+      this.#problem = fresh
+    } else {
       this.#stamp = stamp
-      const fresh = read(this.#paths)
-      if (typeof fresh === 'string') this.#warn(`${fresh}; the former certificate stays in use`)
-      else this.#material = fresh
+      this.#material = fresh
+      this.#problem = null
     }
     return this.#material
   }
@@ -89,9 +97,14 @@ function stampOf({ cacert, cert, key }: TlsPaths): string {
   return [cacert, cert, key].map(stampOfFile).join()
 }
 
+/** The stamp is empty if the file cannot be reached. The attempt to read it then gives the reason. */
 function stampOfFile(path: string): string {
-  const stat = statSync(path, { throwIfNoEntry: false })
-  return stat ? `${stat.ino}/${stat.size}/${stat.mtimeMs}` : ''
+  try {
+    const { ino, size, mtimeMs } = statSync(path)
+    return `${ino}/${size}/${mtimeMs}`
+  } catch {
+    return ''
+  }
 }
 
 /** Extracts the reason from an OpenSSL error, which also contains codes and function names. */

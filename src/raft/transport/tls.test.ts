@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { copyFileSync, renameSync, rmSync } from 'node:fs'
+import fs, { copyFileSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { createConnection } from 'node:net'
 import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
@@ -154,6 +155,40 @@ test('replaced certificate files are used for the next connection; if they becom
   assert.deepEqual(await ask(t, server.port, trust(two), 10_000), ANSWER)
   assert.deepEqual(await ask(t, server.port, trust(two), 10_000), ANSWER)
   assert.deepEqual(told, [`raft.key: cannot read ${paths.key}: ENOENT; the former certificate stays in use`])
+})
+
+test('a renewed certificate that cannot be read at first is used as soon as it can be, although its files have not changed again', (t) => {
+  const renewed = ours.combined(one, 'renewed')
+  const paths = { ...pathsOf(one), cert: renewed, key: renewed }
+  const told: string[] = []
+  const tls = files(paths, (text) => told.push(text))
+  const former = tls.material
+  renameSync(ours.combined(two, 'next'), renewed)
+  // Root may read any file, so wrong permissions have to be played.
+  const refusing = t.mock.method(fs, 'readFileSync', () => {
+    throw Object.assign(new Error('permission denied'), { code: 'EACCES' })
+  })
+  syncBuiltinESMExports()
+  const meanwhile = [tls.material, tls.material]
+  refusing.mock.restore()
+  syncBuiltinESMExports()
+  assert.deepEqual(meanwhile, [former, former])
+  assert.deepEqual(tls.material.cert, readFileSync(renewed))
+  assert.deepEqual(told, [`raft.cacert: cannot read ${paths.cacert}: EACCES; the former certificate stays in use`])
+})
+
+test('a certificate whose path can no longer be followed leaves the former one in use', () => {
+  const folder = join(ours.dir, 'replaced')
+  mkdirSync(folder)
+  const cert = join(folder, 'member.crt')
+  copyFileSync(one.certfile, cert)
+  const told: string[] = []
+  const tls = files({ ...pathsOf(one), cert }, (text) => told.push(text))
+  const former = tls.material
+  rmSync(folder, { recursive: true })
+  symlinkSync(folder, folder)
+  assert.equal(tls.material, former)
+  assert.deepEqual(told, [`raft.cert: cannot read ${cert}: ELOOP; the former certificate stays in use`])
 })
 
 test('the error says whether a TLS file is missing, holds no certificate, or does not match its key', () => {
