@@ -57,8 +57,8 @@ export async function checkSuccessors(
  * Returns the reason if `successor` refuses the replication login of every possible standby. `null`: at least one is not refused, or there is none.
  */
 async function whyNoStandby(c: CheckScope, successor: string): Promise<string | null> {
-  // The empty name means that no member is assumed to be lost, so the present primary counts as a future standby.
-  const names = previewStandbys(c, successor, '')
+  // No member is lost in a switchover, so the present primary counts as a future standby.
+  const names = previewStandbys(c, successor, null)
   const standbys = c.view.members.filter(({ name, data }) => names.includes(name) && data.state !== 'stopped')
   const isOwn = ({ name }: Member): boolean => name === c.name
   const refusals: RehearsedLogin[] = []

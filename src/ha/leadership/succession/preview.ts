@@ -77,8 +77,7 @@ export function previewSuccession(
 
 /** The forecast for a planned cluster, in which all members run, have the same WAL, and are synchronous if they may be. */
 export function previewHealthyCluster({ view, settings }: ClusterFacts, leader: string): readonly ElectionProspect[] {
-  // No standby is lost here, so the leader is passed as `lost`, which leaves out no further member.
-  const sync = { ...EMPTY_VIEW.sync, leader, voters: previewStandbys({ view, settings }, leader, leader) }
+  const sync = { ...EMPTY_VIEW.sync, leader, voters: previewStandbys({ view, settings }, leader, null) }
   const peerAnswers = view.members.map((member) => standbyAt(member, walEnd(1), clusterTimeline(EMPTY_VIEW.history)))
   return previewSuccession({ view: { ...EMPTY_VIEW, members: view.members, sync }, settings }, leader, peerAnswers)
 }
@@ -102,8 +101,12 @@ export function standbyAt(
   }
 }
 
-/** The members that would stream directly from `primary`, and may be its synchronous standbys, once the key of `lost` has expired. */
-export function previewStandbys({ view, settings }: ClusterFacts, primary: string, lost: string): readonly string[] {
+/** The members that would stream directly from `primary`, and may be its synchronous standbys, once the key of `lost`, if any, has expired. */
+export function previewStandbys(
+  { view, settings }: ClusterFacts,
+  primary: string,
+  lost: string | null,
+): readonly string[] {
   const replicas = view.members.filter(({ name, data }) => name !== primary && name !== lost && !isNostream(data.tags))
   const direct = replicas.filter(
     (member) => !replicas.some((other) => other !== member && other.name === replicatefrom(member.data.tags)),

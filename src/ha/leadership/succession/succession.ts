@@ -127,9 +127,9 @@ function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus
     .map(({ member }) => member)
   // A standby whose replay is delayed or paused (`replayWaits`) does not connect to a new leader, and so confirms none of its commits.
   const followers = answers.filter((peer) => isReachable(peer) && !peer.replayWaits).map((peer) => peer.name)
-  // The last argument of `previewStandbys` names the member to leave out. That is the old leader, or no member (`''`) if it becomes a standby.
+  const lost = becomes === 'standby' ? null : name
   const standbysOf = (primary: string): readonly string[] =>
-    previewStandbys({ settings, view: withoutNosyncOn(view, name) }, primary, becomes === 'standby' ? '' : name).filter(
+    previewStandbys({ settings, view: withoutNosyncOn(view, name) }, primary, lost).filter(
       (one) => one === name || followers.includes(one),
     )
   const { leaders, writers, obstacle } = outcomeOfHostLoss(
