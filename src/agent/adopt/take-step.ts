@@ -212,8 +212,7 @@ async function startAgent(document: JsonObject, owner: ServerOwner): Promise<voi
       return state === 'creating replica' || (state === 'running' && isSettledInRole(report ?? {}))
     },
   )
-  if (!hasTakenOver)
-    throw new Error('The agent has not taken PostgreSQL over yet; PostgreSQL runs on. See journalctl -u matriarch')
+  if (!hasTakenOver) throw new Error('The agent has not taken PostgreSQL over yet. See journalctl -u matriarch')
 }
 
 /** Whether the member is the primary, or a replica that streams or is not going to. */
