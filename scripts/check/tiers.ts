@@ -234,12 +234,8 @@ export const TABLE: readonly Row[] = [
     files: ['test/installation/quick-start'],
     needs: [...HOSTS, 'Debian updates'],
   },
-  {
-    suite: 'installation',
-    tier: 'long',
-    files: ['test/installation/image-backups', 'test/installation/image-volume'],
-    needs: HOSTS,
-  },
+  { suite: 'installation', tier: 'long', files: ['test/installation/image-backups'], needs: [...HOSTS, 'SeaweedFS'] },
+  { suite: 'installation', tier: 'long', files: ['test/installation/image-volume'], needs: HOSTS },
   { suite: 'installation', tier: 'servers', files: ['test/installation/*'], needs: HOSTS },
   {
     suite: 'installation',

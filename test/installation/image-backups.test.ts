@@ -9,10 +9,10 @@ import { type DebianHost, Hosts } from './hosts.ts'
 type Variables = Readonly<Record<string, string>>
 
 /** Both programs run in the containers, so they must be linked statically or built for Debian 12. */
-const programs = ['wal-g', 'weed'].map((name) =>
-  spawnSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).stdout.trim(),
+const programs = ['wal-g', process.env['WEED'] ?? 'weed'].map((name) =>
+  spawnSync('sh', ['-c', 'command -v "$0"', name], { encoding: 'utf8' }).stdout.trim(),
 )
-const skip = (archive === '' || programs.includes('')) && 'it needs the image, and wal-g and weed (SeaweedFS) in PATH'
+const skip = (archive === '' || programs.includes('')) && 'it needs the image, wal-g in PATH, and SeaweedFS'
 const LIMIT_MS = 240_000
 const ADDRESSES = Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`c${i}`, `192.0.2.${30 + i}`]))
 const COMMON = {
