@@ -124,7 +124,13 @@ export class Account {
     const host = this.instance(member)
     await host.do(`set -e
       systemctl stop matriarch-aws
-      if mountpoint -q /data; then systemctl stop matriarch; umount /etc/matriarch /var/lib/matriarch /data; fi
+      if mountpoint -q /data; then
+        systemctl stop matriarch
+        umount /etc/matriarch /var/lib/matriarch
+        # PostgreSQL does not wait for a restore_command that its shutdown ends, so that can hold the volume for a moment.
+        for _ in {1..25}; do umount /data 2>/dev/null && break; sleep 0.2; done
+        if mountpoint -q /data; then echo '/data is still busy'; ps -ef; exit 1; fi
+      fi
       ip link set eth0 down
       # The hosts' disks are in memory.
       rm -rf /usr/lib/matriarch /var/lib/matriarch-aws
