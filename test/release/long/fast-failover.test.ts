@@ -70,9 +70,10 @@ async function upgradeThroughFailovers(cluster: Cluster, commit: string): Promis
   await buildRelease(commit, release)
   for (const member of cluster.members) member.useAgent([join(release, 'bin/matriarch'), '{cfg}'])
   await cluster.bootstrap(LIMIT_MS)
-  const upgraded = await ready(cluster)
-  const [released = assert.fail()] = cluster.members.filter((member) => member !== upgraded)
+  // `status` prints the report of the first member's agent, and the first release knows nothing of warming. So that member is upgraded first.
+  const [upgraded = assert.fail(), released = assert.fail()] = cluster.members
 
+  await lead(cluster, upgraded)
   await upgrade(cluster, upgraded)
   await configure(cluster, { warm_standbys: true })
   await loseHost(cluster, upgraded)
