@@ -12,13 +12,14 @@
 import { join } from 'node:path'
 import { type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { readTextIfExists } from '../../files/read.ts'
 import { type Budget, type Clock, nextTick, withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { isMember } from '../core/membership.ts'
 import type { Message, MessageKind } from '../core/types.ts'
 import { addressOf } from '../replica/identity.ts'
 import { latestKeys, refoundingSnapshot, replacedGroups } from '../replica/refounding.ts'
-import { keepCopy, readWhole, writeAtomically } from '../storage/files.ts'
+import { keepCopy, writeAtomically } from '../storage/files.ts'
 import type { CallOutcome } from '../transport/mesh.ts'
 import type { Driver } from './driver.ts'
 import {
@@ -57,12 +58,11 @@ const CATCH_UP_REPLIES: readonly MessageKind[] = ['append-accepted', 'append-rej
  * because it might bring a replaced group back to life.
  */
 export async function storedSuccessor(folder: string): Promise<Successor | null | string> {
+  const path = join(folder, FILE)
   try {
-    return parseSuccessor(parseJson(String(await readWhole(folder, FILE))))
+    return parseSuccessor(parseJson((await readTextIfExists(path)) ?? ''))
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException
-    if (code === 'ENOENT') return null
-    return `cannot read ${join(folder, FILE)}, which says whether this member's group was replaced: ${message}`
+    return `cannot read ${path}, which says whether this member's group was replaced: ${(error as Error).message}`
   }
 }
 
