@@ -183,5 +183,5 @@ export interface Insight extends Distance {
    */
   successors(leader: string | null, documents: ReadonlyMap<string, string>): readonly ElectionProspect[]
   /** The members whose tags and sites let them be synchronous standbys of `primary` once `lost` is gone. */
-  readonly standbysOf: (primary: string, lost: string) => readonly string[]
+  readonly standbysOf: (primary: string, lost: string | null) => readonly string[]
 }

@@ -37,7 +37,7 @@ test('a risky step names its risk and follows the safe ones, with any problem on
 test('a strict pair is told how to accept its size before it is told to turn strict mode off', () => {
   const n1 = leader({ replication: [{ application_name: 'n2', sync_state: 'sync' }] })
   const facts = pair(factsOf({ members: { n1 }, config: STRICT, keys: { sync: { leader: 'n1', sync_standby: 'n2' } } }))
-  const standbysOf = (...gone: string[]): string[] => ['n1', 'n2'].filter((name) => !gone.includes(name))
+  const standbysOf = (...gone: (string | null)[]): string[] => ['n1', 'n2'].filter((name) => !gone.includes(name))
   assert.deepEqual(actionsOf({ ...facts, standbysOf }), ['add_member', 'edit_config', 'disable_strict_mode'])
 })
 

@@ -18,7 +18,7 @@ function isBecomingStandby(facts: ClusterFacts, member: AnsweringMember): boolea
   if (facts.settings.paused) return false
   // The leader makes a new standby synchronous a cycle or two after its start.
   const leader = leaderOf(facts)?.name ?? ''
-  const isNew = state === 'running' && isNewSmallCluster(facts) && facts.standbysOf(leader, '').includes(member.name)
+  const isNew = state === 'running' && isNewSmallCluster(facts) && facts.standbysOf(leader, null).includes(member.name)
   return isNew || hasNoData(member)
 }
 
