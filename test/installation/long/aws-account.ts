@@ -127,7 +127,7 @@ export class Account {
       if mountpoint -q /data; then
         systemctl stop matriarch
         umount /etc/matriarch /var/lib/matriarch
-        # PostgreSQL does not wait for a restore_command that its shutdown ends, so that can hold the volume for a moment.
+        # The volume can still be busy for a moment after the stop. A real shutdown ends all processes before it unmounts.
         for _ in {1..25}; do umount /data 2>/dev/null && break; sleep 0.2; done
         if mountpoint -q /data; then echo '/data is still busy'; ps -ef; exit 1; fi
       fi
