@@ -113,7 +113,7 @@ export class ArchivedTimelines {
     if (own === 1 || own === this.#confirmedTimeline) return
     const { problems, log } = this.#parts
     const archived = await this.#archivedSwitchPoints(command, own, signal)
-    if (!archived) return
+    if (!archived) return withdrawPlaceholders(wal)
     if (archived === switchPoints(await textOf(join(wal, historyFileName(own))))) {
       problems.report('timeline_collision', null)
       if (await this.#archivePlaceholders(command, wal, signal)) this.#confirmedTimeline = own
@@ -151,6 +151,15 @@ export class ArchivedTimelines {
     const fetched = await fetchFromArchive(this.#parts, { command, name: historyFileName(id) }, textOf, signal)
     return fetched.kind === 'delivered' ? switchPoints(fetched.value) : null
   }
+}
+
+/**
+ * Takes the placeholders out of the archiver's queue, where an earlier time as primary may have left one. The archiver takes the oldest history
+ * file first. If the archive has that file by now and refuses it, nothing after it is archived, not even this primary's own history file.
+ */
+async function withdrawPlaceholders(wal: string): Promise<void> {
+  for (const name of await placeholderHistoryFiles(wal))
+    await rm(archiveStatusPath(wal, name, 'ready'), { force: true })
 }
 
 /**

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { copyFileSync, existsSync, writeFileSync } from 'node:fs'
+import { copyFileSync, existsSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before } from 'node:test'
 import type { Member } from '../../harness/member.ts'
@@ -19,10 +19,12 @@ async function timelineOf(primary: Member): Promise<number> {
   return Number.parseInt(String(row?.['id']), 16)
 }
 
+const historyOf = (id: number): string => `${id.toString(16).toUpperCase().padStart(8, '0')}.history`
+
 /** Archives the history file of the next timeline, as a restored copy does when it is promoted. */
 async function archiveNextTimeline(primary: Member): Promise<{ readonly id: number; readonly name: string }> {
   const id = (await timelineOf(primary)) + 1
-  const name = `${id.toString(16).toUpperCase().padStart(8, '0')}.history`
+  const name = historyOf(id)
   writeFileSync(join(site.archive, name), '1\t0/1000000\tno recovery target specified\n')
   return { id, name }
 }
@@ -62,6 +64,16 @@ told(
     site.before('restore', ':')
   },
 )
+
+told('a new primary archives its WAL although it has a skipped timeline ID still marked for archiving', async () => {
+  const [old, next] = await site.whole()
+  // A former primary has such a mark if restore_command failed once, and so seemed to say that the archive lacks the file.
+  const mark = join(next.dataDir, 'pg_wal', 'archive_status', historyOf((await timelineOf(old)) - 1))
+  renameSync(`${mark}.done`, `${mark}.ready`)
+  await switchOver(old, next)
+  const own = historyOf(await timelineOf(next))
+  await until(`the archive has ${own}`, LIMIT_MS, async () => existsSync(join(site.archive, own)))
+})
 
 told('a replica that uses only the archive follows a new leader past a foreign timeline', async () => {
   const [old, next, reader] = await site.whole()
