@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, rmdirSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -139,5 +139,10 @@ test('a member that cannot read whether its group was replaced does not start, a
   mkdirSync(record)
   assert.match(await startAndStop(), /^raft: cannot read .*\/successor, .*EISDIR/)
   rmdirSync(record)
+  for (const text of ['', '{"group":"', '{"group":"new"}']) {
+    writeFileSync(record, text)
+    assert.match(await startAndStop(), /^raft: cannot read .*\/successor, .*it is damaged/)
+  }
+  rmSync(record)
   assert.equal(await startAndStop(), 'started')
 })

@@ -59,10 +59,12 @@ const CATCH_UP_REPLIES: readonly MessageKind[] = ['append-accepted', 'append-rej
  */
 export async function storedSuccessor(folder: string): Promise<Successor | null | string> {
   const path = join(folder, FILE)
+  const unknown = `cannot read ${path}, which says whether this member's group was replaced`
   try {
-    return parseSuccessor(parseJson((await readTextIfExists(path)) ?? ''))
+    const text = await readTextIfExists(path)
+    return text === null ? null : (parseSuccessor(parseJson(text)) ?? `${unknown}: it is damaged`)
   } catch (error) {
-    return `cannot read ${path}, which says whether this member's group was replaced: ${(error as Error).message}`
+    return `${unknown}: ${(error as Error).message}`
   }
 }
 
