@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import {
   asWritten,
   historyFileName,
+  PLACEHOLDER_HISTORY,
   parseTimelineHistory,
   type Timeline,
   timeline,
@@ -20,7 +21,7 @@ import type { ClusterTimelines } from '../../ports/archive-watch.ts'
 import type { ConfigurationFiles } from '../configuration/configuration-files.ts'
 import { valueOf } from '../configuration/wanted/parameters.ts'
 import type { Context } from '../context.ts'
-import { errorText } from '../files.ts'
+import { errorText, exists } from '../files.ts'
 import { placeholderHistoryFiles } from '../lifecycle/passed-timelines.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { archiveStatusPath } from '../rewind/archive.ts'
@@ -113,7 +114,7 @@ export class ArchivedTimelines {
     if (own === 1 || own === this.#confirmedTimeline) return
     const { problems, log } = this.#parts
     const archived = await this.#archivedSwitchPoints(command, own, signal)
-    if (!archived) return withdrawPlaceholders(wal)
+    if (!archived) return this.#withdrawOldMarks(command, wal, signal)
     if (archived === switchPoints(await textOf(join(wal, historyFileName(own))))) {
       problems.report('timeline_collision', null)
       if (await this.#archivePlaceholders(command, wal, signal)) this.#confirmedTimeline = own
@@ -121,6 +122,25 @@ export class ArchivedTimelines {
     }
     const text = `another server has archived its own timeline ${own}: ${historyFileName(own)} differs from this primary's. A restore or a replica may replay that server's WAL. Move its files out of the archive, and take a new backup`
     if (problems.report('timeline_collision', text)) log.error(text)
+  }
+
+  /**
+   * Clears the archiver's way to this primary's own history file. The archiver takes the oldest history file first, and stops for good at one that
+   * the archive already has and refuses. Such a mark remains from an earlier time as primary, or pg_rewind has copied it from the source.
+   * A placeholder loses its mark in any case, because `#archivePlaceholders` marks it again if need be.
+   */
+  async #withdrawOldMarks(command: string, wal: string, signal: AbortSignal): Promise<void> {
+    for (const name of (await historyFiles(wal)).slice(0, -1)) {
+      const mark = archiveStatusPath(wal, name, 'ready')
+      if (!(await exists(mark))) continue
+      const text = await textOf(join(wal, name))
+      const id = timeline(Number.parseInt(name, 16))
+      if (
+        text === PLACEHOLDER_HISTORY ||
+        (await this.#archivedSwitchPoints(command, id, signal)) === switchPoints(text)
+      )
+        await rm(mark, { force: true })
+    }
   }
 
   /**
@@ -151,15 +171,6 @@ export class ArchivedTimelines {
     const fetched = await fetchFromArchive(this.#parts, { command, name: historyFileName(id) }, textOf, signal)
     return fetched.kind === 'delivered' ? switchPoints(fetched.value) : null
   }
-}
-
-/**
- * Takes the placeholders out of the archiver's queue, where an earlier time as primary may have left one. The archiver takes the oldest history
- * file first. If the archive has that file by now and refuses it, nothing after it is archived, not even this primary's own history file.
- */
-async function withdrawPlaceholders(wal: string): Promise<void> {
-  for (const name of await placeholderHistoryFiles(wal))
-    await rm(archiveStatusPath(wal, name, 'ready'), { force: true })
 }
 
 /**

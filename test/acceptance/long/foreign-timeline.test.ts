@@ -20,6 +20,7 @@ async function timelineOf(primary: Member): Promise<number> {
 }
 
 const historyOf = (id: number): string => `${id.toString(16).toUpperCase().padStart(8, '0')}.history`
+const isArchived = (id: number): boolean => existsSync(join(site.archive, historyOf(id)))
 
 /** Archives the history file of the next timeline, as a restored copy does when it is promoted. */
 async function archiveNextTimeline(primary: Member): Promise<{ readonly id: number; readonly name: string }> {
@@ -65,15 +66,22 @@ told(
   },
 )
 
-told('a new primary archives its WAL although it has a skipped timeline ID still marked for archiving', async () => {
-  const [old, next] = await site.whole()
-  // A former primary has such a mark if restore_command failed once, and so seemed to say that the archive lacks the file.
-  const mark = join(next.dataDir, 'pg_wal', 'archive_status', historyOf((await timelineOf(old)) - 1))
-  renameSync(`${mark}.done`, `${mark}.ready`)
-  await switchOver(old, next)
-  const own = historyOf(await timelineOf(next))
-  await until(`the archive has ${own}`, LIMIT_MS, async () => existsSync(join(site.archive, own)))
-})
+told(
+  'a new primary archives its WAL although it has history files marked for archiving that the archive has',
+  async () => {
+    const [old, next] = await site.whole()
+    const current = await timelineOf(old)
+    await until('the archive has the last history file', LIMIT_MS, async () => isArchived(current))
+    // The skipped ID keeps its mark on a former primary whose restore_command failed once. pg_rewind copies the other one during an outage of the archive.
+    for (const id of [current - 1, current]) {
+      const mark = join(next.dataDir, 'pg_wal', 'archive_status', historyOf(id))
+      renameSync(`${mark}.done`, `${mark}.ready`)
+    }
+    await switchOver(old, next)
+    const own = await timelineOf(next)
+    await until('the archive has the new history file', LIMIT_MS, async () => isArchived(own))
+  },
+)
 
 told('a replica that uses only the archive follows a new leader past a foreign timeline', async () => {
   const [old, next, reader] = await site.whole()
