@@ -32,14 +32,15 @@ export function oldData({ dataDir }: Member): readonly string[] {
   )
 }
 
-/** Waits until the member reports the problem `cannot_reach_leader` with a matching text. */
-export function tells(member: Member, pattern: RegExp): Promise<string> {
+/** Waits until the member reports the problem `cannot_reach_leader` with a matching text, and with the reason if one is given. */
+export function tells(member: Member, pattern: RegExp, reason: string | null = null): Promise<string> {
   return until(`${member.name} reports ${pattern}`, 2 * LIMIT_MS, async () => {
     const report = (await member.rest('GET', '/patroni'))?.json as
-      | { problems?: { code: string; text: string }[] }
+      | { problems?: { code: string; text: string; reasons?: string[] }[] }
       | undefined
-    const text = report?.problems?.find(({ code }) => code === 'cannot_reach_leader')?.text ?? 'no such problem'
-    if (!pattern.test(text)) throw new Error(text)
+    const { text = 'no such problem', reasons = [] } =
+      report?.problems?.find(({ code }) => code === 'cannot_reach_leader') ?? {}
+    if (!pattern.test(text) || (reason && !reasons.includes(reason))) throw new Error(`${text} (${reasons.join()})`)
     return text
   })
 }

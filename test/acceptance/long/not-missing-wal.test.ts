@@ -8,12 +8,14 @@ import { configure } from '../../harness/cdc.ts'
 import { Cluster } from '../../harness/cluster.ts'
 import { type ConfigDocument, type Member, REPLICATION } from '../../harness/member.ts'
 import { oldData, RECYCLING, recycleWal, tells } from '../../harness/missing-wal.ts'
-import { until } from '../../harness/wait.ts'
+import { sleep, until } from '../../harness/wait.ts'
 import { story } from '../../support/story.ts'
 
 const LIMIT_MS = 90_000
 /** For how many cycles a test checks that the replica is not rebuilt. A rebuild would begin three cycles after the search for missing WAL. */
 const CYCLES = 6
+/** A standby quotes PostgreSQL's error after 3 s, but first searches for missing WAL after 20 s. */
+const FIRST_SEARCH_MS = 20_000
 
 let cluster: Cluster
 
@@ -35,7 +37,12 @@ async function startCluster(postgresql: ConfigDocument): Promise<void> {
 }
 
 /** Declares a test of one fault. After the repair the replica must catch up without a new copy, which proves that no WAL was missing. */
-function keepsItsData(title: string, told: RegExp, fault: Fault): void {
+function keepsItsData(
+  title: string,
+  told: RegExp,
+  fault: Fault,
+  reason: string | null = 'wal_not_known_missing',
+): void {
   const tell = async (): Promise<void> => {
     const [primary, replica] = [await cluster.healthy(LIMIT_MS), cluster.member('n2')]
     await replica.stop(LIMIT_MS)
@@ -45,9 +52,11 @@ function keepsItsData(title: string, told: RegExp, fault: Fault): void {
     try {
       await primary.sql('INSERT INTO faults VALUES ($1)', [title])
       await replica.start()
-      assert.doesNotMatch(await tells(replica, told), /reinit/)
+      const [text] = await Promise.all([tells(replica, told), sleep(FIRST_SEARCH_MS)])
+      assert.doesNotMatch(text, /reinit/)
       const toldAt = replica.logSize()
       await until('the agent has gone on', LIMIT_MS, () => replica.logSince(toldAt).split('INFO: ').length > CYCLES)
+      assert.doesNotMatch(await tells(replica, told, reason), /reinit/)
     } finally {
       await repair()
     }
@@ -93,17 +102,17 @@ describe('with rebuild_replicas, a replica that cannot stream is not rebuilt whi
 
   keepsItsData(
     'when its replication password is wrong',
-    /nothing shows .*password authentication failed/,
+    /does not stream: .*password authentication failed/,
     (_, replica) => logsInWith(replica, { password: 'wrong' }),
   )
 
-  keepsItsData('when it requires TLS, which the primary does not offer', /nothing shows .*SSL/, (_, replica) =>
+  keepsItsData('when it requires TLS, which the primary does not offer', /does not stream: .*SSL/, (_, replica) =>
     logsInWith(replica, { sslmode: 'require' }),
   )
 
   keepsItsData(
     "when the primary's pg_hba.conf has no line for replication",
-    /nothing shows .*no pg_hba.conf entry/,
+    /does not stream: .*no pg_hba.conf entry/,
     async (primary) => {
       const others = (lines: unknown): unknown => (lines as string[]).filter((line) => !line.includes('replication'))
       const repair = rewrite(primary, (postgresql) => ({ ...postgresql, pg_hba: others(postgresql['pg_hba']) }))
@@ -119,14 +128,14 @@ describe('with rebuild_replicas, a replica that cannot stream is not rebuilt whi
 
   keepsItsData(
     'when the replication role has lost its REPLICATION attribute',
-    /nothing shows .*WAL ?sender/i,
+    /does not stream: .*WAL ?sender/i,
     async (primary) => {
       await primary.sql(`ALTER ROLE ${REPLICATION.username} NOREPLICATION`)
       return () => primary.sql(`ALTER ROLE ${REPLICATION.username} REPLICATION`)
     },
   )
 
-  keepsItsData('when the primary has no free WAL sender', /nothing shows .*max_wal_senders/, async (primary) => {
+  keepsItsData('when the primary has no free WAL sender', /does not stream: .*max_wal_senders/, async (primary) => {
     const clients: pg.Client[] = []
     await until(
       'all WAL senders are taken',
@@ -136,22 +145,27 @@ describe('with rebuild_replicas, a replica that cannot stream is not rebuilt whi
     return () => Promise.all(clients.map((client) => client.end()))
   })
 
-  keepsItsData('when another client uses its replication slot', /although n1 has the WAL/, async (primary) => {
-    const { port } = primary.server
-    const folder = join(cluster.folder, 'received')
-    mkdirSync(folder)
-    const args = ['-h', '127.0.0.1', '-p', String(port), '-U', REPLICATION.username, '-S', 'n2', '-D', folder]
-    const env = { PGPASSWORD: REPLICATION.password }
-    const client = spawn(join(cluster.programs.postgresBin, 'pg_receivewal'), args, { env, stdio: 'ignore' })
-    cluster.ended.addEventListener('abort', () => client.kill('SIGKILL'))
-    const taken = "SELECT FROM pg_replication_slots WHERE slot_name = 'n2' AND active"
-    await until('the client has the slot', LIMIT_MS, async () => (await primary.sql(taken)).length === 1)
-    return () => client.kill('SIGKILL')
-  })
+  keepsItsData(
+    'when another client uses its replication slot',
+    /slot "n2" is active for PID/,
+    async (primary) => {
+      const { port } = primary.server
+      const folder = join(cluster.folder, 'received')
+      mkdirSync(folder)
+      const args = ['-h', '127.0.0.1', '-p', String(port), '-U', REPLICATION.username, '-S', 'n2', '-D', folder]
+      const env = { PGPASSWORD: REPLICATION.password }
+      const client = spawn(join(cluster.programs.postgresBin, 'pg_receivewal'), args, { env, stdio: 'ignore' })
+      cluster.ended.addEventListener('abort', () => client.kill('SIGKILL'))
+      const taken = "SELECT FROM pg_replication_slots WHERE slot_name = 'n2' AND active"
+      await until('the client has the slot', LIMIT_MS, async () => (await primary.sql(taken)).length === 1)
+      return () => client.kill('SIGKILL')
+    },
+    'cause_in_log',
+  )
 
   keepsItsData(
     'when the primary has no permission to read a WAL segment',
-    /nothing shows .*Permission denied/,
+    /does not stream: .*Permission denied/,
     async (primary) => {
       await primary.sql('INSERT INTO faults VALUES (NULL)')
       const [row] = await primary.sql('SELECT pg_walfile_name(pg_switch_wal()) AS name')
@@ -194,6 +208,7 @@ describe('with rebuild_replicas, a replica that cannot catch up is not rebuilt w
     'when restore_command fails because the archive is unreachable',
     /removed.* the archive may have it: restore_command also fails/,
     (primary) => archiveFault(primary),
+    null,
   )
 
   keepsItsData(
@@ -207,11 +222,12 @@ describe('with rebuild_replicas, a replica that cannot catch up is not rebuilt w
       )
       return archiveFault(primary)
     },
+    null,
   )
 
   keepsItsData(
     'when the archive is unreachable and the replication password is wrong too',
-    /nothing shows .*password/,
+    /does not stream: .*password/,
     async (primary, replica) => {
       const repairs = [await archiveFault(primary), logsInWith(replica, { password: 'wrong' })]
       return () => repairs.map((repair) => repair())
