@@ -20,6 +20,8 @@ interface SmallDisks {
   readonly members?: readonly string[]
   readonly dcs?: ConfigDocument
   readonly parameters?: ConfigDocument
+  /** These go into each member's file, and so override those of the dynamic configuration. */
+  readonly localParameters?: ConfigDocument
   /** Each disk also holds its member's Raft log. */
   readonly hasRaftLogs?: boolean
 }
@@ -45,7 +47,7 @@ function quickStart(parameters: ConfigDocument): ConfigDocument {
  * `loop_wait` are scaled to these disks, which fill within ten seconds.
  */
 export async function onSmallDisks(
-  { members = ['n1', 'n2', 'n3'], dcs, parameters, hasRaftLogs }: SmallDisks,
+  { members = ['n1', 'n2', 'n3'], dcs, parameters, localParameters = {}, hasRaftLogs }: SmallDisks,
   use: (cluster: Cluster, diskOf: (member: Member) => Disk) => Promise<void>,
 ): Promise<void> {
   const small = { shared_buffers: '16MB', max_wal_size: '64MB', min_wal_size: '32MB', wal_keep_size: '32MB' }
@@ -56,6 +58,7 @@ export async function onSmallDisks(
     members,
     timing: { ttl: 30, loopWait: 2, retryTimeout: 10 },
     purpose: 'disks',
+    parameters: localParameters,
     dcs: { ...quickStart({ ...small, ...parameters }), ...dcs },
     placeOf: (_, folder) => ({ dataDir: join(folder, 'disk', 'data') }),
   })

@@ -64,7 +64,11 @@ test('status names the cause of an outage in a cluster of two servers in strict 
 
 test('status names the cause when a disk runs out of space or inodes', ON_DISKS, (t) =>
   onSmallDisks(
-    { dcs: { synchronous_mode: false, primary_start_timeout: 3600, fast_failover: false } },
+    {
+      dcs: { synchronous_mode: false, primary_start_timeout: 3600, fast_failover: false },
+      // This is PostgreSQL's default. With the harness's `mmap`, each restart needs an inode, so the crash loop can end in a failed start and a failover.
+      localParameters: { dynamic_shared_memory_type: 'posix' },
+    },
     async (cluster) => {
       await t.test('when other files fill the disk of a replica, status says to make room there', async () => {
         const [, replica] = await healed(cluster)
