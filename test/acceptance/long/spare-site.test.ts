@@ -97,6 +97,8 @@ for (const store of ['etcd3', 'raft'] as const)
       await until('the west leads', LIMIT_MS, async () => (await partner.report())?.role === 'standby_leader')
       assertSucceeded(await ctl(west, ['promote-cluster', '--force']))
       await west.writable(LIMIT_MS)
+      // The east keeps its clients. Without a write, both sites would leave this timeline at one LSN, and their histories would show no takeover.
+      await (await healthyPrimary()).sql('CREATE TABLE during_the_drill ()')
       await statusShows('site_would_close')
       await resumesAfterOutage(25_000, 'drill')
     })
