@@ -49,13 +49,15 @@ told(
     })
     await cluster.bootstrap(2 * LIMIT_MS)
     const primary = await armedWithWitness()
-    const [first = assert.fail(), second = assert.fail(), third = assert.fail()] = replicasOf(primary)
+    const [first = assert.fail(), second = assert.fail()] = replicasOf(primary)
     await cluster.store.leadFrom?.(first.config)
     for (const lost of [first, second]) lost.freezeHost()
-    await until('it is armed with the replica that is left', LIMIT_MS, () =>
-      primary.logSince().includes(`armed, voters: ${third.name} and the witness at`),
+    // Three of five are left, so the Raft group could not elect anyone without the primary.
+    await until('fast failover is disarmed', LIMIT_MS, () =>
+      /not armed: .*the Raft group would lose its quorum/.test(primary.logSince()),
     )
     await sleep(TIMEOUT_MS)
+    await primary.sql('CREATE TABLE goes_on ()')
     assert.doesNotMatch(primary.logSince(), /peer lease expired/)
     for (const lost of [first, second]) await lost.killHost()
     await cluster.revive()
