@@ -235,7 +235,7 @@ test('on a real kernel', { skip }, async (t) => {
   })
 
   await step(
-    'with fast failover the watchdog resets the host only after the lock is revoked, and no standby is promoted beside the primary that still answers',
+    'with fast failover the watchdog resets the host only after the peer lease has ended, and no standby is promoted beside the primary that still answers',
     async () => {
       await rest('PATCH', '/config', { ttl: 90 })
       await eventually('n1 is asked to lead', async () => {
@@ -247,10 +247,11 @@ test('on a real kernel', { skip }, async (t) => {
       await deviceIs('active')
       const printed = host.console.length
       await freeze()
-      await eventually('the lock is revoked', async () => (await leader()) === null)
-      await eventually('n2 waits', async () => /Primary \(n1\) still runs/.test(host.console.slice(printed)))
+      // n2 leaves the lock alone if its first probe is answered in time. On a slow machine it revokes the lock first, and then waits.
+      const waits = /no heartbeat from n1, but its PostgreSQL answers|Primary \(n1\) still runs/
+      await eventually('n2 waits', async () => waits.test(host.console.slice(printed)))
       await outlives(0)
-      await commit('after the revocation')
+      await commit('after the peer lease')
       assert.deepEqual(await sql('SELECT pg_is_in_recovery()', 'n2'), [true])
       await host.do(`kill -CONT ${GUARDS}`)
       const postmaster = 'ps -o state= -p $(head -n 1 /var/lib/postgresql/15/n1/postmaster.pid)'
