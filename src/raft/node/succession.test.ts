@@ -9,6 +9,7 @@ import { Session } from '../client/session.ts'
 import { parseSurvey } from './lineage.ts'
 import { RaftNode } from './node.ts'
 import { folderOf } from './options.ts'
+import { Succession, storedSuccessor } from './succession.ts'
 
 const LIMIT_MS = 30_000
 const deps = { clock: systemClock, random: systemRandom, log: new LogBook() }
@@ -141,8 +142,37 @@ test('a member that cannot read whether its group was replaced does not start, a
   rmdirSync(record)
   for (const text of ['', '{"group":"', '{"group":"new"}']) {
     writeFileSync(record, text)
-    assert.match(await startAndStop(), /^raft: cannot read .*\/successor, .*it is damaged/)
+    assert.match(
+      await startAndStop(),
+      /^raft: cannot read .*\/successor, .*it is damaged\. Do not delete only this file/,
+    )
   }
   rmSync(record)
   assert.equal(await startAndStop(), 'started')
+})
+
+test('if two peers report different members of the replacement group at the same moment, the newer report is stored whole', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'raft-succession-'))
+  const older = { group: 'new', replaces: ['old'], members: ['b:1#1', 'c:1#1', 'd:1#1'], lastIndex: 1 }
+  const newer = { ...older, members: ['c:1#1'], lastIndex: 2 }
+  const status = { id: 'a:1#1', leader: null, membership: { voters: [], learners: [] }, followers: [] }
+  const [log, end] = [new LogBook(), new AbortController()]
+  const parts = {
+    driver: { replica: { group: 'old', raft: { leader: null, status } } },
+    folder,
+    partners: ['b:1', 'c:1'],
+    clock: systemClock,
+    log,
+    call: async (address: string) => ({ kind: 'answer', body: { successor: address === 'b:1' ? older : newer } }),
+    isConnected: () => false,
+  } as unknown as ConstructorParameters<typeof Succession>[0]
+  const running = new Succession(parts, null).run(end.signal)
+  t.after(async () => {
+    end.abort()
+    await running
+    rmSync(folder, { recursive: true })
+  })
+  await until('a record is stored', LIMIT_MS, async () => (await storedSuccessor(folder)) !== null)
+  assert.deepEqual(await storedSuccessor(folder), newer)
+  assert.equal(log.has('warning'), false, log.lines.join('\n'))
 })

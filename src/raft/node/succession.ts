@@ -60,9 +60,10 @@ const CATCH_UP_REPLIES: readonly MessageKind[] = ['append-accepted', 'append-rej
 export async function storedSuccessor(folder: string): Promise<Successor | null | string> {
   const path = join(folder, FILE)
   const unknown = `cannot read ${path}, which says whether this member's group was replaced`
+  const remedy = `Do not delete only this file, or a replaced group may elect a primary again. Move ${folder} away, and PostgreSQL's data directory too if this member has missed a matriarchctl recover`
   try {
     const text = await readTextIfExists(path)
-    return text === null ? null : (parseSuccessor(parseJson(text)) ?? `${unknown}: it is damaged`)
+    return text === null ? null : (parseSuccessor(parseJson(text)) ?? `${unknown}: it is damaged. ${remedy}`)
   } catch (error) {
     return `${unknown}: ${(error as Error).message}`
   }
@@ -72,6 +73,8 @@ export class Succession {
   readonly #deps: SuccessionDeps
   #knownSuccessor: Successor | null
   #storedText = ''
+  /** Each write waits for the one before it. They share one temporary file, so two at once could leave a damaged record. */
+  #lastWrite: Promise<void> = Promise.resolve()
   #leaderSeenAt: Instant
   #isRefounding = false
   /** These addresses have sent Raft messages of another group since the last periodic check. */
@@ -221,10 +224,13 @@ export class Succession {
     const comparable = JSON.stringify(this.#knownSuccessor && { ...this.#knownSuccessor, lastIndex: 0 })
     if (this.#knownSuccessor === null || comparable === this.#storedText) return
     this.#storedText = comparable
-    await writeAtomically(folder, FILE, Buffer.from(JSON.stringify(this.#knownSuccessor))).catch((error: Error) => {
-      this.#storedText = ''
-      log.warning(`raft: ${error.message}`)
-    })
+    this.#lastWrite = this.#lastWrite
+      .then(() => writeAtomically(folder, FILE, Buffer.from(JSON.stringify(this.#knownSuccessor))))
+      .catch((error: Error) => {
+        this.#storedText = ''
+        log.warning(`raft: ${error.message}`)
+      })
+    await this.#lastWrite
   }
 
   async #survey(): Promise<Survey> {
