@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { copyFileSync, existsSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before } from 'node:test'
+import { historyFileName, timeline } from '../../../src/cluster/wal/timeline.ts'
 import type { Member } from '../../harness/member.ts'
 import { until } from '../../harness/wait.ts'
 import { ArchiveCluster, LIMIT_MS, problemOf } from '../../support/archive-cluster.ts'
@@ -19,7 +20,7 @@ async function timelineOf(primary: Member): Promise<number> {
   return Number.parseInt(String(row?.['id']), 16)
 }
 
-const historyOf = (id: number): string => `${id.toString(16).toUpperCase().padStart(8, '0')}.history`
+const historyOf = (id: number): string => historyFileName(timeline(id))
 const isArchived = (id: number): boolean => existsSync(join(site.archive, historyOf(id)))
 
 /** Archives the history file of the next timeline, as a restored copy does when it is promoted. */
