@@ -247,11 +247,16 @@ test('on a real kernel', { skip }, async (t) => {
       await deviceIs('active')
       const printed = host.console.length
       await freeze()
-      // n2 leaves the lock alone if its first probe is answered in time. On a slow machine it revokes the lock first, and then waits.
-      const waits = /no heartbeat from n1, but its PostgreSQL answers|Primary \(n1\) still runs/
-      await eventually('n2 waits', async () => waits.test(host.console.slice(printed)))
+      const hasLogged = (pattern: RegExp): boolean => pattern.test(host.console.slice(printed))
+      const leaseEnd = /no heartbeat from n1, but its PostgreSQL answers|revoked the leader key of n1/
+      await eventually('the peer lease has ended', async () => hasLogged(leaseEnd))
+      // n2 revokes the leader key only if a probe is answered late, which depends on this machine's speed. The test deletes the key in any case, so
+      // that n2 always has to decide in an election.
+      await etcd.delete('/service/orders/leader')
+      await eventually('n2 waits', async () => hasLogged(/Primary \(n1\) still runs/))
       await outlives(0)
-      await commit('after the peer lease')
+      await commit('without the leader key')
+      assert.equal(await leader(), null)
       assert.deepEqual(await sql('SELECT pg_is_in_recovery()', 'n2'), [true])
       await host.do(`kill -CONT ${GUARDS}`)
       const postmaster = 'ps -o state= -p $(head -n 1 /var/lib/postgresql/15/n1/postmaster.pid)'
