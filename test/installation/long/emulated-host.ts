@@ -108,7 +108,9 @@ export class EmulatedHost {
 
   /** Boots the host. A reset of the guest ends QEMU, so that the test can tell when it happened. The next call boots from the same disk. */
   async boot(memoryMb: number): Promise<void> {
-    const machine = `-accel tcg -cpu Westmere -m ${memoryMb} -nodefaults -display none -no-reboot -kernel kernel
+    // The guest has one CPU, and room for a second. Without that room, QEMU 7.2's NVMe disk often stops answering under a burst of writes, such as
+    // the replay of the file system's journal after a reset.
+    const machine = `-accel tcg -cpu Westmere -smp 1,maxcpus=2 -m ${memoryMb} -nodefaults -display none -no-reboot -kernel kernel
       -drive id=disk,file=disk,format=raw,if=none,cache=unsafe -device nvme,drive=disk,serial=1 -device virtio-rng-pci
       -netdev tap,id=net,ifname=tap0,script=no,downscript=no -device virtio-net-pci,netdev=net,romfile=
       -chardev file,id=log,path=console,append=on -serial chardev:log -serial stdio`
