@@ -9,8 +9,9 @@ export const RELEASE_5_1 = '8b1bd0d3'
 export const RELEASE_5_2 = 'ea989bc5'
 export const RELEASE_5_3 = 'e199cc96'
 export const RELEASE_5_4 = '09daf1b5'
+export const RELEASE_5_5 = '4e0b2579'
 /** The commit of the last release. */
-export const PREVIOUS_RELEASE = '4e0b2579'
+export const PREVIOUS_RELEASE = '054196bb'
 
 /** A reason to skip a test in a shallow clone. */
 export function lacksCommit(commit: string): string | false {

@@ -10,7 +10,7 @@ const git = (...words: readonly string[]): string => execFileSync('git', words, 
 const lines = (text: string): readonly string[] => text.split('\n').filter((line) => line !== '')
 const read = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8') : '')
 
-const RELEASES = ['9bc3db8', 'fee2955', '3666aeb3', '8b1bd0d3', 'ea989bc5', 'e199cc96', '09daf1b5']
+const RELEASES = ['9bc3db8', 'fee2955', '3666aeb3', '8b1bd0d3', 'ea989bc5', 'e199cc96', '09daf1b5', '4e0b2579']
 const SHIPPED = ['src', 'bin', 'demo', 'ansible', 'charts', 'examples', 'packaging', 'fence', 'extension']
 const SOURCE_COMMENT = /^\s*(\/\/|\/?\*)/
 

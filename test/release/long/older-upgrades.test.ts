@@ -1,4 +1,4 @@
-import { RELEASE_5_2, RELEASE_5_3, RELEASE_5_4 } from '../../harness/checkouts.ts'
+import { RELEASE_5_2, RELEASE_5_3, RELEASE_5_4, RELEASE_5_5 } from '../../harness/checkouts.ts'
 import { testRollingUpgrade } from '../rolling-upgrade.ts'
 
-for (const commit of [RELEASE_5_2, RELEASE_5_3, RELEASE_5_4]) testRollingUpgrade(commit)
+for (const commit of [RELEASE_5_2, RELEASE_5_3, RELEASE_5_4, RELEASE_5_5]) testRollingUpgrade(commit)
