@@ -4,24 +4,11 @@
  * the only other role with a privilege on either.
  */
 
-import { ROUTER_LOGIN } from '../../cluster/connections/router-login.ts'
+import { CREATE_LOOKUP, ROUTER_LOGIN } from '../../cluster/connections/router-login.ts'
 import { dollarQuoted, quoteLiteral } from '../../cluster/text/sql.ts'
 
 const { role: ROLE, schema: SCHEMA, database: DATABASE } = ROUTER_LOGIN
 const FUNCTION = `${ROUTER_LOGIN.function}(text)`
-
-/**
- * The body of the function. It returns no secret of a role that is, or can become, a superuser or a replication role. Nor does it return that of the
- * rewind user, which can read every file of the server. MD5 hashes are left out too, because unlike a SCRAM secret they are enough for a login.
- */
-const LOOKUP = `
-  SELECT r.rolname::text, r.rolpassword FROM pg_catalog.pg_authid r
-  WHERE r.rolname = $1::name AND r.rolcanlogin AND r.rolpassword LIKE 'SCRAM-SHA-256$%'
-    AND (r.rolvaliduntil IS NULL OR r.rolvaliduntil > pg_catalog.now())
-    AND NOT pg_catalog.has_function_privilege(r.oid, 'pg_catalog.pg_read_binary_file(text)', 'EXECUTE')
-    AND NOT EXISTS (SELECT FROM pg_catalog.pg_authid mighty
-      WHERE (mighty.rolsuper OR mighty.rolreplication) AND pg_catalog.pg_has_role(r.oid, mighty.oid, 'MEMBER'))
-`
 
 /** Removes what PUBLIC gets by default, what ALTER DEFAULT PRIVILEGES has added, and what was granted later. */
 const REVOKE_OTHERS = `DECLARE other text; BEGIN
@@ -108,9 +95,7 @@ export function loginStatements({ hasRole, hasSchema }: LoginFacts, secret: stri
     `ALTER ROLE ${ROLE} LOGIN${secret === null ? '' : ` PASSWORD ${quoteLiteral(secret)}`}`,
     `GRANT CONNECT ON DATABASE ${DATABASE} TO ${ROLE}`,
     ...(hasSchema ? [] : [`CREATE SCHEMA ${SCHEMA}`]),
-    // Unless the path names pg_temp, the caller's temporary objects come first in it.
-    `CREATE OR REPLACE FUNCTION ${FUNCTION} RETURNS TABLE (usename text, passwd text)
-      LANGUAGE sql STABLE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS ${dollarQuoted(LOOKUP, 'lookup')}`,
+    CREATE_LOOKUP,
     `ALTER FUNCTION ${FUNCTION} OWNER TO CURRENT_USER`,
     `DO ${dollarQuoted(REVOKE_OTHERS, 'revoke')}`,
     `GRANT USAGE ON SCHEMA ${SCHEMA} TO ${ROLE}`,

@@ -94,6 +94,14 @@ test('only the lookup role may call the function, which returns only ordinary ro
     `expired LOGIN VALID UNTIL '2001-01-01'`,
     `lasting LOGIN VALID UNTIL 'infinity'`,
     'closed NOLOGIN',
+    'maker LOGIN CREATEROLE',
+    'helper LOGIN NOINHERIT IN ROLE maker',
+    'seer LOGIN BYPASSRLS',
+    'runner LOGIN IN ROLE pg_execute_server_program',
+    'errand LOGIN NOINHERIT IN ROLE runner',
+    'reader LOGIN IN ROLE pg_read_server_files',
+    'writer LOGIN IN ROLE pg_write_server_files',
+    'rails LOGIN CREATEDB IN ROLE pg_monitor, pg_signal_backend',
   ])
     await sql(`CREATE ROLE ${role} PASSWORD 'x'`)
   await sql(`CREATE ROLE hashed LOGIN PASSWORD 'md5${'0'.repeat(32)}'`)
@@ -104,7 +112,7 @@ test('only the lookup role may call the function, which returns only ordinary ro
   )
   assert.deepEqual(
     found.map(({ usename }) => usename),
-    ['lasting', 'matriarch_pooler', 'shop'],
+    ['lasting', 'matriarch_pooler', 'rails', 'shop'],
   )
 })
 
