@@ -308,14 +308,14 @@ test('16 W9 the top-level key namespace does not override kubernetes.namespace',
   assert.equal(outcome.kind === 'ok' && outcome.config.store.section['namespace'], 'own')
 })
 
-test('3.5 without a bootstrap section there is no bootstrap, with Citus synchronous_mode defaults to quorum, and a custom method without a command falls back to initdb', () => {
+test('3.5 without a bootstrap section there is no bootstrap, with Citus synchronous_mode defaults to quorum, and a custom method without a command does not become initdb', () => {
   assert.equal(config('').bootstrap, null)
   assert.deepEqual(config('bootstrap: {dcs: {ttl: 20}}\ncitus: {group: 1, database: d}').bootstrap?.dcs, {
     ttl: 20,
     synchronous_mode: 'quorum',
   })
   assert.equal(config('bootstrap: {}').bootstrap?.method, 'initdb')
-  assert.equal(config('bootstrap: {method: x, x: {}}').bootstrap?.method, 'initdb')
+  assert.equal(config('bootstrap: {method: x, x: {}}').bootstrap?.method, 'x')
   const custom = config('bootstrap: {method: x, x: {command: c}, post_init: p}').bootstrap
   assert.deepEqual([custom?.method, custom?.custom, custom?.postBootstrap], ['x', { command: 'c' }, 'p'])
   assert.match(
@@ -394,12 +394,22 @@ test('12 contradicting tags are reported with the exact text that external tools
   )
 })
 
-test('16 W8 use_pg_rewind: "off" in quotes is treated as true, with a warning', () => {
-  assert.equal(config('postgresql: {use_pg_rewind: "off"}').postgresql.useRewind, true)
-  assert.match(
-    warnings('postgresql: {use_pg_rewind: "off"}').join(),
-    /postgresql\.use_pg_rewind: is text, which counts as true/,
-  )
+test('only a yes permits a rewind or the removal of data, also in quotes', () => {
+  const keys = [
+    'use_pg_rewind',
+    'remove_data_directory_on_rewind_failure',
+    'remove_data_directory_on_diverged_timelines',
+  ]
+  const file = (value: string) => `postgresql: {${keys.map((key) => `${key}: ${value}`).join(', ')}}`
+  const permitted = (value: string) => {
+    const { useRewind, removeOnRewindFailure, removeOnDivergedTimelines } = config(file(value)).postgresql
+    return [useRewind, removeOnRewindFailure, removeOnDivergedTimelines]
+  }
+  for (const yes of ['true', '"True"', '"on"', '1']) assert.deepEqual(permitted(yes), [true, true, true], yes)
+  for (const no of ['false', '"false"', '"off"', '"0"', '""', 'flase'])
+    assert.deepEqual(permitted(no), [false, false, false], no)
+  assert.deepEqual(warnings(file('"false"')), warnings(file('false')))
+  assert.match(warnings(file('flase')).join(), /postgresql\.use_pg_rewind: is neither true nor false, using false/)
 })
 
 test('no content of the file or the DCS causes an exception: the result is a configuration or a list of problems', () => {

@@ -11,7 +11,8 @@ export function bootstrapConfig(document: Section): BootstrapConfig | null {
   const method = bootstrap.textOrDefault('method')
   const section = bootstrap.get(method)
   const custom = method !== 'initdb' && isObject(section) && isTruthy(section['command']) ? section : null
-  if (method !== 'initdb' && !custom) bootstrap.warning('method', 'names no section with a command; initdb is used')
+  if (method !== 'initdb' && !custom)
+    bootstrap.warning('method', 'names no section with a command, so this member can create no cluster')
   const dcs = bootstrap.get('dcs')
   if (isTruthy(bootstrap.get('users')))
     bootstrap.error(
@@ -20,7 +21,7 @@ export function bootstrapConfig(document: Section): BootstrapConfig | null {
     )
   return {
     dcs: isObject(dcs) ? dcs : null,
-    method: custom ? method : 'initdb',
+    method,
     custom,
     initdb: bootstrap.get('initdb') ?? null,
     postBootstrap: bootstrap.text('post_bootstrap') ?? bootstrap.text('post_init'),

@@ -67,9 +67,9 @@ export function postgresqlConfig(postgresql: Section, place: Place): PostgresqlC
     methodSections: methodSections(postgresql.document),
     basebackup: postgresql.get('basebackup') ?? null,
     rewindOptions: postgresql.get('rewind') ?? null,
-    useRewind: postgresql.flag('use_pg_rewind'),
-    removeOnRewindFailure: postgresql.flag('remove_data_directory_on_rewind_failure'),
-    removeOnDivergedTimelines: postgresql.flag('remove_data_directory_on_diverged_timelines'),
+    useRewind: postgresql.permits('use_pg_rewind'),
+    removeOnRewindFailure: postgresql.permits('remove_data_directory_on_rewind_failure'),
+    removeOnDivergedTimelines: postgresql.permits('remove_data_directory_on_diverged_timelines'),
     pgCtlTimeoutMs:
       (parseReal(postgresql.get('pg_ctl_timeout')) ?? Number(postgresql.defaultOf('pg_ctl_timeout'))) * 1000,
     prePromote: postgresql.text('pre_promote'),

@@ -89,6 +89,14 @@ export class Section {
     return isTruthy(value)
   }
 
+  /** Reads a key that lets the agent discard data. Unlike with `flag`, only a yes counts, so a template's "false" deletes nothing. */
+  permits(key: string): boolean {
+    const value = this.get(key)
+    const answer = parseBool(value)
+    if (answer === undefined && isTruthy(value)) this.warning(key, 'is neither true nor false, using false')
+    return answer === true
+  }
+
   /** Returns the default of the settings table if the key is missing, or is no integer. */
   integer(key: string): number {
     const fallback = Number(this.defaultOf(key))

@@ -89,6 +89,13 @@ test('4.1 a forbidden option, or an initdb that fails, ends the bootstrap in the
   }
 })
 
+test('a misspelt bootstrap method creates no empty database in place of the restore', async () => {
+  const member = await herd.member('node-typo', { bootstrap: { method: 'restor', custom: null } })
+  assert.equal(await member.bootstrap.create(never), false)
+  assert.ok(!(await exists(join(member.dataDir, 'PG_VERSION'))))
+  assert.match(member.log.lines.join('\n'), /bootstrap\.restor\.command is missing.*bootstrap\.method: initdb/)
+})
+
 test('4.2 a custom bootstrap command that exits with an error ends the bootstrap in the state `custom bootstrap failed`', async () => {
   const member = await herd.member('node-3', { bootstrap: { method: 'x', custom: { command: "sh -c 'exit 5'" } } })
   assert.equal(await member.bootstrap.create(never), false)

@@ -165,6 +165,12 @@ export class ClusterBootstrap implements Bootstrap {
 
   async #makeByScript(method: JsonObject, config: Config, signal: AbortSignal): Promise<boolean> {
     const { commands, files, log, server } = this.#parts
+    if (method['command'] === undefined) {
+      const remedy = 'Add it, or set bootstrap.method: initdb for an empty database'
+      log.error(`No cluster is created, because bootstrap.${config.bootstrap?.method}.command is missing. ${remedy}`)
+      server.setState('custom bootstrap failed')
+      return false
+    }
     server.setState('running custom bootstrap script')
     const words = commandWords('Custom bootstrap script', textForm(method['command']), log)
     const argv = words && [...words, ...customArguments(method, config)]

@@ -7,14 +7,10 @@ import { parametersFrom } from '../configuration/wanted/parameters.ts'
 /** Keys of a custom bootstrap method's section that are not handed to the command. */
 const NOT_PASSED = 'command no_params keep_existing_recovery_conf recovery_conf scope datadir'.split(' ')
 
-/**
- * The section of the custom bootstrap method; `null` if there is none with a `command`, in which case initdb makes the cluster (spec postgres.md 4).
- */
+/** The section of the custom bootstrap method, which may be empty; `null` if initdb makes the cluster (spec postgres.md 4). */
 export function customMethod(config: Config): JsonObject | null {
   const { bootstrap } = config
-  return bootstrap && bootstrap.method !== 'initdb' && bootstrap.custom && isTruthy(bootstrap.custom['command'])
-    ? bootstrap.custom
-    : null
+  return bootstrap && bootstrap.method !== 'initdb' ? (bootstrap.custom ?? {}) : null
 }
 
 export function customBootstrapOf(method: JsonObject): CustomBootstrap {
