@@ -21,6 +21,7 @@ const PATCHES: readonly (readonly [
   patch: JsonObject,
   merged: JsonObject | 'same',
 ])[] = [
+  ['a saved copy revives no state', { a: 1 }, { a: 2, strict_mode_suspended: true }, { a: 2 }],
   ['a new key is added', { a: 1 }, { b: 2 }, { a: 1, b: 2 }],
   ['null removes a key', { a: 1, b: 2 }, { b: null }, { a: 1 }],
   ['null in the patch also removes a key whose stored value is null (21.9)', { a: 1, b: null }, { b: null }, { a: 1 }],
@@ -177,7 +178,24 @@ describe('9.2 PUT /config', () => {
     const agent = withConfig({ a: 1 })
     const answer = await ask('PUT /config', { b: null }, { agent })
     assert.equal(shown(answer), '200 {"b": null}')
-    assert.deepEqual(agent.asked, [['loadView'], ['writeConfig', { document: { b: null }, version: null }], ['wake']])
+    assert.deepEqual(agent.asked, [
+      ['loadView'],
+      ['writeConfig', { document: { b: null }, version: 'v-config' }],
+      ['wake'],
+    ])
+  })
+
+  test("the programs' state stays, also if a program writes it during the request", async () => {
+    const state = { recovered_at: 7, upgrade_in_place: { phase: 'finished' } }
+    const agent = withConfig({ ttl: 30, strict_mode_suspended: true })
+    agent.store.writeConfig = () => {
+      agent.read = withConfig({ ttl: 30, ...state }).read
+      agent.store.writeConfig = async () => ({ kind: 'done', value: undefined })
+      return REFUSED()
+    }
+    const answer = await ask('PUT /config', { ttl: 40, recovered_at: 3 }, { agent })
+    assert.deepEqual(JSON.parse(answer.body), { ttl: 40, ...state })
+    assert.deepEqual(agent.asked.at(-2), ['writeConfig', { document: { ttl: 40, ...state }, version: 'v-config' }])
   })
 
   test('a document that equals the stored one is not written to the DCS', async () => {

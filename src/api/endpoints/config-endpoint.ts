@@ -6,7 +6,8 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { shortForm } from '../../cluster/text/values.ts'
 import { at } from '../../config/document-path.ts'
 import { readDynamic } from '../../config/dynamic.ts'
-import { mergePatch, sameDocument } from '../../config/merge.ts'
+import { sameDocument } from '../../config/merge.ts'
+import { patchedConfig, withStoredState } from '../../config/stored-state.ts'
 import { parseBody } from '../body.ts'
 import { type Call, freshView, type Handler, withRequestBudget } from '../call.ts'
 import type { ApiRequest } from '../request.ts'
@@ -27,9 +28,8 @@ export const patchConfig: Handler = (request, call) =>
     const current = configInForce(view, call)
     if (!current) return errorPage(503)
     const { document, version } = current
-    const merged = mergePatch(document, patch)
-    // `mergePatch` returns the same object if the patch changes nothing.
-    if (merged !== document) {
+    const merged = patchedConfig(document, patch)
+    if (!sameDocument(merged, document)) {
       const invalid = refuseInvalid(document, merged)
       if (invalid) return invalid
       const written = await withRequestBudget(call, writeLimitMs(call), (budget) =>
@@ -56,23 +56,32 @@ function configInForce(
   return Object.keys(status.dynamicConfig).length > 0 ? { document: status.dynamicConfig, version: null } : null
 }
 
-/** `PUT /config` replaces the whole document, whatever is stored (spec rest-api.md 9.2). */
+/** A client of `PUT /config` expects no conflict, so the agent repeats a write that another writer has overtaken. */
+const PUT_ATTEMPTS = 3
+
+/** `PUT /config` replaces all settings, and keeps the programs' state by compare-and-set (spec rest-api.md 9.2). */
 export const replaceConfig: Handler = (request, call) =>
-  withObject(request, call, async (document) => {
-    const view = await freshView(call)
-    if (!view) return storeUnavailable()
-    if (!view.config?.valid || !sameDocument(view.config.document, document)) {
-      const invalid = refuseInvalid(view.config?.valid ? view.config.document : {}, document)
-      if (invalid) return invalid
-      const written = await withRequestBudget(call, writeLimitMs(call), (budget) =>
-        call.control.dcs.writeConfig(document, null, budget),
-      )
-      if (written.kind === 'refused' && written.isFinal) return rejectedByDcs(written.reason)
-      if (written.kind !== 'done') return errorPage(502)
-      warnOfUnusable(document, call)
+  withObject(request, call, async (proposed) => {
+    for (let attempt = 0; attempt < PUT_ATTEMPTS; attempt++) {
+      const view = await freshView(call)
+      if (!view) return storeUnavailable()
+      const current = configInForce(view, call)
+      const document = current ? withStoredState(current.document, proposed) : proposed
+      if (!view.config?.valid || !sameDocument(view.config.document, document)) {
+        const invalid = refuseInvalid(current?.document ?? {}, document)
+        if (invalid) return invalid
+        const written = await withRequestBudget(call, writeLimitMs(call), (budget) =>
+          call.control.dcs.writeConfig(document, current?.version ?? null, budget),
+        )
+        if (written.kind === 'unknown') break
+        if (written.kind === 'refused' && written.isFinal) return rejectedByDcs(written.reason)
+        if (written.kind === 'refused') continue
+        warnOfUnusable(document, call)
+      }
+      call.control.wake()
+      return json(200, document)
     }
-    call.control.wake()
-    return json(200, document)
+    return errorPage(502)
   })
 
 /**

@@ -1,5 +1,7 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
+import { mergePatch } from '../../config/merge.ts'
 import type { Finding } from '../../config/sections/section.ts'
+import { differingState, editedConfig } from '../../config/stored-state.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text, texts } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
@@ -48,11 +50,15 @@ export default defineCommand({
       newFindings(config.document, value, (names) => parametersOfLeader(session, cluster, read, names))
     const after =
       (await changedByOptions(session, config.document, options)) ??
-      (await editConfig(
+      (await withState(
         session,
-        cluster,
-        before,
-        async (value) => options.force || refuseUnusable(await findingsOf(value)),
+        config.document,
+        await editConfig(
+          session,
+          cluster,
+          before,
+          async (value) => options.force || refuseUnusable(await findingsOf(value)),
+        ),
       ))
     if (isSameValue(after.value, config.document)) {
       if (!options.quiet) terminal.write('Not changed\n')
@@ -77,12 +83,31 @@ async function changedByOptions(
   { set, pg, apply, replace }: ChangeOptions,
 ): Promise<EditedConfig | null> {
   if (set.length === 0 && pg.length === 0 && apply === null && replace === null) return null
-  const value = changedConfig(before, {
+  const files = {
     replace: replace === null ? null : await readMapping(session, replace),
     apply: apply === null ? null : await readMapping(session, apply),
+  }
+  const value = changedConfig(before, {
+    ...files,
     pairs: [...set, ...pg.map((pair) => `postgresql.parameters.${pair}`)],
   })
+  const asWritten = mergePatch(files.replace ?? before, files.apply ?? {})
+  warnOfKeptState(session, asWritten, changedConfig(before, { ...files, pairs: [] }))
   return { text: await yamlText(value), value }
+}
+
+async function withState(session: Session, before: JsonObject, edited: EditedConfig): Promise<EditedConfig> {
+  const value = editedConfig(before, edited.value)
+  warnOfKeptState(session, edited.value, value)
+  return isSameValue(value, edited.value) ? edited : { text: await yamlText(value), value }
+}
+
+function warnOfKeptState({ log }: Session, asWritten: JsonObject, result: JsonObject): void {
+  const keys = differingState(asWritten, result).join(', ')
+  if (keys !== '')
+    log.warning(
+      `Not taken from your document, because Matriarch keeps its state there: ${keys}. To change one: --set KEY=VALUE, or --set KEY=null`,
+    )
 }
 
 async function readMapping(session: Session, path: string): Promise<JsonObject> {

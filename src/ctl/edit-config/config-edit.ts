@@ -3,6 +3,7 @@
  */
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { mergePatch } from '../../config/merge.ts'
+import { isState, patchedConfig, withStoredState } from '../../config/stored-state.ts'
 import { parseYaml } from '../../config/yaml/yaml.ts'
 import { CtlError } from '../errors.ts'
 
@@ -33,8 +34,8 @@ export interface ConfigChanges {
 }
 
 export function changedConfig(before: JsonObject, { replace, apply, pairs }: ConfigChanges): JsonObject {
-  const replaced = replace ? mergePatch({}, replace) : before
-  const applied = apply ? mergePatch(replaced, apply) : replaced
+  const replaced = replace ? withStoredState(before, mergePatch({}, replace)) : before
+  const applied = apply ? patchedConfig(replaced, apply) : replaced
   return pairs.reduce(withPair, applied)
 }
 
@@ -44,7 +45,9 @@ function withPair(document: JsonObject, pair: string): JsonObject {
   if (at < 0) throw new CtlError(`Invalid parameter setting ${pair}`)
   const value = parseYaml(pair.slice(at + 1))
   if (value.kind === 'error') throw new CtlError(`Invalid parameter setting ${pair}: ${value.message}`)
-  return withValue(document, keyPath(pair.slice(0, at).trim()), value.value) ?? {}
+  const path = keyPath(pair.slice(0, at).trim())
+  const changed = withValue(document, path, value.value) ?? {}
+  return isState(path) ? changed : withStoredState(document, changed)
 }
 
 /** Splits a dotted key into its path. Below `postgresql.parameters` the rest of the name stays one key. */
