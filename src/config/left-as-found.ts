@@ -1,12 +1,10 @@
 import { splitHostPort } from '../cluster/text/host-port.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
-import { FIXME } from './generated.ts'
+import { PLACEHOLDER } from './published-passwords.ts'
 import type { Finding } from './sections/section.ts'
 import { accessRuleMistake } from './validation/access-rules.ts'
 import { lockedOut } from './validation/own-access.ts'
 
-/** These are the placeholders that the example file and `--generate-config` write. */
-const PLACEHOLDER = new RegExp(`^(change-me(-\\d+)?|${FIXME})$`)
 const POSTGRESQL_PORT = '5432'
 
 /**
