@@ -381,6 +381,10 @@ spec:
                       type: array
                       items:
                         type: string
+                    connectionLimit:
+                      type: integer
+                      minimum: 1
+                      maximum: 262143
                 bootstrapSQL:
                   type: array
                   items:
@@ -481,6 +485,10 @@ spec:
                       minimum: 1
                     user:
                       type: string
+                    privilegedUsers:
+                      type: array
+                      items:
+                        type: string
                     schema:
                       type: string
                     parameters:
@@ -883,6 +891,7 @@ spec:
                   maxProperties: 32
                   additionalProperties:
                     type: object
+                    nullable: true
                     properties:
                       defaultRoles:
                         description: default true
@@ -895,6 +904,7 @@ spec:
                   type: object
                   additionalProperties:
                     type: string
+                    nullable: true
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true
@@ -1057,6 +1067,27 @@ metadata:
   name: postgres-operator
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: postgres-operator}
 subjects: [{kind: ServiceAccount, name: postgres-operator, namespace: postgres-operator}]
+---
+# Kubernetes adds these rights to its roles view, edit and admin, so that a team can apply its Database.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: postgres-operator-view-databases
+  labels: {rbac.authorization.k8s.io/aggregate-to-view: 'true'}
+rules:
+  - apiGroups: [operator.matriarch]
+    resources: [databases]
+    verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: postgres-operator-edit-databases
+  labels: {rbac.authorization.k8s.io/aggregate-to-edit: 'true'}
+rules:
+  - apiGroups: [operator.matriarch]
+    resources: [databases]
+    verbs: [get, list, watch, create, update, patch, delete, deletecollection]
 ---
 # Of several pods of the operator, the one with the Lease works.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -90,6 +90,27 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: postgres-operator}
 subjects: [{kind: ServiceAccount, name: postgres-operator, namespace: postgres-operator}]
 ---
+# Kubernetes adds these rights to its roles view, edit and admin, so that a team can apply its Database.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: postgres-operator-view-databases
+  labels: {rbac.authorization.k8s.io/aggregate-to-view: 'true'}
+rules:
+  - apiGroups: [operator.matriarch]
+    resources: [databases]
+    verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: postgres-operator-edit-databases
+  labels: {rbac.authorization.k8s.io/aggregate-to-edit: 'true'}
+rules:
+  - apiGroups: [operator.matriarch]
+    resources: [databases]
+    verbs: [get, list, watch, create, update, patch, delete, deletecollection]
+---
 # Of several pods of the operator, the one with the Lease works.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

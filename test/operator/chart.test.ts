@@ -101,8 +101,11 @@ test("the values for placement and labels are applied to the operator's pod, and
   const [container] = listAt(containers)
   assert.equal(valueAt(container, 'imagePullPolicy'), 'Never')
   assert.deepEqual(listAt(container, 'env').at(-1), { name: 'TZ', value: 'UTC' })
-  for (const [name, object] of Object.entries(byName(text)).filter(([key]) => !key.startsWith('CustomResource')))
-    assert.deepEqual(valueAt(object, 'metadata', 'labels'), { owner: 'platform', tier: 'any' }, name)
+  for (const [name, object] of Object.entries(byName(text)).filter(([key]) => !key.startsWith('CustomResource'))) {
+    const role = /-(view|edit)-databases$/.exec(name)?.[1]
+    const own = role ? { [`rbac.authorization.k8s.io/aggregate-to-${role}`]: 'true' } : {}
+    assert.deepEqual(valueAt(object, 'metadata', 'labels'), { owner: 'platform', tier: 'any', ...own }, name)
+  }
 })
 
 test("an upgrade that reuses the values of the chart's first release, and so lacks all newer keys, renders the same objects as the defaults", {

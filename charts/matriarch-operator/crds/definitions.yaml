@@ -380,6 +380,10 @@ spec:
                       type: array
                       items:
                         type: string
+                    connectionLimit:
+                      type: integer
+                      minimum: 1
+                      maximum: 262143
                 bootstrapSQL:
                   type: array
                   items:
@@ -480,6 +484,10 @@ spec:
                       minimum: 1
                     user:
                       type: string
+                    privilegedUsers:
+                      type: array
+                      items:
+                        type: string
                     schema:
                       type: string
                     parameters:
@@ -882,6 +890,7 @@ spec:
                   maxProperties: 32
                   additionalProperties:
                     type: object
+                    nullable: true
                     properties:
                       defaultRoles:
                         description: default true
@@ -894,6 +903,7 @@ spec:
                   type: object
                   additionalProperties:
                     type: string
+                    nullable: true
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true

@@ -29,6 +29,18 @@ metadata:
   {{- include "matriarch.labels" $ }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}}
 subjects: {{ $subjects }}
+{{- /* Kubernetes adds these rights to its roles view, edit and admin, so that a team can apply its Database. */}}
+{{- $read := list "get" "list" "watch" }}
+{{- range $role, $verbs := dict "view" $read "edit" (concat $read (list "create" "update" "patch" "delete" "deletecollection")) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}-{{ $role }}-databases
+  labels: {{ merge (dict (print "rbac.authorization.k8s.io/aggregate-to-" $role) "true") ($.Values.commonLabels | default dict) | toJson }}
+rules:
+  - {apiGroups: [operator.matriarch], resources: [databases], verbs: {{ toJson $verbs }}}
+{{- end }}
 {{- end }}
 
 {{- /* Kubernetes lets an installer grant only the rights that it has itself. */}}

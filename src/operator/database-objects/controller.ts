@@ -4,7 +4,7 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import { referenceOf } from '../api.ts'
 import { DATABASE } from '../core/database-objects/kind.ts'
-import { clusterOf, type ObjectName } from '../core/database-objects/request.ts'
+import { clusterOf, type ObjectName, specAsWritten } from '../core/database-objects/request.ts'
 import { type DatabaseState, refused } from '../core/database-objects/status.ts'
 import { isGenerationObserved, mapAt, textAt } from '../core/fields.ts'
 import { API_VERSION } from '../core/manifest/manifest.ts'
@@ -90,7 +90,7 @@ export class DatabaseController {
       return
     }
     const { uid, generation } = mapAt(object, 'metadata')
-    const version = JSON.stringify([uid, generation])
+    const version = JSON.stringify([uid, generation, specAsWritten(object)])
     if (this.#databases.get(key)?.version === version) return
     const cluster = keyOf(clusterOf(object))
     this.#databases.set(key, { object: { namespace, name }, cluster, version, retryMs: RETRY_MS.first })

@@ -27,9 +27,11 @@ export function definitionsFile(part: 'all' | 'settings' | 'others'): string {
 /** For the chart: the rights of the operator, by the kind of role that has them. */
 export function rulesFile(): string {
   const objects = parseAllDocuments(readFileSync(SOURCE, 'utf8')).map(
-    (one) => one.toJS() as { kind: string; rules?: unknown },
+    (one) => one.toJS() as { kind: string; metadata: { labels?: object }; rules?: unknown },
   )
-  return MARK + stringify(Object.fromEntries(objects.map(({ kind, rules }) => [kind, rules])))
+  // The roles with labels are those for teams.
+  const own = objects.filter(({ metadata }) => !metadata.labels)
+  return MARK + stringify(Object.fromEntries(own.map(({ kind, rules }) => [kind, rules])))
 }
 
 /** Everything for one `kubectl apply`. */

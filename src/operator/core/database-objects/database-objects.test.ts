@@ -72,6 +72,17 @@ test('a name that PostgreSQL would cut, reserves or has to quote is refused with
   for (const [name, spec, cause] of cases) assert.match(failureOf(parseRequest(objectOf(name, spec))) ?? '', cause)
 })
 
+test('a schema without a value is accepted and such an extension is refused, also if only kubectl has recorded them', () => {
+  const applied = (spec: JsonObject): JsonObject => {
+    const annotations = { 'kubectl.kubernetes.io/last-applied-configuration': JSON.stringify({ spec }) }
+    return { ...objectOf('shop', { schemas: { data: {} } }), metadata: { namespace: 'a', name: 'shop', annotations } }
+  }
+  const wanted = request('shop', { schemas: { sales: {}, data: {} } })
+  assert.deepEqual(request('shop', { schemas: { sales: null, data: {} } }), wanted)
+  assert.deepEqual(parseRequest(applied({ schemas: { sales: null, removed: {} } })), { kind: 'done', value: wanted })
+  assert.match(failureOf(parseRequest(applied({ extensions: { citext: null } }))) ?? '', /^spec.extensions is .*citext/)
+})
+
 test('a cluster accepts only the namespaces and extensions that it lists', () => {
   const databaseObjects = { namespaces: ['a'], extensions: ['citext'] }
   const why = (wanted: DatabaseRequest, more: JsonObject, settings: object = {}): string =>

@@ -16,6 +16,8 @@ export const DATABASE_LABEL = `${GROUP}/database`
 export const NAMESPACE_NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/
 /** Each schema costs the operator a dozen queries in every reconcile. */
 export const SCHEMAS_MAX = 32
+/** PostgreSQL's highest `max_connections`. */
+export const CONNECTIONS_MAX = 262_143
 
 const flag = (description: string): JsonObject => ({ description, type: 'boolean' })
 
@@ -39,10 +41,16 @@ const SPEC = {
       maxProperties: SCHEMAS_MAX,
       additionalProperties: {
         type: 'object',
+        // Otherwise the API server would drop an entry without a value.
+        nullable: true,
         properties: { defaultRoles: flag('default true'), defaultUsers: flag('default false') },
       },
     },
-    extensions: { description: 'The schema of each', type: 'object', additionalProperties: { type: 'string' } },
+    extensions: {
+      description: 'The schema of each',
+      type: 'object',
+      additionalProperties: { type: 'string', nullable: true },
+    },
   },
 }
 

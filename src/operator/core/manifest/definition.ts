@@ -3,6 +3,7 @@
 import { BACKUP_TOOLS } from '../../../cluster/settings/backup-plan.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { BACKUP_PATTERNS, KEEP_FULL } from '../backups/section.ts'
+import { CONNECTIONS_MAX } from '../database-objects/kind.ts'
 import { GROW_AT_PERCENT } from '../storage/spec.ts'
 import { API_GROUP } from './manifest.ts'
 import { CPU, MEMORY } from './reader.ts'
@@ -105,7 +106,7 @@ const SPEC = objectOf(
     users: { type: 'object', additionalProperties: { type: 'array', nullable: true, items: text } },
     userSecrets: { type: 'object', additionalProperties: objectOf({ name: text, database: text }) },
     databases: textMap,
-    databaseObjects: objectOf({ namespaces: texts, extensions: texts }),
+    databaseObjects: objectOf({ namespaces: texts, extensions: texts, connectionLimit: count(1, CONNECTIONS_MAX) }),
     bootstrapSQL: {
       type: 'array',
       items: objectOf({ database: text, configMapKeyRef: SECRET_KEY, secretKeyRef: SECRET_KEY }, ['database']),
@@ -126,6 +127,7 @@ const SPEC = objectOf(
       mode: { ...text, enum: ['session', 'transaction'] },
       maxDBConnections: count(1),
       user: text,
+      privilegedUsers: texts,
       schema: text,
       parameters: anything,
       resources: RESOURCES,

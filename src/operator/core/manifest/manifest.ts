@@ -84,7 +84,10 @@ export interface ClusterSpec {
   /** `spec.preparedDatabases`. */
   readonly prepared: readonly PreparedDatabase[]
   /** The cluster accepts objects of the kind `Database` from these namespaces, with these extensions. */
-  readonly databaseObjects: Readonly<Record<'namespaces' | 'extensions', readonly string[]>>
+  readonly databaseObjects: Readonly<Record<'namespaces' | 'extensions', readonly string[]>> & {
+    /** How many connections each of them may have. With `null`, that follows `max_connections`. */
+    readonly connectionLimit: number | null
+  }
   /** The key is the user's name. The operator's settings decide for users that are not listed. */
   readonly rotation: ReadonlyMap<string, RotationWay>
   /** The maintenance windows. */
@@ -209,6 +212,8 @@ export interface PoolerSpec {
   readonly services: Readonly<Record<'primary' | 'replica', ServiceSpec | null>>
   /** PgBouncer logs in as this user to look up the passwords of clients. */
   readonly user: string
+  /** The lookup returns the passwords of these users although they are privileged. */
+  readonly privilegedUsers: readonly string[]
   /** All pooler pods together open at most this many connections to each database. */
   readonly maxConnections: number
   /** These go into `pgbouncer.ini`. */
