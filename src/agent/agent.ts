@@ -59,6 +59,7 @@ import { Disks } from './tasks/disks.ts'
 import { peerLeasePorts } from './tasks/fast-failover.ts'
 import { type Formation, formationOf } from './tasks/formation.ts'
 import { FormerPrimaries, primarySearch } from './tasks/former-primaries.ts'
+import { lookupRepair } from './tasks/lookup-repair.ts'
 import { LostMembers } from './tasks/lost-members.ts'
 import { OtherSite } from './tasks/other-site.ts'
 import { TornRecords } from './tasks/torn-record.ts'
@@ -516,6 +517,7 @@ export class Agent {
         },
       },
       routers: { run: () => ({ problem: this.#routing.watchRouters() }) },
+      lookupRepair: lookupRepair(ha, sql),
       lostMembers: { run: () => this.#lostMembers.note(ha.memory.store.view, clock.now()) },
       formerPrimaries: { run: () => this.#formerPrimaries.recordView(ha.memory.store.view, clock.now()) },
       walHistory: { run: () => this.#recordWalHistory() },

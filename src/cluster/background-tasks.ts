@@ -68,6 +68,8 @@ export const TASKS = {
   logicalUpgrade: { problem: 'upgrade_unfollowed' },
   partnerUpgrade: { everyMs: 10_000 },
   routers: { problem: 'router_fails' },
+  /** The delay keeps this work out of a failover. */
+  lookupRepair: { delayMs: 10_000, everyMs: 60 * MINUTE, backoff: { firstMs: MINUTE, maxMs: 60 * MINUTE } },
   lostMembers: {},
   formerPrimaries: {},
   walHistory: {},
