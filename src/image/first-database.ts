@@ -1,4 +1,8 @@
 import { quoteIdentifier, quoteLiteral } from '../cluster/text/sql.ts'
+import { saslPrepared } from '../pg-client/saslprep.ts'
+import { secretOfPrepared } from '../pg-client/scram-keys.ts'
+import { STOP_RECORDING } from '../postgres/bootstrap/roles.ts'
+import { isHashed, md5Secret } from '../postgres/bootstrap/scram.ts'
 import type { Users } from './users.ts'
 
 /**
@@ -9,17 +13,11 @@ export function firstStatements(users: Users, humans: string | null, hasCron: bo
   const { admin } = users
   const roles = [
     ...(humans === null ? [] : [createRole(humans)]),
-    ...(admin === null
-      ? []
-      : [
-          createRole(admin.username),
-          `ALTER ROLE ${quoteIdentifier(admin.username)} LOGIN CREATEROLE CREATEDB PASSWORD ${quoteLiteral(admin.password)};`,
-        ]),
+    ...(admin === null ? [] : [createRole(admin.username), ...alterAdmin(admin.username, admin.password)]),
   ]
   return [
     '\\set ON_ERROR_STOP on',
-    // The passwords below must reach no log.
-    "SET log_statement = 'none'; SET log_min_duration_statement = -1; SET log_min_error_statement = 'panic';",
+    `${STOP_RECORDING} \\g /dev/null`,
     ...roles,
     'CREATE EXTENSION IF NOT EXISTS pg_stat_statements;',
     ...(hasCron ? ['CREATE EXTENSION IF NOT EXISTS pg_cron;'] : []),
@@ -27,6 +25,21 @@ export function firstStatements(users: Users, humans: string | null, hasCron: bo
     'CREATE EXTENSION IF NOT EXISTS pg_stat_statements;',
     '',
   ].join('\n')
+}
+
+/** The server gets only the hash that its `password_encryption` asks for. The variable may hold a hash already. */
+function alterAdmin(name: string, password: string): readonly string[] {
+  const alter = (secret: string): string =>
+    `ALTER ROLE ${quoteIdentifier(name)} LOGIN CREATEROLE CREATEDB PASSWORD ${quoteLiteral(secret)};`
+  if (isHashed(password)) return [alter(password)]
+  return [
+    "SELECT pg_catalog.current_setting('password_encryption') = 'md5' AS is_md5 \\gset",
+    '\\if :is_md5',
+    alter(md5Secret(name, password)),
+    '\\else',
+    alter(secretOfPrepared(saslPrepared(password))),
+    '\\endif',
+  ]
 }
 
 /** Creates the role only if it is missing, because a clone already has the roles of its source. */

@@ -6,6 +6,7 @@ import { after, test } from 'node:test'
 import { textAt } from '../config/document-path.ts'
 import { withSecrets } from '../config/secret-files.ts'
 import { unknownKeys } from '../config/validation/unknown-keys.ts'
+import { isSecretOf } from '../postgres/bootstrap/scram.ts'
 import type { ImageConfiguration } from './configuration.ts'
 import type { ImageFacts } from './facts.ts'
 import { checkedConfiguration } from './password-files.ts'
@@ -81,7 +82,8 @@ test("the routers' password and the admin's can come from files", async () => {
   assert.equal(textAt(made.document, ['restapi', 'routers', 'username']), 'router')
   assert.equal(textAt(made.document, ['restapi', 'routers', 'password_file']), router)
   const script = made.files.find(({ path }) => path.endsWith('first-database.sql'))?.text ?? ''
-  assert.match(script, /ALTER ROLE "admin" .* PASSWORD 'it''s';/)
+  const secrets = [...script.matchAll(/ALTER ROLE "admin" .* PASSWORD '(.*)';/g)].map(([, secret = '']) => secret)
+  assert.deepEqual(await Promise.all(secrets.map((secret) => isSecretOf(secret, 'admin', "it's"))), [true, true])
 })
 
 test('a plain value wins over its file, which is not read, with a warning', async () => {

@@ -9,7 +9,7 @@
 import type { Client } from 'pg'
 import { errorText } from '../cluster/text/error-text.ts'
 import { quoteIdentifier, quoteLiteral } from '../cluster/text/sql.ts'
-import { scramSecret } from '../postgres/bootstrap/scram.ts'
+import { isScramOf, scramSecret } from '../postgres/bootstrap/scram.ts'
 import { holderOfDatabase, withoutDatabaseOwnedEntries } from './core/database-objects/ownership.ts'
 import { connectGrant } from './core/database-objects/statements.ts'
 import { lockOutInheritedPooler, membershipProvisions } from './core/databases/memberships.ts'
@@ -140,10 +140,9 @@ async function syncDatabases(
  * @returns 1 if the password has changed, and otherwise 0
  */
 export async function setPassword(client: Client, login: string, password: string, stored: string): Promise<number> {
-  if (password === '' || isPasswordOf(stored, password)) return 0
+  if (password === '' || (await isScramOf(stored, password))) return 0
   // The statement carries a SCRAM verifier rather than the password, because the server may log it.
-  const verifier = scramSecret(password)
-  if (verifier === null) throw new Error(`the Secret of ${login} has a password with characters outside of ASCII`)
+  const verifier = await scramSecret(password)
   await client.query(`ALTER ROLE ${quoteIdentifier(login)} PASSWORD ${quoteLiteral(verifier)}`)
   return 1
 }
@@ -240,10 +239,4 @@ export async function serverFacts(client: Client, roles: readonly Role[]): Promi
     ),
     databases: new Map(databases.rows.map(({ datname, owner }) => [datname, owner])),
   }
-}
-
-/** Whether the stored SCRAM verifier matches the password. Without this check the password would be set, logged and replicated in each reconcile. */
-function isPasswordOf(verifier: string, password: string): boolean {
-  const salt = /^SCRAM-SHA-256\$4096:([^$]+)\$/.exec(verifier)?.[1]
-  return salt !== undefined && scramSecret(password, Buffer.from(salt, 'base64')) === verifier
 }

@@ -8,6 +8,7 @@ import {
   type AuthenticationPolicy,
   type ServerMessage,
 } from './authentication.ts'
+import { proveAsLibpq } from './scram-proof.ts'
 import { checkServerName } from './server-name.ts'
 
 export interface ClientOptions extends Omit<pg.ClientConfig, 'ssl' | 'enableChannelBinding' | 'sslnegotiation'> {
@@ -59,6 +60,7 @@ export function createClient(options: ClientOptions): pg.Client {
     const refusal = check.refusal(message)
     if (refusal !== null) throw new LoginRefused(refusal)
   })
+  proveAsLibpq(client)
   endOnException(connection, maxBytes)
   if (ssl && ssl.servername === '') omitServerName(connection)
   return client

@@ -44,11 +44,11 @@ export const SESSION_OPTIONS = sessionOptions(
 )
 
 /**
- * Turns off the timeouts that only some versions have. They cannot be connection options, because a version that does not know one would refuse
+ * Turns off the timeouts and the log sampling that only some versions have. They cannot be connection options, because a version that does not know one would refuse
  * the connection.
  */
-export const LIFT_TIMEOUTS = `SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings
-  WHERE name IN ('transaction_timeout', 'idle_session_timeout')`
+export const NO_TIMEOUTS_OR_SAMPLING = `SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings
+  WHERE name IN ('transaction_timeout', 'idle_session_timeout', 'log_statement_sample_rate', 'log_transaction_sample_rate')`
 
 /**
  * The settings for a transaction that compares the two clusters. Both print a value alike, no lock is awaited for ever, and no time goes into JIT

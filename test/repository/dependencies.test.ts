@@ -30,8 +30,15 @@ test('every dependency is named with its exact version', () => {
   }
 })
 
-test('the runtime dependencies are exactly commander, croner, diff, pg and yaml, and koffi is the only optional one', () => {
-  assert.deepEqual(Object.keys(manifest.dependencies).sort(), ['commander', 'croner', 'diff', 'pg', 'yaml'])
+test('the runtime dependencies are exactly saslprep, commander, croner, diff, pg and yaml, and koffi is the only optional one', () => {
+  assert.deepEqual(Object.keys(manifest.dependencies).sort(), [
+    '@mongodb-js/saslprep',
+    'commander',
+    'croner',
+    'diff',
+    'pg',
+    'yaml',
+  ])
   assert.deepEqual(
     Object.keys(manifest.optionalDependencies ?? {}).filter((name) => name !== 'koffi'),
     [],

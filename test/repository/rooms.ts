@@ -46,7 +46,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     rooms: [...BORDER, 'kubernetes', 'dcs/tree', 'dcs/zookeeper/wire', 'raft', ...RAFT],
     packages: ['node:'],
   },
-  'src/pg-client': { rooms: ['cluster'], packages: ['node:', 'pg'] },
+  'src/pg-client': { rooms: ['cluster'], packages: ['node:', 'pg', '@mongodb-js/saslprep'] },
   'src/postgres/core': { rooms: PURE, packages: [] },
   'src/postgres': {
     rooms: [...BORDER, 'postgres/core', 'pg-client', 'pg-tools'],
@@ -126,7 +126,11 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     rooms: [...PURE, 'system', 'http', 'terminal', 'report', 'diagnostics', 'operator/core'],
     packages: ['node:'],
   },
-  'src/image': { rooms: [...BORDER, 'pg-tools', 'backup', 'backup/core', 'system', 'kubernetes'], packages: ['node:'] },
+  'src/image': {
+    rooms: [...BORDER, 'pg-tools', 'backup', 'backup/core', 'system', 'kubernetes', 'pg-client'],
+    files: ['postgres/bootstrap/roles.ts', 'postgres/bootstrap/scram.ts'],
+    packages: ['node:'],
+  },
   // The contract tests need the harness, because they run on real servers as well as on simulated ones.
   'test/simulation/pg/contract': { rooms: [...PURE, 'test/simulation', 'test/harness'], packages: ['node:'] },
   // From `agent` and `ctl`, the simulator uses only parts that do no I/O, such as the name check and the journal.

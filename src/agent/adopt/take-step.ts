@@ -112,8 +112,6 @@ async function writeRaftPartners(
 }
 
 async function createRoles(document: JsonObject, connection: SqlConnection): Promise<void> {
-  // The server gets a hash, so that it cannot log the password.
-  const secret = (password: string): string => scramSecret(password) ?? password
   const authentication = sectionAt(document, 'postgresql', 'authentication')
   for (const [kind, right] of [
     ['superuser', 'SUPERUSER'],
@@ -121,7 +119,8 @@ async function createRoles(document: JsonObject, connection: SqlConnection): Pro
   ] as const) {
     const password = textForm(sectionAt(authentication, kind)['password'] ?? '')
     const user = { username: userOf(document, kind), password, options: {} }
-    for (const statement of createOrAlter(user, [right], secret).statements) await rowsOf(connection, statement)
+    const { statements } = await createOrAlter(user, [right], (clear) => scramSecret(clear))
+    for (const statement of statements) await rowsOf(connection, statement)
   }
 }
 

@@ -64,9 +64,9 @@ export async function setPasswords(
       const stored = await run(
         `SELECT coalesce(rolpassword, '') FROM pg_catalog.pg_authid WHERE rolname = ${quoteLiteral(role)}`,
       )
-      const change = `ROLE ${quoteIdentifier(role)} PASSWORD ${quoteLiteral(scramSecret(password) ?? password)}`
+      const change = `ROLE ${quoteIdentifier(role)} PASSWORD ${quoteLiteral(await scramSecret(password))}`
       if (stored !== null) {
-        if (!isSecretOf(stored, role, password)) await run(`ALTER ${change}`)
+        if (!(await isSecretOf(stored, role, password))) await run(`ALTER ${change}`)
       } else if (kind === 'replication') await run(`CREATE ${change} LOGIN REPLICATION`)
       else log.warning(`The restored data have no role ${role}. Until you create it, pg_rewind cannot log in`)
     }

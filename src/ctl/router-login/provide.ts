@@ -25,6 +25,9 @@ export async function provideLogin(sql: SqlSession, given: string | null): Promi
     if (answer.kind === 'failed') throw new CtlError(`The lookup could not be set up: ${answer.message}`)
     return answer.kind === 'rows' ? answer.rows : []
   }
+  // PgBouncer's auth_file has one line for each role.
+  if (given !== null && /\p{Cc}/u.test(given))
+    throw new CtlError('Nothing was changed: the password must be one line without control characters')
   // The statements contain the secret, so they are kept out of the server's log and statistics.
   await rows(STOP_RECORDING)
   await rows('BEGIN')
@@ -33,9 +36,8 @@ export async function provideLogin(sql: SqlSession, given: string | null): Promi
   if (refusal !== null) throw new CtlError(`Nothing was changed: ${refusal}`)
   const generated = given === null && facts.secret === null ? randomBytes(24).toString('hex') : null
   const password = given ?? generated
-  const secret = password === null ? null : (knownSecret(password, [facts.secret ?? '']) ?? scramSecret(password))
-  if (password !== null && secret === null)
-    throw new CtlError('Nothing was changed: the password must be one line of printable ASCII characters')
+  const secret =
+    password === null ? null : ((await knownSecret(password, [facts.secret ?? ''])) ?? (await scramSecret(password)))
   const before = JSON.stringify(await rows(STATE))
   for (const statement of loginStatements(facts, secret)) await rows(statement)
   const isChanged = JSON.stringify(await rows(STATE)) !== before

@@ -1,7 +1,13 @@
 import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import type { Login } from '../../upgrade/check/schema-trial.ts'
-import { LIFT_TIMEOUTS, type Rows, SESSION_OPTIONS, type Server, ServerRefused } from '../../upgrade/server.ts'
+import {
+  NO_TIMEOUTS_OR_SAMPLING,
+  type Rows,
+  SESSION_OPTIONS,
+  type Server,
+  ServerRefused,
+} from '../../upgrade/server.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
@@ -63,7 +69,7 @@ export class LeaderServer implements Server {
       throw new ServerRefused(`${host}:${port}, database ${database}: ${connected.message}`, connected.sqlState)
     this.#connections.set(database, connected.session)
     // Turns off `transaction_timeout` and `idle_session_timeout` where the server has them.
-    await this.#run(database, LIFT_TIMEOUTS)
+    await this.#run(database, NO_TIMEOUTS_OR_SAMPLING)
     return connected.session
   }
 

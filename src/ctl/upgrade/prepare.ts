@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto'
 import { agentKind } from '../../cluster/agent-kind.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { withBudget } from '../../ports/clock.ts'
+import { scramSecret } from '../../postgres/bootstrap/scram.ts'
 import { capacityOf } from '../../upgrade/check/inspect.ts'
 import { subscriberLimitFindings } from '../../upgrade/core/capacity.ts'
 import { inPlaceRecordOf, isInPlaceUpgradeOver } from '../../upgrade/core/in-place/record.ts'
@@ -176,7 +177,7 @@ async function subscribeBothWays(
   // cluster has inherited the old cluster's record, so its own timeline is recorded now.
   if (isUnsubscribed) await recordPrimaryIsComplete(newSide.server)
   const password = randomBytes(24).toString('hex')
-  for (const { server } of [old, newSide]) await setPassword(server, password)
+  for (const { server } of [old, newSide]) await setPassword(server, await scramSecret(password))
   const security = session.config.member?.replication?.security ?? {}
   await subscribe(newSide.server, record.slots, { hosts: serversOf(old.group.view), password, security })
   await subscribe(old.server, record.slots, { hosts: serversOf(newSide.group.view), password, security })

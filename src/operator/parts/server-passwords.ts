@@ -6,7 +6,7 @@
 import type { Client } from 'pg'
 import { type MatriarchClient, RefusedError } from '../../client/client.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
-import { isSecretOf, isTooCostly, scramSecret } from '../../postgres/bootstrap/scram.ts'
+import { isSecretOf, isTooCostly } from '../../postgres/bootstrap/scram.ts'
 import type { AppliedPasswords, SystemPasswords } from '../core/databases/applied-passwords.ts'
 import { lockoutText, passwordsRestoredEvent } from '../core/databases/refused-password.ts'
 import { appliedSecret, EXPORTER_USER, secretOf } from '../core/names.ts'
@@ -149,10 +149,10 @@ async function setChangedPasswords(
   for (const { rolname, stored } of rows) {
     const password = passwords.get(rolname) ?? ''
     const isRefused = areRefused && rolname === settings.replication_username
-    // A password outside of ASCII, or one whose hash is too costly, cannot be compared with the stored one, and may well be right. It is set only
-    // after an edit of a Secret or, with a costly hash, if the leader refuses it for the replicas.
-    const isIncomparable = scramSecret(password) === null || (isTooCostly(stored) && !isRefused)
-    if (isSecretOf(stored, rolname, password) || (!isEdited && isIncomparable)) continue
+    // A password whose hash is too costly cannot be compared, and may well be right. It is set only after an edit of a
+    // Secret, or if the leader refuses it for the replicas.
+    const isIncomparable = isTooCostly(stored) && !isRefused
+    if ((await isSecretOf(stored, rolname, password)) || (!isEdited && isIncomparable)) continue
     if ((await setPassword(client, rolname, password, stored)) > 0) changed.push(rolname)
   }
   return changed

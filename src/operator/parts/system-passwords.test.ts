@@ -38,7 +38,11 @@ async function cluster(t: TestContext, { data, iterations, spec: more = {}, pods
   t.mock.method(pg.Client.prototype, 'query', async (text: string) => {
     changed.push(...(/^ALTER ROLE "?(\w+)/.exec(text)?.slice(1) ?? []))
     const roles = ['postgres', 'standby'] as const
-    return { rows: roles.map((rolname) => ({ rolname, stored: scramSecret(server[rolname], undefined, iterations) })) }
+    const row = async (rolname: 'postgres' | 'standby') => ({
+      rolname,
+      stored: await scramSecret(server[rolname], undefined, iterations),
+    })
+    return { rows: await Promise.all(roles.map(row)) }
   })
   const setSuperuserPassword = async (): Promise<void> => {
     changed.push('postgres')

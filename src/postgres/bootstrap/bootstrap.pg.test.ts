@@ -6,6 +6,7 @@ import type { TestMember } from '../../../test/support/member.ts'
 import { Herd, until } from '../../../test/support/pair.ts'
 import { leaveRoot, postgresBinDir } from '../../../test/support/postgres.ts'
 import { exists } from '../files.ts'
+import { isSecretOf } from './scram.ts'
 
 const never = new AbortController().signal
 const herd = new Herd()
@@ -141,3 +142,22 @@ test('an empty configuration directory gets the files that initdb made', async (
   assert.match(await readFile(join(configDir, 'pg_hba.conf'), 'utf8'), /^# PostgreSQL Client Authentication/)
   assert.equal(await member.ask('SHOW config_file'), join(configDir, 'postgresql.conf'))
 })
+
+for (const [encryption, prefix] of [
+  ['md5', 'md5'],
+  ['scram-sha-256', 'SCRAM'],
+])
+  test(`with ${encryption}, the agent sets a password outside ASCII by its hash, and logs in with it`, async () => {
+    const password = 'schlüssel\u{1F600}\u2764\uFE0F'
+    const member = await herd.member(`hashed-${prefix}`, {
+      parameters: { password_encryption: encryption ?? '' },
+      postgresql: { superuser: { username: 'postgres', password, options: {} } },
+      bootstrap: { initdb: ['no-sync', { auth: 'md5' }] },
+    })
+    assert.ok(await member.bootstrap.create(never), member.log.lines.join('\n'))
+    assert.ok(await member.bootstrap.finish(never), member.log.lines.join('\n'))
+    const sql = "SELECT rolpassword FROM pg_authid WHERE rolname = 'postgres'"
+    const found = await member.sql.query(sql, [], never)
+    const stored = found.kind === 'rows' ? String(found.rows[0]?.['rolpassword']) : found.kind
+    assert.ok(stored.startsWith(prefix ?? '') && (await isSecretOf(stored, 'postgres', password)), stored)
+  })

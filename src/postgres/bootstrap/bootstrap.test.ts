@@ -23,39 +23,37 @@ function config(
   return { scope: 'demo', postgresql, bootstrap: { method: 'initdb', custom: null, ...bootstrap } } as unknown as Config
 }
 
-const plain = (password: string): string => password
+const plain = (password: string): Promise<string> => Promise.resolve(password)
 
-test('the SCRAM secret is computed from password and salt as in RFC 5802, and none is computed for an empty or non-ASCII password', () => {
+test('the SCRAM secret is computed from password and salt as in RFC 5802', async () => {
   assert.equal(
-    scramSecret('pencil', Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64')),
+    await scramSecret('pencil', Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64')),
     'SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=:wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU=',
   )
-  assert.equal(scramSecret('pässword'), null, 'it would have to be normalized')
-  assert.equal(scramSecret(''), null)
 })
 
-test('4.4 the superuser is created or altered only if both its name and its password are configured', () => {
-  assert.equal(superuserStatements(config({ superuser: user('postgres') }), plain), null)
-  assert.equal(superuserStatements(config({}), plain), null)
+test('4.4 the superuser is created or altered only if both its name and its password are configured', async () => {
+  assert.equal(await superuserStatements(config({ superuser: user('postgres') }), plain), null)
+  assert.equal(await superuserStatements(config({}), plain), null)
   const statement =
-    superuserStatements(config({ superuser: user('o"x', "it's \\") }), plain)?.statements.join('\n') ?? ''
+    (await superuserStatements(config({ superuser: user('o"x', "it's \\") }), plain))?.statements.join('\n') ?? ''
   assert.match(statement, /ALTER ROLE "o""x" LOGIN SUPERUSER PASSWORD {2}E'it''s \\\\'/)
   assert.match(statement, /synchronous_commit TO local/)
 })
 
-test('4.4 the bootstrap creates the replication user, and also the rewind user unless that is the superuser', () => {
-  const roles = (users: Parameters<typeof config>[0]) =>
-    replicaUserStatements(config(users), plain).map(({ role, statements }) => `${role} ${statements.length}`)
-  assert.deepEqual(roles({}), ['replicator 6'])
-  assert.deepEqual(roles({ rewind: user('rewinder', 'x') }), ['replicator 6', 'rewinder 10'])
-  assert.deepEqual(roles({ superuser: user('a', 'x'), rewind: user('a', 'x') }), ['replicator 6'])
+test('4.4 the bootstrap creates the replication user, and also the rewind user unless that is the superuser', async () => {
+  const roles = async (users: Parameters<typeof config>[0]) =>
+    (await replicaUserStatements(config(users), plain)).map(({ role, statements }) => `${role} ${statements.length}`)
+  assert.deepEqual(await roles({}), ['replicator 6'])
+  assert.deepEqual(await roles({ rewind: user('rewinder', 'x') }), ['replicator 6', 'rewinder 10'])
+  assert.deepEqual(await roles({ superuser: user('a', 'x'), rewind: user('a', 'x') }), ['replicator 6'])
 })
 
-test('literals are quoted correctly, whatever characters they contain', () => {
+test('literals are quoted correctly, whatever characters they contain', async () => {
   assert.equal(quoteLiteral("a'b"), "'a''b'")
   assert.equal(quoteLiteral('a\\b'), " E'a\\\\b'")
   const statement =
-    superuserStatements(config({ superuser: user('$role$ END', 'a') }), plain)?.statements.join('\n') ?? ''
+    (await superuserStatements(config({ superuser: user('$role$ END', 'a') }), plain))?.statements.join('\n') ?? ''
   assert.match(statement, /^DO \$rolex\$/m)
 })
 
@@ -82,11 +80,11 @@ test('4.2 a custom bootstrap command gets scope and data directory, unless no_pa
   assert.deepEqual([...(recoveryConf ?? [])], [['restore_command', { name: 'restore_command', value: 'x' }]])
 })
 
-test('a copied cluster keeps the SCRAM secret of a password that has not changed', () => {
-  const own = scramSecret('pencil') ?? ''
-  const others = ['md5abc', 'SCRAM-SHA-256$x', scramSecret('eraser') ?? '']
-  assert.equal(knownSecret('pencil', [...others, own]), own)
-  assert.equal(knownSecret('pencil', others), null)
-  const stronger = scramSecret('pencil', undefined, 10_000) ?? ''
-  assert.equal(knownSecret('pencil', [...others, stronger]), stronger)
+test('a copied cluster keeps the SCRAM secret of a password that has not changed', async () => {
+  const own = await scramSecret('pencil')
+  const others = ['md5abc', 'SCRAM-SHA-256$x', await scramSecret('eraser')]
+  assert.equal(await knownSecret('pencil', [...others, own]), own)
+  assert.equal(await knownSecret('pencil', others), null)
+  const stronger = await scramSecret('pencil', undefined, 10_000)
+  assert.equal(await knownSecret('pencil', [...others, stronger]), stronger)
 })

@@ -22,7 +22,7 @@ import { customArguments, customBootstrapOf, customMethod } from './custom.ts'
 import { runInitdb } from './initdb.ts'
 import { releasingLocalCommits } from './local-commits.ts'
 import { type PasswordEncoder, type RoleStatements, replicaUserStatements, superuserStatements } from './roles.ts'
-import { knownSecret, scramSecret } from './scram.ts'
+import { isHashed, knownSecret, md5Secret, scramSecret } from './scram.ts'
 
 interface BootstrapParts extends Context {
   readonly server: WatchedServer
@@ -94,7 +94,7 @@ export class ClusterBootstrap implements Bootstrap {
   async setSuperuserPassword(signal: AbortSignal): Promise<string | null> {
     const sql = this.#connectForRoles()
     try {
-      const superuser = superuserStatements(this.#parts.config(), await this.#passwordEncoder(sql, signal))
+      const superuser = await superuserStatements(this.#parts.config(), await this.#passwordEncoder(sql, signal))
       if (superuser === null) return 'postgresql.authentication.superuser has no username or no password'
       const failure = await this.#ensureRole(sql, superuser, signal)
       if (failure === null) this.#parts.log.info(`On request, ${superuser.role} has been given the configured password`)
@@ -117,10 +117,10 @@ export class ClusterBootstrap implements Bootstrap {
     const sql = this.#connectForRoles()
     try {
       const secret = await this.#passwordEncoder(sql, signal)
-      const superuser = superuserStatements(config, secret)
+      const superuser = await superuserStatements(config, secret)
       if (superuser && (await this.#ensureRole(sql, superuser, signal)) !== null) return false
       if (!(await this.#runPostBootstrap(config, signal))) return false
-      for (const role of replicaUserStatements(config, secret))
+      for (const role of await replicaUserStatements(config, secret))
         if ((await this.#ensureRole(sql, role, signal)) !== null) return false
     } finally {
       sql.close()
@@ -207,20 +207,21 @@ export class ClusterBootstrap implements Bootstrap {
   }
 
   /**
-   * If the server uses SCRAM, the agent hashes the passwords itself, so that no statement contains them in clear. A stored verifier that matches the
+   * The agent hashes the passwords itself, so that no statement contains them in clear. A stored verifier that matches the
    * password is reused, because a PgBouncer may know only that verifier.
    */
   async #passwordEncoder(sql: SqlConnection, signal: AbortSignal): Promise<PasswordEncoder> {
     const question = `SELECT pg_catalog.current_setting('password_encryption') AS encryption`
     const outcome = await this.#run(sql, question, signal)
-    const isScram = outcome.kind === 'rows' && outcome.rows[0]?.['encryption'] === 'scram-sha-256'
+    if (outcome.kind === 'rows' && outcome.rows[0]?.['encryption'] === 'md5')
+      return (password, role) => Promise.resolve(isHashed(password) ? password : md5Secret(role, password))
     const known = await this.#run(
       sql,
       "SELECT rolpassword AS secret FROM pg_authid WHERE rolpassword ~ '^SCRAM'",
       signal,
     )
     const secrets = known.kind === 'rows' ? known.rows.map((row) => textColumn(row, 'secret')) : []
-    return (password) => (isScram ? (knownSecret(password, secrets) ?? scramSecret(password)) : null) ?? password
+    return async (password) => (await knownSecret(password, secrets)) ?? scramSecret(password)
   }
 
   async #runPostBootstrap(config: Config, signal: AbortSignal): Promise<boolean> {

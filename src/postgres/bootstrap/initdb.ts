@@ -6,6 +6,7 @@ import { passwordPlaces } from '../connection/password-file.ts'
 import { redactLogMessage } from '../server-log/records.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { toolArguments } from '../tools/tool-options.ts'
+import { scramSecret } from './scram.ts'
 
 /** The first of these lines names the cause. It is initdb's own, or that of the server which initdb runs. */
 const ERROR_LINE = /^\S*initdb: (?!warning|hint|detail)|\b(FATAL|PANIC): /
@@ -42,8 +43,11 @@ export async function runInitdb(
     return reason
   }
   if (!superuser.password) return initdb([])
+  // initdb puts this text into a statement, which its server can log. The bootstrap then hashes the password anew if
+  // the cluster uses MD5.
+  const password = await scramSecret(superuser.password)
   return withScratchFolder(
-    { prefix: 'matriarch-initdb-', files: { password: superuser.password }, places: passwordPlaces(config) },
+    { prefix: 'matriarch-initdb-', files: { password }, places: passwordPlaces(config) },
     (folder) => initdb([`--pwfile=${join(folder, 'password')}`]),
   )
 }

@@ -28,21 +28,21 @@ export interface RoleStatements {
   readonly statements: readonly string[]
 }
 
-/** Gives the text that a statement uses for a password: its SCRAM secret if possible, else the password itself. */
-export type PasswordEncoder = (password: string) => string
+/** Gives the hash that a statement has in place of a role's password. */
+export type PasswordEncoder = (password: string, role: string) => Promise<string>
 
-export function superuserStatements(config: Config, secret: PasswordEncoder): RoleStatements | null {
+export async function superuserStatements(config: Config, secret: PasswordEncoder): Promise<RoleStatements | null> {
   const { superuser } = config.postgresql
   return superuser.username && superuser.password !== null ? createOrAlter(superuser, ['SUPERUSER'], secret) : null
 }
 
 /** The users that replicas need. */
-export function replicaUserStatements(config: Config, secret: PasswordEncoder): RoleStatements[] {
+export async function replicaUserStatements(config: Config, secret: PasswordEncoder): Promise<RoleStatements[]> {
   const { replication, rewind, superuser } = config.postgresql
   const wanted: RoleStatements[] = []
-  if (replication.username) wanted.push(createOrAlter(replication, ['REPLICATION'], secret))
+  if (replication.username) wanted.push(await createOrAlter(replication, ['REPLICATION'], secret))
   if (rewind?.username && !isSameUser(rewind, superuser)) {
-    const { role, statements } = createOrAlter(rewind, [], secret)
+    const { role, statements } = await createOrAlter(rewind, [], secret)
     const grants = REWIND_FUNCTIONS.map(
       (one) => `GRANT EXECUTE ON function pg_catalog.${one} TO ${quoteIdentifier(rewind.username ?? '')}`,
     )
@@ -55,10 +55,16 @@ export function replicaUserStatements(config: Config, secret: PasswordEncoder): 
  * Gives a role these attributes and its password, whether it exists or not. The password stays outside the DO block, because PostgreSQL
  * logs a statement that fails inside one. The commit waits for no standby, since the standbys may need this role to connect.
  */
-export function createOrAlter(user: PgUser, attributes: readonly string[], secret: PasswordEncoder): RoleStatements {
+export async function createOrAlter(
+  user: PgUser,
+  attributes: readonly string[],
+  secret: PasswordEncoder,
+): Promise<RoleStatements> {
   const role = user.username ?? ''
   const name = quoteIdentifier(role)
-  const password = user.password === null ? [] : ['PASSWORD', quoteLiteral(secret(user.password))]
+  // An empty password is not hashed, because it tells PostgreSQL to remove the password.
+  const hash = user.password && (await secret(user.password, role))
+  const password = hash === null ? [] : ['PASSWORD', quoteLiteral(hash)]
   const statements = [
     STOP_RECORDING,
     'BEGIN',

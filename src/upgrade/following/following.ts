@@ -126,8 +126,8 @@ END $exempt$`
   await server.rows(MAINTENANCE_DATABASE, sql)
 }
 
-export async function setPassword(server: Server, password: string): Promise<void> {
-  await server.rows(MAINTENANCE_DATABASE, `ALTER ROLE ${NAME} PASSWORD ${quoteLiteral(password)}`)
+export async function setPassword(server: Server, secret: string): Promise<void> {
+  await server.rows(MAINTENANCE_DATABASE, `ALTER ROLE ${NAME} PASSWORD ${quoteLiteral(secret)}`)
 }
 
 /** @returns the databases that have no subscription yet */

@@ -1,6 +1,6 @@
 import { quoteLiteral } from '../../cluster/text/sql.ts'
 import { MAINTENANCE_DATABASE } from '../check/inspect.ts'
-import { LIFT_TIMEOUTS, type Rows, type Server, ServerRefused, versionOf } from '../server.ts'
+import { NO_TIMEOUTS_OR_SAMPLING, type Rows, type Server, ServerRefused, versionOf } from '../server.ts'
 import { closedPosition, SIDE_COMMENT, storedLsnSql, storeInSideComment, UPGRADE_ROLE } from './side.ts'
 
 // During a major upgrade by logical replication, one of the two clusters is closed to clients. A superuser can still write to it, and no
@@ -14,7 +14,7 @@ type Writes = Readonly<Record<string, string>>
 
 const TABLES_MAX = 20
 /** A slot allows one reader at a time, so the agent and `matriarchctl` take turns. */
-const TAKE_READER_LOCK = `${LIFT_TIMEOUTS}; SET LOCAL statement_timeout = '10min'; SET LOCAL lock_timeout = '5min'; SET LOCAL jit = off;
+const TAKE_READER_LOCK = `${NO_TIMEOUTS_OR_SAMPLING}; SET LOCAL statement_timeout = '10min'; SET LOCAL lock_timeout = '5min'; SET LOCAL jit = off;
   SELECT pg_catalog.pg_advisory_xact_lock(5527, 2)`
 const SLOT_IN_USE = '55006'
 /** These errors mean that the session was refused, was ended, or did not get its turn. A later attempt can succeed. */

@@ -12,6 +12,14 @@ import { withLogs } from '../../support/story.ts'
 
 const LIMIT_MS = 60_000
 const LOOKUP = 'matriarch_pooler.lookup'
+const BODY_OF_5_6 = `
+  SELECT r.rolname::text, r.rolpassword FROM pg_catalog.pg_authid r
+  WHERE r.rolname = $1::name AND r.rolcanlogin AND r.rolpassword LIKE 'SCRAM-SHA-256$%'
+    AND (r.rolvaliduntil IS NULL OR r.rolvaliduntil > pg_catalog.now())
+    AND NOT pg_catalog.has_function_privilege(r.oid, 'pg_catalog.pg_read_binary_file(text)', 'EXECUTE')
+    AND NOT EXISTS (SELECT FROM pg_catalog.pg_authid mighty
+      WHERE (mighty.rolsuper OR mighty.rolreplication) AND pg_catalog.pg_has_role(r.oid, mighty.oid, 'MEMBER'))
+`
 
 let cluster: Cluster
 let pooler: Pooler
@@ -58,7 +66,7 @@ test('router-login changes nothing while a role that is no superuser could contr
     await sql(undo)
   }
   assert.match((await routerLogin('\n')).stderr, /--password-file.*the password is empty/)
-  assert.match((await routerLogin('two\nlines')).stderr, /one line of printable ASCII/)
+  assert.match((await routerLogin('two\nlines')).stderr, /one line without control characters/)
 })
 
 test('router-login prints a password once, keeps it in a second run, and takes another from a file', async () => {
@@ -114,6 +122,20 @@ test('only the lookup role may call the function, which returns only ordinary ro
     found.map(({ usename }) => usename),
     ['lasting', 'matriarch_pooler', 'rails', 'shop'],
   )
+})
+
+test('a new primary replaces the function that Matriarch 5.6 installed, and names the roles that it leaves out', async () => {
+  await sql(`CREATE OR REPLACE FUNCTION ${LOOKUP}(text) RETURNS TABLE (usename text, passwd text) LANGUAGE sql
+    STABLE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $body$${BODY_OF_5_6}$body$`)
+  const found = async () => (await sql(`SELECT FROM pg_roles, ${LOOKUP}(rolname)`)).length
+  assert.equal(await found(), 11)
+  const from = await cluster.healthy(LIMIT_MS)
+  assert.equal((await ctl(cluster, ['switchover', 'pooled', '--force'])).code, 0)
+  const to = await cluster.writable(LIMIT_MS, { otherThan: from })
+  await until('the warning', LIMIT_MS, () =>
+    /privileged roles: errand, helper, maker, reader, runner, seer, writer\. .*auth_file/.test(to.logSince()),
+  )
+  assert.equal(await found(), 4)
 })
 
 test('after router setup, a new role and a new password work at once, and the old password does not', async () => {
