@@ -137,7 +137,13 @@ function fromMemberProblem(member: string, { code: reportedCode, text }: Checkup
   const code = PROBLEM_CODES.find((known) => known === reportedCode) ?? 'other'
   const todo = remedyText(code, text)
   if (!needsAction(code)) return { code, severity: 'note', member, text, todo }
-  const isMild = ['slot_unmanaged', 'certificate_expires', 'wraparound_near', 'ca_rotation_unfinished'].includes(code)
+  const isMild = [
+    'slot_unmanaged',
+    'certificate_expires',
+    'wraparound_near',
+    'ca_rotation_unfinished',
+    'program_missing',
+  ].includes(code)
   return { code, severity: isMild ? 'warning' : 'error', member, text, todo }
 }
 

@@ -9,6 +9,7 @@ import { isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { isLocked, lockOwner } from '../../cluster/keys/view.ts'
 import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import type { IncompleteWalMarker } from '../../cluster/wal/wal-end.ts'
+import type { WalOnDisk } from '../../ports/control.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
 import { walOf } from '../leadership/facts/dcs-trust.ts'
@@ -78,6 +79,32 @@ export function checkWal(facts: WalCheckFacts): WalCheck {
   }
   const otherEvidence = evidenceOfMoreWal(facts) ?? unknownVoter(facts)
   return { objection: otherEvidence === null ? null : `${ownEnd}, but ${otherEvidence}`, doubt: null }
+}
+
+/** No checkpoint record is longer, even with the header of a page inside it. */
+const CHECKPOINT_MAX_BYTES = 176
+
+/** A stopped former primary whose WAL could not be measured. */
+export interface UnmeasuredWalFacts {
+  /** The control file shows that the WAL reaches this position. After a clean shutdown the last record begins there. */
+  readonly known: WalOnDisk
+  readonly hasCrashed: boolean
+  readonly answers: readonly PeerStatus[]
+}
+
+/**
+ * Names a member that may have more WAL. The server then recovers as a standby, whose replay finds the end of the WAL
+ * without adding to it, and the positions are compared before a promotion. A silent member is no reason for that,
+ * because a standby may never accept connections (`opensAsStandby`), and then no other member could take over.
+ */
+export function objectionToUnmeasuredWal({ known, hasCrashed, answers }: UnmeasuredWalFacts): string | null {
+  const end = known.lsn + (hasCrashed ? 0 : CHECKPOINT_MAX_BYTES)
+  for (const peer of answers) {
+    const theirs = walOf(peer)
+    if (theirs && theirs.timeline === known.timeline && theirs.lsn > end)
+      return `its WAL could not be measured beyond ${printLsn(known.lsn)}, and ${peer.name} has ${printLsn(theirs.lsn)}`
+  }
+  return null
 }
 
 /**

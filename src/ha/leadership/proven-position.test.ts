@@ -242,6 +242,18 @@ test('a crashed primary skips crash recovery, which would write WAL, and release
   assert.equal((await reverted.cycle()).rule, 'lock-released-found')
 })
 
+test('a crashed primary that cannot measure its WAL skips crash recovery only if an answering member may have more', async () => {
+  const recovers = async (s: Scene): Promise<boolean> => {
+    crashedPrimary(s).server.wal = null
+    await s.cycle()
+    return s.did('single user recovery')
+  }
+  assert.equal(await recovers(new Scene().leader('a').peer('b', { lsn: lsn(1001) })), false)
+  assert.equal(await recovers(new Scene().leader('a').peer('b', { lsn: lsn(0) })), true, 'a standby behind')
+  assert.equal(await recovers(new Scene().leader('a')), true, 'alone')
+  assert.equal(await recovers(quorum('a', 'b,c')), true, 'its standbys are down')
+})
+
 test("a crashed primary skips single-user crash recovery while a synchronous standby's position is unknown, or another member has more WAL", async () => {
   const s = crashedPrimary(quorum('a', 'b,c')).peer('b')
   await s.cycle()

@@ -105,7 +105,7 @@ export function clearUnreadWalEnd(memory: StartMemory): void {
  * Where the WAL ends according to the control file. After a crash the WAL may go on beyond this position. Its real end is known only when the
  * server has read it.
  */
-function endOfWal(control: ControlData): WalOnDisk | null {
+export function endOfWal(control: ControlData): WalOnDisk | null {
   const { checkpointLsn, checkpointTimeline, minRecoveryLsn, minRecoveryTimeline } = control
   // On a standby, the minimum recovery point may lie beyond the last checkpoint.
   if (minRecoveryLsn !== null && minRecoveryLsn > (checkpointLsn ?? 0))

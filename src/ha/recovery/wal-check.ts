@@ -4,14 +4,15 @@
  */
 import { isLocked } from '../../cluster/keys/view.ts'
 import { withBudget } from '../../ports/clock.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
 import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
 import { hasCrashed } from '../data/recovery-plan.ts'
-import { checkWal, isCountedBySyncKey, type PlannedStart } from '../data/wal-check-plan.ts'
+import { checkWal, isCountedBySyncKey, objectionToUnmeasuredWal, type PlannedStart } from '../data/wal-check-plan.ts'
 import { type IncompleteWalScope, NEW_COPY, setIncompleteWalMarker } from '../data/wal-doubt.ts'
 import { otherMembers } from '../leadership/facts/known-members.ts'
 import { askMembers } from '../leadership/gathering/ask-members.ts'
 import { type Cycle, holdsLock } from '../world.ts'
-import { recordWalEndOnDisk, setMeasuringWalEnd } from './start.ts'
+import { endOfWal, recordWalEndOnDisk, setMeasuringWalEnd } from './start.ts'
 
 export type WalCheckScope = IncompleteWalScope &
   Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'journal' | 'peers' | 'dataDirectory'>
@@ -48,14 +49,9 @@ export async function checkWalBeforeStart(
   const wal = await withBudget(clock, MEASURE_LIMIT_MS, signal, (budget) =>
     recovery.measureWal(null, budget.signal),
   ).finally(() => setMeasuringWalEnd(memory, false))
-  if (wal === null) return { mayRecover: true, wal }
+  if (wal === null) return { mayRecover: start === 'standby' || (await mayRecoverUnmeasured(c, start, signal)), wal }
   recordWalEndOnDisk(memory, wal)
-  const others = otherMembers({ view, settings, name, lockedView: memory.store.lockedView })
-  // The other members are asked for their positions if a reboot may have lost WAL. If this agent took the lock itself and still has it, the host
-  // has not rebooted.
-  const asksMembers = start === 'crash recovery' || (start === 'in place' && !memory.lease.taken)
-  const addresses = asksMembers ? others.flatMap(({ address }) => address ?? []) : []
-  const answers = await askMembers({ ...c, signal }, addresses)
+  const answers = mayHaveRebooted(c, start) ? await askOthers(c, signal) : []
   const crashed = wal.damage !== null && hasCrashed(await c.dataDirectory.controlData(signal))
   // `objection` says why the server must not recover as a primary. `doubt` is the marker to write if this member has lost WAL, or cannot read it.
   const { objection, doubt } = checkWal({ view, settings, name, wal, start, hasCrashed: crashed, answers })
@@ -68,6 +64,35 @@ export async function checkWalBeforeStart(
   log.warning(`PostgreSQL recovers as a standby, because ${objection}`)
   await archiveIfAnotherLeads(c, signal)
   return { mayRecover: false, wal }
+}
+
+/** A reboot may have lost WAL. If this agent took the lock itself and still has it, the host has not rebooted. */
+function mayHaveRebooted({ memory }: Pick<Cycle, 'memory'>, start: PlannedStart): boolean {
+  return start === 'crash recovery' || (start === 'in place' && !memory.lease.taken)
+}
+
+function askOthers(c: WalCheckScope, signal: AbortSignal): Promise<readonly PeerStatus[]> {
+  const { view, settings, name, memory } = c
+  const others = otherMembers({ view, settings, name, lockedView: memory.store.lockedView })
+  return askMembers({ ...c, signal }, others.flatMap(({ address }) => address ?? []))
+}
+
+/** Whether a former primary may recover as one although pg_waldump is missing, has failed or has taken too long. */
+async function mayRecoverUnmeasured(c: WalCheckScope, start: PlannedStart, signal: AbortSignal): Promise<boolean> {
+  const { view, settings, name, dataDirectory, log } = c
+  // In a pause the agent would not promote the standby. With a `backup_label`, a standby would wait for the end of that backup.
+  const mayLead = !isLocked(view) || holdsLock(c)
+  if (!mayLead || settings.paused || (await dataDirectory.hasBackupLabel())) return true
+  const control = await dataDirectory.controlData(signal)
+  const known = control && endOfWal(control)
+  const answers = mayHaveRebooted(c, start) || isCountedBySyncKey(c, name) ? await askOthers(c, signal) : []
+  const objection = known && objectionToUnmeasuredWal({ known, hasCrashed: hasCrashed(control), answers })
+  log.warning(
+    objection === null
+      ? 'The WAL could not be measured with pg_waldump. PostgreSQL recovers unchecked, because no member is known to have more'
+      : `PostgreSQL recovers as a standby, because ${objection}`,
+  )
+  return objection === null
 }
 
 /**

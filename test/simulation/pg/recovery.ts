@@ -46,7 +46,7 @@ export function simRecovery(local: Local, postgres: LocalServer, dataDirectory: 
     },
     measureWal: (_replayed, signal) =>
       readFile(local, { signal }, () => {
-        const at = server.files?.damaged ? null : server.files?.position
+        const at = server.files?.damaged || !server.canReadWal ? null : server.files?.position
         return at
           ? {
               lsn: walEnd(at.lsn),

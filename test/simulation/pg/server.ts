@@ -21,6 +21,8 @@ export class PgServer {
   prePromote = { ms: 1, passes: true }
   /** `false`: pg_rewind cannot be used, so the member takes a new copy instead. */
   canRewind = true
+  /** `false`: pg_waldump is missing, so the agent cannot read the WAL. */
+  canReadWal = true
   removal: RemovalSettings = { removeOnRewindFailure: true, removeOnDivergedTimelines: true }
   /** Fault: the disk of the data directory is unmounted for a while. This field keeps that disk's files until it is mounted again. */
   unmounted: { readonly files: DataFiles | null } | null = null
