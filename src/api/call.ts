@@ -10,10 +10,22 @@ import type { StatusText } from './monitoring/status-text.ts'
 import type { ApiRequest } from './request.ts'
 import type { ApiResponse } from './response.ts'
 
+/** What the client of a request may do. */
+export interface Caller {
+  readonly address: string
+  /** A client that may change the cluster also sees its secrets. */
+  mayWrite(): Promise<boolean>
+  /** Whether an API without any protection is called from no member's host; `null`: this agent cannot tell. */
+  isStranger(): Promise<boolean | null>
+  /** Without any protection, only root and the agent's user on this host may choose a program that the agent runs. */
+  mayRunPrograms(): Promise<boolean>
+}
+
 /** The context of one REST request: all that its handler can reach. */
 export interface Call<Control extends ReadingControl = AgentControl> {
   /** The agent's operations. A `ReadingControl` has only those that change nothing. */
   readonly control: Control
+  readonly caller: Caller
   readonly clock: Clock
   readonly log: Log
   /** Runs the status query on PostgreSQL, which concurrent requests share. */
@@ -27,7 +39,7 @@ export interface Call<Control extends ReadingControl = AgentControl> {
   readonly signal: AbortSignal
   /** Returns the OpenAPI description, or `null` if it is not installed. */
   readonly openApi: () => Promise<Buffer | null>
-  /** `guarded` means that changes need a password or a certificate. With `open`, any client may make them. */
+  /** `guarded` means that changes need a password or a certificate. With `open`, only the client's address counts. */
   readonly access: 'open' | 'guarded'
   /** Returns the compressed dashboard page, or `null` if it is not installed. */
   readonly page: () => Promise<Buffer | null>

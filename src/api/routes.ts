@@ -53,6 +53,11 @@ export interface Route<Control extends ReadingControl = AgentControl> {
   readonly readsBody: boolean
   /** The route also accepts the credentials of `restapi.routers`, which no other route does. */
   readonly isForRouters?: true
+  /**
+   * An API without any protection does not limit this route to the members' hosts, because a refusal of the wrong
+   * caller would cost an outage. The route changes nothing in the cluster, or its handler checks the message.
+   */
+  readonly admitsAnyAddress?: true
 }
 
 /** `matriarch observe` serves these paths in place of `ROUTES`, and only for GET, HEAD and OPTIONS. */
@@ -93,13 +98,13 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
   readiness: { GET: openRoute(ready) },
   failsafe: {
     GET: openRoute(failsafe),
-    POST: { handler: grantFailsafe, guard: 'members-of-failsafe', readsBody: true },
+    POST: { handler: grantFailsafe, guard: 'members-of-failsafe', readsBody: true, admitsAnyAddress: true },
     // A failsafe consent (POST) can only delay a failover, but its end (DELETE) allows one. So here `allowlist_include_members` limits the callers
     // even without `restapi.allowlist`.
     DELETE: { handler: endFailsafe, guard: 'only-members-of-failsafe', readsBody: true },
   },
   // The heartbeats of fast failover have to get through while the DCS does not answer, and are too frequent to be journalled.
-  'peer-lease': { POST: { handler: peerLease, guard: 'last-known-members', readsBody: true } },
+  'peer-lease': { POST: { handler: peerLease, guard: 'last-known-members', readsBody: true, admitsAnyAddress: true } },
   reload: { POST: guardedRoute(reload, NO_BODY) },
   restart: { POST: guardedRoute(restart), DELETE: guardedRoute(cancelRestart, NO_BODY) },
   bootstrap: { POST: guardedRoute(bootstrap, NO_BODY) },
@@ -110,14 +115,15 @@ export const ROUTES: Readonly<Record<string, Partial<Readonly<Record<Method, Rou
   failover: { POST: guardedRoute(failover) },
   // Even GET has access control here, because a switchover waits a moment for every router that has polled this route.
   routing: {
-    GET: { ...guardedRoute(routing, NO_BODY), isForRouters: true },
-    POST: { ...guardedRoute(routingAnswer), isForRouters: true },
+    GET: { ...guardedRoute(routing, NO_BODY), isForRouters: true, admitsAnyAddress: true },
+    POST: { ...guardedRoute(routingAnswer), isForRouters: true, admitsAnyAddress: true },
   },
   'routing-status': { GET: openRoute(routingStatus) },
   citus: { POST: guardedRoute(workerEvent) },
   // Patroni also serves `/citus` as `/mpp`.
   mpp: { POST: guardedRoute(workerEvent) },
-  upgrade: { POST: guardedRoute(followUpgrade, NO_BODY) },
+  // This only applies sooner what the DCS records, and a cutover holds the clients until it is answered.
+  upgrade: { POST: { ...guardedRoute(followUpgrade, NO_BODY), admitsAnyAddress: true } },
   'rejoin-check': { POST: guardedRoute(checkRejoin) },
   sigterm: { POST: guardedRoute(sigterm, NO_BODY) },
   'openapi.yaml': { GET: openRoute(description) },

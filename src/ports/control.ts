@@ -174,6 +174,8 @@ export interface AgentControl {
   journal?(sinceMs: number): readonly CycleRecord[]
   /** Maps member names to REST URLs as the DCS last listed them, also during a DCS outage. */
   knownMembers?(): Readonly<Record<string, string>>
+  /** The REST URLs in the other groups of a Citus formation, and in the other cluster of an upgrade. */
+  relatedMembers?(budget: Budget): Promise<readonly string[]>
   /** Records in the journal which client asked for which change. */
   noteRequest?(request: NonNullable<Seen['REST request']>): void
   /** Runs a probe for a primary that suspects a stall. */
@@ -227,7 +229,7 @@ export interface AgentControl {
 export interface ReadingControl
   extends Pick<
     AgentControl,
-    'status' | 'observe' | 'loadView' | 'insight' | 'journal' | 'knownMembers' | 'noteRequest'
+    'status' | 'observe' | 'loadView' | 'insight' | 'journal' | 'knownMembers' | 'relatedMembers' | 'noteRequest'
   > {
   readonly warming?: Pick<WarmingApi, 'warmth'> | undefined
   readonly certificates?: Pick<CertificateApi, 'expiries'> | undefined

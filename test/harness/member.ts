@@ -278,7 +278,12 @@ export function memberConfig(place: MemberPlace, options: ConfigOptions): Config
   return {
     scope: place.scope,
     name: place.name,
-    restapi: { listen: `${address}:${place.apiPort}`, connect_address: `${address}:${place.apiPort}` },
+    restapi: {
+      listen: `${address}:${place.apiPort}`,
+      connect_address: `${address}:${place.apiPort}`,
+      // The test calls a member in a network namespace from a host that is no member.
+      ...(place.host.namespace === null ? {} : { allowlist: ['0.0.0.0/0'] }),
+    },
     ...store,
     bootstrap: {
       dcs: {

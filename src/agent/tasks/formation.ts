@@ -23,6 +23,8 @@ export interface Formation {
   readonly coordinator: Coordinator
   /** A member of the coordinator group receives the workers' messages through this. It is `null` on a worker. */
   readonly api: CoordinatorApi | null
+  /** The REST URLs of the members of all groups, or none while the DCS does not answer. */
+  members(budget: Budget): Promise<readonly string[]>
   /** The agent calls this after each cycle. On the coordinator's leader it starts a reconciliation of `pg_dist_node` with the DCS. */
   notice(): void
   /** The local configuration was read again. */
@@ -33,6 +35,7 @@ export interface Formation {
 export const NO_FORMATION: Formation = {
   coordinator: NO_COORDINATOR,
   api: null,
+  members: async () => [],
   notice: () => {},
   reload: () => {},
   end: async () => {},
@@ -75,6 +78,7 @@ function asCoordinator({ config, clock, open, server, log, ha }: Parts, database
   return {
     coordinator: NO_COORDINATOR,
     api: keeper,
+    members: (budget) => membersIn(store, budget),
     notice: () => keeper.afterCycle(),
     reload: (section) => store.reload(section),
     end: async () => {
@@ -86,6 +90,7 @@ function asCoordinator({ config, clock, open, server, log, ha }: Parts, database
 
 function asWorker({ config, clock, open, ask, log, ha }: Parts, group: number): Formation {
   const store = connectedOnFirstUse(open({ group: 0, prefix: storePrefix(config.namespace, config.scope, 0) }))
+  const groups = connectedOnFirstUse(open({ group: null, prefix: storePrefix(config.namespace, config.scope, null) }))
   const notifier = new CoordinatorNotifier({
     clock,
     log,
@@ -98,10 +103,20 @@ function asWorker({ config, clock, open, ask, log, ha }: Parts, group: number): 
   return {
     coordinator: notifier,
     api: null,
+    members: (budget) => membersIn(groups, budget),
     notice: () => {},
-    reload: (section) => store.reload(section),
-    end: () => store.close(),
+    reload: (section) => {
+      store.reload(section)
+      groups.reload(section)
+    },
+    end: async () => void (await Promise.all([store.close(), groups.close()])),
   }
+}
+
+async function membersIn(store: ReturnType<typeof connectedOnFirstUse>, budget: Budget): Promise<readonly string[]> {
+  const read = await store.ask(budget, (one) => one.loadGroups(budget))
+  const views = read.kind === 'done' ? [...read.value.values()] : []
+  return views.flatMap(({ members }) => members.flatMap(({ data }) => data.apiUrl ?? []))
 }
 
 function isWritable(ha: Pick<Ha, 'memory' | 'clock' | 'postgres'>): boolean {

@@ -7,9 +7,9 @@ import { type AccessRules, accessDenial, clientAddress } from './access.ts'
 import { Allowlist } from './allowlist.ts'
 import { denial } from './guard.ts'
 
-const OPEN: AccessRules = { addresses: null, needsCertificate: false, credentials: [] }
+const OPEN: AccessRules = { isAddressAllowed: true, needsCertificate: false, credentials: [] }
 const LOCKED: AccessRules = {
-  addresses: { has: (address) => address === '10.0.0.1' },
+  isAddressAllowed: true,
   needsCertificate: true,
   credentials: [{ username: 'admin', password: 's3crét' }],
 }
@@ -41,7 +41,7 @@ const CASES: readonly (readonly [title: string, client: typeof NEAR, header: str
 describe('4 access control', () => {
   for (const [title, client, header, answer] of CASES)
     test(`${title}: ${answer === 'may' ? 'allowed' : answer}`, () => {
-      const denied = accessDenial(client, header, LOCKED)
+      const denied = accessDenial(client, header, { ...LOCKED, isAddressAllowed: client.address === NEAR.address })
       assert.equal(denied ? `${denied.status} ${String(denied.body)}` : 'may', answer)
       const challenge = denied?.status === 401 ? [['WWW-Authenticate', 'Basic realm="Patroni"']] : []
       assert.deepEqual(denied?.headers ?? [], challenge)
@@ -89,9 +89,8 @@ describe('4 address filter', () => {
   for (const [entry, inside, outside] of ENTRIES)
     test(entry, async () => {
       const { made } = await allowlist([entry], { 'db.example': ['10.5.0.1', '2001:db8::7'] })
-      const filter = await made.allowed([])
-      for (const address of inside) assert.equal(filter.has(address), true, address)
-      for (const address of [...outside, '', 'nonsense']) assert.equal(filter.has(address), false, address)
+      for (const address of inside) assert.equal(await made.admits(address, []), true, address)
+      for (const address of [...outside, '', 'nonsense']) assert.equal(await made.admits(address, []), false, address)
     })
 
   test('invalid entries of restapi.allowlist are logged and skipped, and a list of only invalid entries admits no client', async () => {
@@ -104,18 +103,19 @@ describe('4 address filter', () => {
       'ERROR: restapi.allowlist: gone.example has no address in DNS, and admits no client until it has one',
     ])
     assert.equal(made.isConfigured, true)
-    assert.equal((await made.allowed([])).has('10.0.0.1'), false)
+    assert.equal(await made.admits('10.0.0.1', []), null)
   })
 
-  test('if the DNS lookup of a host name in the allowlist hangs, the other entries still admit their clients after 2 s', async () => {
+  test('if the DNS lookup of a host name in the allowlist hangs, the other entries still admit their clients at once', async () => {
     const clock = new ManualClock()
     const made = new Allowlist({ addresses: () => new Promise(() => {}) }, clock, keptLog())
     const configured = made.configure(['slow.example', '10.0.0.1'])
     await clock.advance(2_000)
     await configured
-    const filter = made.allowed([])
+    assert.equal(await made.admits('10.0.0.1', []), true)
+    const other = made.admits('10.0.0.2', [])
     await clock.advance(2_000)
-    assert.equal((await filter).has('10.0.0.1'), true)
+    assert.equal(await other, null)
     await settle()
   })
 

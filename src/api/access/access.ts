@@ -11,8 +11,7 @@ export interface Client {
 }
 
 export interface AccessRules {
-  /** With `null`, every address is allowed. */
-  readonly addresses: { has(address: string): boolean } | null
+  readonly isAddressAllowed: boolean
   readonly needsCertificate: boolean
   /** Any one of these is enough. With an empty list, no password is needed. */
   readonly credentials: readonly Credentials[]
@@ -28,7 +27,7 @@ export function accessDenial(
   authorization: string | undefined,
   rules: AccessRules,
 ): ApiResponse | null {
-  if (rules.addresses && !rules.addresses.has(client.address)) return text(403, 'Access is denied')
+  if (!rules.isAddressAllowed) return text(403, 'Access is denied')
   if (rules.needsCertificate && !client.hasCertificate) return text(403, 'client certificate required')
   if (rules.credentials.length === 0) return null
   if (authorization === undefined) return unauthorized('no auth header received')

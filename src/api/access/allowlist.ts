@@ -68,24 +68,27 @@ export class Allowlist {
   }
 
   /**
-   * Resolves the host names, and returns the set of addresses that are allowed now.
-   * @param memberHosts the hosts of members' URLs, which are allowed as well
+   * Whether an entry, or one of `memberHosts`, has this address. DNS is asked only if no literal entry has it, and a
+   * name that is slow to resolve delays no match of another.
+   * @returns `null` if none has it, but a name could not be resolved
    */
-  async allowed(memberHosts: readonly string[]): Promise<{ has(address: string): boolean }> {
-    const list = new BlockList()
-    const names: string[] = []
-    for (const entry of [...this.#entries, ...memberHosts.map(parseEntry)]) {
-      if (entry.kind === 'network') list.addSubnet(entry.address, entry.bits, family(entry.address))
-      else if (entry.kind === 'address') list.addAddress(entry.address, family(entry.address))
-      else if (entry.kind === 'name') names.push(entry.name)
-    }
-    const resolved = await Promise.all(names.map((name) => this.#addressesOf(name)))
-    for (const address of resolved.flat()) if (isIP(address)) list.addAddress(address, family(address))
-    return { has: (address) => isIP(address) !== 0 && list.check(address, family(address)) }
+  async admits(address: string, memberHosts: readonly string[], lookupMs = LOOKUP_LIMIT_MS): Promise<boolean | null> {
+    if (isIP(address) === 0) return false
+    const entries = [...this.#entries, ...[...new Set(memberHosts)].map(parseEntry)]
+    if (contains(entries, address)) return true
+    const names = entries.flatMap((entry) => (entry.kind === 'name' ? [entry.name] : []))
+    const lookups = names.map(async (name) => {
+      const found = await this.#addressesOf(name, lookupMs)
+      return found.length === 0 ? null : contains(found.map(parseEntry), address)
+    })
+    return new Promise((resolve) => {
+      for (const lookup of lookups) void lookup.then((isMatch) => isMatch && resolve(true))
+      void Promise.all(lookups).then((all) => resolve(all.includes(true) || (all.includes(null) ? null : false)))
+    })
   }
 
   /** Returns an empty list if the name does not resolve in time. */
-  async #addressesOf(name: string): Promise<readonly string[]> {
+  async #addressesOf(name: string, limitMs = LOOKUP_LIMIT_MS): Promise<readonly string[]> {
     const limit = new AbortController()
     try {
       return await Promise.race([
@@ -93,12 +96,21 @@ export class Allowlist {
           (found) => found.map(({ address }) => address),
           () => [],
         ),
-        this.#clock.sleep(LOOKUP_LIMIT_MS, limit.signal).then(() => []),
+        this.#clock.sleep(limitMs, limit.signal).then(() => []),
       ])
     } finally {
       limit.abort()
     }
   }
+}
+
+function contains(entries: readonly Entry[], address: string): boolean {
+  const list = new BlockList()
+  for (const entry of entries) {
+    if (entry.kind === 'network') list.addSubnet(entry.address, entry.bits, family(entry.address))
+    else if (entry.kind === 'address') list.addAddress(entry.address, family(entry.address))
+  }
+  return list.check(address, family(address))
 }
 
 function family(address: string): 'ipv4' | 'ipv6' {

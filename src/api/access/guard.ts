@@ -29,19 +29,29 @@ export async function denial(
     /** The route also accepts the credentials of `restapi.routers`. */
     readonly isForRouters?: boolean
   },
+  lookupMs?: number,
 ): Promise<ApiResponse | null> {
   const { config, allowlist, status } = world
+  const members = config.allowlistIncludeMembers ? memberHosts(guard, status, world.knownMembers?.()) : []
   const rules: AccessRules = {
-    addresses: isFiltered(guard, config, allowlist)
-      ? await allowlist.allowed(
-          config.allowlistIncludeMembers ? memberHosts(guard, status, world.knownMembers?.()) : [],
-        )
-      : null,
-    needsCertificate: config.certfile !== null && config.verifyClient !== 'none',
+    isAddressAllowed:
+      !isFiltered(guard, config, allowlist) || (await allowlist.admits(client.address, members, lookupMs)) === true,
+    needsCertificate: needsCertificate(config),
     credentials: [config.authentication, world.isForRouters ? config.routers : null].filter((user) => user !== null),
   }
   return accessDenial(client, authorization, rules)
 }
+
+const needsCertificate = ({ certfile, verifyClient }: RestapiConfig): boolean =>
+  certfile !== null && verifyClient !== 'none'
+
+/** Whether changes need a password or a client certificate. */
+export const needsCredentials = (config: RestapiConfig): boolean =>
+  config.authentication !== null || needsCertificate(config)
+
+/** Whether the user has not said who may make changes. Then members.ts decides. */
+export const isUnprotected = (config: RestapiConfig): boolean =>
+  !needsCredentials(config) && config.allowlist.length === 0 && !config.allowlistIncludeMembers
 
 /** Lists the hosts by which this member and the others are reached. */
 export function knownHosts({ connectAddress }: RestapiConfig, status: MemberStatus): string[] {
@@ -70,7 +80,7 @@ function memberHosts(
   return urls.flatMap((url) => (typeof url === 'string' ? [hostOf(url) ?? []].flat() : []))
 }
 
-function topologyUrls(status: MemberStatus): Readonly<Record<string, unknown>> {
+export function topologyUrls(status: MemberStatus): Readonly<Record<string, unknown>> {
   const topology = failsafeTopology(status)
   return isObject(topology) ? topology : {}
 }

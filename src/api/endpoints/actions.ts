@@ -1,4 +1,8 @@
-import { isTruthy, parseBool } from '../../cluster/text/values.ts'
+import { memberNamed } from '../../cluster/keys/view.ts'
+import { hostOf } from '../../cluster/text/host-port.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { isTruthy, parseBool, textForm } from '../../cluster/text/values.ts'
+import { rememberedMembers, strangerRefusal } from '../access/members.ts'
 import { parseBody } from '../body.ts'
 import { type Call, type Handler, withDetachedBudget } from '../call.ts'
 import type { ApiRequest } from '../request.ts'
@@ -86,7 +90,7 @@ export const setSuperuserPassword: Handler = async (_request, call) => {
 }
 
 /** With `POST /failsafe`, a primary that has lost the DCS asks this member whether it may stay the primary (spec rest-api.md 15). */
-export const grantFailsafe: Handler = (request: ApiRequest, call: Call): ApiResponse => {
+export const grantFailsafe: Handler = async (request, call) => {
   const { control, status } = call
   if (!status.settings.failsafeMode) return errorPage(502)
   const body = parseBody(request.body, 'required')
@@ -95,9 +99,40 @@ export const grantFailsafe: Handler = (request: ApiRequest, call: Call): ApiResp
     (key) => typeof body.object[key] !== 'string' || !isTruthy(body.object[key]),
   )
   if (missing.length > 0) return text(400, `missing in the body: ${missing.join(', ')}`)
-  const answer = control.receiveFailsafe(body.object)
+  const isStranger = await call.caller.isStranger()
+  const message = isStranger === false ? body.object : await confirmedFailsafe(body.object, call, isStranger)
+  if (!message) return strangerRefusal(call.caller.address)
+  const answer = control.receiveFailsafe(message)
   // The header `lsn` tells the primary this member's WAL position.
   return text(answer.status, answer.body, answer.lsn === null ? [] : [['lsn', String(answer.lsn)]])
+}
+
+/** The primary waits 2 s for a consent. */
+const CONFIRM_LIMIT_MS = 1_500
+
+/**
+ * A primary behind NAT calls from no known address, and a refusal would stop it. So its request counts if the member
+ * that it names says that it leads. If this agent cannot tell the members' addresses, it consents without that proof.
+ * @returns the request without what a forger could abuse: the slots' positions, and the address to stream from
+ */
+async function confirmedFailsafe(message: JsonObject, call: Call, isStranger: true | null): Promise<JsonObject | null> {
+  const { slots: _slots, ...claim } = message
+  const [name = '', apiUrl = '', connUrl = ''] = ['name', 'api_url', 'conn_url'].map((key) =>
+    textForm(claim[key] ?? ''),
+  )
+  const { insight } = call.control
+  const members = rememberedMembers(call.control)
+  if (members.length > 0 && !members.some((member) => member[0] === name && member[1] === apiUrl)) return null
+  if (!URL.canParse(connUrl) || hostOf(apiUrl) === null) return null
+  if (isStranger) {
+    const reply = await withDetachedBudget(call, CONFIRM_LIMIT_MS, (budget) =>
+      insight.ask(apiUrl, { method: 'GET', endpoint: 'leader' }, budget),
+    )
+    if (reply.kind !== 'answered' || reply.status !== 200) return null
+  }
+  const view = insight.view()
+  const onItsHost = `postgres://${new URL(apiUrl).hostname}:${new URL(connUrl).port || 5432}/postgres`
+  return { ...claim, conn_url: (view && memberNamed(view, name)?.data.connUrl) ?? onItsHost }
 }
 
 /**

@@ -1,5 +1,6 @@
 import type { Version } from '../../cluster/keys/stored.ts'
 import type { ClusterView } from '../../cluster/keys/view.ts'
+import { keysThatMayRunPrograms, whyHiddenIsRefused } from '../../cluster/settings/harmless.ts'
 import { invalidSettings } from '../../cluster/settings/setting-table.ts'
 import { MINIMUM_GUARDED_TIMING } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -8,6 +9,7 @@ import { at } from '../../config/document-path.ts'
 import { readDynamic } from '../../config/dynamic.ts'
 import { sameDocument } from '../../config/merge.ts'
 import { patchedConfig, withStoredState } from '../../config/stored-state.ts'
+import { programRefusal } from '../access/members.ts'
 import { parseBody } from '../body.ts'
 import { type Call, freshView, type Handler, withRequestBudget } from '../call.ts'
 import type { ApiRequest } from '../request.ts'
@@ -17,7 +19,9 @@ import { type ApiResponse, errorPage, json, storeUnavailable, text } from '../re
 export const readConfig: Handler = async (_request, call) => {
   const view = call.status.view ?? (await freshView(call))
   if (!view) return storeUnavailable()
-  return view.config?.valid ? json(200, view.config.document) : errorPage(502)
+  if (!view.config?.valid) return errorPage(502)
+  const { document } = view.config
+  return json(200, document)
 }
 
 /** `PATCH /config` merges the patch and writes the result with compare-and-set (spec rest-api.md 9.1). */
@@ -30,7 +34,7 @@ export const patchConfig: Handler = (request, call) =>
     const { document, version } = current
     const merged = patchedConfig(document, patch)
     if (!sameDocument(merged, document)) {
-      const invalid = refuseInvalid(document, merged)
+      const invalid = await refuseChange(document, merged, call)
       if (invalid) return invalid
       const written = await withRequestBudget(call, writeLimitMs(call), (budget) =>
         call.control.dcs.writeConfig(merged, version, budget),
@@ -68,7 +72,7 @@ export const replaceConfig: Handler = (request, call) =>
       const current = configInForce(view, call)
       const document = current ? withStoredState(current.document, proposed) : proposed
       if (!view.config?.valid || !sameDocument(view.config.document, document)) {
-        const invalid = refuseInvalid(current?.document ?? {}, document)
+        const invalid = await refuseChange(current?.document ?? {}, document, call)
         if (invalid) return invalid
         const written = await withRequestBudget(call, writeLimitMs(call), (budget) =>
           call.control.dcs.writeConfig(document, current?.version ?? null, budget),
@@ -93,6 +97,15 @@ function warnOfUnusable(document: JsonObject, call: Call): void {
     call.log.warning(
       `In the configuration that was stored: ${path.length === 0 ? '' : `${path.join('.')}: `}${message}`,
     )
+}
+
+async function refuseChange(before: JsonObject, after: JsonObject, { caller }: Call): Promise<ApiResponse | null> {
+  const hidden = whyHiddenIsRefused(before, after)
+  if (hidden !== null) return text(400, hidden)
+  const risky = keysThatMayRunPrograms(before, after)
+  if (risky.length > 0 && !(await caller.mayRunPrograms()))
+    return programRefusal(`the change of ${risky.join(', ')}`, caller.address)
+  return refuseInvalid(before, after)
 }
 
 /**

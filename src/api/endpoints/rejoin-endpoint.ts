@@ -1,3 +1,6 @@
+import { realpath, stat } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { programRefusal } from '../access/members.ts'
 import { parseBody } from '../body.ts'
 import { type Handler, withRequestBudget } from '../call.ts'
 import { errorPage, json, text } from '../response.ts'
@@ -15,8 +18,21 @@ export const checkRejoin: Handler = async (request, call) => {
     return text(400, 'expected {"major": 17, "bytes": 1000000}, and optionally "bin_dir"')
   const { obstaclesToRejoin } = call.control
   if (!obstaclesToRejoin) return text(503, 'this agent takes no part in upgrades')
-  const copy = { major, binDir, bytes }
+  const checkedDir = binDir === null || (await call.caller.mayRunPrograms()) ? binDir : await installedDir(binDir)
+  if (checkedDir === undefined)
+    return programRefusal(`bin_dir ${binDir}, which is missing or writable by other users,`, call.caller.address)
+  const copy = { major, binDir: checkedDir, bytes }
   return json(200, {
     obstacles: await withRequestBudget(call, LIMIT_MS, ({ signal }) => obstaclesToRejoin(copy, signal)),
   })
+}
+
+/** The check runs the programs in `bin_dir`. Returns its real path if only root and the agent's user can put one there. */
+async function installedDir(path: string): Promise<string | undefined> {
+  const real = await realpath(path).catch(() => undefined)
+  for (let folder = real; folder !== undefined && folder !== '/'; folder = dirname(folder)) {
+    const found = await stat(folder).catch(() => null)
+    if (!found || ![0, process.geteuid?.()].includes(found.uid) || (found.mode & 0o022) !== 0) return undefined
+  }
+  return real
 }

@@ -1,12 +1,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { TLSSocket } from 'node:tls'
 import { RESTART_PURPOSES, type RestartPurpose } from '../../cluster/reports/journal-event.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import type { MemberStatus, ReadingControl } from '../../ports/control.ts'
-import { type Client, clientAddress } from '../access/access.ts'
-import { denial, knownHosts } from '../access/guard.ts'
-import { isFromForeignPage } from '../access/web-page.ts'
+import type { ReadingControl } from '../../ports/control.ts'
+import { clientAddress } from '../access/access.ts'
+import { HttpCaller } from '../access/caller.ts'
 import { NO_BODY, parseTargetCached, type RequestBody, type Target } from '../request.ts'
 import { type ApiResponse, bare, errorPage, text, unsupportedMethod } from '../response.ts'
 import { findRoute, type ReadOnlySite, type Route } from '../routes.ts'
@@ -108,9 +106,10 @@ function callHandler<Control extends ReadingControl>(
   // Only the route of fast failover has the guard `last-known-members`. Its heartbeats come several times a second, and neither their access control
   // nor their handler needs the agent's status.
   const status = route.guard === 'last-known-members' ? null : service.control.status()
-  const call = new LiveCall(service, status, response)
+  const caller: HttpCaller = new HttpCaller(message, service, () => call.status)
+  const call = new LiveCall(service, status, response, caller)
   if (route.guard === null) return route.handler({ method, ...target, body: NO_BODY }, call)
-  return accessRefusal(message, route, () => call.status, service).then(async (refusal) => {
+  return caller.refusal(route).then(async (refusal) => {
     if (refusal) return refusal
     // The journal records each client that asks for a change. Requests of routers are left out, and so are the failsafe calls and the heartbeats,
     // which have other guards than `members-of-view`.
@@ -118,7 +117,7 @@ function callHandler<Control extends ReadingControl>(
       service.control.noteRequest?.({
         request: `${method} /${target.segment}${forwardedActionText(target)}`,
         by: service.config.authentication?.username ?? null,
-        from: clientOf(message).address,
+        from: caller.address,
         ...purposeOf(target),
       })
     const body = await readBody(message, route, service)
@@ -137,42 +136,6 @@ function forwardedActionText({ segment, query }: Target): string {
 function purposeOf({ segment, query }: Target): { readonly for?: RestartPurpose } {
   const purpose = RESTART_PURPOSES.find((known) => known === query.get('for'))
   return segment === 'restart' && purpose ? { for: purpose } : {}
-}
-
-/** Returns the answer that refuses this request, or nothing if the client may use the route. */
-async function accessRefusal(
-  message: IncomingMessage,
-  route: Omit<Route, 'handler'>,
-  status: () => MemberStatus,
-  service: Service<ReadingControl>,
-) {
-  const { config, allowlist } = service
-  if (isFromForeignPage(message.headers, () => knownHosts(config, status())))
-    return text(403, 'this was sent by a web page of another site, which may not do it')
-  const { authorization } = message.headers
-  const world = {
-    config,
-    allowlist,
-    status,
-    knownMembers: () => service.control.knownMembers?.(),
-    isForRouters: route.isForRouters === true,
-  }
-  const refusal = await denial(route.guard ?? 'members-of-view', clientOf(message), authorization, world)
-  // The dashboard asks for the password itself. With WWW-Authenticate the browser would ask, and would then send the password for every page.
-  return refusal && message.headers['x-matriarch'] !== undefined ? { ...refusal, headers: [] } : refusal
-}
-
-function clientOf({ socket }: IncomingMessage): Client {
-  return { address: clientAddress(socket.remoteAddress), hasCertificate: hasCertificate(socket as TLSSocket) }
-}
-
-/** The TLS library counts a resumed session without a certificate as authorized, so this also checks that there is a certificate. */
-export function hasCertificate(socket: TLSSocket): boolean {
-  return socket.authorized && hasPeerCertificate(socket)
-}
-
-export function hasPeerCertificate(socket: TLSSocket): boolean {
-  return Object.keys(socket.getPeerCertificate()).length > 0
 }
 
 /**

@@ -2,13 +2,14 @@ import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import { test } from 'node:test'
 import type { MemberStatus } from '../../ports/control.ts'
+import { TRUSTED } from '../testing/ask.ts'
 import { LiveCall } from './live-call.ts'
 import type { Service } from './service.ts'
 
 function callOn(destroyed: boolean) {
   const waiting = new Set<AbortController>()
   const wire = Object.assign(new EventEmitter(), { destroyed })
-  const { signal } = new LiveCall({ waiting } as Service, {} as MemberStatus, wire)
+  const { signal } = new LiveCall({ waiting } as Service, {} as MemberStatus, wire, TRUSTED)
   return { signal, waiting, wire }
 }
 

@@ -1,7 +1,8 @@
 import type { Clock } from '../../ports/clock.ts'
 import type { MemberStatus, ReadingControl } from '../../ports/control.ts'
 import type { Log } from '../../ports/log.ts'
-import type { Call } from '../call.ts'
+import { needsCredentials } from '../access/guard.ts'
+import type { Call, Caller } from '../call.ts'
 import type { Dashboard } from '../dashboard/survey.ts'
 import type { Observer } from '../monitoring/observer.ts'
 import type { StatusText } from '../monitoring/status-text.ts'
@@ -18,13 +19,15 @@ export interface ClientConnection {
  * disconnects is created on first use, because most handlers never read it.
  */
 export class LiveCall<Control extends ReadingControl> implements Call<Control> {
+  readonly caller: Caller
   #status: MemberStatus | null
   readonly #service: Service<Control>
   readonly #connection: ClientConnection
   #abort: AbortController | null = null
 
   /** @param status the member's status; with `null`, the agent is asked for it when a handler first reads it */
-  constructor(service: Service<Control>, status: MemberStatus | null, connection: ClientConnection) {
+  constructor(service: Service<Control>, status: MemberStatus | null, connection: ClientConnection, caller: Caller) {
+    this.caller = caller
     this.#status = status
     this.#service = service
     this.#connection = connection
@@ -61,8 +64,7 @@ export class LiveCall<Control extends ReadingControl> implements Call<Control> {
 
   /** `guarded` means that the API is configured with a password or with client certificates. */
   get access(): Call['access'] {
-    const { authentication, certfile, verifyClient } = this.#service.config
-    return authentication !== null || (certfile !== null && verifyClient !== 'none') ? 'guarded' : 'open'
+    return needsCredentials(this.#service.config) ? 'guarded' : 'open'
   }
 
   get page(): () => Promise<Buffer | null> {

@@ -1,3 +1,4 @@
+import type { Instant } from '../../cluster/time.ts'
 import type { RestapiConfig } from '../../config/types.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { AgentControl, ReadingControl } from '../../ports/control.ts'
@@ -23,6 +24,8 @@ export interface RestServerState {
   readonly unread: UnreadAnswers
   /** The size of all request bodies that are being read. */
   bodyBytes: number
+  /** The last read of the members' hosts for a client that this agent did not know. */
+  hostsInDcs?: { readonly at: Instant; readonly hosts: Promise<readonly string[]> }
   config: RestapiConfig
   headers: HeaderSettings
   /** If this is set, no connection is kept alive any more. */

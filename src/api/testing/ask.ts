@@ -19,7 +19,15 @@ export interface Asking {
   readonly openApi?: string
   readonly page?: string
   readonly access?: Call['access']
+  readonly caller?: Partial<Call['caller']>
   readonly dashboard?: Dashboard
+}
+
+export const TRUSTED: Call['caller'] = {
+  address: '192.0.2.9',
+  mayWrite: async () => true,
+  isStranger: async () => false,
+  mayRunPrograms: async () => true,
 }
 
 export type TextAnswer = ApiResponse & { readonly body: string }
@@ -34,6 +42,7 @@ export async function ask(line: string, body?: JsonObject | string, asking: Aski
   const clock = asking.clock ?? new ManualClock()
   const call: Call = {
     control: agent,
+    caller: { ...TRUSTED, ...asking.caller },
     clock,
     log: asking.log ?? keptLog(),
     observer: new Observer(agent, clock),

@@ -2,8 +2,9 @@
  * One invalid value in postgresql.conf keeps a server from starting. So the agent checks each value against a built-in table of types and ranges by
  * version (parameter-table.ts) before it writes the file.
  */
+
+import { SERVER_PARAMETERS } from '../../cluster/settings/parameter-table.ts'
 import { parseBool, parseInteger, parseReal } from '../../cluster/text/values.ts'
-import { SERVER_PARAMETERS } from './parameter-table.ts'
 import { RECOVERY_NAMES } from './recovery-names.ts'
 
 type Kind =
