@@ -6,8 +6,9 @@
 import { slotName } from '../cluster/connections/slot-name.ts'
 import type { SlotRecords } from '../cluster/keys/logical-slots.ts'
 import { isVersionBelow } from '../cluster/keys/member.ts'
-import { type LastLeader, NO_STATUS, type Status, withSlotRecords } from '../cluster/keys/status.ts'
+import { type LastLeader, NO_STATUS, type Status, withRemovedSlots, withSlotRecords } from '../cluster/keys/status.ts'
 import { parsePartnerSite, serversOf } from '../cluster/partner-site.ts'
+import { removedSlotRecords } from '../cluster/removed-slots.ts'
 import { oldestUnarchived } from '../cluster/wal/archiving.ts'
 import { type Lsn, ZERO_LSN } from '../cluster/wal/lsn.ts'
 import { highestCredible, type Timeline, timeline, UNKNOWN_TIMELINE } from '../cluster/wal/timeline.ts'
@@ -46,13 +47,17 @@ async function currentStatus(c: StatusScope, hasHistory = false): Promise<Status
   const permanentOnly = c.settings.memberSlotsTtlMs <= 0
   // This leader's own position is held back until it is promoted and the `history` key says where its timeline began (`lacksTimeline`).
   const keepsLastPrimaryLsn = seen.inRecovery || (!hasHistory && lacksTimeline(c.view, seen))
+  const records = currentSlotRecords(c, seen)
   return {
     lastLsn: keepsLastPrimaryLsn ? positionBeforePromotion(c, walPosition(seen)) : walPosition(seen),
     // The old primary's shutdown position stays in the key, because the successor may still die before its promotion ends.
     ...(seen.inRecovery && !c.settings.standbyCluster && shutdownLsn !== undefined ? { shutdownLsn } : {}),
     slots: slots && permanentOnly ? onlyPermanent(c, slots) : slots,
     retainSlots: slots ? retainedSlots(c, Object.keys(slots)) : [],
-    ...withSlotRecords(currentSlotRecords(c, seen)),
+    ...withSlotRecords(records),
+    ...withRemovedSlots(
+      seen.inRecovery ? c.view.status.removedSlots : removedSlotRecords(c.view.status, records, c.settings, seen),
+    ),
     ...highestTimelineField(c, c.view.status, seen.timeline),
     ...followedTimelineField(followedTimeline(c, seen)),
     ...lastFailovers(c.view.status),
@@ -205,6 +210,7 @@ export async function writeLastLsn(
     slots: stored?.slots ?? null,
     retainSlots: stored?.retainSlots ?? [],
     ...withSlotRecords(records ?? stored?.logicalSlots),
+    ...withRemovedSlots(stored?.removedSlots),
     ...highestTimelineField(ha, stored ?? NO_STATUS, UNKNOWN_TIMELINE),
     ...followedTimelineField(stored?.followedTimeline),
     ...lastFailovers(stored ?? NO_STATUS),

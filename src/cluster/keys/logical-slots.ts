@@ -14,10 +14,20 @@ import { parseTimeline, type Timeline } from '../wal/timeline.ts'
  * - `ahead`: the consumer had confirmed WAL that the promoted standby never had.
  * - `demoted`: the cluster became a standby cluster.
  * - `dropped`: a client dropped a configured slot.
+ * - `removed`: the agent dropped the slot when its entry was removed or changed, and the entry is back.
  * - `unmanaged`: the agent dropped a slot that was neither configured nor in use.
  * - `expendable`: the agent gave the slot up before the disk was full. This is the only cause that gives a physical slot a record.
  */
-export const GAP_CAUSES = ['missing', 'lost', 'ahead', 'demoted', 'dropped', 'unmanaged', 'expendable'] as const
+export const GAP_CAUSES = [
+  'missing',
+  'lost',
+  'ahead',
+  'demoted',
+  'dropped',
+  'removed',
+  'unmanaged',
+  'expendable',
+] as const
 export type GapCause = (typeof GAP_CAUSES)[number]
 
 /** Records a permanent logical slot or a failover slot, as the last primary that had the slot saw it. Each new leader keeps the record. */

@@ -18,6 +18,8 @@ export interface Status {
    * the key.
    */
   readonly logicalSlots?: SlotRecords
+  /** The last records of permanent logical slots that are gone with their entries (`removed-slots.ts`). */
+  readonly removedSlots?: SlotRecords
   /** Slots of these names are kept for absent members. The list is sorted. */
   readonly retainSlots: readonly string[]
   /** The site of the last leader. */
@@ -92,6 +94,7 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
     retainSlots: parseNames(parsed['retain_slots']),
     ...(typeof site === 'string' && site !== '' ? { currentSite: site } : {}),
     ...withSlotRecords(parseSlotRecords(parsed['logical_slots'])),
+    ...withRemovedSlots(parseSlotRecords(parsed['removed_slots'])),
     ...(timeline === null ? {} : { timeline }),
     ...(followedTimeline === null ? {} : { followedTimeline }),
     ...(typeof parsed['stall_failover_at'] === 'number' ? { stallFailoverAt: parsed['stall_failover_at'] } : {}),
@@ -102,6 +105,10 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
 
 export function withSlotRecords(logicalSlots: SlotRecords = {}): Pick<Status, 'logicalSlots'> {
   return Object.keys(logicalSlots).length > 0 ? { logicalSlots } : {}
+}
+
+export function withRemovedSlots(removedSlots: SlotRecords = {}): Pick<Status, 'removedSlots'> {
+  return Object.keys(removedSlots).length > 0 ? { removedSlots } : {}
 }
 
 /** Kubernetes stores `slots` and `retain_slots` as JSON text inside strings. */
@@ -175,6 +182,7 @@ export function printStatus(status: Status): JsonObject {
     ...(status.retainSlots.length > 0 ? { retain_slots: status.retainSlots } : {}),
     ...(status.currentSite === undefined ? {} : { current_site: status.currentSite }),
     ...(status.logicalSlots === undefined ? {} : { logical_slots: printSlotRecords(status.logicalSlots) }),
+    ...(status.removedSlots === undefined ? {} : { removed_slots: printSlotRecords(status.removedSlots) }),
     ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
     ...(status.followedTimeline === undefined ? {} : { followed_timeline: status.followedTimeline }),
     ...(status.stallFailoverAt === undefined ? {} : { stall_failover_at: status.stallFailoverAt }),

@@ -7,6 +7,7 @@ import { flag, integer, optional, text, texts } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { changedConfig, isSameValue, parseMapping } from '../edit-config/config-edit.ts'
 import { logFindings, newFindings, refuseUnusable, warnOfPatroniTiming } from '../edit-config/config-findings.ts'
+import { droppedSlotWarnings } from '../edit-config/dropped-slots.ts'
 import { type EditedConfig, editConfig } from '../edit-config/editing.ts'
 import { parametersOfLeader } from '../edit-config/server-parameters.ts'
 import { showDiff } from '../edit-config/show-diff.ts'
@@ -69,6 +70,7 @@ export default defineCommand({
     logFindings(session.log, found)
     warnOfPatroniTiming(session.log, members, after.value)
     if (!options.quiet) await showDiff(session, before, after.text)
+    for (const warning of droppedSlotWarnings(config.document, after.value)) session.log.warning(warning)
     if (!(await mayApply(session, options))) return
     await storeConfig(session, { cluster, group }, after.value, config.version)
     terminal.write('Configuration changed\n')

@@ -282,3 +282,43 @@ test('edit-config warns of split-brain when a change removes partner_site or set
     assert.deepEqual([code, world.written.length, /split-brain.*--rejoin/.test(err)], [0, 1, change !== '.port=5433'])
   }
 })
+
+test("--replace, --apply and the editor keep the programs' state and say so, and --set changes it", async () => {
+  const stored = { ttl: 30, recovered_at: 900, cluster_swap: { id: 'a' } }
+  const copy = 'ttl: 20\nrecovered_at: 5\nstrict_mode_suspended: true'
+  const edit = async (text: string, ...options: readonly string[]) => {
+    const world = testWorld({ orders: { ...ORDERS, config: stored } })
+    world.input = [text]
+    world.edit = () => ({ code: 0, text })
+    const { err } = await world.run('edit-config', '--force', ...options)
+    return { err, value: world.written[0]?.value }
+  }
+  for (const options of [['--replace', '-'], ['--apply', '-'], []]) {
+    const { err, value } = await edit(copy, ...options)
+    assert.deepEqual(value, { ...stored, ttl: 20 })
+    assert.match(err, /keeps its state there: recovered_at, strict_mode_suspended.*--set KEY=null/)
+  }
+  for (const options of [['-s', 'cluster_swap=null'], []])
+    assert.deepEqual(await edit('ttl: 30\nrecovered_at: 900', ...options), {
+      err: '',
+      value: { ttl: 30, recovered_at: 900 },
+    })
+})
+
+test('edit-config says which slots a change drops, and when', async () => {
+  const slots = { cdc: { database: 'shop', plugin: 'pgoutput' }, dr: { type: 'physical' } }
+  const config = { ttl: 30, slots, ignore_slots: [{ name: 'barman' }] }
+  const warnings = async (...options: readonly string[]): Promise<string> => {
+    const world = testWorld({ orders: { ...ORDERS, config } })
+    world.input = ['ttl: 40']
+    return (await world.run('edit-config', '--force', ...options)).err
+  }
+  assert.match(
+    await warnings('--replace', '-'),
+    /slots after 30 min without a consumer: cdc, dr\n.*ignore_slots.*barman/,
+  )
+  assert.match(await warnings('-s', 'slots.cdc=null'), /slots as soon as no consumer is connected: cdc\n$/)
+  assert.match(await warnings('-s', 'slots.cdc.plugin=wal2json'), /unread changes are lost: cdc\n$/)
+  assert.match(await warnings('-s', 'postgresql.use_slots=false'), /drops all physical slots/)
+  assert.equal(await warnings('-s', 'slots.cdc.expendable=true'), '')
+})

@@ -100,8 +100,8 @@ test("3.7 the labels of a pod depend on its member's state and role, and on whet
   }
 })
 
-test('the timeline that a standby leader has followed is kept on the leader object', () => {
-  const status = '{"optime":5,"followed_timeline":3}'
+test('the removed slots and the timeline that a standby leader has followed are kept on the leader object', () => {
+  const status = '{"optime":5,"removed_slots":{"cdc":{"lsn":4}},"followed_timeline":3}'
   const annotations = withAnnotationChanges({}, annotationsFor(KEYS.status, status))
   assert.equal(keysIn('leader', object(annotations)).get(KEYS.status)?.text, status)
 })

@@ -7,6 +7,7 @@ import { type Role, roleClass } from '../../cluster/instance.ts'
 import { isVersionBelow, type Member, mayStream } from '../../cluster/keys/member.ts'
 import { isNofailover, isNostream, replicatefrom, type Tags } from '../../cluster/keys/tags.ts'
 import { type ClusterView, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
+import { isOfPermanentSlot } from '../../cluster/removed-slots.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, textForm } from '../../cluster/text/values.ts'
@@ -139,6 +140,18 @@ function addSlotsOfAbsentMembers(slots: Map<string, WantedSlot>, { view, name, t
   }
 }
 
+/** Whether `ignore_slots` leaves the slot to another tool (spec postgres.md 7.4). */
+export function isIgnored(
+  slot: Readonly<Record<'name' | 'type' | 'database' | 'plugin', string | null>>,
+  rules: readonly JsonObject[],
+): boolean {
+  return rules.some(
+    (rule) =>
+      (rule['name'] === undefined || rule['name'] === slot.name) &&
+      (['database', 'plugin', 'type'] as const).every((key) => !isTruthy(rule[key]) || rule[key] === slot[key]),
+  )
+}
+
 type PermanentSlot = { readonly name: string; readonly clusterType: Json | undefined } & (
   | { readonly kind: 'physical' }
   | { readonly kind: 'logical'; readonly database: string; readonly plugin: string }
@@ -166,13 +179,29 @@ export function permanentSlots(configured: JsonObject, errors: string[]): Perman
   })
 }
 
+/**
+ * The configured slots. A standby also copies a logical slot that has lost its entry, while the primary keeps and records
+ * it. A Patroni leader publishes no slot states, and on Kubernetes leaves stale records in place.
+ */
+function slotsToKeep({ view, settings, role }: SlotSituation, errors: string[]): PermanentSlot[] {
+  const isCopying = roleClass(role) !== 'primary' && leaderMember(view)?.data.logicalSlots !== null
+  const withoutEntry = Object.entries(isCopying ? (view.status.logicalSlots ?? {}) : {})
+    .filter(
+      ([name, record]) => isOfPermanentSlot(record) && !record.gap && !Object.hasOwn(settings.permanentSlots, name),
+    )
+    .map(
+      ([name, { database, plugin }]) => ({ kind: 'logical', name, database, plugin, clusterType: undefined }) as const,
+    )
+  return [...permanentSlots(settings.permanentSlots, errors), ...withoutEntry]
+}
+
 /** Adds the configured slots. Logical ones are left out in a standby cluster, and on a member that does not get its WAL by streaming. */
 function addPermanent(slots: Map<string, WantedSlot>, situation: SlotSituation, errors: string[]): void {
   const { view, settings, name, tags } = situation
   if (isNofailover(tags)) return
   const isStandbyCluster = settings.standbyCluster !== null
   const onlyPhysical = isStandbyCluster || !hasStreamingChain(situation)
-  for (const permanent of permanentSlots(settings.permanentSlots, errors)) {
+  for (const permanent of slotsToKeep(situation, errors)) {
     // `cluster_type` restricts a slot to a primary cluster or to a standby cluster. This skips a slot that is for the other kind.
     if (permanent.clusterType === (isStandbyCluster ? 'primary' : 'standby')) continue
     if (permanent.kind === 'physical') {
@@ -185,7 +214,11 @@ function addPermanent(slots: Map<string, WantedSlot>, situation: SlotSituation, 
         )
       else {
         const { database, plugin } = permanent
-        const lsn = view.status.slots?.[permanent.name] ?? null
+        // With `member_slots_ttl: 0` the leader publishes the position of a slot without an entry only in its record.
+        const record = Object.hasOwn(settings.permanentSlots, permanent.name)
+          ? null
+          : view.status.logicalSlots?.[permanent.name]
+        const lsn = view.status.slots?.[permanent.name] ?? record?.lsn ?? null
         slots.set(permanent.name, { kind: 'logical', name: permanent.name, database, plugin, lsn })
       }
     }
@@ -236,7 +269,7 @@ export function topOfChain({ view, name, tags }: Pick<SlotSituation, 'view' | 'n
 export function needsFeedback(situation: SlotSituation): boolean {
   const { view, settings, name, tags } = situation
   if (settings.standbyCluster || !settings.useSlots) return false
-  if (!permanentSlots(settings.permanentSlots, []).some((slot) => slot.kind === 'logical')) return false
+  if (!slotsToKeep(situation, []).some((slot) => slot.kind === 'logical')) return false
   const keepsLogicalCopies = (who: string, whose: Tags): boolean =>
     !isNofailover(whose) && hasStreamingChain({ ...situation, name: who, tags: whose })
   if (keepsLogicalCopies(name, tags)) return true

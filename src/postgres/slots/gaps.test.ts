@@ -60,7 +60,10 @@ test('the DCS gets a record of each permanent logical slot and each failover slo
   const unnamed = { dynamic: { slots: {} } }
   assert.equal(next(undefined, at(90))?.lsn, 90)
   assert.equal(next(undefined, at(90, { failover: true }), unnamed)?.failover, true)
-  assert.equal(next(BEFORE, at(90), unnamed), undefined)
+  assert.equal(next(undefined, at(90), unnamed), undefined)
+  assert.equal(next(BEFORE, at(90), unnamed)?.lsn, 90, 'it has lost its entry, and still exists')
+  assert.equal(next(BEFORE, at(90), { dynamic: { slots: {}, ignore_slots: [{ name: 'l' }] } }), undefined)
+  assert.equal(next(BEFORE, null, unnamed), undefined)
   assert.deepEqual(next(BEFORE, null, { inRecovery: true }), BEFORE)
 })
 

@@ -16,10 +16,11 @@ import {
   type SlotStates,
 } from '../../cluster/keys/logical-slots.ts'
 import { givesUpLogicalSlots } from '../../cluster/last-slots.ts'
+import { isOfPermanentSlot, isSameDefinition, isStillWanted } from '../../cluster/removed-slots.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
-import { isObject } from '../../cluster/text/json.ts'
 import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
+import { isIgnored } from '../core/wanted-slots.ts'
 
 export interface GapFacts {
   /** The name of this member. */
@@ -28,7 +29,7 @@ export interface GapFacts {
   readonly known: SlotRecords
   readonly settings: Pick<
     ClusterSettings,
-    'permanentSlots' | 'hasUnreadableSlots' | 'acknowledgedSlotGaps' | 'standbyCluster' | 'clusterSwap'
+    'permanentSlots' | 'hasUnreadableSlots' | 'acknowledgedSlotGaps' | 'standbyCluster' | 'clusterSwap' | 'ignoreSlots'
   >
   readonly seen: Pick<Observation, 'inRecovery' | 'timeline' | 'primaryLsn' | 'replayedLsn' | 'slots'>
   /** The slots that this server had when it last was a standby; `null`: not known. */
@@ -51,8 +52,19 @@ export function slotRecords(facts: GapFacts): SlotRecords {
       // A recorded failover slot keeps its record if the slot is gone or has a gap. So does a slot that the agent has dropped as `unmanaged`, until
       // the DBA accepts that gap. The slots of a logical upgrade get no record.
       const wasFailover = before?.failover === true && (!slot || before.gap !== undefined)
+      // A permanent slot that has lost its entry keeps its record while it exists, so that the standbys keep their copies.
+      const outlivesEntry =
+        before &&
+        isOfPermanentSlot(before) &&
+        slot &&
+        isSameDefinition(before, slot) &&
+        !isIgnored(slot, settings.ignoreSlots)
       const needsRecord =
-        slot?.failover || wasFailover || isConfiguredSlot(settings, name) || before?.gap?.cause === 'unmanaged'
+        slot?.failover ||
+        wasFailover ||
+        outlivesEntry ||
+        isConfiguredSlot(settings, name) ||
+        before?.gap?.cause === 'unmanaged'
       if (!needsRecord || isUpgradeSlot(name)) return []
       const isGapAccepted = before?.gap !== undefined && isGapAcknowledged(settings, name, before.lsn)
       if (isGapAccepted && before.gap?.cause === 'unmanaged' && !isConfiguredSlot(settings, name)) return []
@@ -92,16 +104,6 @@ export function isGapAcknowledged(
 ): boolean {
   const accepted = entryForSlot(acknowledgedSlotGaps, name)
   return accepted !== undefined && accepted >= (position ?? ZERO_LSN)
-}
-
-/**
- * Whether the configuration's `slots` still has the recorded slot with the same database and plugin. If that entry has changed, the agent itself
- * replaces the slot.
- */
-function isStillWanted(name: string, record: SlotRecord, { permanentSlots }: GapFacts['settings']): boolean {
-  const entry = entryForSlot(permanentSlots, name)
-  if (!isObject(entry) || entry['type'] === 'physical' || record.presumed) return false
-  return entry['database'] === record.database && entry['plugin'] === record.plugin
 }
 
 /**
@@ -172,6 +174,7 @@ const CAUSES: Readonly<Record<GapCause, string>> = {
   ahead: 'its consumer was ahead of the promoted standby',
   demoted: 'this cluster became a standby cluster',
   dropped: 'somebody dropped it',
+  removed: 'the agent dropped it while its entry in slots was removed or changed',
   unmanaged: 'it was unused and is not in slots, so the agent dropped it',
   expendable: 'it is expendable, and the agent gave it up before the disk was full',
 }

@@ -9,15 +9,20 @@ import { roleClass } from '../../cluster/instance.ts'
 import { entryForSlot, hasSlotGap, isUpgradeSlot, type SlotRecords } from '../../cluster/keys/logical-slots.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { givesUpLogicalSlots } from '../../cluster/last-slots.ts'
-import { isObject, type JsonObject } from '../../cluster/text/json.ts'
-import { isTruthy } from '../../cluster/text/values.ts'
+import { isObject } from '../../cluster/text/json.ts'
 import { type Lsn, maxLsn } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 import { isSlotOfCitus } from '../citus/own-slots.ts'
-import { awaitsPromotion, type LogicalSlot, type SlotSituation, type WantedSlot } from '../core/wanted-slots.ts'
+import {
+  awaitsPromotion,
+  isIgnored,
+  type LogicalSlot,
+  type SlotSituation,
+  type WantedSlot,
+} from '../core/wanted-slots.ts'
 import { type FailoverSlotFacts, isOwnFailoverSlot, ownSlotFate, usableOnPrimary } from './failover-slots.ts'
 import { isConfiguredSlot, isGapAcknowledged } from './gaps.ts'
-import { isGapPublished } from './unmanaged.ts'
+import { isGapPublished, type UnmanagedSlots } from './unmanaged.ts'
 
 /** One thing to do about one slot. */
 export type SlotStep =
@@ -49,11 +54,7 @@ export interface PlanInput extends FailoverSlotFacts {
   readonly broken?: readonly string[]
   /** The view may be partial or outdated, so only a slot whose WAL is gone may be dropped. */
   readonly keepsAll?: boolean
-  /**
-   * For logical slots that the setting `slots` does not list: those that it once listed (`configured`), and those that have been unused for too long
-   * (`expired`).
-   */
-  readonly unmanaged?: { readonly configured: ReadonlySet<string>; readonly expired: readonly string[] }
+  readonly unmanaged?: Pick<UnmanagedSlots, 'removed' | 'spared' | 'expired'>
 }
 
 /** Plans the steps that make the wanted slots exist and advance (spec postgres.md 7.4). Most of the time there are none. */
@@ -138,6 +139,7 @@ function dropOrKeepSteps(slot: SlotFact, input: PlanInput): SlotStep[] {
   if (!want && mayBeLastCopy(slot, input))
     return observation.inRecovery || settings.standbyCluster ? [] : [{ kind: 'leave-last', name: slot.name }]
   if (!want && awaitsItsConsumer(slot, input)) return [{ kind: 'leave-unmanaged', name: slot.name }]
+  if (!want && !observation.inRecovery && input.unmanaged?.spared.has(slot.name)) return []
   if (!want)
     return [
       dropOrLeave(
@@ -154,7 +156,7 @@ function dropOrKeepSteps(slot: SlotFact, input: PlanInput): SlotStep[] {
  */
 function awaitsItsConsumer(slot: SlotFact, { situation, observation, unmanaged }: PlanInput): boolean {
   if (slot.type !== 'logical' || observation.inRecovery || givesUpLogicalSlots(situation.settings)) return false
-  if (isUpgradeSlot(slot.name) || unmanaged?.configured.has(slot.name)) return false
+  if (isUpgradeSlot(slot.name) || unmanaged?.removed.has(slot.name)) return false
   return slot.active || !unmanaged?.expired.includes(slot.name) || !isGapPublished(slot, situation)
 }
 
@@ -212,18 +214,6 @@ function describeExisting(slot: SlotFact): string {
 
 function describeWanted(want: WantedSlot): string {
   return want.kind === 'physical' ? 'physical' : `logical database=${want.database} plugin=${want.plugin}`
-}
-
-/** Whether `ignore_slots` leaves the slot to another tool (spec postgres.md 7.4). */
-export function isIgnored(
-  slot: Pick<SlotFact, 'name' | 'type' | 'database' | 'plugin'>,
-  rules: readonly JsonObject[],
-): boolean {
-  return rules.some(
-    (rule) =>
-      (rule['name'] === undefined || rule['name'] === slot.name) &&
-      (['database', 'plugin', 'type'] as const).every((key) => !isTruthy(rule[key]) || rule[key] === slot[key]),
-  )
 }
 
 type Physical = Extract<WantedSlot, { kind: 'physical' }>

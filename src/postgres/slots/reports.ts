@@ -1,10 +1,10 @@
 import { spanText } from '../../cluster/text/quantities.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
+import { unusedLimitMs } from '../../config/slot-edit.ts'
 import type { Context } from '../context.ts'
 import { isOwnFailoverSlot, ownSlotFate } from './failover-slots.ts'
 import { gapText } from './gaps.ts'
 import type { PlanInput, SlotStep } from './plan.ts'
-import { unusedLimitMs } from './unmanaged.ts'
 
 /** How long a slot copy may be unready before that is reported. A new copy of a failover slot takes up to a minute on a healthy cluster. */
 const UNREADY_TOLERATED_MS = 300_000

@@ -274,7 +274,7 @@ function plan(slots: readonly SlotFact[], given: Given = {}, seen: Partial<Obser
     observation,
     records,
     recorded: new Set(given.recorded),
-    unmanaged: { configured: new Set(given.recorded), expired: [] },
+    unmanaged: { removed: new Set(given.recorded), spared: new Map(), expired: [] },
     keepsAll: given.keepsAll ?? false,
     broken: given.broken ?? [],
   }).map((step) => {

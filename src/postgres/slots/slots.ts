@@ -11,6 +11,7 @@ import {
 import type { Member } from '../../cluster/keys/member.ts'
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import type { ClusterView } from '../../cluster/keys/view.ts'
+import { returnedSlotRecords } from '../../cluster/removed-slots.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { ZERO_LSN } from '../../cluster/wal/lsn.ts'
@@ -134,9 +135,13 @@ export class ServerSlots implements ReplicationSlots {
    */
   #withGaps(all: SlotRecords, { view, settings }: Cluster, seen: Observation): SlotRecords {
     // A presumed record is left out if a trial has shown that its slot cannot have existed.
-    const known = Object.fromEntries(
-      Object.entries(all).filter(([name, { presumed }]) => !presumed || this.#couldExist.get(name) !== false),
+    const possible = Object.entries(all).filter(
+      ([name, { presumed }]) => !presumed || this.#couldExist.get(name) !== false,
     )
+    const known = {
+      ...Object.fromEntries(possible),
+      ...(seen.inRecovery ? {} : returnedSlotRecords(view.status, settings, seen)),
+    }
     const beforePromotion = this.#isSamePostmaster() ? this.#statesAsStandby : null
     const facts = {
       name: this.#parts.config().name,
@@ -203,6 +208,7 @@ export class ServerSlots implements ReplicationSlots {
     // These are the copies whose WAL turned out to be gone when they were advanced. They must be copied again.
     const broken = this.#copies.advance.takeBroken()
     const unmanaged = this.#unmanaged
+    unmanaged.trackEdit(situation, observation)
     const input: PlanInput = {
       situation,
       wanted,

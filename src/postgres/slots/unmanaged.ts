@@ -1,15 +1,13 @@
 import { entryForSlot, type SlotRecords, type UnrecordedSlots } from '../../cluster/keys/logical-slots.ts'
-import type { ClusterSettings } from '../../cluster/settings/settings.ts'
+import { type ClusterSettings, clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { type Lsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
+import { sameDocument } from '../../config/merge.ts'
+import { changesOnlySlots, removedSlotEntries, unusedLimitMs } from '../../config/slot-edit.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
-import type { SlotSituation } from '../core/wanted-slots.ts'
-import { isConfiguredSlot, isGapAcknowledged } from './gaps.ts'
-
-/** How long an unmanaged logical slot may stay unused before it is dropped: as long as the slot of an absent member may retain WAL. */
-export function unusedLimitMs({ memberSlotsTtlMs, ttlMs }: ClusterSettings): number {
-  return Math.max(memberSlotsTtlMs, ttlMs)
-}
+import { isIgnored, type SlotSituation } from '../core/wanted-slots.ts'
+import { isGapAcknowledged } from './gaps.ts'
 
 interface LastUse {
   readonly position: Lsn
@@ -25,17 +23,14 @@ interface LastUse {
  */
 export class UnmanagedSlots {
   readonly #lastUses = new Map<string, LastUse>()
-  #configured: ReadonlySet<string> = new Set()
+  /** The dynamic configuration of the last cycle. */
+  #document: JsonObject | null = null
+  /** Slots whose entries a user has removed on purpose, which get no grace period. */
+  readonly removed = new Set<string>()
+  /** Physical slots that have lost their entry in what may be a slip, each with the time of its last use since then. */
+  readonly spared = new Map<string, Instant>()
   #expired: readonly string[] = []
   #isPrimary = true
-
-  /**
-   * Slots that this agent has seen in the configuration's `slots`. They are not treated as unmanaged, because a DBA who removes an entry wants its
-   * slot dropped.
-   */
-  get configured(): ReadonlySet<string> {
-    return this.#configured
-  }
 
   /** Slots that have been unused for too long. */
   get expired(): readonly string[] {
@@ -49,13 +44,38 @@ export class UnmanagedSlots {
       : Object.fromEntries([...this.#lastUses].map(([name, { position }]) => [name, position]))
   }
 
+  /** Updates `removed` and `spared`, from the change of the dynamic configuration since the last cycle. */
+  trackEdit({ view, settings }: SlotSituation, seen: Observation): void {
+    const before = this.#document
+    if (view.config?.valid) this.#document = view.config.document
+    if (before && this.#document && !sameDocument(before, this.#document)) this.#noteEdit(before, this.#document, seen)
+    for (const name of this.removed) if (!seen.slots.some((slot) => slot.name === name)) this.removed.delete(name)
+    for (const [name, usedAt] of this.spared)
+      if (seen.slots.some((slot) => slot.name === name && slot.active)) this.spared.set(name, seen.at)
+      else if (elapsedMs(usedAt, seen.at) >= unusedLimitMs(settings)) this.spared.delete(name)
+  }
+
+  #noteEdit(before: JsonObject, after: JsonObject, seen: Observation): void {
+    const [old, next] = [clusterSettings(before, DEFAULT_TIMING), clusterSettings(after, DEFAULT_TIMING)]
+    const entries = removedSlotEntries(before, after)
+    const isDeliberate = changesOnlySlots(before, after)
+    for (const slot of seen.slots) {
+      const { name, type } = slot
+      const losesEntry = entries.includes(name)
+      if (Object.hasOwn(next.permanentSlots, name) || isIgnored(slot, next.ignoreSlots)) {
+        this.removed.delete(name)
+        this.spared.delete(name)
+      } else if (isDeliberate) {
+        if (losesEntry) this.removed.add(name)
+      } else if (type === 'physical' && (losesEntry || isIgnored(slot, old.ignoreSlots))) this.spared.set(name, seen.at)
+    }
+  }
+
   /**
    * Updates the time of each slot's last use, and finds the expired ones. A slot counts as used if it is active or has advanced.
    * @param kept the unmanaged slots that the plan of this cycle has left alone
    */
   trackUse(kept: readonly string[], { view, settings }: SlotSituation, seen: Observation): void {
-    const isManaged = (name: string): boolean => this.#configured.has(name) || isConfiguredSlot(settings, name)
-    this.#configured = new Set(seen.slots.map(({ name }) => name).filter(isManaged))
     this.#isPrimary = !seen.inRecovery
     // A primary forgets a slot that it no longer keeps. A former primary remembers it for `leftBehind` until the DCS has a record of it, or the DBA
     // has accepted its gap (`isGapAcknowledged`). A member of a standby cluster forgets it at once.

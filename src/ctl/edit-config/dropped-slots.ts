@@ -1,0 +1,36 @@
+import { entryForSlot } from '../../cluster/keys/logical-slots.ts'
+import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { spanText } from '../../cluster/text/quantities.ts'
+import { changesOnlySlots, removedSlotEntries, unusedLimitMs } from '../../config/slot-edit.ts'
+import { isSameValue } from './config-edit.ts'
+
+function definition(entry: Json | undefined): Json {
+  const { type, database = null, plugin = null } = isObject(entry) ? entry : {}
+  return type === 'physical' || database === null || plugin === null ? null : [database, plugin]
+}
+
+/** Says which replication slots the agents drop because of this change, one sentence for each cause. */
+export function droppedSlotWarnings(before: JsonObject, after: JsonObject): readonly string[] {
+  const [old, next] = [clusterSettings(before, DEFAULT_TIMING), clusterSettings(after, DEFAULT_TIMING)]
+  const later = `after ${spanText(unusedLimitMs(next))} without a consumer`
+  const when = changesOnlySlots(before, after) ? 'as soon as no consumer is connected' : later
+  const redefined = Object.entries(old.permanentSlots).flatMap(([name, entry]) => {
+    const now = entryForSlot(next.permanentSlots, name)
+    return now === undefined || isSameValue(definition(entry), definition(now)) ? [] : [name]
+  })
+  const unignored = old.ignoreSlots.filter((rule) => !next.ignoreSlots.some((one) => isSameValue(one, rule)))
+  const causes: readonly (readonly [string, readonly string[]])[] = [
+    [`drops these replication slots ${when}`, removedSlotEntries(before, after)],
+    ['replaces these replication slots, and their unread changes are lost', redefined],
+    [
+      `drops the slots that ignore_slots no longer matches, logical ones ${later}`,
+      unignored.map((rule) => JSON.stringify(rule)),
+    ],
+    [
+      'drops all physical slots, and the copies of logical slots on standbys',
+      old.useSlots && !next.useSlots ? ['use_slots is off'] : [],
+    ],
+  ]
+  return causes.flatMap(([effect, names]) => (names.length > 0 ? [`This change ${effect}: ${names.join(', ')}`] : []))
+}
