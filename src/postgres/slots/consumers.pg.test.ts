@@ -5,6 +5,7 @@ import { Herd } from '../../../test/support/pair.ts'
 import { leaveRoot } from '../../../test/support/postgres.ts'
 import type { SlotRecords } from '../../cluster/keys/logical-slots.ts'
 import { NO_STATUS, withSlotRecords } from '../../cluster/keys/status.ts'
+import { version } from '../../cluster/keys/stored.ts'
 import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -28,7 +29,8 @@ after(() => herd.removeAll())
 async function cycles(count: number, document: JsonObject, { ttlMs = 600_000, isDcsWritable = true } = {}) {
   const settings = { ...clusterSettings({ member_slots_ttl: 0, ...document }, DEFAULT_TIMING), ttlMs }
   for (let i = 0; i < count; i++) {
-    const view = { ...EMPTY_VIEW, status: { ...NO_STATUS, ...withSlotRecords(stored) } }
+    const config = { document, valid: true, version: version('1') }
+    const view = { ...EMPTY_VIEW, config, status: { ...NO_STATUS, ...withSlotRecords(stored) } }
     primary.sql.forgetObservation()
     const seen = await primary.sql.observe(never)
     assert.ok(seen.kind === 'observed')
