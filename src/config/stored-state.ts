@@ -63,6 +63,10 @@ export function editedConfig(stored: JsonObject, edited: JsonObject): JsonObject
   return sameDocument(edited, without(stored, deleted)) ? edited : withStoredState(stored, edited)
 }
 
+export function withoutState(document: JsonObject): JsonObject {
+  return without(document, STATE)
+}
+
 /** The dotted names of the state in which two documents differ. */
 export function differingState(one: JsonObject, other: JsonObject): readonly string[] {
   return STATE.filter(({ path }) => !sameDocument(at(one, path), at(other, path))).map(({ path }) => path.join('.'))

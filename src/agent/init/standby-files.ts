@@ -8,6 +8,7 @@ import { isObject, type JsonObject, sectionOf } from '../../cluster/text/json.ts
 import { textItems } from '../../cluster/text/values.ts'
 import { at, textAt } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
+import { withoutState } from '../../config/stored-state.ts'
 import type { FirstCluster } from './first-cluster.ts'
 import { clientRule, type NewCluster, replicationSettings } from './member-file.ts'
 import type { InitOptions, ReplicationMode } from './options.ts'
@@ -17,18 +18,10 @@ import type { InitOptions, ReplicationMode } from './options.ts'
  * cluster. A swap is a later, planned exchange of roles between the two. This module is pure.
  */
 
-/** These dynamic settings are not copied. They hold the first cluster's own state, its replication slots or its backup plan. */
+/** These dynamic settings are not copied. They hold the first cluster's pause, its replication slots or its backup plan. */
 const UNSHARED_SETTINGS = [
   'pause',
-  'upgrade',
-  'upgrade_in_place',
-  'former_standby_cluster',
-  'strict_mode_suspended',
-  'recovered_at',
-  'recovered_timeline',
   'expect_redundancy',
-  'joining_hosts',
-  'removed_members',
   'slots',
   'permanent_slots',
   'permanent_replication_slots',
@@ -131,7 +124,7 @@ function standbySettings(cluster: NewCluster, first: FirstCluster): JsonObject {
   // The rules for the new site's clients go before the `reject` rules at the end of pg_hba, because the first matching rule wins.
   const firstTrailingReject = rules.findLastIndex((rule) => !fields(rule).includes('reject')) + 1
   const hasSameReplication = replication === replicationOf(first.dynamic) && hosts.length === serversOf(first).length
-  const settings = mergePatch(without(first.dynamic, UNSHARED_SETTINGS), {
+  const settings = mergePatch(without(withoutState(first.dynamic), UNSHARED_SETTINGS), {
     ...(hasSameReplication ? {} : replicationSettings(cluster)),
     fast_failover_agent_grace: first.dynamic['fast_failover_agent_grace'] ?? AGENT_GRACE_MS.ofNewClusters / 1000,
     ...(fastFailover ? { fast_failover: true } : {}),

@@ -5,6 +5,8 @@
 import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { textForm } from '../../cluster/text/values.ts'
+import { isState, withoutState } from '../../config/stored-state.ts'
 import { apiFailureText } from '../api.ts'
 import { listAt, mapAt, textAt } from '../core/fields.ts'
 import { podsService } from '../core/names.ts'
@@ -53,13 +55,16 @@ export async function reconcileDynamicConfig(
   const found = await api.get(reference, budget)
   if (found.kind !== 'done') return failed(apiFailureText(reference, found))
   const recorded = mapAt(found.object, 'metadata', 'annotations')
-  const managed = listAt(parseJson(textAt(recorded, MANAGED_ANNOTATION))).filter((path) => typeof path === 'string')
+  const managed = listAt(parseJson(textAt(recorded, MANAGED_ANNOTATION)))
+    .filter((path) => typeof path === 'string')
+    .filter((path) => !isState(listAt(parseJson(path)).map(textForm)))
   const recordManaged = async (paths: ManagedPaths, more: JsonObject = {}): Promise<string | null> => {
     const annotations = { [MANAGED_ANNOTATION]: JSON.stringify(paths), ...more }
     const outcome = await api.merge(reference, { metadata: { annotations } }, budget)
     return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
   }
-  const wanted = dynamicConfiguration(manifest, settings)
+  // A manifest that was copied from `show-config` may have the agents' state, which the operator must not hold in place.
+  const wanted = withoutState(dynamicConfiguration(manifest, settings))
   const paths = managedPaths(wanted)
   // The patch sets the manifest's values, and removes those that the manifest has set earlier (`managed`) and no longer has.
   const patch = configurationPatch(configuration, wanted, managed)

@@ -1,5 +1,6 @@
 import { isObject, type Json } from '../../cluster/text/json.ts'
 import { DYNAMIC, keysBelow } from '../../config/keys/all.ts'
+import { differingState } from '../../config/stored-state.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 
 const TOP_LEVEL = keysBelow(DYNAMIC)
@@ -14,6 +15,7 @@ export function withUnknownDynamicKeys(manifest: Manifest): Manifest {
   const { dynamic } = manifest.spec.patroni
   const { slots } = dynamic
   const unknown = [
+    ...differingState(dynamic, {}).map((key) => `spec.patroni.dynamicConfig.${key}`),
     ...unknownKeys('dynamicConfig', dynamic, TOP_LEVEL),
     ...[...SECTIONS].flatMap(([name, known]) =>
       unknownKeys(`dynamicConfig.${name}`, withoutMethods(name, dynamic[name]), known),

@@ -16,8 +16,6 @@ export async function announceRemovals(
   if (!agent) return true
   if (!configuration) return false
   const { namespace, name: cluster, spec } = manifest
-  // A value in the manifest is left alone, or the two writers of this key would undo each other's changes without end.
-  if ('removed_members' in spec.patroni.dynamic) return true
   const known = [...pods.map(({ name }) => name), ...(listed ?? []).map(({ member }) => member)]
   const patch = removalPatch({ cluster, wanted: spec.instances, replicas, step, known, configuration })
   if (patch === null) return true

@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { parseManifest } from '../core/manifest/parse-manifest.ts'
+import { dynamicConfiguration } from '../core/objects/pod-environment.ts'
+import { parseSettings } from '../core/settings.ts'
+import { reconcileDynamicConfig } from './configuration.ts'
+import { withUnknownDynamicKeys } from './dynamic-fields.ts'
+
+test("the operator neither sets nor removes the agents' state for a manifest, and lists it as ignored", async () => {
+  const patroni = { dynamicConfig: { strict_mode_suspended: true, check_timeline: true } }
+  const spec = { numberOfInstances: 2, postgresql: { version: '17' }, volume: { size: '1Gi' }, patroni }
+  const read = parseManifest({ metadata: { name: 'shop' }, spec })
+  assert(read.kind === 'manifest')
+  const { manifest } = read
+  const { settings } = parseSettings({ docker_image: 'image' })
+  const annotations = { 'matriarch/managed-configuration': JSON.stringify(['["recovered_at"]']) }
+  const service = async () => ({ kind: 'done', object: { metadata: { annotations } } })
+  const patches: JsonObject[] = []
+  const { strict_mode_suspended: _suspended, ...wanted } = dynamicConfiguration(manifest, settings)
+  const scope = {
+    api: { get: service, merge: service },
+    clock: { wallMs: () => 0 },
+    log: { info: () => {} },
+    budget: {},
+  }
+  await reconcileDynamicConfig({ ...scope, manifest, settings } as never, {
+    agent: { configure: async (patch: JsonObject) => patches.push(patch) } as never,
+    configuration: { ...wanted, check_timeline: false, recovered_at: 7 },
+    problems: [],
+    pods: [],
+  })
+  assert.deepEqual(patches, [{ check_timeline: true }])
+  assert.deepEqual(withUnknownDynamicKeys(manifest).ignored, ['spec.patroni.dynamicConfig.strict_mode_suspended'])
+})
