@@ -11,8 +11,6 @@ const { MATRIARCH_ANSIBLE: newest, MATRIARCH_OLDEST_ANSIBLE: oldest } = process.
 const INVENTORY = stepOf('docs/quick-start.md', '## Three commands', 'yaml').join('')
 const PASSED = /UNREACHABLE/
 
-const lenient = (inventory: string): string => inventory.replace(/.*matriarch_strict_inventory.*\n/, '')
-
 const adding = (...lines: string[]): string =>
   INVENTORY.replace('  vars:\n', `  vars:\n${lines.map((line) => `    ${line}\n`).join('')}`)
 
@@ -36,12 +34,6 @@ function assertRefused(output: string, ...reasons: readonly string[]): void {
   for (const reason of reasons) assert.ok(output.includes(reason), `${reason}\n${output}`)
   assert.equal(output.match(/^fatal: .*Nothing was changed/gm)?.length, 1, output)
   assert.doesNotMatch(output, PASSED)
-}
-
-function assertWarned(output: string, ...reasons: readonly string[]): void {
-  const warnings = output.replace(/\s+/g, ' ')
-  for (const reason of reasons) assert.equal(warnings.split(`[WARNING]: ${reason}`).length, 2, `${reason}\n${output}`)
-  assert.match(output, PASSED)
 }
 
 for (const [version, venv = ''] of Object.entries({ '2.14': oldest, '2.19': newest }))
@@ -85,22 +77,21 @@ for (const [version, venv = ''] of Object.entries({ '2.14': oldest, '2.19': newe
     test('an inventory that Ansible cannot read fails the run', () =>
       assertRefused(play(venv, INVENTORY.replace('    db2', '\tdb2')), 'no host in the group matriarch_servers'))
 
-    test('an unknown name stops the inventory of the quick start, and only warns without matriarch_strict_inventory', () => {
+    test('an unknown name stops the run', () => {
       const inventory = adding('matriarch_owner: sales').replace('_backups', '_backup').replace('_routers', '_router')
       const reasons = ['variable matriarch_owner', 'variable matriarch_backup', 'group matriarch_router'].map(
         (name) => `The ${name} is unknown`,
       )
       assertRefused(play(venv, inventory), ...reasons)
-      assertWarned(play(venv, lenient(inventory)), ...reasons)
     })
 
-    test('values that 5.5 accepted only warn without matriarch_strict_inventory', () => {
+    test('doubtful values stop the run', () => {
       const inventory = adding('matriarch_ca:', 'matriarch_wait_minutes: 2.5', 'matriarch_repository_key: gone.asc')
         .replace('[--fast-failover]', '--fast-failover')
         .replace('quorum', 'sync')
         .replace('cluster: orders', 'cluster: "{{ ansible_facts.domain }}"')
-      assertWarned(
-        play(venv, lenient(inventory)),
+      assertRefused(
+        play(venv, inventory),
         'matriarch_ca is empty',
         "matriarch_wait_minutes is '2.5'",
         "matriarch_repository_key is 'gone.asc'",
@@ -109,8 +100,13 @@ for (const [version, venv = ''] of Object.entries({ '2.14': oldest, '2.19': newe
       )
     })
 
-    test('a wrong value of matriarch_strict_inventory does not turn it off', () =>
-      assertRefused(play(venv, INVENTORY.replace('inventory: true', 'inventory: ture')), 'Expected is true or false'))
+    test('matriarch_strict_inventory is accepted, and turns no check off', () => {
+      assert.match(play(venv, adding('matriarch_strict_inventory: true')), PASSED)
+      assertRefused(
+        play(venv, adding('matriarch_strict_inventory: false', 'matriarch_bakups: /x')),
+        'bakups is unknown',
+      )
+    })
 
     test('a variable that the inventory itself uses, and a group of listed hosts, are accepted', () => {
       const inventory = adding('matriarch_release: 5.5.0', 'matriarch_package: "m_{{ matriarch_release }}.deb"')

@@ -40,30 +40,21 @@ describe('the inventory beside the cluster', { skip }, () => {
     assert.match(plan([], [dead], ['db2'], { leader: null }).refusals[0], /no leader/)
   })
 
-  test('an unlisted member only causes a warning, and stays in the cluster and its lists', () => {
-    const untouched = { refusals: [], remove: [], leaving: [], addresses: [] }
-    for (const [hosts, others, join] of [
-      [[], [dead], []],
-      [[], [server(2)], []],
-      [[host(4, 'new')], [server(2)], [['add', `db4=${at(4)}`]]],
-      [[host(5), host(4, 'new')], [dead, server(5)], [['add', `db4=${at(4)}`]]],
+  test('an unlisted member stops the run, with or without a new server', () => {
+    for (const [hosts, others] of [
+      [[], [dead]],
+      [[], [server(2)]],
+      [[host(4, 'new')], [dead]],
+      [[host(4, 'new')], [server(2)]],
+      [
+        [host(5), host(4, 'new')],
+        [dead, server(5)],
+      ],
     ] as const) {
-      const { warnings, ...rest } = plan([...hosts], [...others])
-      assert.match(warnings.join(), /db2 at 192.0.2.12, which the inventory lacks/)
-      assert.deepEqual(rest, { ...untouched, join })
+      const { refusals, ...rest } = plan([...hosts], [...others])
+      assert.match(refusals.join(), /db2 at 192.0.2.12, which the inventory lacks.*matriarch_remove=192.0.2.12/)
+      assert.deepEqual(rest, { remove: [], join: [], leaving: [], addresses: [] })
     }
-  })
-
-  test('no server is added while an unlisted, lost member would raise the quorum', () => {
-    assert.match(plan([host(4, 'new')], [dead]).refusals[0], /matriarch_remove=192.0.2.12/)
-    const five = plan([host(5), host(4, 'new')], [dead, server(5)], [], { witnesses: [at(9)] })
-    assert.match(five.refusals[0], /matriarch_remove=192.0.2.12/)
-  })
-
-  test('an unlisted member is refused in an update, and where admit-site would shut it out', () => {
-    const cluster = { leader: 'db1', admitted: [], witnesses: [], servers: [server(1), server(2)] }
-    const { refusals } = call('matriarch_membership', 'membership', [host(1)], cluster, [], true)
-    assert.match(refusals[0], /db2 at 192.0.2.12, which the inventory lacks/)
   })
 
   test('a named host is replaced by a new one, preferably the one at its address, or else removed', () => {
@@ -90,11 +81,10 @@ describe('the inventory beside the cluster', { skip }, () => {
     assert.deepEqual(commands(plan([host(2)], [server(2)], ['db2'], { admitted: [at(2)] })), [[], [], []])
   })
 
-  test('while no member can be asked, an addition causes a warning and a removal is refused', () => {
+  test('while no member can be asked, an addition and a removal are refused', () => {
     const blind = (remove: string[]) =>
       call('matriarch_membership', 'membership', [host(1), host(4, 'new')], null, remove)
-    assert.match(blind([]).warnings[0], /No member can tell/)
-    assert.deepEqual(commands(blind([])), [[], [], [['add', `db4=${at(4)}`]]])
+    assert.match(blind([]).refusals[0], /No member can tell/)
     assert.match(blind(['db2']).refusals[0], /No member can tell/)
   })
 })
@@ -196,7 +186,6 @@ describe('the versions that apt offers', { skip }, () => {
       pgbackrest: false,
       pgbouncer: false,
       pgdg: '',
-      strict: false,
       ...request,
     }
     const args = [`${ROLE}/files/check-versions.py`, folder, JSON.stringify(whole)]
@@ -206,14 +195,14 @@ describe('the versions that apt offers', { skip }, () => {
     return { status, said: stdout + stderr }
   }
 
-  test('an old or missing package causes a warning, and stops only a strict inventory', () => {
-    const { warnings } = JSON.parse(check({ pgbackrest: true, pgbouncer: true }).said)
-    assert.match(warnings.join('\n'), /^apt has no package pgbackrest.*\n.*pgbouncer 1.16.1, but the router needs 1.18/)
-    const { status, said } = check({ pgbouncer: true, strict: true })
+  test('an old or missing package stops the run', () => {
+    const missing = check({ pgbackrest: true })
+    assert.match(`${missing.status} ${missing.said}`, /^1 Nothing was changed: apt has no package pgbackrest/)
+    const { status, said } = check({ pgbouncer: true })
     assert.match(`${status} ${said}`, /^1 Nothing was changed: .*pgbouncer 1.16.1/)
   })
 
-  test("a new server that would lack the cluster's PostgreSQL is always refused", () => {
+  test("a new server that would lack the cluster's PostgreSQL is refused", () => {
     const { status, said } = check({ postgresql: 'postgresql', major: '99' })
     assert.match(`${status} ${said}`, /^1 Nothing was changed: postgresql is PostgreSQL 14, but the cluster runs 99/)
   })

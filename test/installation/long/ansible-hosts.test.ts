@@ -86,26 +86,19 @@ lab.step('a new server that lacks the password files is refused before the clust
   delete hosts.db4
 })
 
-lab.step(
-  'a member that the inventory lacks stops an update or a strict inventory, and is removed only once it is named',
-  async () => {
-    const leader = await lab.leader()
-    const gone = lab.servers.find((name) => name !== leader) ?? ''
-    const address = hosts[gone].ansible_host
-    delete hosts[gone]
-    const lacks = `${gone} at ${address}, which the inventory lacks. Its agent runs`
-    await lab.refused(CLUSTER, new RegExp(lacks))
-    delete vars.matriarch_strict_inventory
-    await lab.refused(UPDATE, new RegExp(lacks))
-    const before = await lab.snapshot()
-    assert.match(await lab.succeed(CLUSTER), new RegExp(`^Warning: The cluster has ${lacks}`, 'm'))
-    assert.deepEqual(await lab.snapshot(), before)
-    await lab.host(gone).do('systemctl disable --now matriarch')
-    const output = await lab.succeed(`${CLUSTER} -e matriarch_remove=${address}`)
-    assert.match(output, /^The servers have changed, so give Prometheus the new job/m)
-    assert.match(output, /^synchronous_mode_strict becomes false/m)
-    const left = await lab.host(leader).do('matriarchctl raft status; matriarchctl show-config')
-    assert.ok(!(left + (await lab.host('app1').do('cat /etc/matriarch/router.yml'))).includes(address), left)
-    assert.equal((await lab.login('shop', lab.password, 'CREATE TABLE later ()')).status, 0)
-  },
-)
+lab.step('a member that the inventory lacks stops both playbooks, and is removed only once it is named', async () => {
+  const leader = await lab.leader()
+  const gone = lab.servers.find((name) => name !== leader) ?? ''
+  const address = hosts[gone].ansible_host
+  delete hosts[gone]
+  const lacks = `${gone} at ${address}, which the inventory lacks. Its agent runs`
+  await lab.refused(CLUSTER, new RegExp(lacks))
+  await lab.refused(UPDATE, new RegExp(lacks))
+  await lab.host(gone).do('systemctl disable --now matriarch')
+  const output = await lab.succeed(`${CLUSTER} -e matriarch_remove=${address}`)
+  assert.match(output, /^The servers have changed, so give Prometheus the new job/m)
+  assert.match(output, /^synchronous_mode_strict becomes false/m)
+  const left = await lab.host(leader).do('matriarchctl raft status; matriarchctl show-config')
+  assert.ok(!(left + (await lab.host('app1').do('cat /etc/matriarch/router.yml'))).includes(address), left)
+  assert.equal((await lab.login('shop', lab.password, 'CREATE TABLE later ()')).status, 0)
+})

@@ -25,4 +25,3 @@ matriarch_update: both
 matriarch_ignore: []
 matriarch_application: ""
 matriarch_wait_minutes: 10
-matriarch_strict_inventory: false

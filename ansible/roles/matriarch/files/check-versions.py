@@ -1,12 +1,11 @@
 """
 check-versions.py DIRECTORY REQUEST_JSON: finds the versions that apt would install, with an apt whose lists are in DIRECTORY.
-It prints JSON with `warnings` about those that are too old or missing, and the `key` of the PGDG repository, which is empty if none has to be added.
+It fails if one is too old or missing. Otherwise it prints JSON with the `key` of the PGDG repository, which is empty if none has to be added.
 
 postgresql   the package of a new server, or empty
 major        the major version that the cluster has, or empty
 pgbackrest, pgbouncer   whether this host needs them
 pgdg, key    the URL of the PGDG repository, or empty; and its key, or empty for the one in the package postgresql-common
-strict       whether it fails instead of warning, as it also does with `pgdg`
 """
 from __future__ import annotations
 
@@ -24,18 +23,10 @@ OLDEST_PGBOUNCER = "1.18"
 OLDEST_PGBACKREST = {12: "2.41", 16: "2.46", 17: "2.53.1", 18: "2.55", 19: "2.59.2"}
 PGDG_KEY = "usr/share/postgresql-common/pgdg/apt.postgresql.org.asc"
 USE_PGDG = "Set matriarch_postgresql_version, which takes the packages from the PGDG repository."
-warnings = []
 
 
 def refuse(text: str) -> None:
     sys.exit(f"Nothing was changed: {text}")
-
-
-def warn(text: str) -> None:
-    """The run may succeed all the same, for example if the cluster takes its backups with another tool."""
-    if request["strict"] or request["pgdg"]:
-        refuse(text)
-    warnings.append(text)
 
 
 def run(*command: str) -> subprocess.CompletedProcess:
@@ -77,7 +68,7 @@ def add_pgdg() -> str:
 def version_of(package: str) -> str | None:
     """The playbook upgrades nothing, so an installed version counts before the one that apt offers."""
     found = dict(re.findall(r"^  (Installed|Candidate): (?!\(none)(\S+)", apt("apt-cache", "policy", package).stdout, re.M))
-    return found.get("Installed") or found.get("Candidate") or warn(
+    return found.get("Installed") or found.get("Candidate") or refuse(
         f"apt has no package {package} on this host. {'' if request['pgdg'] else USE_PGDG} {trouble}")
 
 
@@ -85,7 +76,7 @@ def require(package: str, oldest: str, purpose: str) -> None:
     version = version_of(package)
     if version and run("dpkg", "--compare-versions", version, "ge", oldest).returncode != 0:
         remedy = "Upgrade it if it is installed, or else update your mirror of PGDG." if request["pgdg"] else f"{USE_PGDG} If {package} is installed already, upgrade it."
-        warn(f"this host has or would get {package} {version}, but {purpose} {oldest} or later. {remedy}")
+        refuse(f"this host has or would get {package} {version}, but {purpose} {oldest} or later. {remedy}")
 
 
 os.umask(0o022)
@@ -105,12 +96,11 @@ if request["postgresql"]:
     offered = re.match(r"\d+", offered)[0] if offered and re.fullmatch(r"postgresql(-\d+)?", request["postgresql"]) else major
     if major not in ("", offered):
         # Without the cluster's version the new server would get a vote, and could never start.
-        report = warn if os.path.exists(f"/usr/lib/postgresql/{major}/bin/postgres") else refuse
-        report(f"{request['postgresql']} is PostgreSQL {offered}, but the cluster runs {major}. Set matriarch_postgresql_version to {major}.")
+        refuse(f"{request['postgresql']} is PostgreSQL {offered}, but the cluster runs {major}. Set matriarch_postgresql_version to {major}.")
     major = major or offered
 if request["pgbackrest"]:
     needed = [version for first, version in OLDEST_PGBACKREST.items() if first <= max(12, int(major or 0))][-1]
     require("pgbackrest", needed, f"backups of PostgreSQL {major} need")
 if request["pgbouncer"]:
     require("pgbouncer", OLDEST_PGBOUNCER, "the router needs")
-print(json.dumps({"key": pgdg_key, "warnings": warnings}))
+print(json.dumps({"key": pgdg_key}))

@@ -43,28 +43,19 @@ def why_stays(server: Mapping, is_named: bool, new: Sequence[Mapping]) -> str | 
     return f"{found} If it is lost for good, run cluster.yml with -e matriarch_remove={server['address']}, which {outcome}."
 
 
-def weakens(cluster: Mapping, lacking: Sequence[Mapping], new: Sequence[Mapping]) -> bool:
-    """Whether the lost servers would raise the quorum once the new ones are added. Three servers and a lost one survive no further loss."""
-    voters = len(cluster["servers"]) + len(cluster["witnesses"]) + sum(not is_among(host, cluster["servers"]) for host in new)
-    lost = sum(not server["answers"] for server in lacking)
-    return bool(new) and voters // 2 > (voters - lost) // 2
-
-
-def membership(hosts: Sequence[Mapping], cluster: Mapping | None, remove: Sequence[str], needs_all: bool = False) -> dict:
+def membership(hosts: Sequence[Mapping], cluster: Mapping | None, remove: Sequence[str]) -> dict:
     """
-    Returns the `refusals` and `warnings`, the arguments of the `member` commands that `remove` and that `join` servers, the hosts that are
+    Returns the `refusals`, the arguments of the `member` commands that `remove` and that `join` servers, the hosts that are
     `leaving`, and the `addresses` of the servers afterwards. `cluster` is the output of describe-cluster.py, or None if no member could be asked.
-    After a warning the plan only adds servers: a member that the inventory lacks stays in the cluster and in all lists. With `needs_all` it is refused.
     """
     new = [host for host in hosts if host["state"] == "new"]
-    plan = {"refusals": [], "warnings": [], "remove": [], "join": [], "leaving": [], "addresses": []}
-    additions = [["add", host["argument"]] for host in new]
+    plan = {"refusals": [], "remove": [], "join": [], "leaving": [], "addresses": []}
     if cluster is None:
         if any(host["state"] == "member" for host in hosts) and (new or remove):
-            plan["refusals" if remove else "warnings"].append("No member can tell which hosts the cluster has. Run matriarchctl status on a server.")
+            plan["refusals"].append("No member can tell which hosts the cluster has. Run matriarchctl status on a server.")
         if len(new) < len(hosts):
             # The first run may have been interrupted before its agents formed the cluster.
-            plan["join"] = additions
+            plan["join"] = [["add", host["argument"]] for host in new]
         return plan
 
     named = [canonical(one) for one in remove]
@@ -79,9 +70,7 @@ def membership(hosts: Sequence[Mapping], cluster: Mapping | None, remove: Sequen
     if (new or lacking) and not reasons and cluster["leader"] is None:
         reasons.append("The cluster has no leader, which a change of its hosts needs. Run matriarchctl status on a server.")
     if reasons:
-        # `member add` refuses the address of a server that has lost its disk.
-        stops = bool(remove) or any(needs_all or is_among(one, new) for one in lacking) or weakens(cluster, lacking, new)
-        return {**plan, "refusals": reasons} if stops else {**plan, "warnings": reasons, "join": additions}
+        return {**plan, "refusals": reasons}
 
     left, joining = list(lacking), list(new)
     for is_pair in (

@@ -1,6 +1,5 @@
 """
-Finds the mistakes in the inventory, without a connection to a host. Returns one mapping with the lists `errors` and `warnings`.
-An inventory that worked with an earlier release must keep working, so what that release accepted is only a warning.
+Finds the mistakes in the inventory, without a connection to a host. Returns a list with one sentence for each.
 """
 from __future__ import annotations
 
@@ -15,7 +14,6 @@ from ansible.plugins.lookup import LookupBase
 PREFIX = "matriarch_"
 GROUPS = ("servers", "routers", "first_cluster")
 TEXT, LIST, MAPPING, NUMBER, TEXTS = "text", "a list, as in [a, b]", "a mapping, as in {a: b}", "a whole number", "text or a list"
-SWITCH = "true or false"
 VARIABLES = {
     **dict.fromkeys(
         ("cluster", "replication", "standby_of", "package", "repository", "repository_key", "address", "ca", "application", "files", "update",
@@ -27,11 +25,9 @@ VARIABLES = {
     "wait_minutes": NUMBER,
     "remove": TEXTS,
     "ignore": TEXTS,
-    "strict_inventory": SWITCH,
 }
-# Up to 5.5 these had no check of their type, and a run that did not use a wrong value succeeded.
-TOLERATED = ("cluster", "replication", "standby_of", "package", "repository", "repository_key", "address", "ca", "application", "files", "backups",
-             "postgresql_package", "init_options", "wait_minutes")
+# The quick start of 5.6 sets this name, which has no effect.
+RETIRED = ("strict_inventory",)
 SECRETS = ("backups_passphrase", "s3_key", "s3_secret")
 CHOICES = {"replication": ("quorum", "synchronous", "asynchronous"), "update": ("both", "postgresql", "matriarch", "system", "reboot")}
 FILES = ("repository_key", "pgdg_key", "s3_ca_file")
@@ -47,8 +43,6 @@ def has_type(value: object, kind: str) -> bool:
         return is_list and all(has_type(item, TEXT) for item in value)
     if kind == MAPPING:
         return isinstance(value, Mapping) and not any(isinstance(item, (Mapping, list)) for item in value.values())
-    if kind == SWITCH:
-        return str(value).lower() in ("true", "false", "yes", "no")
     if kind == NUMBER:
         return re.fullmatch("[0-9]*", str(value)) is not None
     return not (is_list or value is None or isinstance(value, (Mapping, bool)))
@@ -111,7 +105,7 @@ def unknown_names(written: Mapping, groups: Mapping) -> Iterator[str]:
     templates = " ".join(str(value) for value in written.values() if isinstance(value, (str, list, dict)))
     for full in sorted(name for name in written if name.startswith(PREFIX)):
         name = full[len(PREFIX):]
-        if name in VARIABLES or re.search(r"\{[{%][^}]*\b" + re.escape(full) + r"\b", templates):
+        if name in VARIABLES or name in RETIRED or re.search(r"\{[{%][^}]*\b" + re.escape(full) + r"\b", templates):
             continue
         close = nearest(name, VARIABLES)
         advice = f"Did you mean {PREFIX}{close}?" if close else "docs/ansible.md lists the known ones."
@@ -133,7 +127,7 @@ class LookupModule(LookupBase):
                     found[name] = self._templar.template(variables[PREFIX + name])
                 except AnsibleError:
                     # The value depends on facts that are not gathered yet, as some defaults do.
-                    found[name] = {LIST: [], MAPPING: {}, SWITCH: False}.get(VARIABLES[name], "")
+                    found[name] = {LIST: [], MAPPING: {}}.get(VARIABLES[name], "")
         return found
 
     def run(self, terms: list, variables: Mapping = None, **kwargs: object) -> list:
@@ -141,10 +135,6 @@ class LookupModule(LookupBase):
         values = self.values(variables)
         mistyped = dict(wrong_types(values))
         found = {**dict(wrong_choices(values, directory)), **mistyped}
-        errors = [text for name, text in found.items() if name not in TOLERATED]
-        warnings = list(unknown_names(variables["hostvars"].raw_get(variables["inventory_hostname"]), groups))
-        warnings += [text for name, text in found.items() if name in TOLERATED]
+        errors = [*unknown_names(variables["hostvars"].raw_get(variables["inventory_hostname"]), groups), *found.values()]
         # The sentences about values would only repeat an error of a type.
-        if set(mistyped) <= set(TOLERATED):
-            errors += wrong_values(values, groups)
-        return [{"errors": errors, "warnings": warnings}]
+        return [errors if mistyped else [*errors, *wrong_values(values, groups)]]

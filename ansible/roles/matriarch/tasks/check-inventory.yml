@@ -10,19 +10,13 @@
     matriarch_mistakes: "{{ lookup('matriarch_mistakes') }}"
   when: matriarch_mistakes is not defined
 
-- name: Warn of likely mistakes
-  matriarch_warn:
-    texts: "{{ matriarch_inventory_warnings }}"
-  when: inventory_hostname == ansible_play_hosts[0] and matriarch_inventory_warnings | length > 0 and not matriarch_strict_inventory | bool
-
 - name: Check the inventory
   ansible.builtin.fail:
     msg: "Nothing was changed: {{ matriarch_errors | join(' ') }}"
   vars:
     matriarch_left_out: "{{ matriarch_server_names | difference(ansible_play_hosts) }}"
     matriarch_errors: >-
-      {{ (matriarch_inventory_warnings if matriarch_strict_inventory | bool else [])
-         + ansible_play_hosts | map('extract', hostvars, ['matriarch_mistakes', 'errors']) | flatten | unique | list
+      {{ ansible_play_hosts | map('extract', hostvars, 'matriarch_mistakes') | flatten | unique | list
          + (['The playbook needs all servers, but this run leaves out ' ~ matriarch_left_out | join(', ') ~ '.'] if matriarch_left_out else []) }}
   when: inventory_hostname == ansible_play_hosts[0] and matriarch_errors | length > 0
 

@@ -111,15 +111,9 @@
           pgdg: "{{ matriarch_pgdg_repository if matriarch_postgresql_version else '' }}"
           key: "{{ lookup('ansible.builtin.file', [inventory_dir, matriarch_pgdg_key] | path_join) if matriarch_pgdg_key else '' }}"
           release: "{{ ansible_facts.distribution_release }}"
-          strict: "{{ matriarch_strict_inventory | bool }}"
       register: matriarch_versions
       when: matriarch_needs_server or matriarch_has_backups or matriarch_request.pgbouncer or matriarch_request.pgdg != ''
       changed_when: false
-
-    - name: Warn of versions that may not work
-      matriarch_warn:
-        texts: "{{ (matriarch_versions.stdout_lines | last | from_json).warnings | map('regex_replace', '^', inventory_hostname ~ ': ') | list }}"
-      when: matriarch_versions is not skipped
 
     - name: Try the package file
       when: matriarch_needs_package_file

@@ -13,22 +13,13 @@
       name: "{{ inventory_hostname }}"
       cluster: "{{ (matriarch_asked.stdout_lines | default(['null']) | last | from_json) or {} }}"
 
-# admit-site would shut an unlisted member out of the first cluster.
 - name: Plan the changes of hosts
   ansible.builtin.set_fact:
     matriarch_plan: >-
       {{ matriarch_hosts | matriarch_membership(matriarch_informed[0].cluster if matriarch_informed else none,
-                                                ([matriarch_remove] | flatten | join(',') | replace(',', ' ')).split(),
-                                                matriarch_is_updating | default(matriarch_needs_admission) | bool) }}
+                                                ([matriarch_remove] | flatten | join(',') | replace(',', ' ')).split()) }}
 
 - name: Check that the inventory has all members
   ansible.builtin.fail:
-    msg: "Nothing was changed: {{ matriarch_refusals | join(' ') }}"
-  vars:
-    matriarch_refusals: "{{ matriarch_plan.refusals + (matriarch_plan.warnings if matriarch_strict_inventory | bool else []) }}"
-  when: inventory_hostname == matriarch_server_names[0] and matriarch_refusals | length > 0
-
-- name: Warn of what the inventory lacks
-  matriarch_warn:
-    texts: "{{ matriarch_plan.warnings }}"
-  when: inventory_hostname == matriarch_server_names[0] and matriarch_plan.warnings | length > 0
+    msg: "Nothing was changed: {{ matriarch_plan.refusals | join(' ') }}"
+  when: inventory_hostname == matriarch_server_names[0] and matriarch_plan.refusals | length > 0

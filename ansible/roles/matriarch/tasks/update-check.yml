@@ -24,8 +24,6 @@
 
 - name: Compare the inventory with the cluster
   ansible.builtin.import_tasks: compare.yml
-  vars:
-    matriarch_is_updating: true
 
 - name: Check that no member has yet to be removed
   ansible.builtin.fail:

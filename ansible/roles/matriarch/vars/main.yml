@@ -32,7 +32,6 @@ matriarch_init_arguments: >-
      + (['--standby-of', matriarch_scratch ~ '/ca'] if matriarch_standby_of else [])
      + matriarch_ca_option + matriarch_init_options + matriarch_new | map(attribute='argument') | list }}
 
-matriarch_inventory_warnings: "{{ ansible_play_hosts | map('extract', hostvars, ['matriarch_mistakes', 'warnings']) | flatten | unique | list }}"
 
 # The members that know the cluster's hosts. The first of them runs the member commands, and an added server gets a copy of its configuration.
 matriarch_informed: "{{ matriarch_server_names | map('extract', hostvars, 'matriarch_seen') | selectattr('cluster') | list }}"
