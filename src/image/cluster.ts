@@ -36,7 +36,6 @@ export function firstSettings({ memoryMb }: ImageFacts, added: JsonObject): Json
         log_autovacuum_min_duration: 0,
         log_connections: 'on',
         log_disconnections: 'on',
-        log_statement: 'ddl',
         log_temp_files: 0,
         track_functions: 'all',
         checkpoint_completion_target: 0.9,

@@ -9,9 +9,6 @@ import type { Variables } from './variables.ts'
 
 /** These are Spilo's monitoring libraries. They hold no data, so a server can run without them. */
 const DISPENSABLE = ['bg_mon', 'pg_auth_mon', 'pg_mon']
-/** Extensions that Spilo lets the owner of a database create, and that this image can have. */
-const ALLOWED_EXTENSIONS =
-  'btree_gin,btree_gist,citext,hll,hstore,hypopg,intarray,ltree,pgcrypto,pg_trgm,postgres_fdw,tablefunc,uuid-ossp,vector'
 
 const section = (parent: Json | undefined, key: string): JsonObject => {
   const value = isObject(parent) ? parent[key] : undefined
@@ -19,7 +16,7 @@ const section = (parent: Json | undefined, key: string): JsonObject => {
 }
 
 /**
- * With `ADD_IMAGE_DEFAULTS`, the user's initdb options add to the image's instead of replacing them, and `extwlist.extensions` has a default.
+ * With `ADD_IMAGE_DEFAULTS`, the user's initdb options add to the image's instead of replacing them.
  * `defaults` are the image's initdb options.
  */
 export function withImageDefaults(
@@ -28,7 +25,7 @@ export function withImageDefaults(
   { major, defaults }: { readonly major: string; readonly defaults: readonly Json[] },
 ): JsonObject {
   if (!variables.flag('ADD_IMAGE_DEFAULTS')) return user
-  const [bootstrap, postgresql] = [section(user, 'bootstrap'), section(user, 'postgresql')]
+  const bootstrap = section(user, 'bootstrap')
   const given: readonly Json[] = Array.isArray(bootstrap['initdb']) ? bootstrap['initdb'] : []
   const nameOf = (option: Json): string => (isObject(option) ? (Object.keys(option)[0] ?? '') : textForm(option))
   const isOff = (option: Json): boolean =>
@@ -42,8 +39,7 @@ export function withImageDefaults(
     ...defaults.filter((option) => !named.has(nameOf(option))),
     ...given.flatMap((option) => (isOff(option) ? (Number(major) >= 18 ? ['no-data-checksums'] : []) : [option])),
   ]
-  const parameters = { 'extwlist.extensions': ALLOWED_EXTENSIONS, ...section(postgresql, 'parameters') }
-  return { ...user, bootstrap: { ...bootstrap, initdb }, postgresql: { ...postgresql, parameters } }
+  return { ...user, bootstrap: { ...bootstrap, initdb } }
 }
 
 /** Does not preload those of Spilo's monitoring libraries that the image lacks, because PostgreSQL would not start. A note names them. */

@@ -103,7 +103,8 @@ export function serverSection(
       log_destination: 'csvlog',
       log_directory: '../pg_log',
       log_filename: 'postgresql-%u.log',
-      log_file_mode: '0644',
+      // The log quotes statements and rows. A sidecar reads it through the pod's group.
+      log_file_mode: '0640',
       log_rotation_age: '1d',
       log_truncate_on_rotation: 'on',
       ssl: 'on',

@@ -76,7 +76,8 @@ behaviour("a cluster bootstraps with the image's locale and extensions, and the 
   assert.equal(absent, 'postgresql-15-pgvector\n', 'the pod has the file system of the image')
   const locale = 'SELECT datcollate FROM pg_database WHERE datname = current_database()'
   assert.equal(await clients('shop-pooler').ask(locale), 'en_US.UTF-8')
-  assert.equal(await clients('shop-pooler').ask('CREATE EXTENSION postgres_fdw; SELECT 1'), '1')
+  assert.equal(await clients('shop-pooler').ask('CREATE EXTENSION citext; SELECT 1'), '1')
+  assert.equal(await shop().ask(leader, 'SHOW extwlist.extensions'), '')
 })
 
 behaviour('the replica takes over when the leader is cut off, and the pooler follows', async () => {
