@@ -13,12 +13,13 @@ const PORTION_MS = 20_000
 /**
  * Analyzes some of the tables, because pg_upgrade leaves the planner without statistics. A failure appears in the status, and the user can finish the
  * upgrade in spite of it.
- * @returns why some tables are left, or `null` if each has been tried without an error. A table that `SKIP_LOCKED` passes over causes no error.
+ * @returns why some tables are left, or `null` if none is
  */
 export async function gatherStatistics(access: LeaderLogin, clock: Clock): Promise<string | null> {
   const end = later(clock.now(), PORTION_MS)
   const databases = await inDatabase(access, 'postgres', (client) => client.query<{ name: string }>(DATABASES))
   const failures: string[] = []
+  const waits: string[] = []
   for (const { name } of databases.rows) {
     const isDone = await inDatabase(access, name, async (client) => {
       for (const table of (await client.query<{ name: string }>(WITHOUT_STATISTICS)).rows) {
@@ -28,9 +29,13 @@ export async function gatherStatistics(access: LeaderLogin, clock: Clock): Promi
         })
         if (clock.now() > end) return false
       }
+      // `SKIP_LOCKED` passes over a locked table without an error. Up to PostgreSQL 14 the counters also lag, so a table
+      // that was just analyzed may be left for the next reconcile.
+      const left = (await client.query<{ name: string }>(WITHOUT_STATISTICS)).rows.map((table) => table.name).sort()[0]
+      if (left !== undefined) waits.push(`${left} in ${name} has no statistics yet, and may be locked`)
       return true
     })
     if (!isDone) return `statistics for the planner are gathered in ${name}`
   }
-  return failures.sort()[0] ?? null
+  return failures.sort()[0] ?? waits.sort()[0] ?? null
 }
