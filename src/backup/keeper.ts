@@ -102,7 +102,7 @@ const WRITER_ENTRY_RENEW_MS = 86_400_000
 
 const CANCELLED = 'cancelled: the member has changed its role, or is stopping'
 const NOT_ARCHIVING =
-  'archive_mode is not in effect, and a backup cannot be restored without its WAL. Set it, then run matriarchctl restart --pending'
+  'archive_mode is not in effect or archive_command does nothing, and a backup cannot be restored without its WAL. Set them, then run matriarchctl restart --pending'
 
 /** What kept a restore test from running or from storing its result. It says nothing about the backup. */
 interface TestTrouble {

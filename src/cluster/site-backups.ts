@@ -1,6 +1,7 @@
 /* A standby site takes no backups, and `demote-cluster --rejoin` removes its backup settings. So a promotion can leave production without backups. */
 import { isObject, type JsonObject, sectionOf } from './text/json.ts'
-import { parseBool } from './text/values.ts'
+import { parseBool, textForm } from './text/values.ts'
+import { NO_OP_COMMAND } from './wal/archiving.ts'
 
 /** Reads `partner_site.expect_backups`. @returns `null` if it is not set */
 export function expectsBackups(document: JsonObject): boolean | null {
@@ -20,8 +21,8 @@ export function promotionMark(document: JsonObject): JsonObject {
 
 /** Returns the reminder to set up backups that a command prints after it has promoted this cluster, or `null` if none is needed. */
 export function backupReminder(cluster: string, document: JsonObject): string | null {
-  const mode = sectionOf(sectionOf(document, 'postgresql'), 'parameters')['archive_mode']
-  const archives = mode === 'always' || parseBool(mode) === true
+  const { archive_mode: mode, archive_command: command } = sectionOf(sectionOf(document, 'postgresql'), 'parameters')
+  const archives = (mode === 'always' || parseBool(mode) === true) && !NO_OP_COMMAND.test(textForm(command))
   if (isObject(document['backup']) || archives || expectsBackups(document) === false) return null
   return `${cluster} has no scheduled backups. Unless another tool takes them, run matriarchctl backups --setup LOCATION there, with a new, empty location`
 }

@@ -2,12 +2,14 @@
  * Backups that the dynamic configuration asks for need a pgBackRest configuration file on every member. This file gives the task that writes it
  * (backup/storage/) its facts about the member and the cluster, and detects archive settings of the user that conflict with the agent's.
  */
+
 import { StorageKeeper } from '../../backup/storage/keeper.ts'
 import { isSystemIdentifier, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import { parseBackupPlan } from '../../cluster/settings/backup-plan.ts'
 import { hostOf, isLoopback } from '../../cluster/text/host-port.ts'
 import { sectionOf } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
+import { NO_OP_COMMAND } from '../../cluster/wal/archiving.ts'
 import { defaultUser } from '../../config/system-user.ts'
 import type { Config } from '../../config/types.ts'
 import type { Ha } from '../../ha/world.ts'
@@ -25,8 +27,6 @@ interface Parts {
 /** This reads `reset_val`, because `setting` says `(disabled)` for `archive_command` while `archive_mode` is off. */
 const ARCHIVE_SETTINGS = `SELECT name, reset_val AS value, (sourcefile LIKE '%/postgresql.auto.conf') IS TRUE AS altered
 FROM pg_catalog.pg_settings WHERE name IN ('archive_mode', 'archive_command', 'archive_library')`
-/** These placeholder commands keep `archive_mode` on without an archive. */
-const NO_OP_COMMAND = /^(?:|:|(?:\/usr)?(?:\/bin\/)?true|cd \.|exit 0)$/
 
 /** Builds the task that maintains pgBackRest's configuration file for this agent. */
 export function storageKeeper({ ha, config, server, log }: Parts): StorageKeeper {
@@ -95,7 +95,12 @@ export function archivingConflict(
     commands.find(([name, value]) => {
       const text = textForm(value ?? '')
       const isOurs = text.includes(`/${file.split('/').at(-1)} `)
-      return /^(?:archive_command|archive_library|restore_command)$/.test(name) && !NO_OP_COMMAND.test(text) && !isOurs
+      return (
+        /^(?:archive_command|archive_library|restore_command)$/.test(name) &&
+        text !== '' &&
+        !NO_OP_COMMAND.test(text) &&
+        !isOurs
+      )
     }) ?? []
   if (foreignSetting)
     return `${foreignSetting} is set already, and is not replaced. Remove it, or configure backups by hand`

@@ -2,14 +2,23 @@
  * Interprets `pg_stat_archiver` for two purposes. One is to report archiving that fails or stands still. The other is to keep a failover from leaving
  * a gap in the archive: the primary publishes its oldest unarchived segment, and its successor archives the segments from there on.
  */
+import { quoteLiteral } from '../text/sql.ts'
 import { printUtcSeconds } from '../text/timestamp.ts'
 import type { Lsn } from './lsn.ts'
 import { type Timeline, timelineHex } from './timeline.ts'
 import { SEGMENT_NAME, segmentName, segmentNumber } from './wal-segment.ts'
 
+/** Placeholder commands, which keep `archive_mode` on and discard the WAL. PostgreSQL reads this expression too. */
+export const NO_OP_COMMAND =
+  /^\s*(?:(?::|(?:\/usr)?(?:\/bin\/)?true)(?: [^;&|`(<>\n]*)?|cd [./]|exit(?: 0)?)[ ;]*(?: #[^\n]*)?\s*$/
+
+/** An SQL condition: the server has a placeholder command, and no `archive_library` instead. */
+export const DISCARDS_WAL = `(pg_catalog.current_setting('archive_command') ~ ${quoteLiteral(NO_OP_COMMAND.source)}
+  AND coalesce(pg_catalog.current_setting('archive_library', true), '') = '')`
+
 /** The server's `pg_stat_archiver`. Times come from the server's own clock, in milliseconds since 1970. */
 export interface ArchiverFacts {
-  /** Whether this server archives in the role that it has now. */
+  /** Whether this server archives in the role that it has now, and not with a placeholder command. */
   readonly isOn: boolean
   readonly archivedCount: number
   readonly lastArchived: ArchiveAttempt | null

@@ -1,5 +1,6 @@
 /** Warns of what a major upgrade by logical replication does not carry to the other cluster, so that the user can set it up there. */
 
+import { DISCARDS_WAL } from '../../cluster/wal/archiving.ts'
 import { MAINTENANCE_DATABASE } from '../../upgrade/check/inspect.ts'
 import { notCarriedOver, type Setup } from '../../upgrade/core/left-behind.ts'
 import type { UpgradeRecord } from '../../upgrade/core/record.ts'
@@ -33,10 +34,13 @@ async function setupOf(session: Session, scope: string): Promise<Setup> {
 async function serverSetup(session: Session, scope: string, group: Group): Promise<Setup['server']> {
   const server = leaderServer(session, scope, group)
   try {
-    const [mode] = await server.rows(MAINTENANCE_DATABASE, 'SHOW archive_mode')
+    const archiving = await server.rows(
+      MAINTENANCE_DATABASE,
+      `SELECT 1 WHERE current_setting('archive_mode') <> 'off' AND NOT ${DISCARDS_WAL}`,
+    )
     const rows = await server.rows(MAINTENANCE_DATABASE, 'SELECT lower(name), sourcefile FROM pg_file_settings')
     return {
-      archives: mode?.[0] !== 'off',
+      archives: archiving.length > 0,
       parameters: rows.map(([name]) => String(name)),
       byAlterSystem: rows.filter(([, file]) => file?.endsWith('postgresql.auto.conf')).map(([name]) => String(name)),
     }

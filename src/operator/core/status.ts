@@ -2,7 +2,7 @@
  * Builds the `status` of a `postgresql` object from what one reconcile has found. Its "word" is `PostgresClusterStatus`, such as `Running`. In the
  * facts, `verdict` says whether clients can write, and `step` is what the operator does next.
  */
-import type { Json, JsonObject } from '../../cluster/text/json.ts'
+import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
 import { expansionCondition, resourcesCondition } from './capacity-conditions.ts'
 import { earlyWord, hasNeverRun, type JudgedWord, judgeWord } from './cluster-word.ts'
@@ -118,7 +118,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
       ...(teams ? [teams] : []),
       ...(facts.failover ? [facts.failover] : []),
       ...health,
-      ...[facts.nodes, expansion, resourcesCondition(facts.pods)].flatMap((one) => one ?? []),
+      ...[facts.nodes, expansion, resourcesCondition(facts.pods), backupsCondition(facts)].flatMap((one) => one ?? []),
     ].map((now) => withTransitionTime(now, previous['conditions'], nowIso)),
   }
 }
@@ -176,6 +176,23 @@ function teamsCondition({ teams, previous }: StatusFacts): Condition | null {
   const last = listAt(previous, 'conditions').find((one) => textAt(one, 'type') === 'TeamsSynced')
   return last ? condition('TeamsSynced', textAt(last, 'status') === 'True', textAt(last, 'message')) : null
 }
+
+/** Builds `BackupsConfigured`, which a standby cluster lacks. If no agent has answered, the previous condition stays. */
+function backupsCondition({ configuration, manifest, previous }: StatusFacts): Condition | null {
+  if (manifest.spec.standby) return null
+  const last = listAt(previous, 'conditions').find((one) => textAt(one, 'type') === BACKUPS_CONFIGURED)
+  if (!configuration && !last) return null
+  const hasBackups = configuration ? isObject(configuration['backup']) : textAt(last, 'status') === 'True'
+  return hasBackups
+    ? condition(BACKUPS_CONFIGURED, true, 'the cluster has a backup repository')
+    : condition(
+        BACKUPS_CONFIGURED,
+        false,
+        'the cluster has no backup repository, so it gets no base backups and no PITR: set spec.backup',
+      )
+}
+
+const BACKUPS_CONFIGURED = 'BackupsConfigured'
 
 type MemberFacts = Pick<StatusFacts, 'members' | 'step' | 'restarts' | 'failover' | 'verdict' | 'nodes'>
 

@@ -600,7 +600,8 @@ export class SqlSessions implements ServerSql {
     while (!signal.aborted) {
       const seen = await this.observeNow(signal)
       const archiver = seen.kind === 'observed' ? seen.observation.archiver : null
-      if (archiver && !archiver.isOn) return 'this server archives no WAL: archive_mode is off'
+      if (archiver && !archiver.isOn)
+        return 'this server archives no WAL: archive_mode is off, or archive_command does nothing'
       if (archiver?.lastArchived && archiver.lastArchived.file >= file) return null
       if (archiver && isArchiverFailing(archiver)) return `archive_command fails for ${archiver.lastFailed?.file}`
       await this.#context.clock.sleep(ARCHIVE_POLL_MS, signal)

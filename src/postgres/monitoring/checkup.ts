@@ -2,6 +2,7 @@
  * Looks for faults that can stay unnoticed until a standby is promoted: libraries that this host lacks, collations whose version has changed, and
  * unlogged tables. It also reads the settings that `doctor` compares with the leader's.
  */
+import { DISCARDS_WAL } from '../../cluster/wal/archiving.ts'
 import type { ServerCheckup } from '../../ports/checkup.ts'
 import type { Clock } from '../../ports/clock.ts'
 import { librariesIn, MISSING_LIBRARIES } from '../configuration/wanted/preload-libraries.ts'
@@ -25,7 +26,7 @@ const SERVER_QUERY = `SELECT split_part(current_setting('server_version'), ' ', 
   (SELECT json_object_agg(name, current_setting(name)) FROM pg_settings WHERE name IN ('archive_mode', 'fsync',
     'full_page_writes', 'max_connections', 'max_replication_slots', 'max_wal_senders', 'shared_buffers',
     'shared_preload_libraries', 'ssl', 'wal_level', 'wal_sender_shutdown_timeout')) AS settings,
-  current_setting('archive_mode') <> 'off'
+  current_setting('archive_mode') <> 'off' AND NOT ${DISCARDS_WAL}
     AND current_setting('archive_command') || coalesce(current_setting('archive_library', true), '') <> '' AS archives,
   to_json(ARRAY(SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT temporary
     AND ${NOT_THE_SERVERS_SLOT})) AS slots,

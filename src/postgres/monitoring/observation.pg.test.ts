@@ -164,6 +164,35 @@ test('a status query adds one short line to the statement log, also after a reco
   }
 })
 
+test('a server whose archive_command does nothing does not count as archiving', async () => {
+  const cluster = await newCluster()
+  const server = serverOf(cluster)
+  const placeholders = ['/bin/true', '/usr/bin/true %p', 'true', 'true;', 'cd .', 'exit 0', ':', 'true # later']
+  // An empty command keeps the WAL waiting.
+  const others = [
+    '',
+    'cp %p /archive',
+    'true && cp %p /archive',
+    'true; cp %p /archive',
+    'cd . && push',
+    'truearchiver',
+  ]
+  try {
+    await cluster.configure('archive_mode = on\n')
+    assert.equal(await server.lifecycle.start(START, never), 'running')
+    for (const command of [...placeholders, ...others]) {
+      await cluster.configure(`archive_command = '${command}'\n`)
+      await cluster.sql('SELECT pg_reload_conf()')
+      await until(async () => (await cluster.sql('SHOW archive_command')) === command, 'the command is in force')
+      assert.equal((await look(server)).archiver?.isOn, others.includes(command), command)
+    }
+  } finally {
+    await server.lifecycle.stop({ ...STOP, mode: 'immediate' }, never)
+    server.close()
+    await cluster.remove()
+  }
+})
+
 test('a standby follows a promotion that has skipped timeline IDs, and can be restarted afterwards', async () => {
   const [old, promoted] = servers as [TestServer, TestServer]
   await writeFile(join(primary.dataDir, 'standby.signal'), '')

@@ -2,8 +2,10 @@
  * The status query of the HA cycle, and the parsing of its one row into an `Observation`: the role, the WAL positions, the WAL senders and receiver,
  * the slots, the archiver, and what sessions wait for.
  */
+
 import type { Instant } from '../../cluster/time.ts'
 import type { ArchiveAttempt, ArchiverFacts } from '../../cluster/wal/archiving.ts'
+import { DISCARDS_WAL } from '../../cluster/wal/archiving.ts'
 import { type Lsn, maxLsn, parseLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { parseTimeline, UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
 import type { Observation, OpenTransaction, ServerActivity, SlotFact, WalSender } from '../../ports/postgres-sql.ts'
@@ -64,7 +66,7 @@ SELECT r.in_recovery,
   pg_catalog.current_setting('primary_conninfo') AS primary_conninfo,
   pg_catalog.pg_conf_load_time()::text AS configuration_loaded_at,
   (SELECT pg_catalog.json_build_object(
-    'is_on', m.mode = 'always' OR (m.mode = 'on' AND NOT r.in_recovery),
+    'is_on', (m.mode = 'always' OR (m.mode = 'on' AND NOT r.in_recovery)) AND NOT ${DISCARDS_WAL},
     'archived_count', archived_count, 'archived_file', last_archived_wal,
     'archived_at', pg_catalog.date_part('epoch', last_archived_time),
     'failed_file', last_failed_wal, 'failed_at', pg_catalog.date_part('epoch', last_failed_time),
