@@ -25,6 +25,14 @@ export function nssWrapper(): string {
   return join(root, `usr/lib/${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu/libnss_wrapper.so`)
 }
 
+/** @returns the library pgextwlist, which the container image preloads, for Debian 12's PostgreSQL 15; fetched on first use */
+export function pgextwlist(): string {
+  const root = cached('pgextwlist-bookworm', (making) =>
+    unpack(debian('bookworm'), ['postgresql-15-pgextwlist'], making),
+  )
+  return join(root, 'usr/lib/postgresql/15/lib/pgextwlist.so')
+}
+
 /** Fetches a program from the package of the same name. */
 function program(name: string): string {
   const root = cached(`${name}-bookworm`, (making) => unpack(debian('bookworm'), [name], making))

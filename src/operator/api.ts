@@ -72,6 +72,11 @@ export class KubernetesApi {
     return this.#call({ method: 'GET', path: pathOf(reference) }, budget)
   }
 
+  /** Lists the resources of an API group with their verbs. Every authenticated account may ask that. */
+  discover(apiVersion: string, budget: Budget): Promise<ApiOutcome> {
+    return this.#call({ method: 'GET', path: `/apis/${apiVersion}` }, budget)
+  }
+
   /**
    * Applies `wanted`, and creates the object if it is missing.
    * @param manager the API server removes the fields that this manager applied earlier and that `wanted` lacks

@@ -57,6 +57,7 @@ function site(
     secrets: {},
     persistentvolumeclaims: {},
     poddisruptionbudgets: {},
+    [`/apis/${API_VERSION}`]: { resources: [{ name: 'postgresqls', verbs: ['create', 'delete'] }] },
     ...objects,
   }
   const writes: string[] = []
@@ -248,7 +249,7 @@ test('a cluster in strict mode is upgraded once the user has set the upgrade ann
     }
     const seen = await observe(scope, { pods: items, revisions: null, password: '' })
     const reference = { apiVersion: 'v1', kind: 'ConfigMap', namespace: 'a', name: 'shop-config' }
-    const store = { reference, resourceVersion: '1', system: '1', isClaimed: true, configuration }
+    const store = { reference, resourceVersion: '1', system: '1', isClaimed: true, keptClaims: null, configuration }
     return JSON.stringify(
       await reconcileMajorVersion(scope, { store, seen, step: { kind: 'nothing' }, passwords: new Map() }),
     )
@@ -356,6 +357,7 @@ test('a deleted cluster is removed only with the annotations that the settings d
     const { deps, writesOfLook } = site(TLS, objects, deleted)
     deps.settings = parseSettings({
       docker_image: 'image',
+      enable_persistent_volume_claim_deletion: true,
       delete_annotation_name_key: 'name',
       delete_annotation_date_key: 'date',
     }).settings
@@ -372,6 +374,28 @@ test('a deleted cluster is removed only with the annotations that the settings d
     assert.doesNotMatch(writes, DELETES_VOLUME)
     assert.match(writes, new RegExp(`as soon as ${awaited};`))
   }
+})
+
+test('claims and Secrets are deleted only if a setting asks for it, and never while the CRD may be deleted', async () => {
+  const deleted = async (given: JsonObject, more: Record<string, JsonObject> = {}, atMs = 0): Promise<string> => {
+    const one = { items: [{ metadata: { name: 'one', namespace: 'a' } }] }
+    const objects = { deployments: {}, statefulsets: one, persistentvolumeclaims: one, secrets: one, ...more }
+    const metadata = {
+      deletionTimestamp: new Date(atMs).toISOString(),
+      finalizers: ['postgres-operator.acid.zalan.do'],
+    }
+    const writes = await site(TLS, objects, metadata).writesWith(given)
+    return writes.match(/^\w+(?=\/one .*DeleteOptions)/gm)?.join() ?? ''
+  }
+  const both = { enable_persistent_volume_claim_deletion: true, enable_secrets_deletion: true }
+  const policy = { persistent_volume_claim_retention_policy: 'when_deleted:delete' }
+  assert.equal(await deleted({}), 'statefulsets')
+  assert.equal(await deleted(both), 'statefulsets,persistentvolumeclaims,secrets')
+  assert.equal(await deleted(policy), 'statefulsets,persistentvolumeclaims')
+  assert.equal(await deleted({ ...policy, enable_persistent_volume_claim_deletion: false }), 'statefulsets')
+  const terminating = { resources: [{ name: 'postgresqls', verbs: ['delete'] }] }
+  assert.equal(await deleted(both, { [`/apis/${API_VERSION}`]: terminating }), '')
+  assert.equal(await deleted(both, {}, Date.now()), '')
 })
 
 test('if the write of the StatefulSet times out or throws, the status is still written and the leader still leaves a drained node', async (t) => {
@@ -437,8 +461,9 @@ test('a cluster with deletion protection gets the finalizer, and its objects get
   const given = { enable_finalizers: false, enable_owner_references: true }
   const open = await site(TLS).writesWith(given)
   assert.doesNotMatch(open, /finalizers/)
-  for (const kind of ['statefulsets', 'services', 'poddisruptionbudgets', 'secrets'])
+  for (const kind of ['statefulsets', 'services', 'poddisruptionbudgets'])
     assert.match(open, new RegExp(`^${kind}/.*"ownerReferences"`, 'm'))
+  assert.doesNotMatch(open, /^secrets.*ownerReferences/m)
   for (const key of ['deletionProtection', 'deletionProtecton']) {
     const guarded = await site({ ...TLS, [key]: true }).writesWith(given)
     assert.match(guarded, /"finalizers":\["postgres-operator/)

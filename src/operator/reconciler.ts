@@ -44,6 +44,7 @@ import { drainStep, nextStep, type RolloutStep, type Wait } from './core/steps/r
 import { volumesOf } from './core/storage/spec.ts'
 import { writesRecheckMs } from './core/writable.ts'
 import { ensureUsersAndDatabases } from './databases.ts'
+import { announceKeptData, readStoreOfClaims } from './kept-data.ts'
 import { type Observation, observe } from './observation.ts'
 import { prepareOrigin } from './origin/origin.ts'
 import { Predecessors } from './origin/predecessors.ts'
@@ -74,7 +75,7 @@ import { ensureFinalizer, removeCluster } from './removal.ts'
 import { agentPassword } from './secrets.ts'
 import { databaseSizes, growVolumes } from './storage/volumes.ts'
 import { makeRoomForWal } from './storage/wal-move.ts'
-import { type DcsConfigObject, readStore } from './store.ts'
+import type { DcsConfigObject } from './store.ts'
 import { TEAMS_VALID_MS, TeamDirectory } from './teams/directory.ts'
 import { reconcileTeamRoles } from './teams/team-roles.ts'
 import { reconcileMajorVersion, withVersionOfData } from './upgrade/upgrade.ts'
@@ -139,7 +140,7 @@ export class Reconciler {
       textAt(object, 'metadata', 'deletionTimestamp') !== '' &&
       unmetDeletionConditions(object, settings).length === 0
     ) {
-      const obstacle = await removeCluster(scope, object)
+      const obstacle = await removeCluster(scope, object, report)
       if (obstacle === null) return null
       await report.writeStatus(() => deletingStatus(obstacle))
       return SOON_MS
@@ -223,7 +224,8 @@ async function keepFoundation(
   ])
   if ('reason' in pods) return failed(pods.reason)
   const [secrets, agentPasswords, certificateFailure] = await Promise.all([
-    reconcileUserSecrets(scope, { applied, hasData: store.system !== '' }, report),
+    // No restore will bring Secrets that were deleted with the manifest, so kept data get new passwords.
+    reconcileUserSecrets(scope, { applied, hasData: store.system !== '' && store.keptClaims === null }, report),
     agentPassword(scope, applied),
     ensureCertificates(scope),
   ])
@@ -303,18 +305,22 @@ async function followManifest(
   const firstScope = withDeadline(given, APPLY_OBJECTS_MS)
   const nameConflict = await findNameConflict(firstScope)
   if (nameConflict !== null) return failed(nameConflict)
-  const read = await readStore(firstScope)
+  const read = await readStoreOfClaims(firstScope)
   if (read.kind !== 'done') return read
   const store = read.value
+  // A new manifest with `spec.clone` asks for other data than the kept ones, and `prepareOrigin` refuses their claims.
+  const ofOrigin = store.keptClaims === null ? store : { ...store, system: '' }
   const obstacle =
     (await whyBackupSpecUnusable(firstScope)) ??
-    (await prepareOrigin(given, store, predecessors.ended(`${given.manifest.namespace}/${given.manifest.name}`))) ??
+    (await prepareOrigin(given, ofOrigin, predecessors.ended(`${given.manifest.namespace}/${given.manifest.name}`))) ??
     (await planBootstrapSql(given, store.system !== '', report))
   if (obstacle !== null) return failed(obstacle)
   const { manifest, failures } = await addInfrastructureRoles(withDeadline(given, APPLY_OBJECTS_MS))
   const lastVersion = textAt(report.status, 'majorVersion')
   const foundation = await keepFoundation(withDeadline({ ...given, manifest }, APPLY_OBJECTS_MS), store, turns, report)
   if (foundation.kind !== 'done') return foundation
+  const unannounced = await announceKeptData(withDeadline(given, APPLY_OBJECTS_MS), store, report)
+  if (unannounced !== null) return failed(unannounced)
   const { set, pods, system, applied, image, connections } = foundation.value
   const scope = withDeadline(withImage({ ...given, manifest: connections.manifest }, image), RECONCILE_MS)
   // `revisions` are the template revisions whose pods count as up to date. With `enable_lazy_spilo_upgrade` they include those that differ only by an

@@ -1,22 +1,31 @@
 /*
  * Deletes a cluster's objects when its `postgresql` object is deleted. A finalizer keeps that object until the work is done.
+ * Claims and Secrets go only if the settings say so, and nothing goes if the object is deleted with its CRD.
  */
 import type { Json, JsonObject } from '../cluster/text/json.ts'
 import { apiFailureText, type Reference, referenceOf } from './api.ts'
 import { usersOf } from './core/databases/roles.ts'
 import { isGuarded } from './core/deletion-guard.ts'
+import { keptEvent, leftoversEvent } from './core/events.ts'
 import { listAt, textAt } from './core/fields.ts'
-import type { Manifest } from './core/manifest/manifest.ts'
+import { API_VERSION, type Manifest } from './core/manifest/manifest.ts'
 import { parseManifest } from './core/manifest/parse-manifest.ts'
 import { labelsOf, secretNamespaceOf, secretOf } from './core/names.ts'
 import { POD_MONITOR } from './core/objects/monitoring.ts'
 import { NETWORK_POLICY } from './core/objects/network-policy.ts'
+import { originSecretOf } from './core/origin/clone.ts'
+import { done, failed, type Outcome } from './core/outcome.ts'
 import { databaseSecretLabels } from './database-objects/secrets.ts'
+import { keptObjects, markKeptData } from './kept-data.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
+import type { Report } from './parts/report.ts'
 import { foreignSecretLabels, secretReference } from './secrets.ts'
 
 /** Kubernetes keeps an object with this finalizer until the operator has removed what belongs to the cluster. */
 const FINALIZER = 'postgres-operator.acid.zalan.do'
+
+/** The API server publishes that a CRD is being deleted while it already deletes the objects. This covers its delay. */
+const DISCOVERY_LAG_MS = 5000
 
 type Scope = Pick<ReconcileScope, 'api' | 'log' | 'settings' | 'budget'>
 type Kind = readonly [apiVersion: string, kind: string]
@@ -31,10 +40,14 @@ export async function ensureFinalizer(scope: Scope, object: JsonObject): Promise
 }
 
 /**
- * Deletes all objects of a deleted cluster. The pods go first, because an agent that still runs would create its objects again.
+ * Deletes the objects of a deleted cluster. The pods go first, because an agent that still runs would create its objects again.
  * @returns what the deletion waits for, or `null` if nothing is left to do
  */
-export async function removeCluster(scope: Scope, object: JsonObject): Promise<string | null> {
+export async function removeCluster(
+  scope: Scope & Pick<ReconcileScope, 'clock'>,
+  object: JsonObject,
+  report: Pick<Report, 'createEvent'>,
+): Promise<string | null> {
   const { api, log, settings, budget } = scope
   const { namespace, name } = referenceOf(object)
   const finalizers = listAt(object, 'metadata', 'finalizers')
@@ -43,6 +56,21 @@ export async function removeCluster(scope: Scope, object: JsonObject): Promise<s
   // Without `enable_finalizers`, the finalizer was there only for deletion protection or from earlier settings. It is removed, and nothing is
   // deleted.
   if (!settings.enable_finalizers) return setFinalizers(scope, object, others)
+  const manifest = { namespace, name }
+  const deletesData = settings.enable_persistent_volume_claim_deletion || settings.enable_secrets_deletion
+  // The StatefulSet may take its claims along, so the answer has to be certain before anything is deleted.
+  const ageMs = Math.abs(scope.clock.wallMs() - Date.parse(textAt(object, 'metadata', 'deletionTimestamp')))
+  if (deletesData && ageMs < DISCOVERY_LAG_MS) return 'the operator checks that the CRD is not deleted too'
+  const isUninstalled = await isDefinitionDeleted(scope)
+  if (isUninstalled.kind !== 'done') return isUninstalled.reason
+  if (isUninstalled.value) {
+    await report.createEvent(leftoversEvent(manifest, settings, 'the CRD is deleted'), budget)
+    return setFinalizers(scope, object, others)
+  }
+  const keepsData = settings.enable_persistent_volume_claim_deletion
+    ? done(false)
+    : await markKeptData({ ...scope, manifest })
+  if (keepsData.kind !== 'done') return keepsData.reason
   const workloadError = await deleteAll(scope, object, [
     ...(settings.logical_backup_docker_image === '' ? [] : [['batch/v1', 'CronJob'] as const]),
     ['apps/v1', 'Deployment'],
@@ -65,11 +93,22 @@ export async function removeCluster(scope: Scope, object: JsonObject): Promise<s
     ['v1', 'ServiceAccount'],
   ]
   const obstacle =
-    (await deleteAll(scope, object, rest)) ??
+    (await deleteAll(scope, object, rest, keepsData.value ? keptObjects({ manifest, settings }) : [])) ??
     (await deleteOptional(scope, object)) ??
     (await setFinalizers(scope, object, others))
-  if (obstacle === null) log.info(`${namespace}/${name} is deleted`)
-  return obstacle
+  if (obstacle !== null) return obstacle
+  log.info(`${namespace}/${name} is deleted`)
+  if (!settings.enable_persistent_volume_claim_deletion) await report.createEvent(keptEvent(manifest, settings), budget)
+  return null
+}
+
+/** Kubernetes stops offering `create` for a kind whose CRD is being deleted. Reading the CRD would need a ClusterRole. */
+async function isDefinitionDeleted({ api, budget }: Scope): Promise<Outcome<boolean>> {
+  const group = await api.discover(API_VERSION, budget)
+  if ('reason' in group) return failed(`the API group ${API_VERSION}: ${group.reason}`)
+  const resources = group.kind === 'done' ? listAt(group.object, 'resources') : []
+  const clusters = resources.find((one) => textAt(one, 'name') === 'postgresqls')
+  return done(!listAt(clusters, 'verbs').includes('create'))
 }
 
 /**
@@ -88,12 +127,13 @@ export async function releaseWithNamespace(scope: Scope, reference: Reference): 
 }
 
 /**
- * Deletes the PodMonitor, the NetworkPolicy and, if the settings permit it, the cluster's Secrets in other namespaces.
+ * Deletes the PodMonitor, the NetworkPolicy, a clone's copy of its source's credentials and, if the settings permit it, the cluster's Secrets in other namespaces.
  * The operator may lack a CRD or RBAC for these objects. That is no error, because it has then created none of them.
  */
 async function deleteOptional({ api, settings, budget }: Scope, object: JsonObject): Promise<string | null> {
   const manifest = referenceOf(object)
   const references: Reference[] = [POD_MONITOR, NETWORK_POLICY].map((kind) => ({ ...manifest, ...kind }))
+  references.push(secretReference(manifest, originSecretOf(manifest.name)))
   const parsed = settings.enable_secrets_deletion ? parseManifest(object, settings) : null
   if (parsed?.kind === 'manifest') {
     for (const user of usersOf(parsed.manifest.spec).keys()) {
@@ -145,11 +185,12 @@ async function deleteDatabaseSecrets(
   return null
 }
 
-/** Deletes the objects of these kinds that have the cluster's labels. */
+/** Deletes the objects of these kinds that have the cluster's labels, except for `kept`. */
 async function deleteAll(
   { api, settings, budget }: Scope,
   object: JsonObject,
   kinds: readonly Kind[],
+  kept: readonly Reference[] = [],
 ): Promise<string | null> {
   const { namespace, name } = referenceOf(object)
   for (const [apiVersion, kind] of kinds) {
@@ -157,6 +198,7 @@ async function deleteAll(
     if (typeof found === 'string') return found
     for (const item of found.items) {
       const reference = { ...referenceOf(item), apiVersion, kind }
+      if (kept.some((one) => one.kind === kind && one.name === reference.name)) continue
       const outcome = await api.delete(reference, budget)
       if ('reason' in outcome) return apiFailureText(reference, outcome)
     }

@@ -5,7 +5,7 @@ import { agentAt } from '../../src/operator/observation.ts'
 import { controllersBinary, NAMESPACE } from '../harness/kubernetes.ts'
 import { Clients } from '../harness/operator/clients.ts'
 import { CLUSTERS, ManagedCluster, SETTLE_MS } from '../harness/operator/managed-cluster.ts'
-import { kubectl, type OperatorLab, startOperatorLab } from '../harness/operator/operator-lab.ts'
+import { DELETING, kubectl, type OperatorLab, startOperatorLab } from '../harness/operator/operator-lab.ts'
 import type { List, PodObject } from '../harness/pods/objects.ts'
 import { whyNoPods } from '../harness/pods/permission.ts'
 import { UNPULLABLE } from '../harness/pods/pod.ts'
@@ -23,7 +23,7 @@ let orders: ManagedCluster
 
 before(async () => {
   if (skip) return
-  place = await startOperatorLab()
+  place = await startOperatorLab(DELETING)
   orders = new ManagedCluster(place.lab, 'orders')
   const labels = { 'pod-security.kubernetes.io/enforce': 'restricted' }
   await place.lab.api.call('PATCH', NAMESPACE, { metadata: { labels } })
@@ -338,7 +338,7 @@ story(
 )
 
 story(
-  'deleting a manifest, even an invalid one, removes all pods, volumes, Services and other objects of its cluster',
+  'if the settings ask for it, deleting a manifest, even an invalid one, removes all pods, volumes, Services and other objects of its cluster',
   async () => {
     await orders.change({ databases: { orders: 'bob' } })
     await place.lab.api.call('DELETE', `${CLUSTERS}/orders`)

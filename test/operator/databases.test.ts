@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
-import { kubectl } from '../harness/operator/operator-lab.ts'
+import { DELETING, kubectl, startOperatorLab } from '../harness/operator/operator-lab.ts'
 import {
   becomes,
   behaviour,
@@ -79,6 +79,7 @@ async function clusterIsUnharmed(): Promise<void> {
 }
 
 useOperator({
+  start: () => startOperatorLab(DELETING),
   prepare: async () => {
     for (const name of ['shop', 'billing', 'stranger']) await run(`create namespace ${name}`)
     await kubectl(place.lab.api, ['apply', '-f', '-'], readFileSync('examples/operator/database.yaml', 'utf8'))
@@ -325,13 +326,16 @@ behaviour(
 
 behaviour('a Database that names a cluster in a namespace which the operator does not watch is told so', async () => {
   await run('set env -n postgres-operator deployment/postgres-operator WATCHED_NAMESPACE=default,shop,billing')
-  await reconfigure({})
+  await reconfigure(DELETING)
   await apply('shop/far', { cluster: { name: 'orders', namespace: 'stranger' } })
   await says('shop/far', /^Failed: the operator does not watch the namespace stranger/)
 })
 
-behaviour("deleting the cluster deletes its Databases' Secrets, and no other", async () => {
-  await run('delete pg orders --timeout=200s')
-  await says('shop/shop', /^Pending: the cluster default\/orders does not exist/)
-  assert.deepEqual([await secretsIn('shop'), await secretsIn('billing')], ['', orders.secretOf('ledger_writer_user')])
-})
+behaviour(
+  "with enable_secrets_deletion, deleting the cluster deletes its Databases' Secrets, and no other",
+  async () => {
+    await run('delete pg orders --timeout=200s')
+    await says('shop/shop', /^Pending: the cluster default\/orders does not exist/)
+    assert.deepEqual([await secretsIn('shop'), await secretsIn('billing')], ['', orders.secretOf('ledger_writer_user')])
+  },
+)

@@ -9,7 +9,8 @@ story('an administrator of two namespaces installs an operator that has no right
   await run('kubectl apply -f charts/matriarch-operator/crds/definitions.yaml && kubectl create namespace ops')
   for (const namespace of ['ops', 'default'])
     await run(`kubectl create rolebinding owner -n ${namespace} --clusterrole=cluster-admin --user=owner`)
-  const values = 'image=lab,watchNodes=false,settings.enable_network_policy=true,settings.enable_postgres_team_crd=true'
+  const settings = ['network_policy', 'postgres_team_crd', 'persistent_volume_claim_deletion', 'secrets_deletion']
+  const values = `image=lab,watchNodes=false,${settings.map((name) => `settings.enable_${name}=true`).join()}`
   await run(
     `helm install ours charts/matriarch-operator -n ops --kube-as-user=owner --skip-crds --set ${values} --set 'watchedNamespaces={default}' --wait`,
   )

@@ -128,20 +128,20 @@ behaviour('owner references are added and removed, and let Kubernetes delete a c
   await configure({ enable_finalizers: 'false' })
   await becomes('the list of owners', owners, '')
   await configure(settings)
-  const count = (await partsOf('owned', 'sts,svc,pdb,secret')).trim().split('\n').length
+  const count = (await partsOf('owned', 'sts,svc,pdb')).trim().split('\n').length
   await becomes('the list of owners', owners, Array(count).fill('owned').join(' '))
+  const data = await partsOf('owned', 'secret,pvc')
+  assert.match(data, /secret\/postgres.*pgdata-owned-0/s)
   await run('delete pg/owned')
-  await becomes('what is left', () => partsOf('owned'), 'persistentvolumeclaim/pgdata-owned-0\n')
+  await becomes('what is left', () => partsOf('owned'), data)
 })
 
 behaviour(
-  'a deletion waits for the annotations that confirm it by name and date, and keeps the Secrets and claims if the settings say so',
+  'a deletion waits for the annotations that confirm it by name and date, and keeps the Secrets and claims',
   async () => {
     await configure({
       delete_annotation_name_key: 'delete-name',
       delete_annotation_date_key: 'delete-date',
-      enable_secrets_deletion: 'false',
-      enable_persistent_volume_claim_deletion: 'false',
     })
     await create('guarded', {})
     await shows('pod/guarded-0', '.status.phase', 'Running')

@@ -9,7 +9,7 @@ import {
   startObjectStorage,
   storedObjects,
 } from '../harness/operator/object-storage.ts'
-import { kubectl, startOperatorLab } from '../harness/operator/operator-lab.ts'
+import { DELETING, kubectl, startOperatorLab } from '../harness/operator/operator-lab.ts'
 import {
   becomes,
   behaviour,
@@ -42,7 +42,7 @@ let untouched: string
 useOperator({
   start: () => {
     const more = `\nln -s ${companionsBin('sid')}/pgbackrest /usr/local/bin/\n`
-    return startOperatorLab({}, (image) => ({ ...image, setUp: image.setUp + more }))
+    return startOperatorLab(DELETING, (image) => ({ ...image, setUp: image.setUp + more }))
   },
   prepare: async () => {
     await run('create namespace drill')

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { after } from 'node:test'
 import { buildRelease, sh } from '../harness/checkouts.ts'
 import { defineKinds, kubectl, type OperatorLab, startImageLab } from '../harness/operator/operator-lab.ts'
+import type { Image } from '../harness/pods/container.ts'
 import { memberImage } from '../harness/pods/image.ts'
 import { stagePrograms } from '../harness/programs.ts'
 import { removeTree } from '../harness/remove-tree.ts'
@@ -18,8 +19,16 @@ export const NEW_IMAGE = 'registry.example/matriarch:latest'
 const apply = (objects: string): Promise<string> =>
   kubectl(place.lab.api, ['apply', '--validate=false', '-f', '-'], objects)
 
-/** Installs the operator of this commit for the tests of a file. @param prepare runs after the installation */
-export function useReleasedOperator(commit: string, prepare: () => Promise<void>): void {
+/**
+ * Installs the operator of this commit for the tests of a file.
+ * @param prepare runs after the installation
+ * @param extend adds to both images
+ */
+export function useReleasedOperator(
+  commit: string,
+  prepare: () => Promise<void>,
+  extend = (image: Image): Image => image,
+): void {
   const folder = mkdtempSync(join(tmpdir(), 'matriarch-released-'))
   const release = join(folder, 'release')
   const start = async (): Promise<OperatorLab> => {
@@ -30,7 +39,7 @@ export function useReleasedOperator(commit: string, prepare: () => Promise<void>
       PROGRAMS.map((name) => `dist/${name}.cjs`),
     )
     const old = memberImage(stagePrograms(release, join(folder, 'program'), { name: 'postgres', uid: 101, gid: 103 }))
-    return startImageLab((image, name) => (name === OLD_IMAGE ? old : image))
+    return startImageLab((image, name) => extend(name === OLD_IMAGE ? old : image))
   }
   useOperator({
     start,

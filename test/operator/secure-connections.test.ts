@@ -9,7 +9,7 @@ import { newAuthority, newServerCertificate } from '../../src/system/x509.ts'
 import { controllersBinary, NAMESPACE } from '../harness/kubernetes.ts'
 import { Clients } from '../harness/operator/clients.ts'
 import { ManagedCluster, SETTLE_MS } from '../harness/operator/managed-cluster.ts'
-import { kubectl, type OperatorLab, startOperatorLab } from '../harness/operator/operator-lab.ts'
+import { DELETING, kubectl, type OperatorLab, startOperatorLab } from '../harness/operator/operator-lab.ts'
 import { whyNoPods } from '../harness/pods/permission.ts'
 import { sleep, until } from '../harness/wait.ts'
 
@@ -23,7 +23,7 @@ let bank: ManagedCluster
 let clients: Clients
 before(async () => {
   if (skip) return
-  place = await startOperatorLab()
+  place = await startOperatorLab(DELETING)
   bank = new ManagedCluster(place.lab, 'bank')
   clients = new Clients(place, bank, { service: 'bank-pooler', user: 'app', database: 'bank' })
 })

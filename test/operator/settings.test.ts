@@ -17,6 +17,7 @@ const skip =
     : await whyNoPods()
 
 const SETTINGS = {
+  enable_secrets_deletion: 'true',
   enable_owner_references: 'true',
   enable_lazy_spilo_upgrade: 'true',
   enable_cross_namespace_secret: 'true',
@@ -95,18 +96,13 @@ scenario(
 scenario(
   "the cluster's objects get owner references and the inherited annotations, and its pods require nodes with node_readiness_label",
   async () => {
-    const kinds = [
-      'sts/shop',
-      'svc/shop',
-      'pdb/postgres-shop-pdb',
-      'secret/shop.agents',
-      'cronjob/logical-backup-shop',
-      'netpol/shop',
-    ]
+    const kinds = ['sts/shop', 'svc/shop', 'pdb/postgres-shop-pdb', 'cronjob/logical-backup-shop', 'netpol/shop']
     for (const object of kinds) {
       assert.equal(await field(object, '.metadata.ownerReferences[0].name'), 'shop', object)
       assert.equal(await field(object, '.metadata.annotations.owner'), 'x', object)
     }
+    assert.equal(await field('secret/shop.agents', '.metadata.annotations.owner'), 'x')
+    assert.equal(await field('secrets', '.items[*].metadata.ownerReferences'), '')
     assert.equal(await field('sts/shop', '.metadata.annotations.downscaler/uptime'), 'y')
     assert.match(await field('sa/shop-postgres-pod', '.metadata.annotations'), /role\/backups/)
     assert.match(await field('pod/shop-0', '.spec.affinity.nodeAffinity'), /required.*"status".*"ready"/)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
-import { kubectl } from '../harness/operator/operator-lab.ts'
+import { DELETING, kubectl } from '../harness/operator/operator-lab.ts'
 import { SIZED_CLASS } from '../harness/pods/sized-volumes.ts'
 import { sleep } from '../harness/wait.ts'
 import {
@@ -13,6 +13,7 @@ import {
   field,
   otherThan,
   place,
+  reconfigure,
   replaced,
   run,
   shows,
@@ -131,6 +132,7 @@ behaviour(
     await assert.rejects(grows.change({ walVolume: null }), /spec.walVolume.*cannot be removed/)
     await assert.rejects(grows.change({ walVolume: { size: '100Mi' } }), /spec.walVolume.size.*cannot shrink/)
     await assert.rejects(grows.change({ volume: { maxSize: '100Mi' } }), /spec.volume.maxSize.*at least/)
+    await reconfigure(DELETING)
     await run('delete pg/grows --timeout=250s')
     await shows('pvc', '.items[*].metadata.name', '')
   },

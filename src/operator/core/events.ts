@@ -119,21 +119,37 @@ export function lostPoolerEvent(pod: string, node: string): ClusterEvent {
  */
 const DELETIONS = ['cronjob,deploy,sts --cascade=foreground', 'pvc,secret,pdb,svc,ep,cm,rolebinding,role,sa']
 
+type ClusterName = { readonly namespace: string; readonly name: string }
+
+function deletionCommand({ namespace, name }: ClusterName, settings: Settings, kinds: string): string {
+  const labels = Object.entries(labelsOf({ name }, settings)).map((label) => label.join('='))
+  return `kubectl delete -n ${namespace} ${kinds} -l ${labels.join(',')}`
+}
+
 /**
- * Warns that a manifest was deleted without a finalizer. The operator deletes no data then, so the cluster returns if the manifest is applied
- * again.
+ * Warns that a manifest is gone, and that the operator has deleted nothing. The cluster returns if the manifest is applied again.
+ * @param cause such as `enable_finalizers is false`
  */
 export function leftoversEvent(
-  { namespace, name }: { readonly namespace: string; readonly name: string },
+  cluster: ClusterName,
   settings: Settings,
+  cause = 'enable_finalizers is false',
 ): ClusterEvent {
-  const left = settings.enable_owner_references ? 'volumes' : 'pods, volumes, Secrets and Services'
-  const labels = Object.entries(labelsOf({ name }, settings)).map((label) => label.join('='))
-  const command = DELETIONS.map((kinds) => `kubectl delete -n ${namespace} ${kinds} -l ${labels.join(',')}`).join(
-    ' && ',
-  )
-  const message = `As enable_finalizers is false, its ${left} remain. To delete them with their data: ${command}`
+  const left = settings.enable_owner_references ? 'volumes and Secrets' : 'pods, volumes, Secrets and Services'
+  const command = DELETIONS.map((kinds) => deletionCommand(cluster, settings, kinds)).join(' && ')
+  const message = `As ${cause}, its ${left} remain. To delete them with their data: ${command}`
   return { type: 'Warning', reason: 'Leftovers', message }
+}
+
+export function keptEvent(cluster: ClusterName, settings: Settings): ClusterEvent {
+  const command = deletionCommand(cluster, settings, 'pvc,secret,svc,ep,cm')
+  const message = `The volumes remain, and a manifest of this name gets their data again. To delete the data for good: ${command}`
+  return { type: 'Normal', reason: 'DataKept', message }
+}
+
+export function resumedEvent(system: string): ClusterEvent {
+  const message = `an earlier cluster of this name has left its volumes (system identifier ${system}): this one goes on with their data, and with the passwords in the Secrets that remain`
+  return { type: 'Normal', reason: 'ExistingData', message }
 }
 
 /** @param about `apiVersion`, `kind`, `namespace`, `name` and `uid` of the object */

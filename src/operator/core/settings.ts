@@ -49,8 +49,8 @@ const DEFAULTS = {
   enable_finalizers: true,
   delete_annotation_name_key: '',
   delete_annotation_date_key: '',
-  enable_secrets_deletion: true,
-  enable_persistent_volume_claim_deletion: true,
+  enable_secrets_deletion: false,
+  enable_persistent_volume_claim_deletion: false,
   enable_database_access: true,
   enable_patroni_failsafe_mode: true,
   enable_master_load_balancer: false,
@@ -235,6 +235,7 @@ export function parseSettings(document: JsonObject, parse: TextParser = parseJso
   })
   const flat = new Map([...Object.entries(document).filter(([key]) => !GROUPS.includes(key)), ...grouped])
   const problems: FieldProblem[] = []
+  const choosesClaimDeletion = (flat.get('enable_persistent_volume_claim_deletion') ?? '') !== ''
   const read = Object.entries(DEFAULTS).map(([key, defaultValue]) => {
     const given = flat.get(key)
     flat.delete(key)
@@ -259,7 +260,12 @@ export function parseSettings(document: JsonObject, parse: TextParser = parseJso
       .filter((key) => PROTECTIVE.test(key))
       .map((key) => `${key} is unknown: check its spelling, or remove it`),
   ]
-  return { settings: Object.fromEntries(read) as unknown as Settings, problems, unknown, refusals }
+  const settings = Object.fromEntries(read) as unknown as Settings
+  // `when_deleted: delete` is the other way to ask for the deletion of a cluster's claims.
+  const enable_persistent_volume_claim_deletion = choosesClaimDeletion
+    ? settings.enable_persistent_volume_claim_deletion
+    : settings.persistent_volume_claim_retention_policy['when_deleted'] === 'delete'
+  return { settings: { ...settings, enable_persistent_volume_claim_deletion }, problems, unknown, refusals }
 }
 
 type Value = Settings[keyof Settings]

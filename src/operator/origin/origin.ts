@@ -73,7 +73,7 @@ export async function prepareOrigin(
       !('CLONE_METHOD' in existing) &&
       (await readObject(scope, { apiVersion: 'v1', kind: 'PersistentVolumeClaim' }, claim))
     )
-      return `spec.clone needs new volumes, and ${claim} is there already: remove the section to go on with its data, or clone under another name`
+      return `spec.clone needs new volumes, and ${claim} is there already: remove the section to go on with its data, clone under another name, or delete the old claims with their data`
     const variables = await cloneVariables(cluster, clone)
     if (typeof variables === 'string') return variables
     // The recovery target is new or has changed, and may lie in WAL that the source has not archived yet.

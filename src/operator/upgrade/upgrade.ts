@@ -168,7 +168,7 @@ const isStrict = ({ configuration }: DcsConfigObject): boolean => isTruthy(confi
 /** Returns why this cluster cannot be upgraded in place now, or `null`. */
 function obstacleOf({ spec }: Manifest, { store, seen }: ClusterSituation): string | null {
   if (spec.standby)
-    return 'a standby cluster is not upgraded. Upgrade its source, then delete this cluster and create it again'
+    return 'a standby cluster is not upgraded. Upgrade its source, then delete this cluster with its volume claims, and create it again'
   if (seen.isPaused) return 'the cluster is paused'
   // These agents are too old to suspend strict mode for the time after the upgrade in which no replica can confirm commits.
   const older = seen.pods.filter(

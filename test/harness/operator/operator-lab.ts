@@ -13,6 +13,9 @@ import { removeTree } from '../remove-tree.ts'
 const run = promisify(execFile)
 const KUBECTL_MS = 300_000
 
+/** With these settings a deleted manifest takes its claims and Secrets along. */
+export const DELETING = { enable_persistent_volume_claim_deletion: 'true', enable_secrets_deletion: 'true' } as const
+
 export interface OperatorLab {
   readonly lab: KubernetesLab
   readonly programs: Programs

@@ -60,9 +60,11 @@ function settingFindings({ settings, problems, unknown, refusals }: SettingsOutc
       ...(settings.docker_image === '' ? ['docker_image is not set'] : []),
       ...spiloImage('docker_image', settings.docker_image),
     ],
-    changes: settings.enable_finalizers
-      ? []
-      : ['enable_finalizers is false: deleting a manifest will no longer delete its volumes and Secrets'],
+    changes: !settings.enable_finalizers
+      ? ['enable_finalizers is false: deleting a manifest will no longer delete its volumes and Secrets']
+      : settings.enable_persistent_volume_claim_deletion
+        ? []
+        : ['deleting a manifest will keep its volumes, unless enable_persistent_volume_claim_deletion is true'],
     ignored: [
       ...problems.filter(({ key }) => !isRefused(key)).map(({ key, message }) => `${key} ${message}`),
       ...unknown.filter((key) => !isRefused(key)),

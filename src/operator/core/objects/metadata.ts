@@ -22,10 +22,9 @@ export function inheritedMetadata(manifest: Manifest, settings: Settings, kind: 
     ...inherited(manifest, settings, 'annotations'),
     ...(kind === 'StatefulSet' || kind === 'Deployment' ? forDownscaler(manifest, settings) : {}),
   }
-  // A cluster with deletion protection (`isGuarded`) gets no owner references, because the garbage collector ignores that protection. A Secret gets
-  // none if the settings say that it outlives the cluster.
-  const isOwned =
-    settings.enable_owner_references && !manifest.isGuarded && (kind !== 'Secret' || deletesVolumesAndSecrets(settings))
+  // The garbage collector ignores deletion protection (`isGuarded`), and also runs when the CRD is deleted. So a
+  // protected cluster gets no owner references, and a Secret never does.
+  const isOwned = settings.enable_owner_references && !manifest.isGuarded && kind !== 'Secret'
   const owner = {
     apiVersion: API_VERSION,
     kind: 'postgresql',
@@ -38,11 +37,6 @@ export function inheritedMetadata(manifest: Manifest, settings: Settings, kind: 
     ...(Object.keys(annotations).length > 0 ? { annotations } : {}),
     ...(isOwned ? { ownerReferences: [owner] } : {}),
   }
-}
-
-/** Tells whether the settings delete both the volumes and the Secrets with a cluster. If the volumes stay, their passwords have to stay too. */
-function deletesVolumesAndSecrets(settings: Settings): boolean {
-  return settings.enable_secrets_deletion && settings.enable_persistent_volume_claim_deletion
 }
 
 /** Adds the metadata that an object inherits from the manifest. The object's own labels and annotations take precedence. */

@@ -103,8 +103,8 @@ test('fields that the settings forbid are left out and listed as ignored', () =>
 })
 
 test('Kubernetes may delete claims as the retention policy says, but never those of a cluster that is stopped or protected from deletion', () => {
-  const policy = (spec: JsonObject, replicas = 2): string => {
-    const given = { persistent_volume_claim_retention_policy: 'when_deleted:delete,when_scaled:delete' }
+  const policy = (spec: JsonObject, replicas = 2, more: JsonObject = {}): string => {
+    const given = { ...more, persistent_volume_claim_retention_policy: 'when_deleted:delete,when_scaled:delete' }
     return Object.values(mapAt(made(spec, given, { replicas }).set, 'spec', 'persistentVolumeClaimRetentionPolicy'))
       .map((value) => textAt(value))
       .join()
@@ -113,6 +113,7 @@ test('Kubernetes may delete claims as the retention policy says, but never those
     [policy({}), policy({ deletionProtection: true }), policy({ numberOfInstances: 0 }), policy({}, 0)],
     ['Delete,Delete', 'Retain,Delete', 'Delete,Retain', 'Delete,Retain'],
   )
+  assert.equal(policy({}, 2, { enable_owner_references: true }), 'Retain,Delete', 'the StatefulSet goes with the CRD')
 })
 
 test('node_readiness_label_merge makes the readiness label an alternative to the node affinity, or a further condition', () => {

@@ -57,13 +57,17 @@ export function statefulSet(manifest: Manifest, settings: Settings, facts: State
 
 /**
  * Kubernetes deletes volume claims regardless of the cluster's deletion protection (`isGuarded`), so a protected cluster retains them. So does a
- * cluster that is or will be scaled to 0.
+ * cluster that is or will be scaled to 0. A StatefulSet with an owner reference goes with the CRD, so it retains them
+ * too, and the operator deletes them with the manifest.
  */
 function claimRetention({ spec, isGuarded }: Manifest, settings: Settings, replicas: number): JsonObject {
   const policy = (key: string, isSafe: boolean): string =>
     isSafe && settings.persistent_volume_claim_retention_policy[key] === 'delete' ? 'Delete' : 'Retain'
   return {
-    whenDeleted: policy('when_deleted', !isGuarded && settings.enable_persistent_volume_claim_deletion),
+    whenDeleted: policy(
+      'when_deleted',
+      !isGuarded && !settings.enable_owner_references && settings.enable_persistent_volume_claim_deletion,
+    ),
     whenScaled: policy('when_scaled', spec.instances > 0 && replicas > 0),
   }
 }
