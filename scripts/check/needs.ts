@@ -13,7 +13,7 @@ import { ansible, bareDebian, oldestAnsible } from '../provision/bare-hosts.ts'
 import { attempt, type Found, output } from '../provision/command.ts'
 import { companionsBin } from '../provision/companions.ts'
 import { oldestKubernetes, seaweedFs } from '../provision/conda.ts'
-import { nssWrapper, postgresExporter, rclone, tini } from '../provision/containers.ts'
+import { nssWrapper, pgextwlist, postgresExporter, rclone, tini } from '../provision/containers.ts'
 import { bootableDebian } from '../provision/emulated-host.ts'
 import { arm64Emulator } from '../provision/emulator.ts'
 import { containerRuntime, hasCgroupV1, pauseImage, whyNoNodes } from '../provision/node-runtime.ts'
@@ -107,7 +107,7 @@ const FINDS = {
     for (const fetch of [containerRuntime, pauseImage]) fetch()
   },
   sidecars() {
-    for (const fetch of [nssWrapper, rclone, postgresExporter, seaweedFs]) fetch()
+    for (const fetch of [nssWrapper, pgextwlist, rclone, postgresExporter, seaweedFs]) fetch()
     companionsBin('sid')
   },
   'package contents'() {

@@ -1,4 +1,4 @@
-// Clusters whose volumes outlive their Secrets, with real kubelets: under this checkout's image, and under that of 5.5.0, whose agent cannot help.
+// What a cluster keeps without any setting, with real kubelets: a new one, and one that 5.6.0 made.
 import assert from 'node:assert/strict'
 import { loadavg } from 'node:os'
 import { before, describe, type TestContext, test } from 'node:test'
@@ -14,10 +14,11 @@ import { conditionOf, holds } from '../objects.ts'
 import { CLUSTER } from '../observer.ts'
 import { Scene } from '../scene.ts'
 
-const RELEASE_5_5 = '4e0b2579'
+const RELEASE_5_6 = '054196bb'
+const IMAGE = { dockerImage: imageOf() }
 
-const skip = (!hasCgroupV1() && 'this machine has no cgroup v1') || lacksCommit(RELEASE_5_5)
-const folder = skip ? '' : await enclose(RELEASE_5_5)
+const skip = (!hasCgroupV1() && 'this machine has no cgroup v1') || lacksCommit(RELEASE_5_6)
+const folder = skip ? '' : await enclose(RELEASE_5_6)
 
 function apply({ namespace }: Scene, more: object = {}): Promise<string> {
   const spec = {
@@ -25,7 +26,7 @@ function apply({ namespace }: Scene, more: object = {}): Promise<string> {
     postgresql: { version: '15' },
     volume: { size: '10Gi' },
     resources: { requests: { cpu: '200m', memory: '512Mi' }, limits: { memory: '512Mi' } },
-    users: { app: [] },
+    users: { app: [], report: [] },
     databases: { [CLUSTER]: 'app' },
     ...more,
   }
@@ -51,14 +52,46 @@ function healthy(scene: Scene): Promise<unknown> {
 
 async function fill(scene: Scene): Promise<void> {
   await healthy(scene)
-  await ask(scene, 'app', 'CREATE TABLE kept AS SELECT generate_series(1, 1000) AS id')
+  await ask(scene, 'app', 'CREATE EXTENSION citext')
+  await ask(
+    scene,
+    'app',
+    "CREATE TABLE kept AS SELECT generate_series(1, 1000) AS id, 'a@example.com'::citext AS email",
+  )
 }
 
-/** Deletes the manifest, which takes the Secrets along and leaves the claims, and applies it again. */
-async function recreate(scene: Scene, more: object = {}): Promise<void> {
-  await kubectl(`delete -n ${scene.namespace} postgresql ${CLUSTER}`)
-  assert.equal(await kubectl(`get -n ${scene.namespace} secrets,pods -o name`), '')
-  await apply(scene, more)
+const dataOf = ({ namespace }: Scene): Promise<string> =>
+  kubectl(`get -n ${namespace} pvc,secrets -o jsonpath={.items[*].metadata.uid}`)
+
+/** Checks that the claims and Secrets survive `remove`, and that a new manifest gets the rows and says so. */
+async function outlives(scenes: readonly Scene[], remove: () => Promise<unknown>): Promise<void> {
+  const before = await Promise.all(scenes.map(dataOf))
+  for (const { namespace } of scenes)
+    await kubectl(`delete -n ${namespace} events --field-selector=reason=ExistingData`)
+  await remove()
+  assert.deepEqual(await Promise.all(scenes.map(dataOf)), before)
+  for (const scene of scenes) await apply(scene, IMAGE)
+  for (const scene of scenes) {
+    await healthy(scene)
+    assert.equal((await ask(scene, 'app', 'TABLE kept')).length, 1000)
+    assert.match(await kubectl(`events -n ${scene.namespace}`), /ExistingData/)
+  }
+  assert.deepEqual(await Promise.all(scenes.map(dataOf)), before)
+}
+
+/** Gives the operator these settings. The earlier operator has ended when this returns. */
+async function configure(...settings: readonly string[]): Promise<void> {
+  const values = settings.map((one) => `settings.${one}`).join()
+  await sh(
+    '.',
+    `helm upgrade ${OPERATOR} charts/matriarch-operator -n ${OPERATOR} --reuse-values --set ${values} --wait`,
+  )
+  await kubectl(`delete -n ${OPERATOR} pods --all`)
+  await kubectl(`rollout status -n ${OPERATOR} deployment/${OPERATOR}`)
+}
+
+function statusOf({ namespace }: Scene): Promise<string> {
+  return sh('.', `kubectl exec -n ${namespace} ${CLUSTER}-0 -c postgres -- matriarchctl status || true`)
 }
 
 async function passwordOf(scene: Scene, user: string): Promise<unknown> {
@@ -79,19 +112,19 @@ async function survives(scene: Scene, t: TestContext, restore: () => Promise<voi
   await assert.rejects(query(outdated, 'SELECT'), /password authentication failed/)
 }
 
-describe('a cluster runs with the passwords in its Secrets, whatever its volumes hold', { skip }, () => {
+describe('a cluster keeps its data and its passwords', { skip }, () => {
   let lab: Lab
   let old: Scene
   let current: Scene
   before(async () => {
     lab = await startLab(folder)
-    await installChart(releaseIn(folder), imageOf(RELEASE_5_5))
+    await installChart(releaseIn(folder), imageOf(RELEASE_5_6))
     for (const namespace of ['old', 'current']) await kubectl(`create namespace ${namespace}`)
     old = new Scene(lab, 'asynchronous', 'old')
     current = new Scene(lab, 'asynchronous', 'current')
   })
 
-  test('an upgrade of the operator from 5.5.0 restarts no pod and changes no password', async () => {
+  test('an upgrade of the operator from 5.6.0 restarts no pod and changes no password', async () => {
     await apply(old)
     await fill(old)
     const kept = async (): Promise<readonly unknown[]> => [
@@ -101,14 +134,12 @@ describe('a cluster runs with the passwords in its Secrets, whatever its volumes
     ]
     const earlier = await kept()
     await runFromManual('.', /^helm upgrade .*"image=NEW-IMAGE/m, imageOf())
-    const setting = '--set settings.enable_persistent_volume_claim_deletion=false'
-    await sh('.', `helm upgrade ${OPERATOR} charts/matriarch-operator -n ${OPERATOR} --reuse-values ${setting}`)
     await old.until('only the new operator runs', async () => {
       await kubectl(`rollout status -n ${OPERATOR} deployment/${OPERATOR}`)
       return (await kubectl(`get -n ${OPERATOR} pods -o jsonpath={.items[*].spec.containers[*].image}`)) === imageOf()
     })
     // A new user shows that the new operator has gone through the whole cluster.
-    await apply(old, { users: { app: [], idle: ['nologin'] } })
+    await apply(old, { users: { app: [], report: [], idle: ['nologin'] } })
     await old.until('the new user exists', () => ask(old, 'postgres', 'DROP ROLE idle'))
     await apply(old)
     await healthy(old)
@@ -116,44 +147,67 @@ describe('a cluster runs with the passwords in its Secrets, whatever its volumes
     assert.deepEqual(await kept(), earlier)
   })
 
-  const image = { dockerImage: imageOf() }
-
-  describe('the manifest is deleted, and applied again over the kept claims', { concurrency: true }, () => {
-    test('the application logs in and the replica streams, without a step by hand', async (t) => {
-      await apply(current, image)
-      await fill(current)
-      await survives(current, t, () => recreate(current, image))
-      assert.match(await kubectl('events -n current'), /PasswordsRestored .*postgres, standby/)
-    })
-
-    test('with the image of 5.5.0, the status names the cause and two commands, which heal the cluster', (t) =>
-      survives(old, t, async () => {
-        await recreate(old)
-        const reason = await old.until('the status has the cause', () => /5\.6/.test(reasonOf(old)) && reasonOf(old))
-        t.diagnostic(reason)
-        assert.match(reason, /restore of volumes without their Secrets .*password authentication failed/)
-        const [, print, , enter] = reason.split('`')
-        // psql asks for the password twice.
-        await sh('.', `password=$(${print}); printf '%s\\n' "$password" "$password" | ${enter}`)
-      }))
+  test('5.6.0 lets a reader drop the extension of a column, and says that /bin/true archives', async () => {
+    await ask(old, 'report', 'BEGIN; DROP EXTENSION citext CASCADE; ROLLBACK')
+    assert.match(await statusOf(old), /WAL archiving: works/)
   })
 
-  test('a wrong superuser password does not hold up the rolling update to an image whose agent can set it', async () => {
-    await ask(old, 'postgres', "ALTER ROLE postgres PASSWORD 'other'")
-    // This is the state of a cluster that has started with new Secrets.
-    await kubectl(`patch -n old secret ${CLUSTER}.applied -p {"stringData":{"isUnchecked":"true"}}`)
-    await kubectl(`delete -n ${OPERATOR} pods --all`)
-    await old.until('the status has the cause', () => /5\.6/.test(reasonOf(old)))
-    await apply(old, image)
+  test('the old cluster gets the new image, and a new cluster starts', async () => {
+    await apply(old, IMAGE)
+    await apply(current, IMAGE)
+    await fill(current)
+    const images = 'get -n old pods -l cluster-name -o jsonpath={.items[*].spec.containers[0].image}'
+    await old.until('both pods are new', async () => (await kubectl(images)) === `${imageOf()} ${imageOf()}`)
     await healthy(old)
-    assert.equal(
-      await kubectl('get -n old pods -o jsonpath={.items[*].spec.containers[0].image}'),
-      `${imageOf()} ${imageOf()}`,
-    )
+  })
+
+  test('a reader can neither drop nor create an extension, and the owner can use trusted ones', async () => {
+    for (const scene of [old, current]) {
+      await assert.rejects(ask(scene, 'report', 'TABLE kept'), /permission denied/)
+      await assert.rejects(ask(scene, 'report', 'DROP EXTENSION citext CASCADE'), /must be owner of extension/)
+      await assert.rejects(ask(scene, 'report', 'CREATE EXTENSION hstore'), /permission denied/)
+      await ask(scene, 'app', 'CREATE EXTENSION hstore; DROP EXTENSION hstore')
+      assert.equal((await ask(scene, 'app', "SELECT FROM kept WHERE email = 'A@EXAMPLE.COM'")).length, 1000)
+      assert.equal((await ask(scene, 'app', "SELECT WHERE current_setting('log_statement') = 'none'")).length, 1)
+    }
+  })
+
+  test('without a repository archiving is off, and a condition of the Ready cluster says so', async () => {
+    for (const scene of [old, current]) {
+      await healthy(scene)
+      assert.match(await statusOf(scene), /WAL archiving: off/)
+      assert.equal(conditionOf(scene.view.cluster, 'BackupsConfigured')?.status, 'False')
+    }
+  })
+
+  test('claims and Secrets outlive their manifest', () =>
+    outlives([old, current], async () => {
+      await kubectl('delete postgresql --all -A')
+      for (const { namespace } of [old, current]) assert.equal(await kubectl(`get -n ${namespace} pods -o name`), '')
+    }))
+
+  test('they outlive the CRD and the operator, even if the settings delete them with a manifest', () =>
+    outlives([old, current], async () => {
+      await configure('enable_persistent_volume_claim_deletion=true', 'enable_secrets_deletion=true')
+      await kubectl('delete -f charts/matriarch-operator/crds/definitions.yaml')
+      await sh('.', `helm uninstall ${OPERATOR} -n ${OPERATOR} --wait`)
+      for (const scene of [old, current]) assert.equal((await ask(scene, 'app', 'TABLE kept')).length, 1000)
+      await installChart()
+      await kubectl('wait --for=condition=Established crd --all')
+    }))
+
+  test('with enable_secrets_deletion, the kept data get the passwords of the new Secrets', async (t) => {
+    await configure('enable_secrets_deletion=true')
+    await survives(current, t, async () => {
+      await kubectl(`delete -n current postgresql ${CLUSTER}`)
+      assert.equal(await kubectl('get -n current secrets,pods -o name'), '')
+      await apply(current, IMAGE)
+    })
+    assert.match(await kubectl('events -n current'), /PasswordsRestored .*postgres, standby/)
   })
 
   test('in strict synchronous mode, a namespace comes back with its claims and its DCS, and runs once its system users have new Secrets', async (t) => {
-    await apply(current, { ...image, patroni: { synchronous_mode: true, synchronous_mode_strict: true } })
+    await apply(current, { ...IMAGE, patroni: { synchronous_mode: true, synchronous_mode_strict: true } })
     await current.until('the replica is synchronous', async () => {
       return (await ask(current, 'postgres', "SELECT FROM pg_stat_replication WHERE sync_state = 'sync'")).length === 1
     })
