@@ -6,6 +6,8 @@ import { FIXME } from './generated.ts'
 export const PLACEHOLDER = new RegExp(`^(change-me(-\\d+)?|${FIXME})$`)
 /** The manual and the examples print these, or did so in an earlier release. */
 const PRINTED = ['secret', 'a long random text', '...', '0123', '83']
+/** Spilo's defaults for the superuser, the replication user and the admin role. */
+const SPILO_DEFAULTS = ['zalando', 'standby', 'cola']
 
 /** The passwords that a cluster defines itself. Those of an external DCS belong to that DCS. */
 const OWN_PASSWORDS = [
@@ -20,7 +22,7 @@ const OWN_PASSWORDS = [
 
 /** Whether any reader of the manual or the examples knows this password. No new cluster is created with one. */
 export function isPublishedPassword(password: string): boolean {
-  return PLACEHOLDER.test(password) || PRINTED.includes(password)
+  return PLACEHOLDER.test(password) || [...PRINTED, ...SPILO_DEFAULTS].includes(password)
 }
 
 /** The keys of a member's configuration that hold a published password. */

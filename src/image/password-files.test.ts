@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { textAt } from '../config/document-path.ts'
+import { publishedPasswordKeys } from '../config/published-passwords.ts'
 import { withSecrets } from '../config/secret-files.ts'
 import { unknownKeys } from '../config/validation/unknown-keys.ts'
 import { isSecretOf } from '../postgres/bootstrap/scram.ts'
@@ -123,4 +124,23 @@ for (const name of ['PGPASSWORD_SUPERUSER', 'PGPASSWORD_ADMIN', 'PATRONI_REPLICA
 test('with a file, a new member can join a cluster whose password really begins with aws:kms:', async () => {
   const made = await accepted({ PGPASSWORD_STANDBY: 'two', PGPASSWORD_SUPERUSER_FILE: file('literal', ENCRYPTED) })
   assert.equal(await passwordOf(made, 'superuser'), ENCRYPTED)
+})
+
+test('a published PGPASSWORD_ADMIN creates no role, and the container says so', async () => {
+  const statements = ({ files }: Awaited<ReturnType<typeof accepted>>): string =>
+    files.find(({ path }) => path.endsWith('first-database.sql'))?.text ?? ''
+  assert.match(statements(await accepted({ ...PLAIN, PGPASSWORD_ADMIN: 'three' })), /"admin"/)
+  for (const env of [{ PGPASSWORD_ADMIN: 'cola' }, { PGPASSWORD_ADMIN_FILE: file('published', 'change-me-1\n') }]) {
+    const made = await accepted({ ...PLAIN, ...env })
+    assert.doesNotMatch(statements(made), /"admin"/)
+    assert.match(made.notes.join(), /PGPASSWORD_ADMIN: is a published password/)
+  }
+})
+
+test("the agent sees Spilo's default passwords as published, and the container starts so that it can join", async () => {
+  const { document } = await accepted({ PGPASSWORD_SUPERUSER: 'zalando', PGPASSWORD_STANDBY: 'standby' })
+  assert.deepEqual(publishedPasswordKeys(document), [
+    'postgresql.authentication.superuser.password',
+    'postgresql.authentication.replication.password',
+  ])
 })

@@ -5,6 +5,7 @@
 import type { JsonObject } from '../cluster/text/json.ts'
 import { textAt } from '../config/document-path.ts'
 import { SECRET_PATHS } from '../config/keys/all.ts'
+import { isPublishedPassword } from '../config/published-passwords.ts'
 import { readSecrets } from '../config/secret-files.ts'
 import type { Finding } from '../config/sections/section.ts'
 import { type ImageConfiguration, imageConfiguration } from './configuration.ts'
@@ -21,6 +22,7 @@ const VARIABLES: Readonly<Record<string, string>> = {
   [ADMIN]: ADMIN,
 }
 
+const PUBLISHED = `${ADMIN}: is a published password, so a new cluster gets no admin role. Set one of your own`
 const KMS_PREFIX = 'aws:kms:'
 const NOT_DECRYPTED = `begins with ${KMS_PREFIX}, but the image decrypts nothing, so that text is the password. Decrypt it into a file: docs/image.md#passwords-in-files`
 
@@ -30,8 +32,12 @@ export async function checkedConfiguration(env: Environment, facts: ImageFacts):
   const adminFile = env[`${ADMIN}_FILE`]
   const adminDocument = { [ADMIN]: env[ADMIN] ?? '', ...(adminFile ? { [`${ADMIN}_file`]: adminFile } : {}) }
   const admin = await readSecrets(adminDocument, [[ADMIN]])
+  // The agent refuses to bootstrap with a published password of its own, but never sees this one. The container must
+  // still start, because it may join a cluster that exists.
+  const adminPassword = textAt(admin.document, [ADMIN])
+  const isPublished = isPublishedPassword(adminPassword)
   const generated = imageConfiguration(
-    { ...env, [ADMIN]: textAt(admin.document, [ADMIN]), [`${ADMIN}_FILE`]: '' },
+    { ...env, [ADMIN]: isPublished ? '' : adminPassword, [`${ADMIN}_FILE`]: '' },
     facts,
   )
   const document = generated.kind === 'files' ? generated.document : {}
@@ -48,7 +54,10 @@ export async function checkedConfiguration(env: Environment, facts: ImageFacts):
   const problems = lines(true)
   if (generated.kind === 'refused') return { kind: 'refused', problems: [...generated.problems, ...problems] }
   if (problems.length > 0) return { kind: 'refused', problems }
-  return { ...generated, notes: [...generated.notes, ...lines(false), ...encrypted] }
+  return {
+    ...generated,
+    notes: [...generated.notes, ...lines(false), ...encrypted, ...(isPublished ? [PUBLISHED] : [])],
+  }
 }
 
 /** Names the image's variable if the value of this key came from it, and otherwise the key. */
