@@ -28,7 +28,12 @@ const named = (name: string): ManagedCluster => new ManagedCluster(place.lab, na
 /** @returns the output of a script in the leader's container, with its errors */
 async function inLeader(name: string, script: string, ...args: string[]): Promise<string> {
   const container = place.lab.container(await named(name).settled())
-  return String(await container.run(['sh', '-c', `cd /; PGROOT=/home/postgres/pgdata/pgroot; { ${script}; } 2>&1; true`, '-', ...args], 60_000)).trim()
+  return String(
+    await container.run(
+      ['sh', '-c', `cd /; PGROOT=/home/postgres/pgdata/pgroot; { ${script}; } 2>&1; true`, '-', ...args],
+      60_000,
+    ),
+  ).trim()
 }
 
 /** Logs in with the password that the user's Secret has now. */

@@ -1,11 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until } from '../../../test/harness/wait.ts'
 import { leaveRoot, newCluster } from '../../../test/support/postgres.ts'
 import { systemClock } from '../../system/clock.ts'
 import { gatherStatistics } from './statistics.ts'
 
-test('a locked table counts as lacking statistics until it has been analyzed', async (t) => {
+test('a locked table counts as lacking statistics until it has been analyzed', { timeout: 120_000 }, async (t) => {
   await leaveRoot()
   const cluster = await newCluster()
   t.after(() => cluster.remove())
@@ -18,6 +17,7 @@ test('a locked table counts as lacking statistics until it has been analyzed', a
     gatherStatistics({ login, expected: null, signal: t.signal }, systemClock)
   assert.match(String(await gather()), /locked in postgres has no statistics yet/)
   await cluster.sql("ROLLBACK PREPARED 'lock'")
-  await until('all tables have statistics', 30_000, async () => (await gather()) === null)
+  // Up to PostgreSQL 14 the counters lag.
+  while ((await gather()) !== null) await systemClock.sleep(100, t.signal)
   assert.equal(await cluster.sql("SELECT count(*) FROM pg_stats WHERE schemaname = 'public'"), '2')
 })
