@@ -15,6 +15,8 @@ AutoReqProv: no
 Requires: glibc >= 2.28, libstdc++
 Requires(post): bash, coreutils, util-linux
 Recommends: postgresql-server
+# It has pg_waldump and pg_amcheck.
+Recommends: postgresql-contrib
 
 %description
 One agent beside each PostgreSQL server, one lock, exactly one primary, and

@@ -1,8 +1,9 @@
-import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { AMCHECK_SINCE } from '../cluster/reports/missing-program.ts'
 import type { ReportProgress } from '../cluster/reports/work-progress.ts'
 import { writeFile } from '../files/write.ts'
+import { missingAmcheck } from '../pg-tools/amcheck.ts'
 import {
   type CopyServer,
   makeFolder,
@@ -53,6 +54,9 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
   const folder = `${source.dataDir}.restore-test`
   const dataDir = join(folder, 'data')
   await removeTree(folder)
+  const major = Number(await readFile(join(source.dataDir, 'PG_VERSION'), 'utf8').catch(() => AMCHECK_SINCE))
+  const missing = await missingAmcheck(binDir, major, signal)
+  if (missing !== null) return { kind: 'not made', reason: missing }
   // A goal that is not beyond the end of the backup needs no replay of the archive.
   const goal = request.goal && request.goal.lsn > (backup.stopLsn ?? 0) ? request.goal : null
   // Replay lets the copy grow to the size that the database has now.
@@ -88,7 +92,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
         const recoveryFailure = await recoverWithProgress(place, progressContext)
         const earlyEnd = goal && (await detectEarlyEnd(place, goal, recoveryFailure))
         if (earlyEnd) return signal.aborted ? { kind: 'not made', reason: 'cancelled' } : earlyEnd
-        const failure = recoveryFailure ?? (await runAmcheck(place, source.user, progressContext))
+        const failure = recoveryFailure ?? (await runAmcheck(place, source.user, major, progressContext))
         if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }
         if (failure?.includes('No space left on device')) return { kind: 'not made', reason: failure }
         return failure === null ? { kind: 'good' } : { kind: 'bad', reason: failure }
@@ -133,6 +137,7 @@ async function detectEarlyEnd(
 async function runAmcheck(
   place: CopyServer,
   user: string,
+  major: number,
   { signal, onProgress }: ProgressContext,
 ): Promise<string | null> {
   onProgress('pg_amcheck')
@@ -140,8 +145,7 @@ async function runAmcheck(
   const seen = await queryCopy(place, user, 'SELECT count(*) FROM pg_catalog.pg_database', signal)
   if ('problem' in seen) return seen.problem
   const amcheck = join(binDir, 'pg_amcheck')
-  // pg_amcheck exists since PostgreSQL 14.
-  if (!existsSync(amcheck)) return null
+  if (major < AMCHECK_SINCE) return null
   const argv = [amcheck, '-w', '-h', socketDir, '-p', port, '-U', user, '--all', '--install-missing']
   const env = await sessionEnvironmentOf(place.dataDir)
   const outcome = await runTool(argv, { limitMs: DAY_MS, signal, env, inBackground: true })

@@ -70,7 +70,10 @@ export async function lockDataDirectory(
       await clock.sleep(POLL_MS, signal)
     }
   } catch (error) {
-    log.info(`The data directory is not locked against other containers: ${errorText(error)}`)
+    const text = 'The data directory is not locked against other containers'
+    if ((error as NodeJS.ErrnoException).syscall === 'spawn flock')
+      log.warning(`${text}: install flock, from util-linux`)
+    else log.info(`${text}: ${errorText(error)}`)
   }
   if (descriptor !== null) closeSync(descriptor)
   return !signal.aborted

@@ -1,4 +1,5 @@
 import { dirname } from 'node:path'
+import { AMCHECK_SINCE, type CheckingProgram, missingProgramsText } from '../../cluster/reports/missing-program.ts'
 import { splitHostPort } from '../../cluster/text/host-port.ts'
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, textForm } from '../../cluster/text/values.ts'
@@ -22,6 +23,14 @@ export async function machineWarnings(local: LocalConfiguration, world: HostProb
   const rewind = USE_REWIND_PATHS.find((path) => isTruthy(at(document, path)))
   if (rewind && (await world.findExecutable(program, directory)) === null)
     add(rewind, `there is no ${program} in ${directory || 'PATH'}: a former primary could not be rewound`)
+  const has = (name: string): Promise<string | null> =>
+    world.findExecutable(textAt(document, ['postgresql', 'bin_name', name]) || name, directory)
+  // Without `postgres` the whole installation is missing, which the check of `bin_dir` reports.
+  const postgres = await has('postgres')
+  const major = Number(/\d+/.exec((postgres && (await world.versionOf(postgres))) ?? '')?.[0] ?? 0)
+  const needed: readonly CheckingProgram[] = major >= AMCHECK_SINCE ? ['pg_waldump', 'pg_amcheck'] : ['pg_waldump']
+  for (const name of postgres === null ? [] : needed)
+    if ((await has(name)) === null) add(['postgresql', 'bin_dir'], missingProgramsText([name], directory))
   const dataDir = textAt(document, ['postgresql', 'data_dir'])
   const existingDirectory = dataDir === '' ? null : await nearestExistingDirectory(dataDir, world)
   if (existingDirectory !== null && !(await world.isWritable(existingDirectory)))

@@ -31,7 +31,16 @@ interface Machine {
   readonly isOpenToAll?: boolean
 }
 
-const PROGRAMS = ['pg_ctl', 'initdb', 'pg_controldata', 'pg_basebackup', 'postgres', 'pg_isready']
+const PROGRAMS = [
+  'pg_ctl',
+  'initdb',
+  'pg_controldata',
+  'pg_basebackup',
+  'postgres',
+  'pg_isready',
+  'pg_waldump',
+  'pg_amcheck',
+]
 
 function world({
   listening = ['etcd:2379'],

@@ -2,12 +2,13 @@
  * Rehearses a major upgrade on a throwaway copy of the cluster, which shows whether the upgrade works and how long each step takes. The helpers that
  * find the two PostgreSQL installations and the source of the copy are exported for the real upgrade.
  */
-import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
+import { AMCHECK_SINCE } from '../../cluster/reports/missing-program.ts'
 import { bytesText } from '../../cluster/text/quantities.ts'
+import { missingAmcheck } from '../../pg-tools/amcheck.ts'
 import { makeFolder, whyNotEnoughSpace } from '../../pg-tools/copy.ts'
 import { sessionEnvironment } from '../../pg-tools/session-environment.ts'
 import { runTool } from '../../pg-tools/tool.ts'
@@ -128,8 +129,9 @@ export async function rehearse(
         // The last step checks the upgraded copy for corruption, while its temporary server runs. It returns what is wrong, or `null`.
         finish: async ({ socketDir, port }, superuser) => {
           const amcheck = join(target.binDir, 'pg_amcheck')
-          // pg_amcheck came with PostgreSQL 14.
-          if (!existsSync(amcheck)) return null
+          const missing = await missingAmcheck(target.binDir, target.major, signal)
+          if (missing !== null) session.log.warning(`Not checked: ${missing}`)
+          if (missing !== null || target.major < AMCHECK_SINCE) return null
           const argv = [amcheck, '-w', '-h', socketDir, '-p', port, '-U', superuser, '--all', '--install-missing']
           const read = await runTool(argv, {
             limitMs: DAY_MS,

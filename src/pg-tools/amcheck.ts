@@ -1,0 +1,12 @@
+import { join } from 'node:path'
+import { AMCHECK_SINCE, missingProgramsText } from '../cluster/reports/missing-program.ts'
+import { runTool } from './tool.ts'
+
+const LIMIT_MS = 60_000
+
+/** Says that pg_amcheck is missing. Returns `null` if it runs, or if this major version has none. */
+export async function missingAmcheck(binDir: string, major: number, signal: AbortSignal): Promise<string | null> {
+  if (major < AMCHECK_SINCE) return null
+  const { kind } = await runTool([join(binDir, 'pg_amcheck'), '--version'], { limitMs: LIMIT_MS, signal })
+  return kind === 'done' ? null : missingProgramsText(['pg_amcheck'], binDir)
+}
