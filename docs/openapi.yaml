@@ -4861,6 +4861,9 @@ components:
         allow_slot_loss:
           type: boolean
           description: 'With `true`, the candidate may lack logical replication slots'
+        allow_unfit:
+          type: boolean
+          description: 'With `true`, the candidate may lack a library or have other collation versions than the leader'
     FailoverRequest:
       type: object
       minProperties: 1

@@ -21,7 +21,7 @@ import type {
 export interface MatriarchClientOptions {
   /** Scheme, host and port: `http://192.0.2.1:8008`. */
   readonly url: string
-  /** The client sends these with requests that change something (`restapi.authentication`). */
+  /** The client sends these with requests that change something, and with `checkup` (`restapi.authentication`). */
   readonly credentials?: { readonly username: string; readonly password: string }
   /** Certificates and keys are PEM texts, not file names. */
   readonly tls?: {
@@ -129,6 +129,11 @@ export class MatriarchClient {
     return this.#read('/config', options)
   }
 
+  /** Has the member check itself now, as for `matriarchctl doctor`. The fields may change between releases. */
+  checkup(options?: CallOptions): Promise<{ readonly checkup: Readonly<Record<string, unknown>> | null }> {
+    return this.#read('/checkup', options)
+  }
+
   /** Returns the metrics in Prometheus' text format. */
   async metrics(options?: CallOptions): Promise<string> {
     return (await this.#ask('GET', '/metrics', undefined, options)).text
@@ -213,7 +218,9 @@ export class MatriarchClient {
       signal,
       headers:
         content === null ? {} : { 'content-type': 'application/json', 'content-length': Buffer.byteLength(content) },
-      ...(credentials && method !== 'GET' ? { auth: `${credentials.username}:${credentials.password}` } : {}),
+      ...(credentials && (method !== 'GET' || path === '/checkup')
+        ? { auth: `${credentials.username}:${credentials.password}` }
+        : {}),
       ...(tls ? { ca: tls.ca, cert: tls.cert, key: tls.key, passphrase: tls.passphrase } : {}),
       ...(tls?.servername ? { servername: tls.servername } : {}),
       ...(tls?.insecure ? { rejectUnauthorized: false } : {}),

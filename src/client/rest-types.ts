@@ -857,6 +857,8 @@ export interface SwitchoverRequest {
   readonly gentle?: boolean
   /** With `true`, the candidate may lack logical replication slots */
   readonly allow_slot_loss?: boolean
+  /** With `true`, the candidate may lack a library or have other collation versions than the leader */
+  readonly allow_unfit?: boolean
 }
 
 export interface FailoverRequest {

@@ -26,6 +26,8 @@ export interface ManualRequest {
   readonly gentle?: true
   /** The switchover goes ahead even if the candidate lacks logical slots. */
   readonly allowSlotLoss?: true
+  /** The switchover goes ahead even if the candidate is unfit (reports/fitness.ts). */
+  readonly allowUnfit?: true
 }
 
 export interface Refusal {
@@ -44,11 +46,21 @@ export interface RawRequest {
   readonly gentle: Json | undefined
   readonly site?: Json
   readonly allowSlotLoss?: Json
+  readonly allowUnfit?: Json
 }
 
 /** Reads the body of `POST /switchover` and `/failover`; `member` is the old name of `candidate`. */
 export function rawRequest(body: JsonObject): RawRequest {
-  const { leader, candidate, member, scheduled_at, gentle, site, allow_slot_loss: allowSlotLoss } = body
+  const {
+    leader,
+    candidate,
+    member,
+    scheduled_at,
+    gentle,
+    site,
+    allow_slot_loss: allowSlotLoss,
+    allow_unfit: allowUnfit,
+  } = body
   return {
     leader,
     candidate: isTruthy(candidate) ? candidate : member,
@@ -56,6 +68,7 @@ export function rawRequest(body: JsonObject): RawRequest {
     gentle,
     ...(site === undefined ? {} : { site }),
     ...(allowSlotLoss === undefined ? {} : { allowSlotLoss }),
+    ...(allowUnfit === undefined ? {} : { allowUnfit }),
   }
 }
 
@@ -75,6 +88,8 @@ export function checkRequest(
   if (!['undefined', 'boolean'].includes(typeof raw.gentle)) return refused(400, 'gentle: expected true or false')
   if (!['undefined', 'boolean'].includes(typeof raw.allowSlotLoss))
     return refused(400, 'allow_slot_loss: expected true or false')
+  if (!['undefined', 'boolean'].includes(typeof raw.allowUnfit))
+    return refused(400, 'allow_unfit: expected true or false')
   if (raw.gentle === true && leader === null) return refused(400, 'Only a switchover can be gentle')
   // A named candidate overrides `site`, which is then ignored.
   const site = candidate === null && isTruthy(raw.site) ? raw.site : undefined
@@ -94,6 +109,7 @@ export function checkRequest(
     scheduledAt: due?.at ?? null,
     ...(raw.gentle === true ? { gentle: true } : {}),
     ...(raw.allowSlotLoss === true ? { allowSlotLoss: true } : {}),
+    ...(raw.allowUnfit === true ? { allowUnfit: true } : {}),
   }
   return { kind: 'valid', request }
 }
@@ -206,6 +222,6 @@ function title(action: ManualAction): string {
  */
 export type SuccessorCheck =
   | { readonly kind: 'go' }
-  /** The election might choose a member that cannot commit, so the request has to name this one. */
+  /** The election might choose a member that cannot commit or is unfit, so the request has to name this one. */
   | { readonly kind: 'name'; readonly candidate: string; readonly because: string }
   | { readonly kind: 'refused'; readonly because: string }

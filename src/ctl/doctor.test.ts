@@ -158,8 +158,8 @@ async function switchoverOf(
 }
 
 test('a switchover to an unfit member needs --allow-unfit, unless the leader has the same defect', async () => {
-  assert.match(String(await switchover([2], '--candidate', 'db2')), /db2 is unfit: lacks citext\n.*--allow-unfit/)
-  assert.match(String(await switchover([2, 3])), /db2 is unfit.*\ndb3 is unfit/)
+  assert.match(String(await switchover([2], '--candidate', 'db2')), /db2 is unfit: lacks citext\. .*--allow-unfit/)
+  assert.match(String(await switchover([2, 3])), /db2 is unfit.*; db3 is unfit/)
   assert.equal(await switchover([2], '--candidate', 'db2', '--allow-unfit'), 'db2')
   assert.equal(await switchover([2]), 'db3')
   assert.equal(await switchover([1, 2, 3]), null)

@@ -8,7 +8,7 @@ export const USAGE = `usage: kubectl matriarch COMMAND CLUSTER [options]
 
 commands:
   status CLUSTER              members, what the operator waits for, backups
-  promote CLUSTER POD         this member takes over from the leader: [--allow-slot-loss]
+  promote CLUSTER POD         this member takes over from the leader: [--allow-slot-loss] [--allow-unfit]
   promote CLUSTER --standby   a standby cluster stops following its source, and takes writes
   restart CLUSTER             replace all pods one by one, the leader last
   backup CLUSTER              make a Backup: [--incremental] [--name NAME]
@@ -30,7 +30,7 @@ options:
 type Command =
   | { readonly kind: 'status' | 'restart' | 'promote standby' }
   | { readonly kind: 'ui'; readonly port: number; readonly operatorNamespace: string }
-  | { readonly kind: 'promote'; readonly pod: string; readonly allowSlotLoss?: true }
+  | { readonly kind: 'promote'; readonly pod: string; readonly allowSlotLoss?: true; readonly allowUnfit?: true }
   | { readonly kind: 'backup'; readonly type: 'full' | 'incremental'; readonly name: string | undefined }
   | { readonly kind: 'logs'; readonly pod: string | undefined; readonly flags: readonly string[] }
   | ({ readonly kind: 'psql' } & PsqlRequest)
@@ -56,6 +56,7 @@ const OPTIONS = {
   'no-wait': flag,
   standby: flag,
   'allow-slot-loss': flag,
+  'allow-unfit': flag,
   incremental: flag,
   name: text,
   follow: { ...flag, short: 'f' },
@@ -73,7 +74,7 @@ const WAITING = ['timeout', 'no-wait']
 const LOG_OPTIONS = ['follow', 'tail', 'since', 'previous']
 const OWN_OPTIONS = new Map<string, readonly string[]>([
   ['status', []],
-  ['promote', [...WAITING, 'standby', 'allow-slot-loss']],
+  ['promote', [...WAITING, 'standby', 'allow-slot-loss', 'allow-unfit']],
   ['restart', WAITING],
   ['backup', [...WAITING, 'incremental', 'name']],
   ['logs', LOG_OPTIONS],
@@ -154,8 +155,15 @@ function commandOf(word: string, pod: string | undefined, values: Values): Comma
     return { kind: word, pod, flags: flagsOf({ tail: values.since ? '-1' : '50', ...values }, LOG_OPTIONS) }
   // Only `promote` is left, which takes exactly one of the two.
   if ((pod === undefined) === (values.standby === undefined)) throw new Error('promote needs either a POD or --standby')
-  if (pod !== undefined) return { kind: 'promote', pod, ...(values['allow-slot-loss'] ? { allowSlotLoss: true } : {}) }
+  if (pod !== undefined)
+    return {
+      kind: 'promote',
+      pod,
+      ...(values['allow-slot-loss'] ? { allowSlotLoss: true } : {}),
+      ...(values['allow-unfit'] ? { allowUnfit: true } : {}),
+    }
   if (values['allow-slot-loss']) throw new Error('--allow-slot-loss needs a POD, not --standby')
+  if (values['allow-unfit']) throw new Error('--allow-unfit needs a POD, not --standby')
   return { kind: 'promote standby' }
 }
 

@@ -62,7 +62,7 @@ export async function status({ kubectl, name, nowMs, say }: Invocation): Promise
 export async function promoteMember(
   { kubectl, name, say, waiting }: Invocation,
   to: string,
-  allowSlotLoss?: true,
+  { allowSlotLoss, allowUnfit }: { readonly allowSlotLoss?: true; readonly allowUnfit?: true } = {},
 ): Promise<void> {
   const cluster = await kubectl.get(CLUSTERS, name)
   const from = textAt(cluster, 'status', 'currentPrimary')
@@ -74,7 +74,7 @@ export async function promoteMember(
     kubectl.patch(CLUSTERS, name, {
       metadata: { annotations: { [SWITCHOVER_REQUEST]: request, [SWITCHOVER_ANSWER]: null } },
     })
-  await setRequest(JSON.stringify({ from, to, allowSlotLoss }))
+  await setRequest(JSON.stringify({ from, to, allowSlotLoss, allowUnfit }))
   say(`The operator is asked to make ${to} the leader`)
   if (!waiting) return
   let answer: SwitchoverAnswer | null = null

@@ -42,7 +42,7 @@ async function run({ command, cluster, flags, waitMs }: CommandLine): Promise<nu
   if (command.kind === 'psql') return psql(invocation, command, isatty(0) && isatty(1))
   if (command.kind === 'ui') await ui(flags, command, say, abortAfter(null))
   else if (command.kind === 'report') await report(invocation, command)
-  else if (command.kind === 'promote') await promoteMember(invocation, command.pod, command.allowSlotLoss)
+  else if (command.kind === 'promote') await promoteMember(invocation, command.pod, command)
   else if (command.kind === 'backup') await backup(invocation, command.type, command.name)
   else await { status, restart, 'promote standby': promoteStandby }[command.kind](invocation)
   return 0

@@ -3,6 +3,7 @@
  * agent that answers and from the leader's.
  */
 import { type ClusterTopology, MatriarchClient, type TopologyMember, UnreachableError } from '../client/client.ts'
+import { isDefect } from '../cluster/reports/fitness.ts'
 import { type MemberProblem, parseProblems } from '../cluster/reports/member-problem.ts'
 import type { OverloadSign } from '../cluster/reports/overload.ts'
 import { errorText } from '../cluster/text/error-text.ts'
@@ -317,6 +318,7 @@ function readMember(member: TopologyMember, hasRunningLeader: boolean): Member {
     lagBytes: typeof lag === 'number' ? lag : null,
     problem: parseProblems(problems).find(({ code }) => BLOCKING_PROBLEM.test(code))?.text ?? '',
     fallback: parseProblems(problems).find(({ code }) => code === 'parameters_reverted')?.text ?? '',
+    defects: parseProblems(problems).filter(isDefect),
     unreadySlots: Array.isArray(slots) ? slots.map(String) : [],
     areSlotsOverdue: parseProblems(problems).some(({ code }) => code === 'slot_not_ready'),
   }

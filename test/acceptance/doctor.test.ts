@@ -2,9 +2,10 @@ import assert from 'node:assert/strict'
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before } from 'node:test'
+import { MatriarchClient } from '../../src/client/client.ts'
 import { Cluster } from '../harness/cluster.ts'
 import { ctl } from '../harness/ctl.ts'
-import { SUPERUSER } from '../harness/member.ts'
+import { type Member, SUPERUSER } from '../harness/member.ts'
 import { until } from '../harness/wait.ts'
 import { doctor, installed, parametersOf } from '../support/doctor.ts'
 import { testStore } from '../support/store.ts'
@@ -56,6 +57,14 @@ story(
     const refused = await ctl(cluster, ['switchover', '--force'])
     assert.match(refused.stderr, /is unfit: .*own[^]*--allow-unfit/)
     assert.equal(refused.code, 1)
+    const credentials = { username: 'admin', password: SUPERUSER.password }
+    const clientOf = ({ apiUrl }: Member) => new MatriarchClient({ url: new URL(apiUrl).origin, credentials })
+    for (const asked of [leader, replica])
+      await assert.rejects(clientOf(asked).switchover({ leader: leader.name }), {
+        status: 412,
+        body: /"allow_unfit": true/,
+      })
+    assert.match(JSON.stringify((await clientOf(replica).checkup()).checkup?.['problems']), /library_missing/)
 
     copyFileSync(library, join(replica.folder, 'own.so'))
     assert.deepEqual(await lacking(), [])

@@ -76,6 +76,39 @@ describe('13.1 requests that are refused', () => {
   })
 })
 
+describe('unfit members', () => {
+  const unfit = { state: 'running', problems: [{ code: 'collation_mismatch', text: 'glibc' }] }
+  const LEADER = { ...(HEALTHY_KEYS['members/n1'] as JsonObject), version: '5.6.0' }
+  const BOTH = { 'members/n2': unfit, 'members/n3': unfit }
+  const LATER = { leader: 'n1', scheduled_at: '2030-01-01T10:00:00+0200' }
+
+  /** Returns the request that is written to the DCS, or else the answer. */
+  async function outcome(keys: JsonObject, body: JsonObject, leadersReport: JsonObject = {}): Promise<string> {
+    const { agent } = cluster({ 'members/n1': LEADER, ...keys })
+    agent.store.writeFailover = async () => ({ kind: 'unknown', reason: 'enough' })
+    const report = JSON.stringify({ state: 'running', role: 'primary', dashboard: leadersReport })
+    Object.assign(agent.insight, { ask: async () => ({ kind: 'answered', status: 200, body: report }) })
+    const answer = shown(await ask('POST /switchover', body, { agent }))
+    return JSON.stringify(agent.asked.find(([name]) => name === 'writeFailover')?.[1] ?? answer)
+  }
+
+  test('a switchover that would end on one is refused, also a scheduled one, and the answer names the field', async () => {
+    for (const body of [WISH, { leader: 'n1' }, LATER])
+      assert.match(await outcome(BOTH, body), /^"412 .*n2 is unfit: glibc.*allow_unfit/)
+    assert.match(await outcome(BOTH, { ...WISH, allow_unfit: 'yes' }), /400 allow_unfit: expected true or false/)
+  })
+
+  test('it goes ahead with allow_unfit, or while the leader has not checked itself', async () => {
+    assert.match(await outcome(BOTH, { ...LATER, allow_unfit: true }), /"allowUnfit":true/)
+    assert.match(await outcome(BOTH, WISH, { checkup_pending: true }), /"candidate":"n2"/)
+  })
+
+  test('without a candidate a fit member is named, unless the switchover is scheduled', async () => {
+    assert.match(await outcome({ 'members/n2': unfit }, { leader: 'n1' }), /"candidate":"n3"/)
+    assert.match(await outcome({ 'members/n2': unfit }, LATER), /"candidate":null/)
+  })
+})
+
 describe('13.1 what is written to the failover key', () => {
   test("a request as Zalando's operator sends it, with the candidate in the old field named member and an empty schedule, is accepted", async () => {
     const { agent, store } = cluster()

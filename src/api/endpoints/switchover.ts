@@ -1,6 +1,7 @@
 import { parseRole } from '../../cluster/instance.ts'
 import type { FailoverRequest } from '../../cluster/keys/failover-request.ts'
 import { type ClusterView, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
+import { checkFitness } from '../../cluster/reports/fitness.ts'
 import { writeObstacle } from '../../cluster/reports/write-obstacle.ts'
 import { type ClusterSettings, requiresStandby, syncMode } from '../../cluster/settings/settings.ts'
 import {
@@ -18,6 +19,7 @@ import { printTimestamp } from '../../cluster/text/timestamp.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { Fields } from '../../diagnostics/status/reading/fields.ts'
+import { readReport } from '../../diagnostics/status/reading/report.ts'
 import { parseBody } from '../body.ts'
 import { type Call, freshView, type Handler, settingsOf, withDetachedBudget, withRequestBudget } from '../call.ts'
 import { type ApiResponse, errorPage, storeUnavailable, text } from '../response.ts'
@@ -75,6 +77,14 @@ async function checkAndWrite(
   if (request.action !== calledAs && !isWarm)
     call.log.warning('The failover request names a leader, so it is handled as a switchover')
 
+  const fitness = request.action === 'switchover' ? checkFitness({ view, settings }, request) : null
+  if (fitness?.kind === 'refused' && !(await isLeaderUnchecked(view, fitness.because, call)))
+    return text(412, `switchover is not possible: ${fitness.because}`)
+  // For a scheduled switchover, the leader names the fit member when it is due.
+  if (fitness?.kind === 'name' && !request.scheduledAt) {
+    call.log.warning(`Switching over to ${fitness.candidate}: ${fitness.because}`)
+    return checkAndWrite(calledAs, { ...raw, candidate: fitness.candidate }, call, false)
+  }
   // A switchover first tests the replication logins to the possible new leaders. For a scheduled one, the leader does that when it is due.
   const triesLogins = request.action === 'switchover' && !request.scheduledAt && !isWarm
   // Of a scheduled request only the named site is checked now, because the members' state can change before it is due.
@@ -93,6 +103,19 @@ async function checkAndWrite(
     return writeAndAwait(view, request, call)
   await prewarmCandidates(view, request, call)
   return checkAndWrite(calledAs, raw, call, true)
+}
+
+/** Whether the leader has yet to check its own libraries and collations, and so may have the candidate's defect too. */
+async function isLeaderUnchecked(view: ClusterView, defects: string, call: Call): Promise<boolean> {
+  const apiUrl = leaderMember(view)?.data.apiUrl
+  if (!apiUrl) return false
+  const reply = await withRequestBudget(call, PROBE_LIMIT_MS, (budget) =>
+    call.control.insight.ask(apiUrl, { method: 'GET', endpoint: 'dashboard/member' }, budget),
+  )
+  const isPending = reply.kind !== 'silent' && readReport(parseJson(reply.body))?.isCheckupPending === true
+  if (isPending)
+    call.log.warning(`The switchover goes ahead, because the leader has not checked itself yet. ${defects}`)
+  return isPending
 }
 
 /** Explains why the request cannot succeed now, or returns `null` if it can (spec rest-api.md 13.2). */
@@ -117,6 +140,7 @@ function failoverKeyOf({
   gentle,
   site,
   allowSlotLoss,
+  allowUnfit,
 }: ManualRequest): Omit<FailoverRequest, 'version'> {
   const at = scheduledAt && printTimestamp(scheduledAt)
   return {
@@ -126,6 +150,7 @@ function failoverKeyOf({
     ...(gentle ? { gentle } : {}),
     ...(site ? { site } : {}),
     ...(allowSlotLoss ? { allowSlotLoss } : {}),
+    ...(allowUnfit ? { allowUnfit } : {}),
   }
 }
 

@@ -18,6 +18,8 @@ export interface FailoverRequest {
   readonly gentle?: true
   /** The switchover goes ahead even if the candidate lacks logical slots. Patroni ignores the field. */
   readonly allowSlotLoss?: true
+  /** The switchover goes ahead even if the candidate is unfit (reports/fitness.ts). */
+  readonly allowUnfit?: true
   /** `matriarchctl recover` wrote the request. Only `matriarchctl why` uses this field. */
   readonly recovery?: true
   /** When the leader refuses a request, it blanks the key and leaves its reason here. Patroni ignores the field. */
@@ -48,6 +50,7 @@ export function parseFailoverRequest(stored: StoredValue | undefined): FailoverR
     scheduledAt: text('scheduled_at'),
     ...(document['gentle'] === true ? { gentle: true } : {}),
     ...(document['allow_slot_loss'] === true ? { allowSlotLoss: true } : {}),
+    ...(document['allow_unfit'] === true ? { allowUnfit: true } : {}),
     ...(document['recovery'] === true ? { recovery: true } : {}),
     ...(refusal === null ? {} : { refusal: inOneLine(refusal, REFUSAL_MAX) }),
   }
@@ -61,6 +64,7 @@ export function printFailoverRequest(request: Omit<FailoverRequest, 'version'>):
     ...(request.scheduledAt ? { scheduled_at: request.scheduledAt } : {}),
     ...(request.gentle ? { gentle: true } : {}),
     ...(request.allowSlotLoss ? { allow_slot_loss: true } : {}),
+    ...(request.allowUnfit ? { allow_unfit: true } : {}),
     ...(request.recovery ? { recovery: true } : {}),
     ...(request.refusal ? { refusal: request.refusal } : {}),
   }

@@ -3,22 +3,18 @@
  * fail or return wrong results after its promotion.
  */
 
-import type { Member } from '../../cluster/keys/member.ts'
-import { isVoter } from '../../cluster/keys/sync-state.ts'
-import { failoverPriority } from '../../cluster/keys/tags.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
-import { defectsAsLeader, takeoverDefectsText } from '../../cluster/reports/fitness.ts'
-import { syncMode } from '../../cluster/settings/settings.ts'
+import { checkFitness, takeoverDefectsText } from '../../cluster/reports/fitness.ts'
 import { parseJson } from '../../cluster/text/json.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
-import { type Group, promotionCandidates } from '../dcs/snapshot.ts'
+import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { callAt, QUICK_MS } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 
 /**
- * Keeps a switchover away from an unfit member. The agents themselves accept such a switchover, because Kubernetes operators and
- * rolling updates, including those of older releases, need one during an update of the C library, when every updated replica is unfit.
+ * Keeps a switchover away from an unfit member, as the REST API does. A leader of an earlier release would accept it, and
+ * so would a request through the DCS.
  * @param named the requested candidate, which is empty or `null` if any member will do
  * @returns the candidate to send, which is `named`, or a fit one if the cluster might choose an unfit one
  * @throws {CtlError} if the switchover would end on an unfit member
@@ -29,33 +25,14 @@ export async function fitCandidate(
   named: string | null,
   site: string | null,
 ): Promise<string | null> {
-  const { view, settings } = group
-  const candidates = promotionCandidates(group)
-  const isPossible = ({ name, data }: Member): boolean =>
-    candidates.includes(name) &&
-    data.state === 'running' &&
-    (!site || data.site === site) &&
-    (syncMode(settings) === 'off' || view.sync.leader === null || isVoter(view.sync, name))
-  const possible = view.members.filter((member) => (named ? member.name === named : isPossible(member)))
-  const reasons = possible.flatMap(({ name }) =>
-    defectsAsLeader(view, name).map(({ text }) => `${name} is unfit: ${text}`),
-  )
-  if (reasons.length === 0) return named
-  const isLocal = ({ data }: Member): number => Number(data.site === view.status.currentSite)
-  const [best] = possible
-    .filter(({ name }) => defectsAsLeader(view, name).length === 0)
-    .sort((a, b) => isLocal(b) - isLocal(a) || failoverPriority(b.data.tags) - failoverPriority(a.data.tags))
-  if (best) return best.name
-  if (await isLeaderUnchecked(session, group)) {
-    for (const { name } of possible)
-      session.log.warning(
-        `${name} ${takeoverDefectsText(view, name)}, and the leader has not checked yet whether it does too`,
-      )
-    return named
+  const fitness = checkFitness(group, { candidate: named, ...(site ? { site } : {}) })
+  if (fitness.kind !== 'refused') return fitness.kind === 'name' ? fitness.candidate : named
+  if (!(await isLeaderUnchecked(session, group))) throw new CtlError(fitness.because)
+  for (const { name } of group.view.members.filter((one) => one.name === (named || one.name))) {
+    const defects = takeoverDefectsText(group.view, name)
+    if (defects) session.log.warning(`${name} ${defects}, and the leader has not checked yet whether it does too`)
   }
-  throw new CtlError(
-    `${reasons.join('\n')}\nRepair that and run matriarchctl doctor, which checks again, or use --allow-unfit`,
-  )
+  return named
 }
 
 /**

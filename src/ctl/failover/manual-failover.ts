@@ -57,6 +57,7 @@ interface FailoverOrder {
   readonly at: Timestamp | null
   readonly isGentle: boolean
   readonly allowsSlotLoss: boolean
+  readonly allowsUnfit: boolean
 }
 
 /** Runs a manual switchover or failover (spec ctl.md 8.13). */
@@ -125,6 +126,7 @@ async function decideOrder(session: Session, group: Group, options: ManualOption
     at,
     isGentle: options.gentle === true,
     allowsSlotLoss: options.allowSlotLoss === true,
+    allowsUnfit: options.allowUnfit === true,
   }
   if (!force) await confirmOrder(session, order, options.cluster, siteChange(group, order))
   return order
@@ -215,6 +217,7 @@ async function send(session: Session, group: Group, order: FailoverOrder): Promi
     ...(order.at ? { scheduled_at: printTimestamp(order.at) } : {}),
     ...(order.isGentle ? { gentle: true } : {}),
     ...(order.allowsSlotLoss ? { allow_slot_loss: true } : {}),
+    ...(order.allowsUnfit ? { allow_unfit: true } : {}),
   }
   return callMember(session, { name, member }, { method: 'POST', endpoint: order.action, body, limitMs })
 }
@@ -272,6 +275,7 @@ async function requestThroughDcs(
     scheduledAt: at ? printTimestamp(at) : null,
     ...(isGentle ? { gentle: true as const } : {}),
     ...(order.allowsSlotLoss ? { allowSlotLoss: true as const } : {}),
+    ...(order.allowsUnfit ? { allowUnfit: true as const } : {}),
   }
   const written = await tryStore(session, { cluster: snapshot.cluster, group: number }, (store, budget) =>
     store.writeFailover(request, view.failover?.version ?? null, budget),

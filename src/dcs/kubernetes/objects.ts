@@ -92,7 +92,16 @@ export function keysIn(part: Part, { annotations, resourceVersion }: KubeObject)
     case 'failover':
       put(
         KEYS.failover,
-        document(annotations, ['leader', 'member', 'site', 'scheduled_at', 'gentle', 'allow_slot_loss', 'refusal']),
+        document(annotations, [
+          'leader',
+          'member',
+          'site',
+          'scheduled_at',
+          'gentle',
+          'allow_slot_loss',
+          'allow_unfit',
+          'refusal',
+        ]),
       )
       break
     case 'sync':
@@ -126,7 +135,7 @@ export function annotationsFor(key: string, text: string | null): AnnotationChan
         'last_leader',
       ])
     case KEYS.failover:
-      return chosen(['leader', 'member', 'site', 'scheduled_at', 'gentle', 'allow_slot_loss', 'refusal'])
+      return chosen(['leader', 'member', 'site', 'scheduled_at', 'gentle', 'allow_slot_loss', 'allow_unfit', 'refusal'])
     case KEYS.sync:
       return chosen(['leader', 'sync_standby', 'quorum'])
     default:
@@ -191,7 +200,7 @@ function document(annotations: Annotations, names: readonly string[]): string {
     Object.fromEntries(
       names.flatMap((name): (readonly [string, Json])[] => {
         const text = annotations[name]
-        if (name === 'gentle' || name === 'allow_slot_loss') return text === 'true' ? [[name, true]] : []
+        if (['gentle', 'allow_slot_loss', 'allow_unfit'].includes(name)) return text === 'true' ? [[name, true]] : []
         return text === undefined ? [] : [[name, name === 'quorum' ? (parseInteger(text) ?? text) : text] as const]
       }),
     ),

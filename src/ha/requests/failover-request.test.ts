@@ -24,6 +24,24 @@ test('a scheduled switchover stops the primary if its successors can commit', as
   assert.ok((await dueSwitchover([])).did('stop fast'))
 })
 
+test('a scheduled switchover that is due names a fit member, and goes to an unfit one only if it permits that', async () => {
+  const due = async (unfit: readonly string[], permission = {}): Promise<Scene> => {
+    const s = new Scene().primary().member('a', { version: '5.6.0' })
+    for (const name of unfit) s.member(name, { problems: [{ code: 'collation_mismatch', text: 'glibc' }] })
+    s.request({ leader: 'a', scheduled_at: '2026-01-02T12:00:00+00:00', ...permission })
+    await s
+      .peer('b', { lsn: lsn(1120) })
+      .peer('c', { lsn: lsn(1120) })
+      .cycle()
+    await setImmediate()
+    return s
+  }
+  assert.ok((await due(['b'])).said('Switching over to c: b is unfit'))
+  const refused = await due(['b', 'c'])
+  assert.deepEqual([refused.did('stop fast'), refused.said('--allow-unfit')], [false, true])
+  assert.ok((await due(['b', 'c'], { allow_unfit: true })).did('stop fast'))
+})
+
 test('a scheduled switchover is dismissed if no successor could commit', async () => {
   const s = await dueSwitchover(['b', 'c'])
   assert.deepEqual([s.did('stop fast'), s.keys.get('failover')], [false, '{}'])

@@ -5,7 +5,9 @@
  */
 import { isStarting } from '../../cluster/instance.ts'
 import { actionName, type FailoverRequest, pendingRequest } from '../../cluster/keys/failover-request.ts'
+import { checkFitness } from '../../cluster/reports/fitness.ts'
 import { type LongAction, longAction } from '../../cluster/reports/long-action.ts'
+import type { SuccessorCheck } from '../../cluster/switchover-check.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
@@ -131,8 +133,8 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
     return true
   }
   // In strict mode, the successor can commit only if a standby can log in to it. For an immediate request, the member that received it has just
-  // tested those logins, so only a scheduled one is checked here.
-  const successors = request.scheduledAt === null ? null : await checkSuccessors(c, request)
+  // tested those logins, and the candidates' fitness, so only a scheduled one is checked here.
+  const successors = request.scheduledAt === null ? null : await checkDueRequest(c, request)
   // `name`: the election might choose a member that cannot commit, so the request is rewritten to name one that can.
   if (successors?.kind === 'name') return nameCandidate(c, request, successors)
   if (successors?.kind === 'refused') {
@@ -158,6 +160,13 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
   // releasing the lock if no successor has all WAL after the stop.
   if (c.settings.standbyCluster && flushed === null) return demote(c, 'graceful', signal)
   return demote(c, 'graceful', signal, { resume: (because) => resume(c, because) })
+}
+
+async function checkDueRequest(c: Cycle, request: FailoverRequest): Promise<SuccessorCheck> {
+  const fitness = checkFitness(c, request)
+  if (fitness.kind === 'refused') return fitness
+  const logins = await checkSuccessors(c, fitness.kind === 'name' ? fitness : request)
+  return logins.kind === 'go' ? fitness : logins
 }
 
 /**

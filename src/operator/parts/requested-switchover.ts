@@ -70,11 +70,16 @@ async function switchOver(
   const request = parseSwitchoverRequest(asked)
   if (!request)
     return { isDone: false, text: `${SWITCHOVER_REQUEST} is ${asked}: expected {"from": "POD", "to": "POD"}` }
-  const { from, to, allowSlotLoss } = request
+  const { from, to, allowSlotLoss, allowUnfit } = request
   if (members?.some(({ name, isLeader }) => name === to && isLeader))
     return { isDone: true, text: `${to} is the leader` }
   if (!agent) return { isDone: false, text: 'no agent answers' }
-  const body = { leader: from, candidate: to, ...(allowSlotLoss ? { allow_slot_loss: true } : {}) }
+  const body = {
+    leader: from,
+    candidate: to,
+    ...(allowSlotLoss ? { allow_slot_loss: true } : {}),
+    ...(allowUnfit ? { allow_unfit: true } : {}),
+  }
   try {
     return { isDone: true, text: (await agent.switchover(body, { signal })).text }
   } catch (error) {

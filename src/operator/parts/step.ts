@@ -1,15 +1,19 @@
 import { RefusedError } from '../../client/client.ts'
+import { defectsBeyond, isDefect } from '../../cluster/reports/fitness.ts'
+import { type MemberProblem, parseProblems } from '../../cluster/reports/member-problem.ts'
 import { isStatusUnknown } from '../../cluster/switchover-check.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
+import type { Json } from '../../cluster/text/json.ts'
 import { pollUntil } from '../../ports/clock.ts'
 import { apiFailureText } from '../api.ts'
-import type { RolloutStep } from '../core/steps/rollout.ts'
+import { type RolloutStep, unfitText } from '../core/steps/rollout.ts'
 import { leads, type Observation } from '../observation.ts'
 import type { ReconcileScope, ScopeByName } from './reconcile-scope.ts'
 import { statefulSetOf } from './stateful-set.ts'
 
 /** How long the operator polls for a new leader if the result of a switchover is unknown. On a busy node it can outlast the agent's own wait. */
 const LATE_SWITCHOVER_MS = 60_000
+const CHECKUP_MS = 20_000
 
 /**
  * Carries out one step of a rollout: it scales the StatefulSet, deletes a pod so that it is replaced, restarts PostgreSQL, or makes a switchover.
@@ -19,7 +23,7 @@ const LATE_SWITCHOVER_MS = 60_000
 export async function performRolloutStep(
   { api, clock, manifest, budget }: ScopeByName & Pick<ReconcileScope, 'clock'>,
   step: RolloutStep,
-  { agents }: Pick<Observation, 'agents'>,
+  { agents, pods }: Pick<Observation, 'agents' | 'pods'>,
   onRestart: () => void = () => {},
 ): Promise<string | null> {
   const { signal } = budget
@@ -49,6 +53,7 @@ export async function performRolloutStep(
       })
     case 'switchover':
       return attempt('switchover', async () => {
+        if (pods.some(({ name, isCurrent }) => name === step.from && !isCurrent)) await requireFit(agents, step, signal)
         try {
           await agents.get(step.from)?.switchover({ leader: step.from, candidate: step.to }, { signal })
         } catch (error) {
@@ -65,6 +70,28 @@ export async function performRolloutStep(
         }
       })
   }
+}
+
+/**
+ * Has the candidate check its libraries and collations now, because a pod with a new image does that only after a
+ * minute. If an agent gives no checkup, the leader decides by what the members have published.
+ */
+async function requireFit(
+  agents: Observation['agents'],
+  { from, to }: { readonly from: string; readonly to: string },
+  signal: AbortSignal,
+): Promise<void> {
+  const problemsOf = async (name: string): Promise<readonly MemberProblem[] | null> => {
+    const answer = await agents
+      .get(name)
+      ?.checkup({ signal, timeoutMs: CHECKUP_MS })
+      .catch(() => null)
+    return answer?.checkup ? parseProblems(answer.checkup['problems'] as Json) : null
+  }
+  const own = (await problemsOf(to)) ?? []
+  const leaders = own.some(isDefect) ? await problemsOf(from) : null
+  const [defect] = leaders ? defectsBeyond(own, leaders) : []
+  if (defect) throw new Error(unfitText(from, to, defect.text))
 }
 
 function attempt(what: string, work: () => Promise<void>): Promise<string | null> {

@@ -281,6 +281,22 @@ test('a switchover goes to a replica whose logical slots are ready; without such
   }
 })
 
+test('an update or a drain does not move the leader to an unfit member, and names the cause and the command that does', () => {
+  const defects = [{ code: 'collation_mismatch', text: 'differ (1): default (2.36, here 2.41)' }] as const
+  const unfit = { fitness: 'unfit', defects } as const
+  for (const leader of [pod(0, old), pod(0, { isOnDrainedNode: true })]) {
+    const pods = [leader, pod(1), pod(2)]
+    assert.equal(
+      step({ pods, members: [member(0), member(1, unfit), member(2, { fitness: 'unfit', lagBytes: 9 })] }),
+      'db-0 to db-2',
+    )
+    assert.equal(step({ pods, members: [member(0, { defects }), member(1, unfit), member(2, unfit)] }), 'db-0 to db-1')
+    const next = nextStep(facts({ pods, members: [member(0), member(1, unfit), member(2, unfit)] }))
+    assert.ok(next.kind === 'wait' && next.isOverdue)
+    assert.match(next.reason, /kubectl matriarch promote db db-1 --allow-unfit.*2.36, here 2.41/)
+  }
+})
+
 test('a pod that is stuck on a lost node is reported with its node, and does not block a scale-up', () => {
   const node = { state: 'lost', isDrained: false, zone: '' } as const
   const pods = [pod(0), pod(1, { isEnding: true, nodeName: 'node1', node }), pod(2)]

@@ -2,6 +2,8 @@
  * Kubernetes does not know which pod is the leader, so the operator itself replaces, restarts and removes the members of a cluster. This file decides
  * the one next step from the state of the pods and members. `nextStep` is the entry point.
  */
+import { defectsBeyond } from '../../../cluster/reports/fitness.ts'
+import type { MemberProblem } from '../../../cluster/reports/member-problem.ts'
 import { isNotReady, type NodeFacts } from '../nodes.ts'
 import type { Protection } from '../objects/budgets.ts'
 import { nextRestart, type WaitingMember } from './restart-order.ts'
@@ -62,6 +64,8 @@ export interface Member {
   readonly fallback?: string
   /** Whether it could take over if the leader were lost, as the agents forecast it. */
   readonly fitness?: 'fit' | 'unfit' | 'unknown'
+  /** Its missing libraries and changed collations. */
+  readonly defects?: readonly MemberProblem[]
   /** Logical slots for which the leader would refuse a switchover to it. */
   readonly unreadySlots?: readonly string[]
   /** Its agent reports that `unreadySlots` have been unready for longer than copying a slot should take. */
@@ -333,8 +337,23 @@ function switchoverStep(facts: DrainFacts, from: Pod, candidates: readonly Pod[]
   )
   const [best] = ranked
   if (!best) return { kind: 'wait', reason: `no member can take over from ${from.name}` }
-  const ready = ranked.find(({ unreadySlots = [] }) => unreadySlots.length === 0)
-  return ready ? { kind: 'switchover', from: from.name, to: ready.name, reason } : waitForSlots(from, best)
+  // With the fitness `unknown`, the leader may not have checked yet whether it has the same defects.
+  const leaders = facts.members?.find(({ name }) => name === from.name)?.defects ?? []
+  const defectOf = ({ fitness, defects = [] }: Member): MemberProblem | undefined =>
+    fitness === 'unfit' ? defectsBeyond(defects, leaders)[0] : undefined
+  const fit = ranked.filter((member) => !defectOf(member))
+  if (!fit[0])
+    return { kind: 'wait', reason: unfitText(from.name, best.name, defectOf(best)?.text ?? ''), isOverdue: true }
+  const ready = fit.find(({ unreadySlots = [] }) => unreadySlots.length === 0)
+  return ready ? { kind: 'switchover', from: from.name, to: ready.name, reason } : waitForSlots(from, fit[0])
+}
+
+const promoteCommand = (from: string, to: string): string =>
+  `kubectl matriarch promote ${from.replace(/-\d+$/, '')} ${to}`
+
+/** Only a person may move the leader to an unfit member. The command comes early, because a status may cut the text. */
+export function unfitText(from: string, to: string, defect: string): string {
+  return `${to} is unfit to take over from ${from}. Go back to the old image, or run ${promoteCommand(from, to)} --allow-unfit and then repair this (docs/doctor.md#unfit-members): ${defect}`
 }
 
 /**
@@ -343,7 +362,7 @@ function switchoverStep(facts: DrainFacts, from: Pod, candidates: readonly Pod[]
  */
 function waitForSlots(from: Pod, { name, unreadySlots = [], areSlotsOverdue = false }: Member): RolloutStep {
   const slots = `logical slot${unreadySlots.length > 1 ? 's' : ''} ${unreadySlots.join(', ')}`
-  const command = `kubectl matriarch promote ${from.name.replace(/-\d+$/, '')} ${name} --allow-slot-loss`
+  const command = `${promoteCommand(from.name, name)} --allow-slot-loss`
   const reason = `${name} cannot take over from ${from.name} before it is ready for ${slots}. Keep the consumer running, or accept a gap: ${command}`
   return { kind: 'wait', reason, isOverdue: areSlotsOverdue }
 }

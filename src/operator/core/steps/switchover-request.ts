@@ -10,6 +10,7 @@ export interface SwitchoverRequest {
   readonly from: string
   readonly to: string
   readonly allowSlotLoss: boolean
+  readonly allowUnfit: boolean
 }
 
 export interface SwitchoverAnswer {
@@ -22,7 +23,10 @@ export interface SwitchoverAnswer {
 export function parseSwitchoverRequest(annotation: string): SwitchoverRequest | null {
   const document = parseJson(annotation)
   const [from, to] = [textAt(document, 'from'), textAt(document, 'to')]
-  return from === '' || to === '' ? null : { from, to, allowSlotLoss: valueAt(document, 'allowSlotLoss') === true }
+  const allows = (field: string): boolean => valueAt(document, field) === true
+  return from === '' || to === ''
+    ? null
+    : { from, to, allowSlotLoss: allows('allowSlotLoss'), allowUnfit: allows('allowUnfit') }
 }
 
 export function parseSwitchoverAnswer(annotation: string): SwitchoverAnswer | null {
