@@ -17,6 +17,7 @@ import { parseRaftOptions, type RaftOptions } from '../../dcs/raft/index.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { parseSurvey, type Survey } from '../../raft/node/lineage.ts'
 import { addressOf } from '../../raft/replica/identity.ts'
+import { NOT_ADMITTED } from '../../raft/transport/gate.ts'
 import { TIMED_OUT } from '../../raft/transport/mesh.ts'
 import { settingsOf } from '../dcs/snapshot.ts'
 import { CtlError, SetupError } from '../errors.ts'
@@ -104,6 +105,7 @@ export async function askPeer({ raft, clock, signal }: Session, address: string)
   for (let attempt = 1; clock.now() < end && !signal.aborted; attempt += 1) {
     const answer = await withBudget(clock, ASK_MS, signal, (budget) => raft.ask(address, { do: 'survey' }, budget))
     if (typeof answer === 'string') {
+      if (answer.includes(NOT_ADMITTED)) throw refuse(answer)
       // A timeout or a first failure is tried again, because a busy host must not be taken for a lost one.
       if (answer.endsWith(TIMED_OUT) || attempt === 1) continue
       return answer

@@ -1,6 +1,7 @@
 import { isPort, joinHostPort, splitHostPort } from '../../cluster/text/host-port.ts'
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { isTruthy, textForm } from '../../cluster/text/values.ts'
+import { isPublishedPassword } from '../../config/published-passwords.ts'
 import type { Problem } from '../../config/types.ts'
 import type { TlsPaths } from '../../raft/transport/tls-files.ts'
 
@@ -12,6 +13,7 @@ export interface RaftOptions {
   readonly partners: readonly string[]
   readonly dataDir: string
   readonly password: string | null
+  readonly isPasswordPublished?: boolean
   readonly tls: TlsPaths | null
 }
 
@@ -51,6 +53,7 @@ export function parseRaftOptions(section: JsonObject): RaftOptionsOutcome {
     partners: [...new Set(partners)].filter((one) => one !== selfAddress),
     dataDir: raftDataDir(section),
     password,
+    ...(isPublishedPassword(password ?? '') && { isPasswordPublished: true }),
     tls,
   }
   return { kind: 'options', options }

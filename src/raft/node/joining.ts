@@ -8,6 +8,7 @@ import { majority } from '../core/membership.ts'
 import type { NodeId } from '../core/types.ts'
 import { foundingSnapshotData } from '../replica/group.ts'
 import { addressOf } from '../replica/identity.ts'
+import { NOT_ADMITTED } from '../transport/gate.ts'
 import type { CallOutcome } from '../transport/mesh.ts'
 import type { Driver } from './driver.ts'
 import { withinMs } from './limits.ts'
@@ -23,6 +24,8 @@ interface JoiningDeps {
   readonly partners: readonly string[]
   /** The ID of the group, should this member found it. */
   readonly newGroup: string
+  /** Why this member must not found a group, or `null` if it may. */
+  readonly foundingRefusal: string | null
   readonly driver: Driver
   /** Says why this member is excluded: `matriarchctl recover` has replaced its group with one that leaves it out. Otherwise it returns `null`. */
   readonly dismissal: () => string | null
@@ -38,6 +41,8 @@ interface Answers {
   readonly reports: readonly MembershipReport[]
   /** These come from members whose log belongs to another Raft group. */
   readonly foreign: readonly MembershipReport[]
+  /** Why a member that runs does not admit this one. */
+  readonly refusal: string | undefined
 }
 
 const ROUND_MS = 300
@@ -62,6 +67,7 @@ export class Joining {
    * the same `self_addr`.
    */
   #addressesOfSelf: readonly string[] = []
+  #reportedMembers: readonly NodeId[] = []
   #progress: JoinProgress = { kind: 'on the way', reason: 'raft: no peer was asked yet' }
 
   constructor(deps: JoiningDeps) {
@@ -70,6 +76,13 @@ export class Joining {
 
   get arrival(): JoinProgress {
     return this.#progress
+  }
+
+  /** The members of the group as the others have last reported them. This member's own log may be empty or outdated. */
+  get reportedMembers(): readonly NodeId[] {
+    return this.#progress.kind === 'arrived' && this.#deps.driver.replica.raft.leader !== null
+      ? []
+      : this.#reportedMembers
   }
 
   /** Whether this member has `arrived` at any time since its start, be it as a founder, as a newcomer or as a returning voter. */
@@ -120,7 +133,7 @@ export class Joining {
     // A voter only waits for a leader, and asks the others just once in `ROUNDS_BEFORE_ASKING` rounds. In between it repeats its last reason.
     if (voters.includes(id) && round % ROUNDS_BEFORE_ASKING !== ROUNDS_BEFORE_ASKING - 1)
       return round > 0 && this.#progress.kind === 'on the way' ? this.#progress.reason : LEADERLESS.leader
-    const { reports, foreign } = await this.#askMemberships(signal)
+    const { reports, foreign, refusal } = await this.#askMemberships(signal)
     const group = reports.find((report) => report.voters.length > 0 && report.leader !== null)
     // A group with a leader is joined. If any member, including this one, has a log but no leader, this one waits; `LEADERLESS` has the texts for
     // that.
@@ -129,6 +142,7 @@ export class Joining {
     const withLog = reports.filter((report) => report.voters.length > 0)
     if (withLog.length > 0) return LEADERLESS.group(addressesOf(withLog))
     if (!knowsNoMembers) return LEADERLESS.majority
+    if (refusal !== undefined) return `raft: ${refusal}`
     // The snapshot of a member that has founded the group may have arrived while this member was asking the others.
     return raft.log.lastIndex > 0 ? LEADERLESS.leader : this.#foundGroup(reports)
   }
@@ -155,8 +169,10 @@ export class Joining {
     const addresses = new Set([...partners, ...[...voters, ...learners].map(addressOf)])
     addresses.delete(addressOf(id))
     const time = withinMs(clock, ANSWER_MS, signal)
+    const refusals: string[] = []
     const asked = [...addresses].map(async (address) => {
       const outcome = await call(address, { do: 'membership', asker: membershipReport(driver.replica) }, time.budget)
+      if (outcome.kind !== 'answer' && outcome.reason.includes(NOT_ADMITTED)) refusals.push(outcome.reason)
       const report = outcome.kind === 'answer' ? parseMembershipReport(outcome.body) : null
       return report && { address, report }
     })
@@ -169,7 +185,8 @@ export class Joining {
     const all = [...new Map(others.map((report) => [addressOf(report.id), report])).values()]
     const own = membershipReport(driver.replica)
     const foreign = all.filter((report) => areOfDifferentGroups(own, report))
-    return { reports: all.filter((report) => !foreign.includes(report)), foreign }
+    this.#reportedMembers = all.flatMap((report) => [...report.voters, ...report.learners])
+    return { reports: all.filter((report) => !foreign.includes(report)), foreign, refusal: refusals.sort()[0] }
   }
 
   /**
@@ -194,7 +211,7 @@ export class Joining {
    * next
    */
   #foundGroup(reports: readonly MembershipReport[]): string {
-    const { id, partners, driver, log, newGroup } = this.#deps
+    const { id, partners, driver, log, newGroup, foundingRefusal } = this.#deps
     const self = addressOf(id)
     const configured = [...new Set([self, ...partners])].sort()
     const emptyMembers = reports.filter((report) => configured.includes(addressOf(report.id)))
@@ -205,6 +222,8 @@ export class Joining {
       if (alias === undefined) return missing
       return `${missing}; what answers at ${alias} calls itself ${self}, as this member does: compare raft.self_addr there, and set raft.bind_addr where members share a host`
     }
+    // Only now is it known that the group is new. A member with a wiped disk must not be told to change its password.
+    if (foundingRefusal !== null) return foundingRefusal
     const [founder] = configured
     if (founder !== self)
       return `raft: waiting for ${founder} to found the group. If that host is lost, take it out of raft.partner_addrs`

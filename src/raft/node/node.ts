@@ -15,6 +15,7 @@ import { openTls, type RaftCredentials } from '../transport/trust.ts'
 import type { KeyAccess, ReadOutcome, SubmitOutcome } from './access.ts'
 import { firstSuccess, type Pacing } from './attempts.ts'
 import { Driver } from './driver.ts'
+import { foundingRefusal, isOpenToNetwork } from './founding.ts'
 import { Joining, type JoinProgress } from './joining.ts'
 import { atMost } from './limits.ts'
 import type { Successor } from './lineage.ts'
@@ -74,7 +75,7 @@ export class RaftNode implements KeyAccess {
     deps: NodeDeps,
     opened: Extract<Awaited<ReturnType<typeof Storage.open>>, { kind: 'opened' }>,
     trust: RaftCredentials,
-    successor: Successor | null,
+    { successor, refusal }: { readonly successor: Successor | null; readonly refusal: string | null },
   ) {
     this.#options = options
     this.#deps = deps
@@ -112,8 +113,9 @@ export class RaftNode implements KeyAccess {
       successor,
     )
     this.#mesh = new Mesh({
-      self: { kind: 'member', id: opened.storage.id },
+      self: { kind: 'member', id: opened.storage.id, isWitness: deps.asWitness !== undefined },
       ...trust,
+      listing: { partners: options.partners, members: () => this.#knownMembers },
       clock,
       log,
       group: () => this.#group,
@@ -131,6 +133,7 @@ export class RaftNode implements KeyAccess {
       id: opened.storage.id,
       partners: options.partners,
       newGroup: this.#newGroup,
+      foundingRefusal: refusal,
       dismissal: () => this.#succession.whyExcluded,
       leaderChange: () => this.#leaderChange.signal,
       driver: this.#driver,
@@ -159,12 +162,13 @@ export class RaftNode implements KeyAccess {
       deps.log.warning(`raft: ${opened.cutBytes} bytes of an unfinished write were cut off the log`)
     const secret = password === null ? null : await stretchPassword(password)
     if (secret === null && tls === null) {
-      const place = `${bind.host ?? '*'}:${bind.port}`
+      const hosts = isOpenToNetwork(options) ? "a member's host" : 'this host'
       deps.log.warning(
-        `raft: no password: any client that reaches ${place} can change the keys of the cluster, and by them run commands on its hosts. Set raft.password`,
+        `raft: no password: every account on ${hosts} can change the keys of the cluster, and by them run commands on its hosts. Set raft.password`,
       )
     }
-    const node = new RaftNode(options, deps, opened, { secret, tls }, successor)
+    const refusal = await foundingRefusal(options)
+    const node = new RaftNode(options, deps, opened, { secret, tls }, { successor, refusal })
     const problem = await node.#mesh.listen(bind.host, bind.port)
     if (problem !== null) {
       await node.stop()
@@ -203,6 +207,22 @@ export class RaftNode implements KeyAccess {
       return { address, isVoter: voters.includes(id), isConnected: address === self || this.#mesh.isConnected(address) }
     })
     return { self, members }
+  }
+
+  /** The addresses in `raft.partner_addrs`, as their members spell them, except the witnesses of this group. */
+  get partnerAgents(): readonly string[] {
+    const { voters, learners } = this.replica.raft.log.membership
+    const addresses = this.#options.partners.flatMap((address) => {
+      const peer = this.#mesh.peerAt(address)
+      if (!peer) return [address]
+      return peer.isWitness && [...voters, ...learners].includes(peer.id) ? [] : [addressOf(peer.id)]
+    })
+    return [...new Set(addresses)].filter((address) => address !== this.#options.selfAddress)
+  }
+
+  get #knownMembers(): readonly NodeId[] {
+    const { voters, learners } = this.replica.raft.log.membership
+    return [...voters, ...learners, ...this.#joining.reportedMembers]
   }
 
   /** Asks one member, once. */

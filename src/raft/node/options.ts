@@ -16,6 +16,8 @@ export interface NodeOptions {
   /** This member keeps all its files in one folder inside this directory. */
   readonly dataDir: string
   readonly password: string | null
+  /** The manual or an example prints that password. */
+  readonly isPasswordPublished?: boolean
   readonly tls: TlsPaths | null
 }
 

@@ -1,8 +1,11 @@
+import { isIP } from 'node:net'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { type NodeId, nodeId } from '../core/types.ts'
 
 /** The other end of a connection. A client only sends requests, and is not part of the group. */
-export type Peer = { readonly kind: 'member'; readonly id: NodeId } | { readonly kind: 'client' }
+export type Peer =
+  | { readonly kind: 'member'; readonly id: NodeId; readonly isWitness?: boolean }
+  | { readonly kind: 'client' }
 
 /** Both sides send this greeting first, unencrypted. */
 export interface Hello {
@@ -12,6 +15,11 @@ export interface Hello {
   readonly nonce: Buffer
   /** An ephemeral X25519 key for this connection. */
   readonly publicKey: Buffer
+  /** In a group without a password or TLS, the initiator sends its token and the acceptor the hash of its own (`Gate`). */
+  readonly token?: string | undefined
+  readonly tokenHash?: string | undefined
+  /** The acceptor does not admit the initiator, which it sees at this IP address. */
+  readonly refused?: string | undefined
 }
 
 export const VERSION = 1
@@ -23,9 +31,10 @@ const HELLO_MAX = 1024
 const TLS_HANDSHAKE = 0x16
 const TLS_ALERT = 0x15
 
-export function printHello({ peer, secured, nonce, publicKey }: Hello): Buffer {
+export function printHello({ peer, secured, nonce, publicKey, ...rest }: Hello): Buffer {
   const id = peer.kind === 'member' ? peer.id : null
-  const json = { id, secured, nonce: nonce.toString('base64'), key: publicKey.toString('base64') }
+  const witness = (peer.kind === 'member' && peer.isWitness) || undefined
+  const json = { id, witness, secured, nonce: nonce.toString('base64'), key: publicKey.toString('base64'), ...rest }
   const body = Buffer.from(JSON.stringify(json), 'utf8')
   const header = Buffer.alloc(HEADER)
   MAGIC.copy(header)
@@ -67,9 +76,18 @@ export function parseHello(received: Buffer): HelloOutcome {
 function readHello(text: string): Hello | null {
   const json = parseJson(text)
   if (!isObject(json)) return null
-  const { id, secured, nonce, key } = json
+  const { id, secured, nonce, key, witness, token, tokenHash, refused } = json
   if ((id !== null && typeof id !== 'string') || typeof secured !== 'boolean') return null
   if (typeof nonce !== 'string' || typeof key !== 'string') return null
-  const peer: Peer = id === null ? { kind: 'client' } : { kind: 'member', id: nodeId(id) }
-  return { peer, secured, nonce: Buffer.from(nonce, 'base64'), publicKey: Buffer.from(key, 'base64') }
+  const peer: Peer =
+    id === null ? { kind: 'client' } : { kind: 'member', id: nodeId(id), ...(witness === true && { isWitness: true }) }
+  return {
+    peer,
+    secured,
+    nonce: Buffer.from(nonce, 'base64'),
+    publicKey: Buffer.from(key, 'base64'),
+    ...(typeof token === 'string' && { token }),
+    ...(typeof tokenHash === 'string' && { tokenHash }),
+    ...(typeof refused === 'string' && isIP(refused) !== 0 && { refused }),
+  }
 }

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net'
 import { FrameReader, frame, PART_BYTES, Parts, TEXT_MAX, TextReader, wholeText } from './frames.ts'
+import { type Gate, refusalText } from './gate.ts'
 import { type Hello, type Peer, parseHello, printHello } from './hello.ts'
 import { connectionKeys, newEphemeral, Opener, Sealer } from './keys.ts'
 import { connectionErrorText } from './tls.ts'
@@ -10,6 +11,10 @@ export interface LinkOptions {
   readonly self: Peer
   /** The secret is derived from the password. With `null`, the link itself encrypts nothing. */
   readonly secret: Buffer | null
+  /** Only a member of a group without a password or TLS has one. */
+  readonly gate?: Gate | null
+  /** This is called with the other side's greeting, even if that refuses this side. */
+  readonly onGreeting?: (hello: Hello) => void
   readonly onReady: (link: Link) => void
   readonly onText: (link: Link, text: string) => void
   /** This is called exactly once, however the link ends. `reason` is for the log. */
@@ -44,9 +49,10 @@ export class Link {
 
   constructor(options: LinkOptions) {
     this.#options = options
-    const { socket, side, self, secret } = options
+    const { socket, side, self, secret, gate } = options
     const { nonce, publicKey } = this.#ephemeralKey
-    this.#ownHello = printHello({ peer: self, secured: secret !== null, nonce, publicKey })
+    const proof = side === 'initiator' ? { token: gate?.token } : { tokenHash: gate?.tokenHash }
+    this.#ownHello = printHello({ peer: self, secured: secret !== null, nonce, publicKey, ...proof })
     socket.setNoDelay(true)
     socket.setKeepAlive(true, 5000)
     socket.on('data', (bytes: Buffer) => this.#onData(bytes))
@@ -121,6 +127,7 @@ export class Link {
     this.#greetingBytes = Buffer.concat([this.#greetingBytes, bytes])
     const outcome = parseHello(this.#greetingBytes)
     if (outcome.kind === 'more') return
+    if (this.#turnAway(outcome.kind === 'hello' ? outcome.hello : null)) return
     // The acceptor answers even a refused greeting, so that the other side can log what does not match.
     if (this.#options.side === 'acceptor') this.#options.socket.write(this.#ownHello)
     if (outcome.kind === 'refused') {
@@ -136,12 +143,27 @@ export class Link {
     if (outcome.rest.length > 0) this.#onFrames(Buffer.from(outcome.rest))
   }
 
+  /** Refuses a caller that the gate does not admit. The answer has no node ID, because that would open other gates. */
+  #turnAway(hello: Hello | null): boolean {
+    const { socket, side, gate } = this.#options
+    const source = socket.remoteAddress ?? ''
+    if (side === 'initiator' || !gate || gate.admits(source, hello)) return false
+    const { nonce, publicKey } = this.#ephemeralKey
+    const refusal = { secured: false, nonce, publicKey, tokenHash: gate.tokenHash, refused: source }
+    socket.write(printHello({ peer: { kind: 'client' }, ...refusal }))
+    if (hello) this.#peer = hello.peer
+    this.close("this group has no raft.password, and that is no member's host")
+    return true
+  }
+
   /** Derives the keys from the peer's greeting. @returns why the connection must be closed, or `null` if the handshake goes on */
   #acceptGreeting(hello: Hello, bytes: Buffer): string | null {
     const { secret, side } = this.#options
     if (hello.secured !== (secret !== null)) {
       return hello.secured ? 'it uses raft.password, and here is none' : 'it uses no raft.password, and here is one'
     }
+    this.#options.onGreeting?.(hello)
+    if (hello.refused !== undefined) return refusalText(hello.refused)
     this.#peer = hello.peer
     if (secret) {
       const greetings =

@@ -3,13 +3,14 @@
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import type { Budget, Clock } from '../../ports/clock.ts'
+import { type Budget, type Clock, withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { Message } from '../core/types.ts'
 import { addressOf } from '../replica/identity.ts'
 import { Caller } from './caller.ts'
 import { ThrottledProblemLog } from './complaints.ts'
-import type { Peer } from './hello.ts'
+import { Gate, type Listing } from './gate.ts'
+import type { Hello, Peer } from './hello.ts'
 import { Link } from './link.ts'
 import { UnauthenticatedSockets } from './strangers.ts'
 import { connectTls, TlsAcceptor } from './tls.ts'
@@ -22,6 +23,8 @@ export const TIMED_OUT = 'has not answered in time'
 export interface MeshOptions extends RaftCredentials {
   readonly self: Peer
   readonly secret: Buffer | null
+  /** Without a password or TLS, only these may connect. */
+  readonly listing?: Listing
   readonly clock: Clock
   readonly log: Log
   /**
@@ -63,6 +66,8 @@ export class Mesh {
   readonly #waiting = new Map<number, { readonly link: Link; readonly done: (outcome: CallOutcome) => void }>()
   readonly #problemLog: ThrottledProblemLog
   readonly #unauthenticated = new UnauthenticatedSockets()
+  readonly #greetings = new Map<string, Hello>()
+  readonly #gate: Gate | null
   #nextCall = 1
   #server: Server | null = null
   readonly #tlsListener: TlsAcceptor | null
@@ -71,7 +76,8 @@ export class Mesh {
   constructor(options: MeshOptions) {
     this.#options = options
     this.#problemLog = new ThrottledProblemLog(options.clock, options.log)
-    const { tls } = options
+    const { tls, secret, listing } = options
+    this.#gate = listing && !(secret ?? tls) ? new Gate(listing, (address) => this.#greetings.get(address)) : null
     this.#tlsListener =
       tls &&
       new TlsAcceptor({
@@ -124,6 +130,12 @@ export class Mesh {
       this.#callers.delete(address)
     }
     for (const address of addresses) this.#caller(address)
+  }
+
+  /** Who has last answered at this address, if any member has. */
+  peerAt(address: string): Extract<Peer, { kind: 'member' }> | null {
+    const peer = this.#greetings.get(address)?.peer
+    return peer?.kind === 'member' ? peer : null
   }
 
   isConnected(address: string): boolean {
@@ -191,7 +203,9 @@ export class Mesh {
       clock,
       connect: (place, events) => {
         const socket = tls ? connectTls(place, tls) : createConnection(place)
-        return new Link({ socket, side: 'initiator', self, secret, ...events })
+        this.#gate?.learnFrom(socket, address)
+        const onGreeting = (hello: Hello): void => void this.#greetings.set(address, hello)
+        return new Link({ socket, side: 'initiator', self, secret, gate: this.#gate, onGreeting, ...events })
       },
       onText: (link, text) => this.#onText(link, text),
       onLost: (link, reason) => {
@@ -221,6 +235,7 @@ export class Mesh {
       side: 'acceptor',
       self,
       secret,
+      gate: this.#gate,
       onReady: ({ peer }) => {
         // Without a password or certificates no peer can authenticate, so every connection stays under the limits for unauthenticated ones.
         if (secret ?? tls) this.#unauthenticated.forget(socket)
@@ -230,10 +245,19 @@ export class Mesh {
       onText: (accepted, text) => this.#onText(accepted, text),
       onClose: (accepted, reason) => {
         this.#incoming.delete(accepted)
-        if (!accepted.wasReady) this.#refused(from, reason)
+        if (accepted.wasReady) return
+        this.#refused(from, reason)
+        if (accepted.peer.kind === 'member') this.#callBack(addressOf(accepted.peer.id))
       },
     })
     this.#incoming.set(link, clock.now())
+  }
+
+  /** A refused member may be a listed one that this member has not called lately. A call shows its host and token. */
+  #callBack(address: string): void {
+    if (this.#isClosed || this.#callers.has(address) || !this.#gate?.listed.includes(address)) return
+    const never = new AbortController().signal
+    void withBudget(this.#options.clock, GREETING_MS, never, (budget) => this.call(address, {}, budget))
   }
 
   #refused(from: string, reason: string): void {
