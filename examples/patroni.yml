@@ -1,4 +1,6 @@
-# One member of a cluster of three: db1, db2 and db3 at 192.0.2.11 to 192.0.2.13. Put in your own addresses and passwords.
+# One member of a cluster of three: db1, db2 and db3 at 192.0.2.11 to 192.0.2.13. Put in your own addresses.
+# No cluster is created with the passwords below. Replace them once, and then copy the file to the other hosts:
+#   sed -i -E 's/(.*)change-me-[1-5]$/echo "\1$(openssl rand -base64 24)"/e' patroni.yml
 # Lines marked (*) differ from host to host. Everything else is the same on all three.
 scope: orders
 name: db1 # (*)

@@ -1,5 +1,7 @@
 # A cluster of three in the namespace of your choice: kubectl apply -n databases -f cluster.yaml
-# Put in: the name of your image (docs/image.md says how to build it), the passwords, the size of the volumes.
+# Put in: the name of your image (docs/image.md says how to build it) and the size of the volumes.
+# No cluster is created with the passwords below. Replace them before the first apply:
+#   perl -pi -e 's/change-me-\d\n/`openssl rand -base64 24`/e' cluster.yaml
 apiVersion: v1
 kind: Secret
 metadata:

@@ -19,6 +19,11 @@ export function defaultUserOf(dataDir: string): string {
   return 'postgres'
 }
 
+/** The name of the account that runs this process, if it has one. */
+export function accountName(): string | null {
+  return account()?.username ?? null
+}
+
 /** What `~` stands for. */
 export function homeDirectory(): string {
   return process.env['HOME'] ?? account()?.homedir ?? '/'

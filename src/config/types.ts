@@ -109,8 +109,8 @@ export interface BootstrapConfig {
   readonly custom: JsonObject | null
   readonly initdb: ToolOptions
   readonly postBootstrap: string | null
-  /** The members that must be present and empty before a cluster is created. */
-  readonly members: readonly string[]
+  /** The members that must be present and empty before a cluster is created; `null`: the Raft partners. */
+  readonly members: readonly string[] | null
   readonly pgHba: readonly string[]
 }
 

@@ -88,6 +88,8 @@ export interface Dcs {
   readonly renewalTakesStatus: boolean
   /** Whether this kind of DCS can end the leader's session before its `ttl` is over, without the leader noticing. */
   readonly losesSessions?: boolean
+  /** The Raft addresses at which the configuration expects other agents. Only the built-in Raft lists any. */
+  partnerAgents?(): readonly string[]
   /** Writes the leader key even if another member holds it. Only the end of a bootstrap does that. */
   take(budget: Budget): Promise<StoreOutcome<Lease>>
   /** Deletes the leader key if it is ours. */

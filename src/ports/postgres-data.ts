@@ -72,8 +72,10 @@ export interface ShutdownPositions {
 export interface Bootstrap {
   /** Whether the configuration has a section `bootstrap`. */
   isConfigured(): boolean
-  /** The members that must be present and empty before a cluster is created, by their names or the hosts of their REST addresses. */
-  listedMembers(): readonly string[]
+  /** `bootstrap.members`, which has names or the hosts of REST addresses; `null`: it is not set. */
+  listedMembers(): readonly string[] | null
+  /** Why the configuration must create no cluster, with the remedy; `null`: it may. */
+  refusal(isStandbyCluster: boolean): string | null
   /** Runs initdb or the custom method, and starts the server. @returns false if that has failed; the server's state says at which step */
   create(signal: AbortSignal): Promise<boolean>
   /** Creates the users, runs `post_bootstrap`, and does whatever else the new cluster needs before it opens. @returns false: it must not open */

@@ -73,7 +73,7 @@ before(async () => {
     dcs: { synchronous_mode: true, fast_failover: true, fast_failover_timeout: TIMEOUT_MS / 1000 },
   })
   for (const { config } of cluster.members) {
-    const access = { authentication: { username: 'admin', password: 'secret' }, allowlist_include_members: true }
+    const access = { authentication: { username: 'admin', password: 'its own' }, allowlist_include_members: true }
     Object.assign(config['restapi'] as object, access)
   }
   try {

@@ -149,6 +149,8 @@ export class Cluster {
       // This keeps dynamic shared memory in the data directory. A killed server would leave it behind in /dev/shm.
       parameters: { dynamic_shared_memory_type: 'mmap', ...parameters },
     })
+    // `bootstrap` starts only as many members as the DCS needs, so these must not wait for all Raft partners.
+    if (this.store.kind === 'raft') Object.assign(config['bootstrap'] as ConfigDocument, { members: [] })
     const member = this.#options.memberAt?.(place) ?? new Member(place, config)
     this.members.push(member)
     return member

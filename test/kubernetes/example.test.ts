@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync } from 'node:fs'
+import { execSync } from 'node:child_process'
+import { copyFileSync, mkdtempSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
@@ -25,9 +26,17 @@ const skip =
 let lab: KubernetesLab
 let programs: string
 
+/** Returns the example after the command in its comment has replaced the passwords. */
+function withOwnPasswords(): string {
+  const copy = join(programs, 'cluster.yaml')
+  copyFileSync('examples/kubernetes/cluster.yaml', copy)
+  execSync(/^# +(perl .*)/m.exec(readFileSync(copy, 'utf8'))?.[1] ?? 'false', { cwd: programs })
+  return readFileSync(copy, 'utf8')
+}
+
 /** Returns examples/kubernetes/cluster.yaml with shorter timeouts and less memory, and with logins without TLS allowed. */
 function example(): string {
-  let text = readFileSync('examples/kubernetes/cluster.yaml', 'utf8')
+  let text = withOwnPasswords()
   const changes = [
     ['ttl: 30\n', 'ttl: 20\n'],
     ['loop_wait: 10\n', 'loop_wait: 2\n'],
@@ -76,7 +85,8 @@ async function behind(service: string): Promise<readonly string[]> {
 /** A client of the Service `demo`, with the password of the Secret. */
 async function ask(text: string, values: readonly unknown[] = []): Promise<readonly Row[]> {
   const [host = ''] = await behind('demo')
-  return query({ host, port: 5432, user: 'postgres', password: 'change-me-1' }, text, values)
+  const [, password = ''] = /superuser-password: (.+)/.exec(readFileSync(join(programs, 'cluster.yaml'), 'utf8')) ?? []
+  return query({ host, port: 5432, user: 'postgres', password }, text, values)
 }
 
 const isReady = ({ status }: PodObject): boolean =>

@@ -20,6 +20,7 @@ import { fileFingerprint } from '../../postgres/configuration/files/managed-file
 import { queryOnce, type SqlOutcome } from '../../postgres/connection/sql.ts'
 import { accessRulesDigest, hasAccessByRole } from '../../postgres/monitoring/access-rules.ts'
 import { checkServer } from '../../postgres/monitoring/checkup.ts'
+import { exposures } from '../../postgres/monitoring/exposures.ts'
 import { latentFaults } from '../../postgres/monitoring/latent-faults.ts'
 import { accessFileFaults, parameterFileFaults } from '../../postgres/monitoring/unloadable-files.ts'
 import type { LocalPostgres } from '../../postgres/postgres.ts'
@@ -212,10 +213,10 @@ export class Checkups {
     const postmaster = server.ports.postgres.current()
     const missing = missingProtections({ outranksServer: postmaster && outranks(postmaster.pid), lockRefusal })
     const { connector, superuserKeywords } = server.ports.sql
-    const own = latentFaults(config(), (sql) =>
-      queryOnce({ connector, clock: ha.clock }, superuserKeywords, { sql, limitMs: QUERY_LIMIT_MS }, signal),
-    )
-    return [...(await Promise.all([own, this.#tryLogins()])).flat(), ...missing]
+    const ask = (sql: string): Promise<SqlOutcome> =>
+      queryOnce({ connector, clock: ha.clock }, superuserKeywords, { sql, limitMs: QUERY_LIMIT_MS }, signal)
+    const found = await Promise.all([latentFaults(config(), ask), exposures(config(), ask), this.#tryLogins()])
+    return [...found.flat(), ...missing]
   }
 
   /** Tries each replication login again now. The rewind user's logins to the possible successors are tried only here, because no commit needs them. */

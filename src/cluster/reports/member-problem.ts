@@ -146,9 +146,9 @@ export const PROBLEMS = {
   },
   bootstrap_waits: {
     meaning:
-      'The DCS has no cluster, and this empty member creates none because another member is absent or may have data.',
+      'The DCS has no cluster, and this empty member creates none because another member is absent or may have data, or because a password is missing or published.',
     remedy:
-      'Start the named members. If none of them has data, [`matriarchctl bootstrap`](raft.md#creating-the-cluster) creates the cluster without them.',
+      'Correct the named passwords, or start the named members. If none of them has data, [`matriarchctl bootstrap`](raft.md#creating-the-cluster) creates the cluster without them.',
   },
   data_unusable: {
     meaning: 'The data directory is unreadable, or `pg_controldata` finds no database in it.',

@@ -204,10 +204,13 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
 export const BOOTSTRAP_KEYS: readonly Key[] = section('bootstrap', 'new cluster', {
   dcs: 'The first dynamic configuration of a new cluster.',
   method: ['Bootstrap method: `initdb`, or the name of a section with a `command`.', { default: 'initdb' }],
-  initdb: ['Options of initdb: a list or a mapping.', { schema: TOOL_OPTIONS_SCHEMA, check: toolOptions }],
+  initdb: [
+    'Options of initdb: a list or a mapping. Checksums are on without `no-data-checksums`, and logins [need a password](security.md#access-to-a-new-database) without `auth`.',
+    { schema: TOOL_OPTIONS_SCHEMA, check: toolOptions },
+  ],
   members: [
     'Members that must all be present and empty before a cluster is created, by name or by the host of their REST address. `matriarchctl bootstrap` creates it without the absent ones.',
-    { default: [], type: 'strings' },
+    { otherwise: 'with Raft, the agents at `raft.partner_addrs`', type: 'strings' },
   ],
   post_bootstrap: ['Command that runs after bootstrap; it gets a connection string.', { type: 'string' }],
   post_init: ['Another spelling of it.', { type: 'string' }],

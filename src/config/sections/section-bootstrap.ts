@@ -1,5 +1,4 @@
-import { splitHostPort } from '../../cluster/text/host-port.ts'
-import { isObject, type Json } from '../../cluster/text/json.ts'
+import { isObject } from '../../cluster/text/json.ts'
 import { isTruthy } from '../../cluster/text/values.ts'
 import type { BootstrapConfig } from '../types.ts'
 import type { Section } from './section.ts'
@@ -25,23 +24,7 @@ export function bootstrapConfig(document: Section): BootstrapConfig | null {
     custom,
     initdb: bootstrap.get('initdb') ?? null,
     postBootstrap: bootstrap.text('post_bootstrap') ?? bootstrap.text('post_init'),
-    members: bootstrap.list('members') ?? hostsOfEarlierInit(document),
+    members: bootstrap.list('members'),
     pgHba: bootstrap.list('pg_hba') ?? [],
   }
-}
-
-/**
- * The first release of `matriarch init` wrote no `bootstrap.members`, but named every host as a Raft partner. Its files are recognized by their
- * use of one `server.crt` for both Raft and REST, because Patroni's Raft has no certificates.
- */
-function hostsOfEarlierInit(document: Section): readonly string[] {
-  const at = (section: string, key: string): Json | undefined => {
-    const values = document.get(section)
-    return isObject(values) ? values[key] : undefined
-  }
-  const [cert, partners] = [at('raft', 'cert'), at('raft', 'partner_addrs')]
-  const isFromInit = typeof cert === 'string' && cert.endsWith('/server.crt') && cert === at('restapi', 'certfile')
-  if (!isFromInit || !Array.isArray(partners)) return []
-  const others = (partners as readonly Json[]).filter((one) => one !== at('raft', 'self_addr'))
-  return others.flatMap((one) => (typeof one === 'string' ? [splitHostPort(one, null).host] : []))
 }

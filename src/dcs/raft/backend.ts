@@ -9,6 +9,7 @@ import { RaftClient } from '../../raft/client/client.ts'
 import type { KeyValue } from '../../raft/kv/history.ts'
 import type { KeyAccess } from '../../raft/node/access.ts'
 import { RaftNode } from '../../raft/node/node.ts'
+import type { NodeDeps } from '../../raft/node/options.ts'
 import { replacedGroups } from '../../raft/replica/refounding.ts'
 import type { ChangeListener } from '../../raft/replica/replica.ts'
 import { openTls } from '../../raft/transport/trust.ts'
@@ -43,10 +44,10 @@ export interface Backend {
 /** Runs a member of the Raft group inside the agent. Its `start` waits until that member is a voter and has a leader. */
 export class MemberBackend implements Backend {
   readonly #options: RaftOptions
-  readonly #deps: StoreDeps
+  readonly #deps: StoreDeps & Pick<NodeDeps, 'cluster'>
   #node: RaftNode | null = null
 
-  constructor(options: RaftOptions, deps: StoreDeps) {
+  constructor(options: RaftOptions, deps: StoreDeps & Pick<NodeDeps, 'cluster'>) {
     this.#options = options
     this.#deps = deps
   }

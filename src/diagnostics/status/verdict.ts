@@ -270,7 +270,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       if (!isSure || (owner !== null && !heard.some(({ name }) => name === owner))) return null
       // The key `initialize` is missing before a bootstrap, and empty during one.
       if (facts.view.initialize === null && sharedProblem(facts, 'bootstrap_waits'))
-        return say('no-primary', 'The DCS has no cluster, and none is created while a member may have data: see below.')
+        return say('no-primary', 'The DCS has no cluster, and none is created yet: see below.')
       if (facts.view.initialize === null || facts.view.initialize === '')
         return say('no-primary', 'The cluster is being initialized: no member has data yet.')
       if (sharedProblem(facts, 'site_replaced'))

@@ -65,6 +65,24 @@ test('if a member stays out of the Raft group because it has the log of an earli
   assert.doesNotMatch(JSON.stringify(s.problems.list), /absent/)
 })
 
+test('without bootstrap.members, no cluster is created until the agent at every Raft address is present and empty', async () => {
+  const s = new Scene().newCluster()
+  Object.assign(s.ha.dcs, { partnerAgents: () => ['192.0.2.4:2380'] })
+  assert.equal((await s.cycle()).rule, 'wait-for-leader')
+  assert.match(s.problems.list[0]?.text ?? '', /192.0.2.4:2380 is absent/)
+  s.member('d', { role: 'uninitialized', raft_addr: '192.0.2.4:2380' })
+  assert.equal((await s.cycle()).rule, 'bootstrap')
+})
+
+test('a configuration that must create no cluster creates none on request either, and says why', async () => {
+  const s = new Scene().newCluster()
+  Object.assign(s.ha.bootstrap, { refusal: () => 'a password is published' })
+  assert.equal((await s.cycle()).rule, 'wait-for-leader')
+  const text = 'No new cluster is created: a password is published'
+  assert.equal(s.problems.list[0]?.text, text)
+  assert.deepEqual(await request(s), { ok: false, text })
+})
+
 test('bootstrap.members may list a member by the host of its REST address', async () => {
   const s = listing('2001:db8::d')
   assert.equal((await s.cycle()).rule, 'wait-for-leader')

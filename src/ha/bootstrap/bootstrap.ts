@@ -109,15 +109,17 @@ function mustWaitForData(
 ): boolean {
   const { memory, settings, clock } = c
   const obstacle = signOfEarlierData(c)
-  const text = `No new cluster is created: ${obstacle?.text}`
-  const problem = obstacle && { text, reasons: obstacle.reason ? [obstacle.reason] : [] }
+  // The configuration is judged last, because a member of an existing cluster must not be told to change its passwords.
+  const cause = obstacle?.text ?? c.bootstrap.refusal(Boolean(settings.standbyCluster))
+  const text = `No new cluster is created: ${cause}`
+  const problem = cause === null ? null : { text, reasons: obstacle?.reason ? [obstacle.reason] : [] }
   if (c.problems.report('bootstrap_waits', problem)) c.log.warning(text)
   // `lockedView` is the last view that had a leader. `missingSince` is the time since which the `initialize` key of that cluster has been gone.
   const wasInitialized = isSystemIdentifier(memory.store.lockedView?.initialize ?? null)
   const missingSince = memory.bootstrap.missingSince ?? (wasInitialized ? clock.now() : null)
   updateBootstrap(memory, { missingSince })
   const mustWait = missingSince !== null && elapsedMs(missingSince, clock.now()) < settings.ttlMs
-  if (!obstacle && !mustWait) return false
+  if (!obstacle && !mustWait) return cause !== null
   // If the obstacle is only that a member is `absent`, nothing has been seen that hints at data.
   if (obstacle?.kind !== 'absent')
     journalSeen(c, 'no initialize key, yet there may be data', { member: obstacle?.member ?? null })
@@ -125,14 +127,14 @@ function mustWaitForData(
 }
 
 /** What the search for signs of an earlier cluster needs. */
-type EarlierDataScope = Pick<Cycle, 'name' | 'view' | 'bootstrap' | 'problems'>
+type EarlierDataScope = Pick<Cycle, 'name' | 'view' | 'bootstrap' | 'problems' | 'dcs'>
 
 /** The kind `data` means that a member shows a sign of an earlier cluster, and `absent` that a member which may have data is not here. */
-function signOfEarlierData({ name, view, bootstrap, problems }: EarlierDataScope): BootstrapObstacle | null {
+function signOfEarlierData({ name, view, bootstrap, problems, dcs }: EarlierDataScope): BootstrapObstacle | null {
   return bootstrapObstacle({
     name,
     members: view.members,
-    listed: bootstrap.listedMembers(),
+    listed: bootstrap.listedMembers() ?? dcs.partnerAgents?.() ?? [],
     ownProblems: problems.list,
   })
 }
@@ -163,7 +165,7 @@ async function refusalOfRequest(
   if (c.actions.running) return `${c.actions.running.text} is in progress`
   if ((await c.dataDirectory.inspect()).kind !== 'empty') return `the data directory of ${c.name} is not empty`
   const obstacle = signOfEarlierData(c)
-  return obstacle?.kind === 'data' ? obstacle.text : null
+  return obstacle?.kind === 'data' ? obstacle.text : c.bootstrap.refusal(Boolean(c.settings.standbyCluster))
 }
 
 /**

@@ -2,7 +2,7 @@
  * An empty DCS does not prove that there never was a cluster. A member without data that created a new one would shut out the members that still
  * have the old data. These pure rules look for signs of such data, and for listed members that are absent.
  */
-import type { Member } from '../../cluster/keys/member.ts'
+import { type Member, raftAddressOf } from '../../cluster/keys/member.ts'
 import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import { splitHostPort } from '../../cluster/text/host-port.ts'
 import { namesText } from '../../cluster/text/quantities.ts'
@@ -11,7 +11,7 @@ import { namesText } from '../../cluster/text/quantities.ts'
 export interface EarlierDataFacts {
   readonly name: string
   readonly members: readonly Member[]
-  /** The entries of `bootstrap.members`, which are member names or the hosts of REST addresses. */
+  /** The entries of `bootstrap.members`, which are member names or the hosts of REST addresses, or else Raft addresses. */
   readonly listed: readonly string[]
   /** This member's own problems, which its member key shows only a cycle later. */
   readonly ownProblems: readonly MemberProblem[]
@@ -56,5 +56,9 @@ export function bootstrapObstacle({ name, members, listed, ownProblems }: Earlie
 
 function matchesEntry({ name, data }: Member, entry: string): boolean {
   const address = data.apiUrl?.split('/')[2]
-  return name === entry || (address !== undefined && splitHostPort(address, null).host === entry)
+  return (
+    name === entry ||
+    raftAddressOf(data) === entry ||
+    (address !== undefined && splitHostPort(address, null).host === entry)
+  )
 }

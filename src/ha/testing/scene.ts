@@ -579,7 +579,8 @@ export class Scene {
       },
       bootstrap: {
         isConfigured: () => server.bootstrapSection,
-        listedMembers: () => [],
+        listedMembers: () => null,
+        refusal: () => null,
         create: async () => act('bootstrap', true),
         finish: async () => act('post bootstrap', true),
         abandon: async () => act('abandon bootstrap', undefined),

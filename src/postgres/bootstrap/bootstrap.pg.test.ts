@@ -161,3 +161,45 @@ for (const [encryption, prefix] of [
     const stored = found.kind === 'rows' ? String(found.rows[0]?.['rolpassword']) : found.kind
     assert.ok(stored.startsWith(prefix ?? '') && (await isSecretOf(stored, 'postgres', password)), stored)
   })
+
+test('by default a new database has checksums and no trust, and admits the account of the agent under any role name', async () => {
+  for (const password of ['its own', null]) {
+    const member = await herd.member(`safe-${password === null}`, {
+      postgresql: {
+        pgHba: null,
+        pgIdent: password === null ? ['other a b'] : null,
+        superuser: { username: 'the admin', password, options: {} },
+      },
+      bootstrap: { initdb: ['no-sync'], postBootstrap: `${await postgresBinDir()}/psql -XAtwc 'CREATE TABLE made ()'` },
+    })
+    assert.ok(await member.bootstrap.create(never), member.log.lines.join('\n'))
+    assert.ok(await member.bootstrap.finish(never), member.log.lines.join('\n'))
+    assert.equal(await member.ask('SHOW data_checksums'), 'on')
+    const methods = "SELECT string_agg(DISTINCT auth_method, ' ') FROM pg_hba_file_rules, (SELECT count(*) FROM made) m"
+    assert.equal(await member.ask(methods), 'peer scram-sha-256')
+  }
+})
+
+test('the options of the user decline checksums and choose trust', async () => {
+  for (const initdb of [['no-sync', 'no-data-checksums', 'auth=trust'], { 'data-checksums': false, auth: 'trust' }]) {
+    const member = await herd.member(`own-${Array.isArray(initdb)}`, {
+      postgresql: { pgHba: null },
+      bootstrap: { initdb },
+    })
+    assert.ok(await member.bootstrap.create(never), member.log.lines.join('\n'))
+    assert.equal(await member.ask('SHOW data_checksums'), 'off')
+    assert.equal(await member.ask("SELECT string_agg(DISTINCT auth_method, ' ') FROM pg_hba_file_rules"), 'trust')
+  }
+})
+
+test('no database is created whose superuser has no password, if the agent would log in over TCP', async () => {
+  const postgresql = {
+    pgHba: null,
+    useUnixSocket: false,
+    superuser: { username: 'postgres', password: null, options: {} },
+  }
+  const member = await herd.member('no-password', { postgresql })
+  assert.match(member.bootstrap.refusal(false) ?? '', /Set postgresql.authentication.superuser.password/)
+  const trusting = await herd.member('trusting', { postgresql, bootstrap: { initdb: [{ auth: 'trust' }] } })
+  assert.equal(trusting.bootstrap.refusal(false), null)
+})

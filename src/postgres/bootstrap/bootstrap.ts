@@ -21,6 +21,7 @@ import { commandWords } from '../tools/shell-words.ts'
 import { customArguments, customBootstrapOf, customMethod } from './custom.ts'
 import { runInitdb } from './initdb.ts'
 import { releasingLocalCommits } from './local-commits.ts'
+import { bootstrapRefusal } from './refusal.ts'
 import { type PasswordEncoder, type RoleStatements, replicaUserStatements, superuserStatements } from './roles.ts'
 import { isHashed, knownSecret, md5Secret, scramSecret } from './scram.ts'
 
@@ -56,9 +57,12 @@ export class ClusterBootstrap implements Bootstrap {
     return this.#parts.config().bootstrap !== null
   }
 
-  /** The names in `bootstrap.members`. */
-  listedMembers(): readonly string[] {
-    return this.#parts.config().bootstrap?.members ?? []
+  listedMembers(): readonly string[] | null {
+    return this.#parts.config().bootstrap?.members ?? null
+  }
+
+  refusal(isStandbyCluster: boolean): string | null {
+    return bootstrapRefusal(this.#parts.config(), isStandbyCluster)
   }
 
   async create(signal: AbortSignal): Promise<boolean> {

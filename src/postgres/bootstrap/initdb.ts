@@ -1,4 +1,6 @@
 import { join } from 'node:path'
+import { isObject } from '../../cluster/text/json.ts'
+import { parseBool } from '../../cluster/text/values.ts'
 import type { Config } from '../../config/types.ts'
 import { withScratchFolder } from '../../files/scratch.ts'
 import type { Log } from '../../ports/log.ts'
@@ -6,6 +8,8 @@ import { passwordPlaces } from '../connection/password-file.ts'
 import { redactLogMessage } from '../server-log/records.ts'
 import type { Commands } from '../tools/command-runner.ts'
 import { toolArguments } from '../tools/tool-options.ts'
+import { binaryVersion } from '../version.ts'
+import { accessArguments, admitOwnAccount } from './initdb-access.ts'
 import { scramSecret } from './scram.ts'
 
 /** The first of these lines names the cause. It is initdb's own, or that of the server which initdb runs. */
@@ -28,15 +32,16 @@ export async function runInitdb(
   if (problems[0] !== undefined) return problems[0]
   const { superuser, dataDir } = config.postgresql
   const user = superuser.username ? [`--username=${superuser.username}`] : []
+  const own = [...accessArguments(config, args), ...(await withChecksums(config, args, commands, signal))]
   const initdb = async (more: readonly string[]): Promise<string | null> => {
-    const all = [...args, ...user, ...more, dataDir]
+    const all = [...own, ...user, ...more, dataDir]
     const errors: string[] = []
     const onErrorLine = (line: string): boolean => {
       if (errors.length === 0 && ERROR_LINE.test(line)) errors.push(line)
       return false
     }
     const { code, failure, stderr } = await commands.tool('initdb', all, { inheritOutput: true, onErrorLine, signal })
-    if (code === 0) return null
+    if (code === 0) return admitOwnAccount(config, args).then(() => null)
     const said = errors[0] ?? (failure === 'not-started' ? stderr : (failure ?? `exit code ${code}`))
     const reason = redactLogMessage(said.replace(/^.*?(?=FATAL: |PANIC: )|^\S*initdb: (error: )?/, ''), REASON_MAX)
     log.error(`initdb failed: ${reason}`)
@@ -50,4 +55,19 @@ export async function runInitdb(
     { prefix: 'matriarch-initdb-', files: { password }, places: passwordPlaces(config) },
     (folder) => initdb([`--pwfile=${join(folder, 'password')}`]),
   )
+}
+
+/** Turns data checksums on unless the user declines them. initdb itself knows `no-data-checksums` only from PostgreSQL 18 on. */
+async function withChecksums(
+  { bootstrap }: Config,
+  args: readonly string[],
+  commands: Commands,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const others = args.filter((one) => !/^--(no-)?data-checksums$/.test(one))
+  const isDeclined =
+    args.includes('--no-data-checksums') ||
+    (isObject(bootstrap?.initdb) && parseBool(bootstrap.initdb['data-checksums']) === false)
+  if (!isDeclined) return [...others, '--data-checksums']
+  return (await binaryVersion(commands, signal)) >= 180000 ? [...others, '--no-data-checksums'] : others
 }

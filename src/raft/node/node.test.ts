@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -500,4 +500,32 @@ test('a member that returns waits for no pause between connections, no heartbeat
   await until('it has arrived again', () => group.allArrived).finally(() => {
     timers.areStopped = false
   })
+})
+
+test("a published password founds a group only in place of Patroni's, and a bootstrap awaits only the partners that may be of its own cluster", async (t) => {
+  const ports = (await freePorts(3)).toSorted((one, other) => one - other)
+  const group = new Group(t, ports)
+  const [founder, other, absent] = ports.map((port) => `127.0.0.1:${port}`)
+  const start = async (port = 0, cluster = 'orders'): Promise<RaftNode> => {
+    const partners = ports.filter((one) => one !== port).map((one) => `127.0.0.1:${one}`)
+    const place = { selfAddress: `127.0.0.1:${port}`, bind: { host: '127.0.0.1', port }, dataDir: group.folder }
+    const options = { ...place, partners, password: 'change-me-2', isPasswordPublished: true, tls: null }
+    const started = await RaftNode.start(options, { ...deps, cluster })
+    if (started.kind !== 'started') return assert.fail(started.text)
+    group.nodes.set(port, started.node)
+    return started.node
+  }
+  const refused = await start(ports[0])
+  assert.deepEqual(refused.partnerAgents, [other, absent])
+  await start(ports[1], 'billing')
+  await until('it refuses', () => JSON.stringify(refused.joinProgress).includes('no new group is founded'))
+  await group.stop(ports[0] ?? 0)
+  mkdirSync(join(group.folder, 'old-logs.a1b2'))
+  writeFileSync(join(group.folder, 'old-logs.a1b2', `${founder}.journal`), '')
+  const node = await start(ports[0])
+  await until('both have arrived', () => group.allArrived)
+  assert.deepEqual(node.partnerAgents, [absent])
+  await start(ports[2])
+  await until('all have arrived', () => group.allArrived && node.membership.members.every((one) => one.isConnected))
+  assert.deepEqual(node.partnerAgents, [absent])
 })

@@ -113,7 +113,7 @@ export class RaftNode implements KeyAccess {
       successor,
     )
     this.#mesh = new Mesh({
-      self: { kind: 'member', id: opened.storage.id, isWitness: deps.asWitness !== undefined },
+      self: { kind: 'member', id: opened.storage.id, cluster: deps.cluster },
       ...trust,
       listing: { partners: options.partners, members: () => this.#knownMembers },
       clock,
@@ -209,13 +209,17 @@ export class RaftNode implements KeyAccess {
     return { self, members }
   }
 
-  /** The addresses in `raft.partner_addrs`, as their members spell them, except the witnesses of this group. */
+  /**
+   * The addresses in `raft.partner_addrs`, as their members spell them. Members of this group are left out once they
+   * have answered as a witness or for another cluster.
+   */
   get partnerAgents(): readonly string[] {
     const { voters, learners } = this.replica.raft.log.membership
     const addresses = this.#options.partners.flatMap((address) => {
       const peer = this.#mesh.peerAt(address)
       if (!peer) return [address]
-      return peer.isWitness && [...voters, ...learners].includes(peer.id) ? [] : [addressOf(peer.id)]
+      const isOfNoConcern = peer.cluster !== this.#deps.cluster && [...voters, ...learners].includes(peer.id)
+      return isOfNoConcern ? [] : [addressOf(peer.id)]
     })
     return [...new Set(addresses)].filter((address) => address !== this.#options.selfAddress)
   }

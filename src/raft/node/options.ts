@@ -30,6 +30,8 @@ export interface NodeDeps {
   /** This is called with the reason why the log cannot be written, and with `null` when it can again. */
   readonly onStorage?: (problem: string | null) => void
   readonly host?: RaftHost
+  /** Tells this agent's cluster from the others that share the group, such as the groups of a Citus formation. */
+  readonly cluster?: string
   /**
    * Set only for a witness, which has no REST API and so gets fast-failover messages and questions about its certificates on its Raft port. It
    * returns `undefined` for any other request.

@@ -2,9 +2,9 @@ import { isIP } from 'node:net'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { type NodeId, nodeId } from '../core/types.ts'
 
-/** The other end of a connection. A client only sends requests, and is not part of the group. */
+/** The other end of a connection. A client only sends requests, and is not part of the group. A witness has no `cluster`. */
 export type Peer =
-  | { readonly kind: 'member'; readonly id: NodeId; readonly isWitness?: boolean }
+  | { readonly kind: 'member'; readonly id: NodeId; readonly cluster?: string | undefined }
   | { readonly kind: 'client' }
 
 /** Both sides send this greeting first, unencrypted. */
@@ -33,8 +33,8 @@ const TLS_ALERT = 0x15
 
 export function printHello({ peer, secured, nonce, publicKey, ...rest }: Hello): Buffer {
   const id = peer.kind === 'member' ? peer.id : null
-  const witness = (peer.kind === 'member' && peer.isWitness) || undefined
-  const json = { id, witness, secured, nonce: nonce.toString('base64'), key: publicKey.toString('base64'), ...rest }
+  const cluster = peer.kind === 'member' ? peer.cluster : undefined
+  const json = { id, cluster, secured, nonce: nonce.toString('base64'), key: publicKey.toString('base64'), ...rest }
   const body = Buffer.from(JSON.stringify(json), 'utf8')
   const header = Buffer.alloc(HEADER)
   MAGIC.copy(header)
@@ -76,11 +76,13 @@ export function parseHello(received: Buffer): HelloOutcome {
 function readHello(text: string): Hello | null {
   const json = parseJson(text)
   if (!isObject(json)) return null
-  const { id, secured, nonce, key, witness, token, tokenHash, refused } = json
+  const { id, secured, nonce, key, cluster, token, tokenHash, refused } = json
   if ((id !== null && typeof id !== 'string') || typeof secured !== 'boolean') return null
   if (typeof nonce !== 'string' || typeof key !== 'string') return null
   const peer: Peer =
-    id === null ? { kind: 'client' } : { kind: 'member', id: nodeId(id), ...(witness === true && { isWitness: true }) }
+    id === null
+      ? { kind: 'client' }
+      : { kind: 'member', id: nodeId(id), ...(typeof cluster === 'string' && { cluster }) }
   return {
     peer,
     secured,

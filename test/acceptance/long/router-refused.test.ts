@@ -25,7 +25,7 @@ test('a router that has no credentials for the REST API logs the refusal, and st
     await cluster.destroy()
   })
   for (const { config } of cluster.members)
-    Object.assign(config['restapi'] as object, { authentication: { username: 'admin', password: 'secret' } })
+    Object.assign(config['restapi'] as object, { authentication: { username: 'admin', password: 'its own' } })
   await cluster.bootstrap(LIMIT_MS).catch((error: unknown) => assert.fail(withLogs(error, cluster)))
   pooler = await Pooler.start(cluster)
   const { address } = pooler

@@ -63,7 +63,7 @@ test('under systemd', { skip }, async (t) => {
     (await host.do(`systemctl show --property=${property} --value ${unit}`)).trim()
   const control = (words: string) => host.do(`systemctl ${words} || { journalctl -o cat | tail -n 20; exit 1; }`)
   const ask = async (sql: string): Promise<string> =>
-    (await host.do(`cd /; sudo -u postgres psql -h 127.0.0.1 -XAtc "${sql}"`)).trim()
+    (await host.do(`cd /; sudo -u postgres PGPASSWORD=one psql -h 127.0.0.1 -XAtc "${sql}"`)).trim()
   const leads = () => until('it leads', LIMIT_MS, async () => (await ask('SELECT pg_is_in_recovery()')) === 'f')
 
   await t.test(

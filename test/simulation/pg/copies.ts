@@ -10,6 +10,7 @@ export function simBootstrap(local: Local, postgres: SimLocalServer, lifecycle: 
   return {
     isConfigured: () => true,
     listedMembers: () => [],
+    refusal: () => null,
     async create(signal) {
       postgres.setState('initializing new cluster')
       const made = await initdb(local, signal)

@@ -7,6 +7,7 @@ import type { Config } from '../../../config/types.ts'
 import type { LocalAddress } from '../../connection/local-address.ts'
 import { fileModeFor, readText, updateFile } from '../../files.ts'
 import { type Parameters, valueOf } from '../wanted/parameters.ts'
+import { ownAccountMap } from './own-account.ts'
 
 /** The access files, which say who may log in. The agent writes one if the user gives its lines in the configuration (spec postgres.md 2.6). */
 const FILES = {
@@ -32,7 +33,9 @@ export function isAccessFileElsewhere(file: AccessFile, config: Config, paramete
 /** The configured lines that the agent writes; `null`: it leaves the file alone. */
 export function managedLines(file: AccessFile, config: Config, parameters: Parameters): readonly string[] | null {
   const lines = config.postgresql[FILES[file].key]
-  return lines && lines.length > 0 && !isAccessFileElsewhere(file, config, parameters) ? lines : null
+  if (!lines?.length || isAccessFileElsewhere(file, config, parameters)) return null
+  // A pg_hba.conf that is still the one from the bootstrap may need this map to admit the agent.
+  return file === 'pg_ident.conf' && !config.postgresql.pgHba?.length ? [...lines, ...ownAccountMap(config)] : lines
 }
 
 export function accessPath(file: AccessFile, config: Config): string {

@@ -1,0 +1,71 @@
+/**
+ * For `matriarchctl doctor`: finds what lets a stranger in. A new cluster has none of it by default, but an older one
+ * keeps its user's files. These findings are for authenticated readers only.
+ */
+import { isLoopback, splitHostPort } from '../../cluster/text/host-port.ts'
+import { namesText } from '../../cluster/text/quantities.ts'
+import { isTruthy, textForm } from '../../cluster/text/values.ts'
+import { publishedPasswordKeys } from '../../config/published-passwords.ts'
+import type { Config } from '../../config/types.ts'
+import type { LatentFault } from '../../ports/checkup.ts'
+import { failureText, type SqlOutcome, textColumn } from '../connection/sql.ts'
+
+/** `is_private`: only the server's own account may open the socket. */
+const QUERY = `SELECT current_setting('data_checksums') AS checksums,
+  current_setting('unix_socket_permissions') LIKE '%00' AS is_private,
+  to_json(ARRAY(SELECT concat_ws(' ', type, array_to_string(database, ','), array_to_string(user_name, ','), address, netmask, 'trust')
+    FROM pg_hba_file_rules WHERE auth_method = 'trust')) AS trusted`
+
+export async function exposures(config: Config, ask: (sql: string) => Promise<SqlOutcome>): Promise<LatentFault[]> {
+  return [...openRaftGroup(config), ...publishedPasswords(config), ...serverFaults(await ask(QUERY))]
+}
+
+function openRaftGroup({ store: { kind, section } }: Config): LatentFault[] {
+  if (kind !== 'raft' || isTruthy(section['password']) || isTruthy(section['cert'])) return []
+  const isLocal = isLoopback(splitHostPort(textForm(section['bind_addr'] || section['self_addr']), null).host)
+  return [
+    {
+      code: 'raft_open',
+      severity: isLocal ? 'warning' : 'error',
+      text: "the Raft group has no password, so every account on a member's host can run commands on all servers",
+      todo: 'Pause the cluster, stop all agents and witnesses, set the same raft.password in their files, start them, and resume.',
+    },
+  ]
+}
+
+function publishedPasswords({ local }: Config): LatentFault[] {
+  const keys = publishedPasswordKeys(local)
+  if (keys.length === 0) return []
+  const text = `the manual or an example prints the value of ${namesText(keys)}`
+  return [{ code: 'password_published', severity: 'error', text, todo: 'See "Change passwords" in docs/security.md.' }]
+}
+
+function serverFaults(outcome: SqlOutcome): LatentFault[] {
+  if (outcome.kind !== 'rows') {
+    const text = `not checked: trust in pg_hba.conf, and data checksums (${failureText(outcome)})`
+    return [{ code: 'not_checked', severity: 'unknown', text, todo: 'Remove the cause and check again.' }]
+  }
+  const [row = {}] = outcome.rows
+  // The container of our image, which sets PGROOT, has no other account that could use the socket.
+  const isSocketPrivate = row['is_private'] === true || process.env['PGROOT'] !== undefined
+  const rules = Array.isArray(row['trusted']) ? row['trusted'].map(String) : []
+  const quotes = rules.filter((rule) => !(isSocketPrivate && rule.startsWith('local ')))
+  return [
+    ...(quotes.length > 0 ? [{ ...TRUST, quotes }] : []),
+    ...(textColumn(row, 'checksums') === 'off' ? [NO_CHECKSUMS] : []),
+  ]
+}
+
+const TRUST: LatentFault = {
+  code: 'trust_rule',
+  severity: 'error',
+  text: 'pg_hba.conf admits logins without a password',
+  todo: 'Replace trust with scram-sha-256, or with peer on the socket, in postgresql.pg_hba or else in the file. Then reload.',
+}
+
+const NO_CHECKSUMS: LatentFault = {
+  code: 'checksums_off',
+  severity: 'note',
+  text: 'data checksums are off, so a damaged page gives wrong results and no error',
+  todo: 'Run pg_checksums --enable on each stopped replica, switch over, and do the same on the former primary.',
+}
