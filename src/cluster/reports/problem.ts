@@ -1,4 +1,4 @@
-import type { Action } from './advice-codes.ts'
+import { type Action, CAN_LOSE_DATA } from './advice-codes.ts'
 
 /** `note`: nothing is wrong now, but the DBA should know it. */
 export type Severity = 'error' | 'warning' | 'note'
@@ -38,7 +38,7 @@ export interface Problem<Code extends string = string, Level extends string = Se
   readonly text: string
   /** What to do about the problem: all of `ways` as one text. */
   readonly todo: string
-  /** A command that fixes the problem. `null` if there is none, or if the text already gives it. */
+  /** A command that a script may run, because it loses no data (`commandForScripts`). `null` if there is none. */
   readonly command: string | null
   /** The remedies in order, those without loss first. An agent up to release 5.3 sends none. */
   readonly ways: readonly Remedy[]
@@ -46,6 +46,21 @@ export interface Problem<Code extends string = string, Level extends string = Se
   readonly consequences?: readonly Problem[]
   /** The problem in the same list that has this problem among its `consequences`. */
   readonly causedBy?: { readonly code: string; readonly member: string | null }
+}
+
+/**
+ * Returns `command` only if its remedy loses no data. A command that belongs to no remedy counts as belonging to all, and
+ * an action of a later release counts as a loss.
+ */
+export function commandForScripts(
+  command: string | null,
+  ways: readonly Pick<Remedy, 'action' | 'command' | 'loses'>[],
+): string | null {
+  const own = ways.filter((one) => one.command === command)
+  const isHarmless = (own.length > 0 ? own : ways).every(
+    ({ action, loses }) => loses === null && Object.hasOwn(CAN_LOSE_DATA, action) && !CAN_LOSE_DATA[action],
+  )
+  return isHarmless ? command : null
 }
 
 /** Returns the problems that no other problem causes. A display lists these, and shows the others beneath their causes. */

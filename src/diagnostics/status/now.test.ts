@@ -527,7 +527,8 @@ describe('the diagnosis of a sick cluster', () => {
     }
     const { verdict, problems } = clusterStateOf(factsOf({ members }))
     assert.match(verdict.sentence, /No automatic failover: primary_stall_timeout is 0\.$/)
-    assert.equal(problems[0]?.command, 'matriarchctl failover orders --candidate n3')
+    assert.equal(problems[0]?.ways.at(-1)?.command, 'matriarchctl failover orders --candidate n3')
+    assert.equal(problems[0]?.command, null)
   })
 
   test('in strict mode the verdict is writable if a synchronous standby is connected', () => {
@@ -639,6 +640,7 @@ test('names with shell or SQL metacharacters are quoted in the commands that sta
   const state = clusterStateOf(factsOf({ members, fit: [name], config: { pause: true }, facts: { scope: name } }))
   const all = [
     ...state.problems,
+    ...state.problems.flatMap(({ ways }) => ways),
     ...clusterActions(state),
     ...state.members.flatMap((one) => memberActions(state, one)),
   ]
@@ -810,7 +812,9 @@ describe('one fault is listed once', () => {
     const commands = (isOnKubernetes: boolean): unknown => {
       const [first] = clusterStateOf(factsOf({ members: { n1, n2: null }, config, facts: { isOnKubernetes } })).problems
       assert.deepEqual(outline(first), ['n2 member_silent', 'n1 no_standby'])
-      return [first?.command, first?.consequences?.[0]?.command]
+      const [waiting] = first?.consequences ?? []
+      assert.equal(waiting?.command, null)
+      return [first?.command, waiting?.ways.at(-1)?.command]
     }
     assert.deepEqual(commands(false), [
       'systemctl status matriarch',
@@ -831,7 +835,7 @@ describe('one fault is listed once', () => {
     const text = `PostgreSQL cannot be started: /data is half rewound, and cannot be moved aside: EBUSY ${'/x'.repeat(200)}`
     const n3 = replica({ state: 'stopped', xlog: null, problems: [{ code: 'cannot_start', text }] })
     const [first, ...others] = rootCauses(clusterStateOf(factsOf({ members: { n3 } })).problems)
-    assert.deepEqual([first?.command, others], ['matriarchctl reinit orders n3', []])
+    assert.deepEqual([first?.ways[0]?.command, first?.command, others], ['matriarchctl reinit orders n3', null, []])
   })
 
   test('if the member that is asked for the status cannot write its Raft log, only that is listed, and not that the DCS does not answer', () => {

@@ -106,7 +106,6 @@ export function strictModeAdvice(facts: ClusterFacts): Advice {
       awaited ?? proposeRemedy('repair_standby', 'Start or repair a standby.', { member: null }),
       proposeRemedy('disable_strict_mode', text, { member: null, command, loses }),
     ],
-    command,
   }
 }
 
@@ -298,7 +297,7 @@ function reinitRemedy({ code }: MemberProblem, facts: ClusterFacts, member: stri
 
 /**
  * The advice for a replica that has missed a change of timeline, and needs WAL that no longer exists. Its position suggests that it has not diverged,
- * but nothing can prove that any more. So `reinit` is shown, but is kept out of the `command` field, which scripts run.
+ * but nothing can prove that any more.
  */
 function missedTimelineAdvice(
   { text }: MemberProblem,
@@ -309,7 +308,6 @@ function missedTimelineAdvice(
   return {
     text: text.replace(/\. Copy its data directory.*/, ''),
     ways: [proposeRemedy('reinit', todo, { command: reinitCommand(facts, member) })],
-    command: null,
   }
 }
 

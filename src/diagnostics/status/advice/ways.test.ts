@@ -1,12 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ACTIONS, type Action } from '../../../cluster/reports/advice-codes.ts'
 import { type Problem, type Remedy, rootCauses } from '../../../cluster/reports/problem.ts'
 import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { roleCell } from '../forecast/takeover-cell.ts'
 import { readState } from '../reading/read-state.ts'
+import { replacedSiteAdvice } from '../sites/closed-site.ts'
 import { clusterStateOf } from '../state.ts'
 import { INCIDENTS } from '../testing/incidents.ts'
 import { factsOf, leader, replica, type Scene } from '../testing/scenes.ts'
+import { problemOf, proposeRemedy, unknownLoss } from './ways.ts'
 
 type Incident = keyof typeof INCIDENTS
 
@@ -79,13 +82,43 @@ for (const [incident, advice] of Object.entries(ADVICE))
     )
   })
 
-test('a problem\'s field "command", which scripts may run, holds a command that can lose commits only for no_standby and disk_stalled', () => {
-  const commands = Object.values(INCIDENTS).flatMap((facts) =>
-    clusterStateOf(facts).problems.flatMap(({ reason, command, ways }) =>
-      ways.some((way) => way.loses && way.command !== null && way.command === command) ? [reason] : [],
-    ),
+const HARMLESS =
+  'start_host start_postgres repair_standby repair_network repair_dcs fix_address restore_mount free_space resume resume_replay restart switchover add_member repair_site set_up_backups edit_config repair inspect wait'.split(
+    ' ',
   )
-  assert.deepEqual(new Set(commands), new Set(['no_standby', 'disk_stalled']))
+
+test('a problem\'s field "command" never holds a command that loses data, whatever the remedy, and whatever a check or another agent puts there', () => {
+  for (const action of [...Object.keys(ACTIONS), 'of_a_later_release'] as Action[])
+    for (const loses of [null, unknownLoss('commits')]) {
+      const way = proposeRemedy(action, 'Do it.', { command: 'it', loses })
+      const found = { reason: 'paused', severity: 'error', text: 'x', ways: [way] } as const
+      const afterCheck = [proposeRemedy('inspect', 'Look.'), way]
+      const sent = {
+        at: 1,
+        teller: 'n1',
+        scope: 's',
+        verdict: { sentence: 'z' },
+        problems: [{ ...found, command: 'it' }],
+      }
+      const isHarmless = loses === null && HARMLESS.includes(action)
+      const problems = [
+        problemOf(null, found),
+        problemOf(null, { ...found, ways: afterCheck, command: 'it' }),
+        readState(JSON.parse(JSON.stringify(sent)))?.problems[0] ?? assert.fail(),
+      ]
+      for (const { command, ways } of problems) {
+        assert.equal(command, isHarmless ? 'it' : null, action)
+        assert.equal(ways.at(-1)?.command, 'it')
+      }
+      assert.equal(problemOf(null, { ...found, command: 'a variant' }).command, isHarmless ? 'a variant' : null, action)
+    }
+})
+
+test('a replaced site gives scripts no command, and people the rejoin after the check', () => {
+  const advice = replacedSiteAdvice({ scope: 'east' })
+  const { command, todo } = problemOf(null, { code: 'site_replaced', severity: 'error', text: 'x', ...advice })
+  assert.equal(command, null)
+  assert.match(todo, /^Find out which site.*demote-cluster east --rejoin/)
 })
 
 test("while the leader is silent, no text advises reinitializing a diverged member, even if that member's own report does", () => {

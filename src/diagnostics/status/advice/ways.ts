@@ -3,7 +3,13 @@
  * screen are derived from `ways`, so a script and a person get the same advice. No drastic remedy comes before a safe one.
  */
 import type { Action, StatusReason } from '../../../cluster/reports/advice-codes.ts'
-import { type Loss, type Problem, type Remedy, shownRemedies } from '../../../cluster/reports/problem.ts'
+import {
+  commandForScripts,
+  type Loss,
+  type Problem,
+  type Remedy,
+  shownRemedies,
+} from '../../../cluster/reports/problem.ts'
 import { bytesText } from '../../../cluster/text/quantities.ts'
 import type { StatusCode } from '../status-code.ts'
 
@@ -57,9 +63,7 @@ export function problemOf(member: string | null, found: FoundProblem): Problem<S
   const ways = found.ways
     .toSorted((a, b) => Number(isDrastic(a)) - Number(isDrastic(b)))
     .map(({ action, member: whose = member, ...rest }): Remedy => ({ action, member: whose, ...rest }))
-  // Scripts may run `command`, so by default it is the first remedy's command only if that remedy loses no data. A few checks set a command that
-  // loses data explicitly, to stay compatible with earlier releases.
-  const command = found.command !== undefined ? found.command : ways[0]?.loses === null ? ways[0].command : null
+  const command = commandForScripts(found.command === undefined ? (ways[0]?.command ?? null) : found.command, ways)
   // `todo` is the remedies as one text. It quotes each remedy's command, except the one that is already in the field `command`.
   const sentences = shownRemedies({ text, ways, todo: '', command: null }).map((one) =>
     one.command === null || one.command === command ? one.text : `${one.text.replace(/\.$/, ':')} ${one.command}.`,

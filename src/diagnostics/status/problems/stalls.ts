@@ -125,6 +125,6 @@ export function stallProblems(member: AnsweringMember, facts: ClusterFacts): rea
       command,
       loses,
     })
-    return { ...found, ways: [...found.ways, failover], command }
+    return { ...found, ways: [...found.ways, failover] }
   })
 }

@@ -1,5 +1,11 @@
 import type { Action, StatusReason } from '../../../cluster/reports/advice-codes.ts'
-import type { Loss, Problem, Remedy, Severity } from '../../../cluster/reports/problem.ts'
+import {
+  commandForScripts,
+  type Loss,
+  type Problem,
+  type Remedy,
+  type Severity,
+} from '../../../cluster/reports/problem.ts'
 import type { RunningWork } from '../../../cluster/reports/work-progress.ts'
 import type { Json } from '../../../cluster/text/json.ts'
 import { withConsequencesListed } from '../problems/problem-order.ts'
@@ -93,6 +99,7 @@ function readProblem(fields: Fields): Problem | null {
   const cause = fields.in('causedBy')
   const causeCode = cause.text('code')
   const code = fields.text('code') ?? 'status'
+  const ways = fields.list('ways', readWay)
   return {
     code,
     reason: fields.text('reason') ?? olderReason(fields) ?? code,
@@ -100,8 +107,9 @@ function readProblem(fields: Fields): Problem | null {
     member: fields.text('member'),
     text,
     todo: fields.text('todo') ?? '',
-    command: fields.text('command'),
-    ways: fields.list('ways', readWay),
+    // An agent of 5.6 puts commands that lose data there.
+    command: commandForScripts(fields.text('command'), ways),
+    ways,
     ...(causeCode === null ? {} : { causedBy: { code: causeCode, member: cause.text('member') } }),
   }
 }

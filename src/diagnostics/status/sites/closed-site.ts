@@ -29,10 +29,7 @@ function keepOpenRemedy({ scope }: Site, condition: string): FoundWay {
   })
 }
 
-/**
- * A promotion does not show which site has the clients' newest commits, so a check comes first. The advice's single `command` stays the rejoin, as in
- * earlier releases, because scripts may rely on it.
- */
+/** A promotion does not show which site has the clients' newest commits, so a check comes first. */
 export function replacedSiteAdvice(site: Site): Advice {
   const check = proposeRemedy(
     'inspect',
@@ -43,7 +40,7 @@ export function replacedSiteAdvice(site: Site): Advice {
     site,
     'If the promotion was only a drill, and no client has written or can write to the partner site',
   )
-  return { ways: [check, rejoin, open], command: rejoin.command }
+  return { ways: [check, rejoin, open] }
 }
 
 /** The agent cannot tell whether the partner site was promoted, so neither opening this site nor rejoining it is advised outright. */

@@ -193,7 +193,12 @@ function foreignSystemProblem({ isStandbySite, scope, name, role, site, detail, 
   return {
     ...found,
     text: `${site} runs PostgreSQL ${major} and has another system identifier, ${result}`,
-    ways: [proposeRemedy('rejoin_site', rejoin, { command })],
+    ways: [
+      proposeRemedy('rejoin_site', rejoin, {
+        command,
+        loses: unknownLoss('the commits that only the standby site has, if these hosts are not its upgraded partner'),
+      }),
+    ],
   }
 }
 

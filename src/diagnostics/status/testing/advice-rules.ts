@@ -17,6 +17,9 @@ const MAY_SPLIT: readonly Action[] = ['recover', 'promote_site', 'resume', 'edit
 const GIVE_STANDBY_UP: readonly Action[] = ['disable_strict_mode', 'replace_member', 'remove_member']
 const KEEP_STANDBY_OUT = /^(not_running|cannot_(start|copy|reach_leader)|data_unusable|no_stream)$/
 
+const DESTROYS =
+  /^matriarchctl (failover|reinit|recover|restore|bootstrap|remove|promote-cluster|demote-cluster|upgrade finish|(member|raft) (remove|replace))\b|_strict=false|keep_open=true|pg_drop_replication_slot|systemctl stop|kill -/
+
 const isRisky = ({ action, loses }: Remedy): boolean => loses !== null || GIVE_STANDBY_UP.includes(action)
 
 /** Names each risky step that hides its risk, or that comes before a safe step for the same trouble. */
@@ -30,6 +33,8 @@ export function* unsafeAdvice({ problems, settings }: ClusterState): Generator<s
         yield `${reason}: ${action} does not warn of split-brain`
       if (!isRisky(way) && ways.slice(0, at).some(isRisky)) yield `${reason}: ${action} comes after a risky step`
     }
+  for (const { reason, command } of problems.flatMap((one) => [one, ...(one.consequences ?? [])]))
+    if (DESTROYS.test(command ?? '')) yield `${reason}: a script would run ${command}`
   let given: Remedy | undefined
   for (const cause of rootCauses(problems)) {
     const item: readonly Problem[] = [cause, ...(cause.consequences ?? [])]
