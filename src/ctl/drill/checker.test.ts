@@ -4,7 +4,7 @@ import { analyseRecording } from './checker.ts'
 import type { Attempt } from './record.ts'
 import { commitsOn, FAILOVER, follows, recorded, reported, silent, steadily } from './testing/recordings.ts'
 
-const NO_LIMITS = { outageMs: null, lost: null, recoveryMs: null }
+const NO_LIMITS = { outageMs: null, lost: 0, recoveryMs: null }
 const fromDb1 = { target: 'db1', sentAt: 2010, at: 2020 }
 
 test('a recorded failover is reported with one outage, no split-brain, and the times until one standby and until all members follow the new primary', () => {
@@ -100,7 +100,8 @@ test('the loss of a standby is reported as a fault without an outage', () => {
 test('a drill passes if its outage, lost commits or recovery time equals the given limit, and fails if it exceeds that limit', () => {
   const recording = recorded(FAILOVER, {}, [2000])
   for (const [name, value] of Object.entries({ outageMs: 4000, lost: 1, recoveryMs: 7000 })) {
-    const resultAt = (limit: number): string => reported(recording, { limits: { ...NO_LIMITS, [name]: limit } }).result
+    const resultAt = (limit: number): string =>
+      reported(recording, { limits: { ...NO_LIMITS, lost: 1, [name]: limit } }).result
     assert.deepEqual([resultAt(value), resultAt(value - 1)], ['passed', 'failed'], name)
   }
 })

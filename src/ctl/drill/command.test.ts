@@ -3,6 +3,8 @@ import { test } from 'node:test'
 import { version } from '../../cluster/keys/stored.ts'
 import { viewFromKeys } from '../../cluster/keys/view.ts'
 import type { Instant } from '../../cluster/time.ts'
+import { parseOptions } from '../cli/parse.ts'
+import drill from '../commands/drill.ts'
 import type { Keywords } from '../sql/client.ts'
 import { ORDERS, type TestWorld, testWorld } from '../testing/world.ts'
 import { readFinalRows } from './ending.ts'
@@ -87,4 +89,9 @@ test('the rows that are read at the end of a drill are used only if their member
     })
   assert.deepEqual(await read(['db1', 'db2', 'db2', 'db2']), { kind: 'read', member: 'db2', rows: new Set([1]) })
   assert.deepEqual(await read(['db1']), { kind: 'unread', reason: 'the DCS did not say which member leads: timed out' })
+})
+
+test('a drill allows no lost commit unless --max-lost does', () => {
+  const maxLost = (...words: readonly string[]) => parseOptions(drill.options, words, false).options['maxLost']
+  assert.deepEqual([maxLost(), maxLost('--max-lost', '5')], [0, 5])
 })

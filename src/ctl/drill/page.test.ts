@@ -33,9 +33,9 @@ test('the page needs no script and no other file, and draws the outage to scale'
   assert.match(page, /<i class="outage" style="left:16.00%;width:32.00%"/)
 })
 
-test('the first line of the text report says that commits were lost, even if no limit on lost commits was given', () => {
+test('the first line of the text report says that commits were lost', () => {
   const text = reportText(reported(recorded(FAILOVER, {}, [1900, 2000])), 200)
-  assert.match(text, /^Drill of orders: COMPLETED, with lost commits\n/)
+  assert.match(text, /^Drill of orders: FAILED, with lost commits\n/)
   assert.match(text, /^Outage +4.00 s without a commit, from 2.00 s to 6.00 s$/m)
   assert.match(
     text,
@@ -47,7 +47,7 @@ test('the first line of the text report says that commits were lost, even if no 
 test('the page begins with the verdict in one sentence, which hides no loss and no doubt', () => {
   assert.match(
     reportPage(reported(recorded(FAILOVER))),
-    /<\/style>\n<h1 class="passed">The drill of orders completed: db2 took over from db1, commits stopped for 4.00 s, and none of 81 acknowledged commits was lost.<\/h1>/,
+    /<\/style>\n<h1 class="passed">The drill of orders passed: db2 took over from db1, commits stopped for 4.00 s, and none of 81 acknowledged commits was lost.<\/h1>/,
   )
   const limits = { outageMs: null, lost: 0, recoveryMs: null }
   const lossy = reported(recorded(FAILOVER, {}, [1900, 2000]), { limits })

@@ -53,7 +53,10 @@ export const DRILL_OPTIONS = {
   username: text('-U, --username', 'Log in at the members as this user instead of the superuser'),
   database: text('-d, --dbname', 'The database for the table; default: that of --via, or postgres'),
   maxOutageMs: duration('--max-outage', 'Fail if no commit succeeds for longer'),
-  maxLost: notNegative(integer('--max-lost', 'Fail if more acknowledged commits are lost'), 'INTEGER'),
+  maxLost: withDefault(
+    notNegative(integer('--max-lost', 'Fail if more acknowledged commits are lost; default: 0'), 'INTEGER'),
+    0,
+  ),
   maxRecoveryMs: duration('--max-recovery', 'Fail if a member is back later than this after the fault'),
   timeoutMs: withDefault(duration('--timeout', 'Stop waiting for the cluster after this time; default: 600'), 600_000),
   json: flag('--json', 'Print a JSON document'),

@@ -11,10 +11,10 @@ import type { DrillEvent } from './record.ts'
 /** The exit codes of a drill. 1 (it could not run) and 2 (a wrong command line) keep their usual meanings. */
 export const EXIT_CODES = { passed: 0, inconclusive: 3, failed: 4 } as const
 
-/** The values of `--max-outage`, `--max-lost` and `--max-recovery`; `null` for an option that was not given. */
+/** The values of `--max-outage`, `--max-lost` and `--max-recovery`; `null`: no limit. */
 export interface Limits {
   readonly outageMs: number | null
-  readonly lost: number | null
+  readonly lost: number
   readonly recoveryMs: number | null
 }
 
@@ -77,8 +77,7 @@ function verdictOf({ limits, ending, mishaps }: Circumstances, findings: Finding
   const uncertainties = [...mishaps]
   if (findings.twoWriters.length > 0) failures.push('Two servers took writes at the same time.')
   if (lost === null) uncertainties.push('The final rows could not be read.')
-  else if (limits.lost !== null && lost > limits.lost)
-    failures.push(`Lost commits: ${lost}, and --max-lost allows ${limits.lost}.`)
+  else if (lost > limits.lost) failures.push(`Lost commits: ${lost}, and --max-lost allows ${limits.lost}.`)
   const longest = (outages: readonly Outage[]): number => Math.max(0, ...outages.map(({ ms }) => ms))
   // These are the longest outage, all that lasted a second or more, and the outage that was seen through the application's address (`--via`).
   const all = [findings.outage, ...findings.outages, findings.applicationOutage ?? []].flat()

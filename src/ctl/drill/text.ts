@@ -15,13 +15,8 @@ export function nameOf(member: string | null): string {
   return member ?? 'application'
 }
 
-/** A drill without any limit could not have failed on one, so it is called "completed" and not "passed". */
-function resultWord({ result, limits }: Report): string {
-  return result === 'passed' && Object.values(limits).every((limit) => limit === null) ? 'completed' : result
-}
-
 export function headline(report: Report): string {
-  return `Drill of ${report.cluster}: ${resultWord(report).toUpperCase()}${report.lost ? ', with lost commits' : ''}`
+  return `Drill of ${report.cluster}: ${report.result.toUpperCase()}${report.lost ? ', with lost commits' : ''}`
 }
 
 /** The verdict in one sentence. With `--via` it gives the application's outage, which is never the shorter one. */
@@ -43,7 +38,7 @@ export function verdictSentence(report: Report): string {
     lost === null
       ? 'it is unknown whether commits were lost'
       : `${lost || 'none'} of ${acknowledged} acknowledged commits ${lost > 1 ? 'were' : 'was'} lost`
-  return `The drill of ${cluster} ${result === 'inconclusive' ? 'was ' : ''}${resultWord(report)}: ${change}${pause}, and ${loss}.`
+  return `The drill of ${cluster} ${result === 'inconclusive' ? 'was ' : ''}${result}: ${change}${pause}, and ${loss}.`
 }
 
 export function spanPhrase({ fromMs, toMs }: Span): string {

@@ -72,7 +72,7 @@ told(
   'after a failover in asynchronous mode the drill reports exactly the rows that only the lost primary had',
   async () => {
     const { primary, replica } = await roles()
-    const drill = await waitingDrill(replica, '--max-lost', '0')
+    const drill = await waitingDrill(replica)
     cutReplication(cluster, primary)
     const replicated = (await rowsOn(primary)).length
     await until('more rows are committed', LIMIT_MS, async () => (await rowsOn(primary)).length > replicated + 20)

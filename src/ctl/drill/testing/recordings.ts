@@ -68,7 +68,7 @@ export function reported(recording: Recording, more: Partial<Circumstances> = {}
     mishaps: [],
     finalRows: { member: 'db2', unreadBecause: null },
     events: [],
-    limits: { outageMs: null, lost: null, recoveryMs: null },
+    limits: { outageMs: null, lost: 0, recoveryMs: null },
     ...more,
   }
   return reportOf(circumstances, analyseRecording(recording))
