@@ -1,4 +1,5 @@
 /* The entry of `matriarchctl`: parses the command line, loads the configuration, runs the command, and turns errors into exit codes. */
+import { parseBool } from '../cluster/text/values.ts'
 import type { ConfigFiles } from '../config/files.ts'
 import type { Log } from '../ports/log.ts'
 import { withRouterFile } from './application-host/configuration.ts'
@@ -36,11 +37,14 @@ export const GLOBAL_OPTIONS = {
     '-k, --insecure',
     'Do not verify the TLS certificates of members; with a client certificate, skip only the check of the host name',
   ),
-  strict: flag('--strict', 'Exit with 3 when a server refused or the outcome is unknown [env: MATRIARCHCTL_STRICT]'),
+  strict: flag(
+    '--strict',
+    'Exit with 3 when a server refused or the outcome is unknown. This is the default, except under the name patronictl or with MATRIARCHCTL_STRICT=off',
+  ),
 } as const
 
 export const DESCRIPTION = 'Shows and operates PostgreSQL clusters led by Matriarch or Patroni.'
-/** The exit code for a refusal with `--strict`. By default a server's refusal is no failure of the tool. */
+/** The exit code if a server has refused, or the outcome is unknown. */
 const REFUSED = 3
 
 /** Runs one command line and returns the exit code. Every error is handled here (spec ctl.md 1.2). */
@@ -59,7 +63,7 @@ export async function runProgram(world: CtlEnvironment, argv: readonly string[])
     }
     const entry = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined
     if (!entry) throw new UsageError(`No such command '${name}'.`)
-    const options = withEnvironment(global.options, world.env)
+    const options = withEnvironment(global.options, world)
     const config = await loadConfiguration({ ...options, ...world })
     const { default: command } = await entry.load()
     const usage = usageLine(program, name, command.arguments)
@@ -87,7 +91,7 @@ export async function runProgram(world: CtlEnvironment, argv: readonly string[])
       },
     })
     await command.runWith(session, args, given.options)
-    return hasRefusal && options.strict ? REFUSED : exitCode
+    return exitCode === 0 && hasRefusal && options.strict ? REFUSED : exitCode
   } catch (error) {
     return reportError(world, errorContext, error)
   }
@@ -102,14 +106,15 @@ interface GlobalOptions {
 }
 
 /** A value on the command line overrides its variable, and an empty variable counts as unset. */
-function withEnvironment(given: Readonly<Record<string, unknown>>, env: CtlEnvironment['env']): GlobalOptions {
+function withEnvironment(given: Readonly<Record<string, unknown>>, { env, program }: CtlEnvironment): GlobalOptions {
   const options = given as unknown as GlobalOptions
   return {
     configFile: options.configFile ?? (env['PATRONICTL_CONFIG_FILE'] || null),
     dcsUrl: options.dcsUrl ?? (env['DCS_URL'] || null),
     observer: options.observer,
     insecure: options.insecure,
-    strict: options.strict || ['1', 'on', 'true', 'yes'].includes((env['MATRIARCHCTL_STRICT'] ?? '').toLowerCase()),
+    // Scripts for patronictl expect 0 after a refusal (spec ctl.md 1.2).
+    strict: options.strict || (parseBool(env['MATRIARCHCTL_STRICT']) ?? program !== 'patronictl'),
   }
 }
 

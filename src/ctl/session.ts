@@ -32,7 +32,7 @@ export interface Session {
   readonly signal: AbortSignal
   /** A session for a cluster that another configuration file describes, perhaps in another DCS. */
   withConfigFile(path: string): Promise<Session>
-  /** Notes that a server refused or that the outcome is unknown. This changes the exit code only with `--strict`. */
+  /** Notes that a server refused or that the outcome is unknown. The exit code is then 3, except for patronictl. */
   recordFailure(): void
   /** Sets the exit code, for a command such as `status` that reports its result through that code. */
   exitWith(code: number): void

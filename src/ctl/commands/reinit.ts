@@ -6,7 +6,7 @@ import { readSnapshot } from '../dcs/reading.ts'
 import type { Target } from '../dcs/snapshot.ts'
 import { newCopyLoss } from '../failover/lost-commits.ts'
 import { isInService, type MemberWait, statusOf, waitForMembers } from '../follow.ts'
-import { callMember, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { callMember, printFailure, QUICK_MS, reportFailure } from '../members/calls.ts'
 import { confirmMembers, selectMembers } from '../members/selection.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 import { confirm } from '../term/prompts.ts'
@@ -98,8 +98,11 @@ async function reinitialize(
   }
   let answer = await request(force)
   if (!force && isBusy(answer)) {
-    reportFailure(session, `reinitialize for member ${target.name}`, answer)
-    if (!(await confirm(terminal, 'Do you want to cancel it and reinitialize anyway?'))) return false
+    printFailure(session, `reinitialize for member ${target.name}`, answer)
+    if (!(await confirm(terminal, 'Do you want to cancel it and reinitialize anyway?'))) {
+      session.recordFailure()
+      return false
+    }
     answer = await request(true)
   }
   if (answer.kind === 'answered' && answer.status < 400) {

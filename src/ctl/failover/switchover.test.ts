@@ -170,7 +170,7 @@ for (const [title, keys, argv, message] of REFUSALS) {
   })
 }
 
-test('8.13 if the leader refuses the switchover, the exit code is 0, or 3 with --strict', async () => {
+test('8.13 if the leader refuses the switchover, the exit code is 3, but 0 for patronictl without --strict', async () => {
   const world = testWorld({ orders: ORDERS })
   const text = 'switchover is not possible: no good candidates have been found'
   world.answer = () => answered(412, text)
@@ -178,6 +178,16 @@ test('8.13 if the leader refuses the switchover, the exit code is 0, or 3 with -
   assert.equal(refused.code, 0)
   assert.ok(refused.out.endsWith(`\nSwitchover failed, details: 412, ${text}\n`))
   assert.equal((await world.run('--strict', 'switchover', '--force')).code, 3)
+  for (const [program, variable, code] of [
+    ['matriarchctl', '', 3],
+    ['matriarchctl', 'of', 3],
+    ['matriarchctl', 'off', 0],
+    ['patronictl', 'on', 3],
+  ] as const) {
+    world.program = program
+    world.env['MATRIARCHCTL_STRICT'] = variable
+    assert.equal((await world.run('switchover', '--force')).code, code, `${program} ${variable}`)
+  }
 })
 
 test('8.13 if the agent answers that the operation may still be in progress, the result is reported as unknown and not as failed', async () => {

@@ -66,14 +66,19 @@ export function answerText(body: string): string {
   return text.replaceAll('&lt;', '<').replaceAll('&gt;', '>').replaceAll('&amp;', '&')
 }
 
-/** Prints the outcome of a request that did not succeed. Only `--strict` changes the exit code for it (spec ctl.md 7). */
+/** Prints the outcome of a request that did not succeed, and records it for the exit code (spec ctl.md 7). */
 export function reportFailure(session: Session, what: string, answer: MemberAnswer): void {
+  printFailure(session, what, answer)
+  session.recordFailure()
+}
+
+/** For a request that the command may still repeat with success. */
+export function printFailure(session: Session, what: string, answer: MemberAnswer): void {
   const details =
     answer.kind === 'answered' ? `status code=${answer.status}, (${answerText(answer.body)})` : answer.reason
   session.terminal.write(`Failed: ${what}, ${details}\n`)
   const hint = answer.kind === 'answered' ? statusHint(answer.status) : null
   if (hint !== null) session.log.warning(hint)
-  session.recordFailure()
 }
 
 export function hasStatus(answer: MemberAnswer, ...statuses: readonly number[]): boolean {

@@ -212,6 +212,13 @@ Success: reinitialize for member db2
       { force: true, from_leader: false, allow_slot_loss: false },
     ],
   )
+  world.program = 'matriarchctl'
+  world.answer = ({ body }) =>
+    body?.['force'] ? answered(200, 'reinitialize started') : answered(503, 'restart already in progress')
+  for (const [cancels, code] of Object.entries({ y: 0, n: 3 })) {
+    world.input = ['y', cancels]
+    assert.equal((await world.run('reinit', 'orders', 'db2')).code, code)
+  }
   world.input = ['db1']
   assert.equal((await world.run('reinit', 'orders')).err, 'Error: db1 is not a member of cluster\n')
 })

@@ -127,7 +127,7 @@ export async function awaitCommits(session: Session, cluster: string, group: num
 
 /**
  * Waits until a restored cluster takes commits. If only strict mode still holds them back, the restore itself has succeeded. That is a warning,
- * which changes the exit code only with `--strict`.
+ * with the exit code of a refusal.
  * @param waitedMs how long the command has waited for the replicas already
  * @returns whether the cluster takes commits
  * @throws {CtlError} if it takes none for another reason

@@ -246,7 +246,7 @@ test('in strict mode restore waits for a standby that takes long to stream, and 
   assert.match(out, /Commits wait .* up to 24 hours.\n.*Ctrl-C, and repeat the command with --suspend-strict-mode/)
 })
 
-test('without a replica restore ends with a warning in strict mode, or with 3 under --strict, and a repeated run suspends strict mode only with --suspend-strict-mode', async (t) => {
+test('without a replica restore ends with a warning in strict mode, which counts as a refusal, and a repeated run suspends strict mode only with --suspend-strict-mode', async (t) => {
   const { world, dataDir } = withoutReplicas(t, ALONE)
   const { code, out, err } = await world.run(...RESTORE)
   assert.deepEqual([code, world.written, existsSync(restoreMarkerFile(dataDir))], [0, [], true])

@@ -36,6 +36,8 @@ export interface TestWorld {
   /** The lines that the user types. The input ends after the last one. */
   input: string[]
   env: Record<string, string>
+  /** The name by which the tool is called. */
+  program: CtlEnvironment['program']
   files: Record<string, string>
   interactive: boolean
   /** Whether live lines are shown, on standard error. */
@@ -88,6 +90,7 @@ export function testWorld(clusters: Readonly<Record<string, Keys>>): TestWorld {
     storeTakesMs: 0,
     answer: () => ({ kind: 'not sent', reason: 'connect ECONNREFUSED' }),
     input: [],
+    program: 'patronictl',
     browse: async () => {},
     env: { PATRONI_SCOPE: 'orders', PATRONI_ETCD3_HOST: '127.0.0.1:2379' },
     files: {},
@@ -121,7 +124,7 @@ export function testWorld(clusters: Readonly<Record<string, Keys>>): TestWorld {
     return test.storeAnswers === 'done' ? DONE : { kind: test.storeAnswers, reason: 'the test says so' }
   }
   const world = (): CtlEnvironment => ({
-    program: 'patronictl',
+    program: test.program,
     version: '4.1.4',
     env: test.env,
     platform: 'linux',

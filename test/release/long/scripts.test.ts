@@ -114,13 +114,13 @@ script(
 )
 
 script(
-  "today's build gives the exit codes of both, and keeps strict mode until it gets --suspend-strict-mode",
+  "today's build ignores both codes, and keeps strict mode until it gets --suspend-strict-mode",
   null,
   async (scene) => {
     await assertIgnores(scene, ['no_backup', 'archive_access'])
     const restore = await loseReplica(scene)
     const first = await scene.ctl(...restore)
-    assertExit(first, 0)
+    assertExit(first, 3)
     assert.match(first.stderr, /No member can become a synchronous standby.*takes no commits/s)
     const leader = scene.cluster.member('n1')
     const commit = leader.sql('CREATE TABLE waiting ()', [], 2 * LIMIT_MS)
