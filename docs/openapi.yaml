@@ -4,7 +4,7 @@ info:
   title: Matriarch member REST API
   version: 4.1.4
   license: {name: MIT, identifier: MIT}
-  description: 'The REST API that every member serves. It is compatible with that of Patroni 4.1. An unknown path never gets 404: a GET is treated as a health check, as the last path describes. x-200-when says when a check answers 200, and x-501-methods lists the methods that get the error page 501. HEAD and OPTIONS return the status code of GET, without headers or body.'
+  description: 'The REST API that every member serves. It is compatible with that of Patroni 4.1. A caller that may not write sees nothing that may be secret (security.md). An unknown path never gets 404: a GET is treated as a health check, as the last path describes. x-200-when says when a check answers 200, and x-501-methods lists the methods that get the error page 501. HEAD and OPTIONS return the status code of GET, without headers or body.'
 servers:
 - url: '{scheme}://{host}:{port}'
   variables:
@@ -1014,7 +1014,7 @@ paths:
       - {}
       responses:
         '200':
-          description: 'The configuration, exactly as it is stored'
+          description: 'The configuration as it is stored. A caller that may not write gets `<hidden>` in place of each value that may be secret'
           headers:
             Server: {$ref: '#/components/headers/Server'}
             Date: {$ref: '#/components/headers/Date'}
@@ -3732,7 +3732,7 @@ components:
             type: string
             enum: [no auth header received, not authenticated]
     Forbidden:
-      description: Source address not allowed, client certificate missing, or sent by a web page of another site
+      description: Source address not allowed, client certificate missing, sent by a web page of another site, or a change that could run a command while the API has no protection
       headers:
         Server: {$ref: '#/components/headers/Server'}
         Date: {$ref: '#/components/headers/Date'}
@@ -3827,7 +3827,7 @@ components:
         text/html;charset=utf-8:
           schema: {$ref: '#/components/schemas/ErrorPage'}
     Config400:
-      description: 'The body is not a JSON object, or has an invalid value for one of Matriarch''s own settings'
+      description: 'The body is not a JSON object, would store `<hidden>`, or has an invalid value for one of Matriarch''s own settings'
       headers:
         Server: {$ref: '#/components/headers/Server'}
         Date: {$ref: '#/components/headers/Date'}

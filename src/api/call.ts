@@ -1,9 +1,11 @@
 import type { ClusterView } from '../cluster/keys/view.ts'
 import { type ClusterSettings, clusterSettings } from '../cluster/settings/settings.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { later } from '../cluster/time.ts'
 import type { Budget, Clock } from '../ports/clock.ts'
 import type { AgentControl, MemberStatus, ReadingControl } from '../ports/control.ts'
 import type { Log } from '../ports/log.ts'
+import { shownReport } from './access/shown.ts'
 import type { CommitWatch } from './dashboard/commit-watch.ts'
 import type { Observer } from './monitoring/observer.ts'
 import type { StatusText } from './monitoring/status-text.ts'
@@ -69,6 +71,11 @@ export type Handler<Control extends ReadingControl = AgentControl> = (
 /** A call without the means to change anything. Handlers that need no more than this also serve `matriarch observe`. */
 export type ReadingCall = Call<ReadingControl>
 export type ReadingHandler = Handler<ReadingControl>
+
+/** Returns the report whole to a caller that may write, and to any other without what may be secret. */
+export async function forCaller(call: ReadingCall, report: JsonObject): Promise<JsonObject> {
+  return (await call.caller.mayWrite()) ? report : shownReport(report)
+}
 
 /** Runs `work` with a budget of `limitMs`, which also ends when the client is gone. */
 export async function withRequestBudget<T>(

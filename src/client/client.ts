@@ -21,7 +21,7 @@ import type {
 export interface MatriarchClientOptions {
   /** Scheme, host and port: `http://192.0.2.1:8008`. */
   readonly url: string
-  /** The client sends these with requests that change something, and with `checkup` (`restapi.authentication`). */
+  /** Those of `restapi.authentication`. Without them a member refuses changes, and hides what may be secret. */
   readonly credentials?: { readonly username: string; readonly password: string }
   /** Certificates and keys are PEM texts, not file names. */
   readonly tls?: {
@@ -218,9 +218,7 @@ export class MatriarchClient {
       signal,
       headers:
         content === null ? {} : { 'content-type': 'application/json', 'content-length': Buffer.byteLength(content) },
-      ...(credentials && (method !== 'GET' || path === '/checkup')
-        ? { auth: `${credentials.username}:${credentials.password}` }
-        : {}),
+      ...(credentials ? { auth: `${credentials.username}:${credentials.password}` } : {}),
       ...(tls ? { ca: tls.ca, cert: tls.cert, key: tls.key, passphrase: tls.passphrase } : {}),
       ...(tls?.servername ? { servername: tls.servername } : {}),
       ...(tls?.insecure ? { rejectUnauthorized: false } : {}),

@@ -5,10 +5,15 @@ export const BASE = location.pathname.replace(/[^/]+\/?$/, '')
 
 /** Only this tab keeps the credentials, and only while it is open. */
 let authorization: string | null = null
+/** Ends the open stream, so that the next one carries new credentials. */
+let endStream = (): void => {}
+
+const headers = () => ({ 'X-Matriarch': 'page', ...(authorization === null ? {} : { Authorization: authorization }) })
 
 export function signIn(name: string, password: string): void {
   const bytes = new TextEncoder().encode(`${name}:${password}`)
   authorization = `Basic ${btoa(String.fromCharCode(...bytes))}`
+  endStream()
 }
 
 export interface Answer {
@@ -29,10 +34,10 @@ export async function streamLines(
   const limit = new AbortController()
   const end = (): void => limit.abort()
   signal.addEventListener('abort', end)
+  endStream = end
   let timer = setTimeout(end, silenceMs)
   try {
-    const headers = { 'X-Matriarch': 'page' }
-    const response = await fetch(BASE + path, { headers, signal: limit.signal, cache: 'no-store' })
+    const response = await fetch(BASE + path, { headers: headers(), signal: limit.signal, cache: 'no-store' })
     if (response.status !== 200 || !response.body) return response.status
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader()
     for (let text = ''; ; ) {
@@ -72,11 +77,13 @@ export async function ask(
   const end = (): void => limit.abort()
   signal?.addEventListener('abort', end)
   try {
-    const headers = {
-      'X-Matriarch': 'page',
-      ...(authorization === null ? {} : { Authorization: authorization }),
-    }
-    const response = await fetch(BASE + path, { method, headers, body, signal: limit.signal, cache: 'no-store' })
+    const response = await fetch(BASE + path, {
+      method,
+      headers: headers(),
+      body,
+      signal: limit.signal,
+      cache: 'no-store',
+    })
     return { status: response.status, text: await response.text() }
   } catch {
     return null

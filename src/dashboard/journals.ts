@@ -25,9 +25,9 @@ let isReading = false
  * the cluster has changed, and otherwise once a minute. It has no timer of its own.
  */
 export async function followJournals(): Promise<void> {
-  const { state } = currentModel()
+  const { state, areDetailsHidden } = currentModel()
   if (!state || isReading) return
-  const summary = `${state.verdict.code} ${state.lockOwner} ${state.members.map((one) => one.state).join()}`
+  const summary = `${areDetailsHidden} ${state.verdict.code} ${state.lockOwner} ${state.members.map((one) => one.state).join()}`
   if (summary !== lastSummary) changedAt = Date.now()
   lastSummary = summary
   if (Date.now() - readAt < (Date.now() - changedAt < SETTLING_MS ? WHILE_SETTLING_MS : AGAIN_MS)) return

@@ -15,6 +15,8 @@ export interface Model {
   readonly rates: ReadonlyMap<string, number>
   /** With `open` the API has no authentication, so the page offers no actions. With `read-only` the server accepts no actions from anyone. */
   readonly access: 'open' | 'guarded' | 'read-only'
+  /** The member leaves out what may be secret, because this page has not signed in. */
+  readonly areDetailsHidden: boolean
   /** The incidents that the members' journals show. */
   readonly stories: readonly Incident[]
   readonly events: readonly JournalEvent[]
@@ -61,6 +63,7 @@ let model: Model = {
   silentMs: 0,
   rates: new Map(),
   access: 'open',
+  areDetailsHidden: false,
   stories: [],
   events: [],
   lanes: new Map(),

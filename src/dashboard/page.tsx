@@ -23,6 +23,7 @@ import { Diagram } from './diagram.tsx'
 import { History, zoomTo } from './history.tsx'
 import { Members } from './members.tsx'
 import { type Model, updateModel } from './model.ts'
+import { SignInForDetails } from './sign-in.tsx'
 import { TONES, toneOf } from './tone.ts'
 import { otherPages } from './watch.ts'
 
@@ -43,6 +44,9 @@ export function Page({ model }: { readonly model: Model }) {
       <div class={model.silentMs > 5_000 ? 'old' : ''}>
         {state.members.length === 0 ? <ToDo state={state} /> : <Cluster model={model} state={state} />}
       </div>
+      {model.areDetailsHidden && model.access !== 'open' && !model.asked && !model.activity?.needsPassword && (
+        <SignInForDetails />
+      )}
       <Dialog model={model} />
     </>
   )

@@ -1,4 +1,4 @@
-import { parseJson } from '../cluster/text/json.ts'
+import { type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { readState } from '../diagnostics/status/reading/read-state.ts'
 import type { ClusterState } from '../diagnostics/status/state.ts'
 import { ask, BASE, streamLines } from './ask.ts'
@@ -53,7 +53,7 @@ export class LiveStateWatch {
   readonly #receive = (text: string): void => {
     const document = parseJson(text)
     const state = readState(document)
-    if (state) this.#show(state, (document as { readonly access?: unknown }).access)
+    if (state) this.#show(state, document as JsonObject)
     else void this.#handleSilence()
   }
 
@@ -61,11 +61,17 @@ export class LiveStateWatch {
    * Puts a state into the page's model. `access` is the member's word on actions: only with `guarded`, an API with authentication, does the page
    * offer them.
    */
-  #show(state: ClusterState, access: unknown): void {
+  #show(state: ClusterState, { access, details_hidden: isHidden }: JsonObject): void {
     this.#heardAt = performance.now()
     const before = currentModel().state
     const rates = before && before.at < state.at ? ratesBetween(before, state) : currentModel().rates
-    updateModel({ state, silentMs: 0, rates, access: access === 'guarded' || access === 'read-only' ? access : 'open' })
+    updateModel({
+      state,
+      silentMs: 0,
+      rates,
+      areDetailsHidden: isHidden === true,
+      access: access === 'guarded' || access === 'read-only' ? access : 'open',
+    })
   }
 
   async #handleSilence(): Promise<void> {

@@ -16,7 +16,7 @@ export interface HttpRequest {
   readonly url: string | URL
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string
-  /** A read normally carries no credentials. This one does, because the server answers it only to authenticated callers. */
+  /** A read normally carries no credentials. This one does, because the server answers it, or all of it, only to authenticated callers. */
   readonly needsCredentials?: true
 }
 

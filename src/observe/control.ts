@@ -15,7 +15,7 @@ import type { Insight, MemberReply } from '../ports/insight.ts'
 import { DCS_GAP_MS } from './record.ts'
 import { type Watch, withPortOffset } from './watch.ts'
 
-const MEMBER_REQUEST = { endpoint: 'dashboard/member' } as const
+const MEMBER_REQUEST = { endpoint: 'dashboard/member', needsCredentials: true } as const
 /** An agent reports these fields about itself. They are left out here, because an observer cannot know their values for Patroni. */
 const AGENT_ONLY_FIELDS = ['holds_lock', 'lease_left_ms', 'store_heard_ms_ago', 'store_silent']
 

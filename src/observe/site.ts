@@ -61,10 +61,10 @@ export function observerRoutes(watch: Watch): ReadOnlySite {
 function ownMeasurements({ recorder, ports, troubles, file, settings, latentFaults }: Watch): ObserverMeasurements {
   return {
     ...recorder.measured(ports.clock.now()),
-    troubles: [...troubles].map(([what, trouble]) => `${what}: ${trouble}`),
+    // The report can be read without credentials, so it quotes no error and no line of pg_hba.conf.
+    troubles: [...troubles.keys()].map((what) => `${what}: unavailable, see this observer's log`),
     migration: differencesFromPatroni(file, settings),
     obstacle: whyNoFastFailover(file, settings),
-    // The report can be read without credentials, so it must not quote lines of pg_hba.conf.
     latent_faults: latentFaults?.map((fault) => ({ ...fault, quotes: [] })) ?? null,
   }
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { hostOf } from '../../cluster/text/host-port.ts'
+import { NameCache } from '../../http/lookup.ts'
 import { ManualClock, settle } from '../testing/clocks.ts'
 import { HEALTHY_KEYS, keptLog, restConfig, statusOf, viewOf } from '../testing/fake-agent.ts'
 import { type AccessRules, accessDenial, clientAddress } from './access.ts'
@@ -117,6 +118,17 @@ describe('4 address filter', () => {
     await clock.advance(2_000)
     assert.equal(await other, null)
     await settle()
+  })
+
+  test('a host whose name has a new address is admitted after one refusal', async () => {
+    const clock = new ManualClock()
+    let address = '10.0.0.1'
+    const made = new Allowlist(new NameCache(clock, async () => [{ address, family: 4 }]), clock, keptLog())
+    await made.configure(['db.example'])
+    address = '10.0.0.2'
+    assert.equal(await made.admits(address, []), false)
+    await settle()
+    assert.equal(await made.admits(address, []), true)
   })
 
   test('hostOf extracts the host of a REST URL', () => {

@@ -1,13 +1,17 @@
 import { BlockList, isIP } from 'node:net'
+import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 
 /** A name server that does not answer must not hold up the request. */
 const LOOKUP_LIMIT_MS = 2_000
+/** A refused client may be a host with a new address, so it renews the cached names, but at most this often. */
+const REFRESH_MS = 30_000
 
 /** Resolves and caches host names, as `NameCache` in src/http does. */
 export interface Names {
   addresses(name: string): Promise<readonly { readonly address: string }[]>
+  expire?(names: Iterable<string>): void
 }
 
 /** A parsed entry of `allowlist`, or the host of a member's URL. */
@@ -39,6 +43,7 @@ export class Allowlist {
   readonly #clock: Clock
   readonly #log: Log
   #entries: readonly Entry[] = []
+  #refreshedAt: Instant = LONG_AGO
 
   constructor(names: Names, clock: Clock, log: Log) {
     this.#names = names
@@ -81,10 +86,16 @@ export class Allowlist {
       const found = await this.#addressesOf(name, lookupMs)
       return found.length === 0 ? null : contains(found.map(parseEntry), address)
     })
-    return new Promise((resolve) => {
+    const verdict = await new Promise<boolean | null>((resolve) => {
       for (const lookup of lookups) void lookup.then((isMatch) => isMatch && resolve(true))
       void Promise.all(lookups).then((all) => resolve(all.includes(true) || (all.includes(null) ? null : false)))
     })
+    if (verdict === false && elapsedMs(this.#refreshedAt, this.#clock.now()) >= REFRESH_MS) {
+      this.#refreshedAt = this.#clock.now()
+      this.#names.expire?.(names)
+      for (const name of names) void this.#addressesOf(name)
+    }
+    return verdict
   }
 
   /** Returns an empty list if the name does not resolve in time. */

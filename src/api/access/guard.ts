@@ -3,14 +3,13 @@
  * members whose hosts `allowlist_include_members` admits: those of the last DCS read, those of the `failsafe` key, or the last known ones.
  */
 import { hostOf } from '../../cluster/text/host-port.ts'
-import { isObject } from '../../cluster/text/json.ts'
 import type { RestapiConfig } from '../../config/types.ts'
 import type { MemberStatus } from '../../ports/control.ts'
-import { failsafeTopology } from '../monitoring/metrics.ts'
 import type { ApiResponse } from '../response.ts'
 import type { Route } from '../routes.ts'
 import { type AccessRules, accessDenial, type Client } from './access.ts'
 import type { Allowlist } from './allowlist.ts'
+import { topologyUrls } from './remembered.ts'
 
 /**
  * Applies a route's access control to a client (spec rest-api.md 4).
@@ -78,9 +77,4 @@ function memberHosts(
       ? (status().view?.members ?? []).map((member) => member.data.apiUrl)
       : Object.values(guard === 'last-known-members' ? known : topologyUrls(status()))
   return urls.flatMap((url) => (typeof url === 'string' ? [hostOf(url) ?? []].flat() : []))
-}
-
-export function topologyUrls(status: MemberStatus): Readonly<Record<string, unknown>> {
-  const topology = failsafeTopology(status)
-  return isObject(topology) ? topology : {}
 }

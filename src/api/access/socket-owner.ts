@@ -3,7 +3,9 @@ import { isIPv4, type Socket, SocketAddress } from 'node:net'
 import { endianness } from 'node:os'
 import { clientAddress } from './access.ts'
 
-export type Ends = Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'>
+export type Ends = {
+  readonly [End in 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort']?: Socket[End] | undefined
+}
 
 const ESTABLISHED = '01'
 

@@ -1,7 +1,8 @@
 /*
  * The REST routes of the web dashboard. The page asks one member, which forwards the requests that concern another member.
  */
-import type { Handler, ReadingCall, ReadingHandler } from '../call.ts'
+import { shownText } from '../access/shown.ts'
+import { forCaller, type Handler, type ReadingCall, type ReadingHandler } from '../call.ts'
 import { journal } from '../endpoints/journal-page.ts'
 import { healthCheck } from '../endpoints/reading.ts'
 import type { ApiRequest } from '../request.ts'
@@ -23,7 +24,9 @@ export const dashboard: ReadingHandler = (request, call) => {
       // With `live=1` the answer is a stream of updates, and otherwise one document.
       return request.query.get('live') === '1' ? call.dashboard.viewers.answer(call) : clusterState(call)
     case '/dashboard/member':
-      return memberDocument(call).then((document) => jsonText(200, JSON.stringify(document)))
+      return memberDocument(call).then(async (document) =>
+        jsonText(200, JSON.stringify(await forCaller(call, document))),
+      )
     case '/dashboard/journal':
       return journalOf(request, call)
     case '/dashboard/history':
@@ -66,7 +69,7 @@ export function pageAnswer(body: Buffer | null, members: readonly string[]): Api
   }
 }
 
-/** Passes on one member's journal unchanged. The browser builds the incidents from it. */
+/** Passes on one member's journal. The browser builds the incidents from it. */
 async function journalOf(request: ApiRequest, call: ReadingCall): Promise<ApiResponse> {
   const member = request.query.get('member')
   if (member === undefined || member === call.status.name) return journal(request, call)
@@ -74,7 +77,11 @@ async function journalOf(request: ApiRequest, call: ReadingCall): Promise<ApiRes
     const value = request.query.get(key)
     return value !== undefined && /^\d{1,16}$/.test(value) ? [`${key}=${value}`] : []
   })
-  return forwardRequest(call, member, { method: 'GET', endpoint: `journal?${query.join('&')}` }, JOURNAL_LIMIT_MS)
+  const asked = { method: 'GET', endpoint: `journal?${query.join('&')}`, needsCredentials: true } as const
+  const answer = await forwardRequest(call, member, asked, JOURNAL_LIMIT_MS)
+  return answer.status !== 200 || (await call.caller.mayWrite())
+    ? answer
+    : jsonText(200, shownText(String(answer.body)))
 }
 
 /** The WAL rate and the replication lag that one member has measured. */

@@ -19,6 +19,7 @@ import { withoutRemoved } from '../../diagnostics/status/store/raft-group.ts'
 import { needsFreshView } from '../../diagnostics/status/verdict.ts'
 import { type Budget } from '../../ports/clock.ts'
 import type { ServerRole } from '../../ports/postgres-recovery.ts'
+import { shownProblems, shownText, shownView } from '../access/shown.ts'
 import { type ReadingCall, withDetachedBudget } from '../call.ts'
 import { CommitWatch } from './commit-watch.ts'
 import { Viewers } from './live.ts'
@@ -56,6 +57,25 @@ interface LastSurvey {
   readonly absentVoters: readonly string[]
 }
 
+/** One round of questions. `whole` and `shown` cache its two documents. */
+interface Survey {
+  readonly facts: ClusterFacts
+  /** The members' answers as JSON, by name. */
+  readonly documents: ReadonlyMap<string, string>
+  readonly state: ClusterState
+  whole?: string
+  shown?: string
+}
+
+function shownFacts({ facts, documents }: Survey): ClusterFacts {
+  const members = facts.members.map((member) => ({
+    ...member,
+    report: member.report && readReport(parseJson(shownText(documents.get(member.name) ?? ''))),
+    lastProblems: shownProblems(member.lastProblems ?? []),
+  }))
+  return { ...facts, members, view: shownView(facts.view) }
+}
+
 /** The result of asking one member: what `status` needs of it, and its whole answer as JSON, which is `null` if it gave no usable one. */
 interface Answered {
   readonly seen: SeenMember
@@ -69,21 +89,27 @@ export class Dashboard {
   readonly #silences = new Map<string, Silence>()
   readonly viewers = new Viewers()
   #lastSurvey: LastSurvey | null = null
-  #cached: { readonly at: Instant; readonly document: Promise<string | null> } | null = null
+  #cached: { readonly at: Instant; readonly survey: Promise<Survey | null> } | null = null
 
   /**
-   * Returns the cluster's state as JSON.
+   * Returns the cluster's state as JSON. For a caller that may not write it is derived from facts without secrets, and
+   * has `details_hidden`.
    * @returns `null` if this member has not read the DCS yet
    */
-  document(call: ReadingCall): Promise<string | null> {
-    const now = call.clock.now()
-    if (this.#cached && elapsedMs(this.#cached.at, now) < SHARED_FOR_MS) return this.#cached.document
-    const document = this.#survey(call).then(
-      // If `control` has no `dcs` to write to, as in `matriarch observe`, the page is read-only whatever the client's rights are.
-      (state) => state && JSON.stringify({ ...state, access: 'dcs' in call.control ? call.access : 'read-only' }),
-    )
-    this.#cached = { at: now, document }
-    return document
+  async document(call: ReadingCall): Promise<string | null> {
+    const [survey, mayWrite] = await Promise.all([this.#shared(call), call.caller.mayWrite()])
+    if (!survey) return null
+    // If `control` has no `dcs` to write to, as in `matriarch observe`, the page is read-only whatever the client's rights are.
+    const access = 'dcs' in call.control ? call.access : 'read-only'
+    if (mayWrite) return (survey.whole ??= JSON.stringify({ ...survey.state, access }))
+    return (survey.shown ??= JSON.stringify({ ...clusterStateOf(shownFacts(survey)), access, details_hidden: true }))
+  }
+
+  #shared(call: ReadingCall): Promise<Survey | null> {
+    const at = call.clock.now()
+    if (!this.#cached || elapsedMs(this.#cached.at, at) >= SHARED_FOR_MS)
+      this.#cached = { at, survey: this.#survey(call) }
+    return this.#cached.survey
   }
 
   /**
@@ -93,7 +119,7 @@ export class Dashboard {
    */
   successors(call: ReadingCall): number | null {
     const survey = this.#lastSurvey
-    this.document(call).catch((error: unknown) => call.log.error('The members could not be asked', error))
+    this.#shared(call).catch((error: unknown) => call.log.error('The members could not be asked', error))
     if (!survey || elapsedMs(survey.at, call.clock.now()) > ANSWERS_VALID_MS || survey.members.length < 2) return null
     // `takeover` is the election's verdict on a member. With `onlyBySwitchover` it could lead only while the present leader's host stays up.
     const canTakeOver = survey.members.filter(({ takeover }) => takeover?.can && !takeover.onlyBySwitchover).length
@@ -122,10 +148,11 @@ export class Dashboard {
     ])
   }
 
-  async #survey(call: ReadingCall): Promise<ClusterState | null> {
-    const firstState = await this.#askMembers(call)
+  async #survey(call: ReadingCall): Promise<Survey | null> {
+    const first = await this.#askMembers(call)
     // A switchover between two members' answers looks like two primaries, so the members are asked again before that is reported.
-    const state = firstState?.verdict.code === 'two-primaries' ? await this.#askMembers(call) : firstState
+    const survey = first?.state.verdict.code === 'two-primaries' ? await this.#askMembers(call) : first
+    const state = survey?.state
     if (state)
       this.#lastSurvey = {
         at: call.clock.now(),
@@ -136,10 +163,10 @@ export class Dashboard {
           .flatMap(({ code, ways }) => (code === 'voter_absent' ? ways : []))
           .flatMap(({ action, member }) => (action === 'start_host' && member !== null ? [member] : [])),
       }
-    return state
+    return survey
   }
 
-  async #askMembers(call: ReadingCall): Promise<ClusterState | null> {
+  async #askMembers(call: ReadingCall): Promise<Survey | null> {
     const { control } = call
     const view = control.insight.view()
     if (!view) return null
@@ -195,7 +222,8 @@ export class Dashboard {
       standbysOf: control.insight.standbysOf,
     }
     // `withoutRemoved` leaves out members that were removed from the Raft group, whose silence is no fault.
-    return clusterStateOf(await this.#withFreshView(call, withoutRemoved(facts)))
+    const fresh = await this.#withFreshView(call, withoutRemoved(facts))
+    return { facts: fresh, documents, state: clusterStateOf(fresh) }
   }
 
   /**
@@ -236,7 +264,7 @@ export class Dashboard {
     { name, apiUrl, silentForMs }: { name: string; apiUrl: string | null; silentForMs: number },
     budget: Budget,
   ): Promise<Answered> {
-    const request = { method: 'GET', endpoint: 'dashboard/member' } as const
+    const request = { method: 'GET', endpoint: 'dashboard/member', needsCredentials: true } as const
     const reply =
       apiUrl === null
         ? ({ kind: 'silent', reason: 'it has published no REST address' } as const)

@@ -1,6 +1,6 @@
 import type { BackupWork } from '../../ports/backups.ts'
 import { parseBody } from '../body.ts'
-import { type Handler, withDetachedBudget, withRequestBudget } from '../call.ts'
+import { forCaller, type Handler, withDetachedBudget, withRequestBudget } from '../call.ts'
 import { errorPage, json, text } from '../response.ts'
 
 const WORK: readonly string[] = ['full', 'incremental', 'test'] satisfies BackupWork[]
@@ -13,7 +13,7 @@ const NONE = 'the dynamic configuration of this cluster has no section backup'
 export const backups: Handler = async (_request, call) => {
   const { backups } = call.control
   const report = backups ? await withRequestBudget(call, REPORT_LIMIT_MS, (budget) => backups.report(budget)) : null
-  return report ? json(200, report) : text(404, NONE)
+  return report ? json(200, await forCaller(call, report)) : text(404, NONE)
 }
 
 /** `POST /backups` begins a backup or a restore test, or waits until all WAL written so far is in the archive. */

@@ -1,6 +1,6 @@
 import type { Version } from '../../cluster/keys/stored.ts'
 import type { ClusterView } from '../../cluster/keys/view.ts'
-import { keysThatMayRunPrograms, whyHiddenIsRefused } from '../../cluster/settings/harmless.ts'
+import { keysThatMayRunPrograms, shownConfig, whyHiddenIsRefused } from '../../cluster/settings/harmless.ts'
 import { invalidSettings } from '../../cluster/settings/setting-table.ts'
 import { MINIMUM_GUARDED_TIMING } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -9,19 +9,19 @@ import { at } from '../../config/document-path.ts'
 import { readDynamic } from '../../config/dynamic.ts'
 import { sameDocument } from '../../config/merge.ts'
 import { patchedConfig, withStoredState } from '../../config/stored-state.ts'
-import { programRefusal } from '../access/members.ts'
+import { programRefusal } from '../access/refusals.ts'
 import { parseBody } from '../body.ts'
 import { type Call, freshView, type Handler, withRequestBudget } from '../call.ts'
 import type { ApiRequest } from '../request.ts'
 import { type ApiResponse, errorPage, json, storeUnavailable, text } from '../response.ts'
 
-/** `GET /config` returns the stored object verbatim. */
+/** `GET /config` returns the stored object, verbatim for a caller that may change it. */
 export const readConfig: Handler = async (_request, call) => {
   const view = call.status.view ?? (await freshView(call))
   if (!view) return storeUnavailable()
   if (!view.config?.valid) return errorPage(502)
   const { document } = view.config
-  return json(200, document)
+  return json(200, (await call.caller.mayWrite()) ? document : shownConfig(document))
 }
 
 /** `PATCH /config` merges the patch and writes the result with compare-and-set (spec rest-api.md 9.1). */

@@ -1,4 +1,5 @@
 import type { CycleRecord } from '../../ports/journal.ts'
+import { shownText } from '../access/shown.ts'
 import type { ReadingHandler } from '../call.ts'
 import { jsonText, text } from '../response.ts'
 
@@ -13,7 +14,7 @@ const LENGTH_MAX = 512 * 1024
  * is true in the answer, the client gets older records by passing the first record's number as `before`. `since` is milliseconds since 1970, or a
  * time with its zone.
  */
-export const journal: ReadingHandler = ({ query }, { control, status, clock }) => {
+export const journal: ReadingHandler = async ({ query }, { control, status, clock, caller }) => {
   const since = query.get('since')
   const sinceMs = since === undefined ? 0 : momentOf(since)
   if (sinceMs === null) return text(400, `since=${since} is no time: milliseconds since 1970 or ISO 8601 is expected`)
@@ -25,7 +26,8 @@ export const journal: ReadingHandler = ({ query }, { control, status, clock }) =
   const { name, scope } = status
   const members = control.knownMembers?.() ?? {}
   const head = JSON.stringify({ name, scope, now: clock.wallMs(), members, earlier: page.length < records.length })
-  return jsonText(200, `${head.slice(0, -1)},"records":[${page.join()}]}`)
+  const whole = `${head.slice(0, -1)},"records":[${page.join()}]}`
+  return jsonText(200, (await caller.mayWrite()) ? whole : shownText(whole))
 }
 
 /** Serializes the newest records, oldest first. It returns at least one, however long it is. */

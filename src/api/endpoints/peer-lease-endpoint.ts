@@ -1,5 +1,5 @@
 import { parsePeerLeaseRequest, watchingAnswer } from '../../cluster/keys/peer-lease.ts'
-import { strangerRefusal } from '../access/members.ts'
+import { strangerRefusal } from '../access/refusals.ts'
 import { parseBody } from '../body.ts'
 import type { Handler } from '../call.ts'
 import { text } from '../response.ts'

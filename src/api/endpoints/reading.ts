@@ -1,8 +1,9 @@
 import { printHistory } from '../../cluster/keys/history.ts'
 import { clusterDocument } from '../../cluster/reports/member-rows.ts'
 import { isObject } from '../../cluster/text/json.ts'
+import type { MemberStatus } from '../../ports/control.ts'
 import type { ReadingCall, ReadingHandler } from '../call.ts'
-import { freshView, settingsOf } from '../call.ts'
+import { forCaller, freshView, settingsOf } from '../call.ts'
 import { healthCode, isDecidedByLock } from '../monitoring/health.ts'
 import { failsafeTopology, metricsText } from '../monitoring/metrics.ts'
 import { isWorthAsking, type ServerQueryResult, takeMemberSnapshot } from '../monitoring/picture.ts'
@@ -29,23 +30,28 @@ export const healthCheck: ReadingHandler = (request, call) => {
   const isByLock = isDecidedByLock(request, status)
   // Only a GET gets a body, so any other check that the lock decides is answered without querying PostgreSQL. A failed query stands in for the
   // result.
-  if (isByLock && request.method !== 'GET') return healthAnswer(request, call, { kind: 'failed' })
+  if (isByLock && request.method !== 'GET') return healthAnswer(request, call, status, { kind: 'failed' })
   const sample = observer.recent(status, isByLock ? DETAILS_WAIT_MS : QUERY_WAIT_MS)
-  if (!(sample instanceof Promise)) return healthAnswer(request, call, sample)
+  if (!(sample instanceof Promise)) return healthAnswer(request, call, status, sample)
   // The agent's status is read again, because the lease may have ended during the wait.
-  return sample.then((seen) =>
-    healthAnswer(request, { statusText: call.statusText, status: call.control.status() }, seen),
-  )
+  return sample.then((seen) => healthAnswer(request, call, call.control.status(), seen))
 }
 
 function healthAnswer(
   request: ApiRequest,
-  { status, statusText }: Pick<ReadingCall, 'status' | 'statusText'>,
+  call: ReadingCall,
+  status: MemberStatus,
   sample: ServerQueryResult,
-): ApiResponse {
-  const snapshot = takeMemberSnapshot(status, sample)
-  const code = healthCode(request, snapshot)
-  return request.method === 'GET' ? jsonText(code, statusText.of(status, sample)) : bare(code)
+): ApiResponse | Promise<ApiResponse> {
+  const codeFor = (latest: MemberStatus): number => healthCode(request, takeMemberSnapshot(latest, sample))
+  if (request.method !== 'GET') return bare(codeFor(status))
+  const { whole, shown } = call.statusText.of(status, sample)
+  // Nearly always there is nothing to hide, and then the caller is not judged.
+  if (whole === shown) return jsonText(codeFor(status), whole)
+  return call.caller.mayWrite().then((mayWrite) => {
+    const latest = call.control.status()
+    return jsonText(codeFor(latest), call.statusText.of(latest, sample)[mayWrite ? 'whole' : 'shown'])
+  })
 }
 
 /** Answers synchronously if the observation is at hand, which saves a turn of the event loop. */
@@ -58,14 +64,16 @@ function withSample(
 
 /** `GET /patroni` never uses a cached observation of the server, because peers decide elections by it. */
 export const status: ReadingHandler = async (_request, call) => {
-  const sample = await call.observer.fresh(call.status)
-  return jsonText(200, call.statusText.of(call.control.status(), sample))
+  // The caller is judged first, so that no wait for DNS lies between the query and the answer.
+  const mayWrite = await call.caller.mayWrite()
+  const sample = await call.observer.fresh(call.control.status())
+  return jsonText(200, call.statusText.of(call.control.status(), sample)[mayWrite ? 'whole' : 'shown'])
 }
 
 export const cluster: ReadingHandler = async (_request, call) => {
   const view = await freshView(call)
   if (!view) return storeUnavailable()
-  return json(200, clusterDocument(view, settingsOf(view, call.status), call.status.scope))
+  return json(200, await forCaller(call, clusterDocument(view, settingsOf(view, call.status), call.status.scope)))
 }
 
 export const history: ReadingHandler = async (_request, call) => {

@@ -1,6 +1,6 @@
 import { realpath, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { programRefusal } from '../access/members.ts'
+import { programRefusal } from '../access/refusals.ts'
 import { parseBody } from '../body.ts'
 import { type Handler, withRequestBudget } from '../call.ts'
 import { errorPage, json, text } from '../response.ts'

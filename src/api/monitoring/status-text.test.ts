@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { Instant } from '../../cluster/time.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { MemberStatus } from '../../ports/control.ts'
+import { shownReport } from '../access/shown.ts'
 import { spacedJson } from '../spaced-json.ts'
 import { HEALTHY_KEYS, primarySeen, replicaSeen, settingsFrom, statusOf, viewOf } from '../testing/fake-agent.ts'
 import { FAILED, NOT_ASKED, type ServerQueryResult, statusDocument, takeMemberSnapshot } from './picture.ts'
@@ -58,9 +59,10 @@ test("after any change of the member's status, the cached JSON text equals a new
   for (const change of [...CHANGES, ...CHANGES.toReversed()]) {
     status = { ...status, ...change }
     for (const look of looks) {
-      const now = spacedJson(statusDocument(takeMemberSnapshot(status, look)))
-      assert.equal(text.of(status, look), now, JSON.stringify(change))
-      assert.equal(text.of({ ...status }, look), now)
+      const document = statusDocument(takeMemberSnapshot(status, look))
+      const now = { whole: spacedJson(document), shown: spacedJson(shownReport(document)) }
+      assert.deepEqual(text.of(status, look), now, JSON.stringify(change))
+      assert.deepEqual(text.of({ ...status }, look), now)
     }
   }
 })

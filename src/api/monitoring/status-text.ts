@@ -1,4 +1,5 @@
 import type { MemberStatus } from '../../ports/control.ts'
+import { shownReport } from '../access/shown.ts'
 import { spacedJson } from '../spaced-json.ts'
 import { type ServerQueryResult, statusDocument, takeMemberSnapshot } from './picture.ts'
 
@@ -56,17 +57,25 @@ const IS_SHOWN: Readonly<Record<keyof MemberStatus, boolean>> = {
 }
 const SHOWN = (Object.keys(IS_SHOWN) as (keyof MemberStatus)[]).filter((key) => IS_SHOWN[key])
 
+/** The status document for a caller that may write, and for any other. They are equal unless it quotes something. */
+export interface StatusTexts {
+  readonly whole: string
+  readonly shown: string
+}
+
 /** Caches the serialized status document, because thousands of health checks may ask between two changes of this member. */
 export class StatusText {
-  #cached: { readonly status: MemberStatus; readonly look: ServerQueryResult; readonly text: string } | null = null
+  #cached: { readonly status: MemberStatus; readonly look: ServerQueryResult; readonly texts: StatusTexts } | null =
+    null
 
   /** Returns the document for the agent's `status` and for `look`, the result of the last status query to PostgreSQL. */
-  of(status: MemberStatus, look: ServerQueryResult): string {
+  of(status: MemberStatus, look: ServerQueryResult): StatusTexts {
     if (this.#cached && isSameQueryResult(this.#cached.look, look) && isSameStatus(this.#cached.status, status))
-      return this.#cached.text
-    const text = spacedJson(statusDocument(takeMemberSnapshot(status, look)))
-    this.#cached = { status, look, text }
-    return text
+      return this.#cached.texts
+    const document = statusDocument(takeMemberSnapshot(status, look))
+    const texts = { whole: spacedJson(document), shown: spacedJson(shownReport(document)) }
+    this.#cached = { status, look, texts }
+    return texts
   }
 }
 

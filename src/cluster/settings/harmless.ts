@@ -27,7 +27,7 @@ const VISIBLE_TEXT_PARAMETERS =
   unix_socket_directories unix_socket_group`)
 const PLAIN_OF_POSTGRESQL = words(`pg_ctl_timeout remove_data_directory_on_diverged_timelines size_memory use_pg_rewind
   remove_data_directory_on_rewind_failure use_slots use_unix_socket use_unix_socket_repl`)
-const PLAIN_OF_SITE = words(`create_replica_methods expect_backups keep_open port primary_slot_name
+const PLAIN_OF_SITE = words(`expect_backups keep_open port primary_slot_name
   recovery_min_apply_delay rejoined upgraded`)
 
 let plainParameters: ReadonlySet<string> | undefined
@@ -60,6 +60,8 @@ function exposureOf(path: Path, value: Json): Exposure {
     case 'standby_cluster':
     case 'former_standby_cluster':
     case 'partner_site':
+      // A method without a section is run as a command.
+      if (key === 'create_replica_methods') return 'visible'
       return plainIf(key === 'host' ? /^[-\w.,:[\]/ ]*$/.test(textForm(value)) : PLAIN_OF_SITE.includes(key))
     case 'routing':
       return plainIf(Object.hasOwn(ROUTING_SETTINGS, key))

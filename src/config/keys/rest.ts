@@ -29,7 +29,7 @@ export const REST_KEYS = [
     ],
     allowlist: [
       'Hosts, addresses and networks allowed to send write requests.',
-      { otherwise: 'any client', check: strings },
+      { otherwise: "any client with credentials; if none are configured, the members' hosts", check: strings },
     ],
     allowlist_include_members: ['The addresses of members are allowed besides.', { default: false }],
     http_extra_headers: ['Extra response headers.', { default: {} }],

@@ -1,3 +1,4 @@
+import { whyHiddenIsRefused } from '../../cluster/settings/harmless.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { mergePatch } from '../../config/merge.ts'
 import type { Finding } from '../../config/sections/section.ts'
@@ -12,7 +13,7 @@ import { type EditedConfig, editConfig } from '../edit-config/editing.ts'
 import { parametersOfLeader } from '../edit-config/server-parameters.ts'
 import { showDiff } from '../edit-config/show-diff.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
-import { SetupError } from '../errors.ts'
+import { CtlError, SetupError } from '../errors.ts'
 import { warnIfSlotUnusable } from '../failover/slot-outcome.ts'
 import type { Session } from '../session.ts'
 import { yamlText } from '../table/format.ts'
@@ -65,6 +66,8 @@ export default defineCommand({
       if (!options.quiet) terminal.write('Not changed\n')
       return
     }
+    const hidden = whyHiddenIsRefused(config.document, after.value)
+    if (hidden !== null) throw new CtlError(hidden)
     const found = await findingsOf(after.value)
     if (!options.force) refuseUnusable(found)
     logFindings(session.log, found)

@@ -322,3 +322,11 @@ test('edit-config says which slots a change drops, and when', async () => {
   assert.match(await warnings('-s', 'postgresql.use_slots=false'), /drops all physical slots/)
   assert.equal(await warnings('-s', 'slots.cdc.expendable=true'), '')
 })
+
+test('edit-config never stores the mask of a hidden value, even with --force', async () => {
+  const world = testWorld({ orders: ORDERS })
+  const { code, err } = await world.run('edit-config', '--force', '--pg', 'archive_command=<hidden>')
+  assert.equal(code, 1)
+  assert.match(err, /<hidden> is not the real value of postgresql.parameters.archive_command/)
+  assert.deepEqual(world.written, [])
+})

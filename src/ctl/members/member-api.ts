@@ -19,7 +19,6 @@ const REDIRECTS = [301, 302, 303, 307, 308]
 /** The HTTP client with which `matriarchctl` calls the REST API of members, with retries and redirects (spec ctl.md 2.6). */
 export function httpMemberApi(access: RestAccess, clock: Clock, version: string, signal: AbortSignal): MemberApi {
   let client: HttpClient | null = null
-  /** The credentials are read for the first call that sends them, so that other calls work while the password's file cannot be read. */
   let credentials: RestAccess['credentials'] = null
   const httpClient = (): HttpClient => {
     const keyPassword = access.certfile === null ? null : access.keyfilePassword
@@ -39,13 +38,17 @@ export function httpMemberApi(access: RestAccess, clock: Clock, version: string,
     call: async (apiUrl, call) => {
       const url = endpointUrl(apiUrl, call.endpoint)
       if (url === null) return { kind: 'not sent', reason: `${apiUrl} is not the address of a REST server` }
-      if (call.method !== 'GET' || call.needsCredentials) credentials = access.credentials
+      credentials =
+        call.method !== 'GET' || call.needsCredentials
+          ? access.credentials
+          : (credentials ?? readableCredentials(access))
       const request = {
         method: call.method,
         url,
         ...(call.body ? { body: printJson(call.body) } : {}),
-        ...(call.needsCredentials ? { needsCredentials: call.needsCredentials } : {}),
-      }
+        // Without credentials a member hides the details of its problems.
+        needsCredentials: true,
+      } as const
       // A request that only one member may get is preceded by a check of who answers at this address.
       if (call.only !== undefined) {
         const limits = {
@@ -61,6 +64,15 @@ export function httpMemberApi(access: RestAccess, clock: Clock, version: string,
       const deadline = later(clock.now(), call.limitMs)
       return send(httpClient(), request, { deadline, connectMs: CONNECT_MS, signal })
     },
+  }
+}
+
+/** An open route still answers while the password's file cannot be read. */
+function readableCredentials(access: RestAccess): RestAccess['credentials'] {
+  try {
+    return access.credentials
+  } catch {
+    return null
   }
 }
 

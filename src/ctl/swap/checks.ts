@@ -9,6 +9,7 @@ import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import { requiredSlots } from '../../cluster/keys/logical-slots.ts'
 import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import { rejoinedMembers } from '../../cluster/partner-site.ts'
+import { shownConfig } from '../../cluster/settings/harmless.ts'
 import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
 import { type Lsn, printLsn } from '../../cluster/wal/lsn.ts'
 import { inPlaceRecordOf, isInPlaceUpgradeOver } from '../../upgrade/core/in-place/record.ts'
@@ -71,14 +72,16 @@ const UNCOMPARED_KEYS = [
   'slots',
   'pause',
 ]
-/** The values of these keys may contain a password. */
-const SECRET_KEYS = /command|conninfo|password|secret|pg_hba/
 
 /** Lists the settings that differ. They matter because each cluster keeps its dynamic configuration, so the new primary runs with the target's. */
 function differences(source: Side, target: Side): readonly string[] {
   const [from, to] = [new Map(flatten(source.document)), new Map(flatten(target.document))]
-  const shown = (key: string, value: Json | undefined): string =>
-    value === undefined ? 'not set' : SECRET_KEYS.test(key) ? '(see show-config)' : JSON.stringify(value)
+  const harmless = [source, target].flatMap(({ document }) => flatten(shownConfig(document)))
+  const shown = (key: string, value: Json | undefined): string => {
+    if (value === undefined) return 'not set'
+    const isHarmless = harmless.some(([name, visible]) => name === key && isSameValue(visible, value))
+    return isHarmless ? JSON.stringify(value) : '(see show-config)'
+  }
   return [...new Set([...from.keys(), ...to.keys()])]
     .filter((key) => !UNCOMPARED_KEYS.includes(key.split('.')[0] ?? '') && !isSameValue(from.get(key), to.get(key)))
     .sort()

@@ -27,7 +27,7 @@ type Name = keyof typeof PORTS
 
 const configuration = (name: Name, address: string, dcs: string, mode: string): string => `scope: orders
 name: ${name}
-restapi: {listen: '${address}:${PORTS[name].rest}', connect_address: '${address}:${PORTS[name].rest}'}
+restapi: {listen: '${address}:${PORTS[name].rest}', connect_address: '${address}:${PORTS[name].rest}', allowlist: [0.0.0.0/0]}
 etcd3: {hosts: '${dcs}'}
 watchdog: {mode: '${mode}'}
 bootstrap: {dcs: {postgresql: {use_pg_rewind: true}}, initdb: [no-sync]}
