@@ -254,6 +254,13 @@ export const TABLE: readonly Row[] = [
   {
     suite: 'installation',
     tier: 'long',
+    files: ['test/installation/long/defaults/*'],
+    // Only the AWS template runs on Debian 13, so the later need chooses Debian 12 for the others.
+    needs: [...NEWER_HOSTS, ...HOSTS, ...PODS, 'bare Debian hosts', 'Ansible', 'Patroni', 'SeaweedFS'],
+  },
+  {
+    suite: 'installation',
+    tier: 'long',
     files: ['test/installation/long/ansible*'],
     needs: [...HOSTS, 'bare Debian hosts', 'Ansible', 'Debian updates', 'newer PgBouncer', 'SeaweedFS'],
   },

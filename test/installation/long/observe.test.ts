@@ -1,9 +1,5 @@
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
-import { debian as release, unpack } from '../../../scripts/provision/apt.ts'
-import { cached } from '../../../scripts/provision/cache.ts'
-import { patroniFolder } from '../../harness/patroni.ts'
 import { until } from '../../harness/wait.ts'
 import {
   etcdUsers,
@@ -16,6 +12,7 @@ import {
 } from '../../support/observed.ts'
 import { stepOf } from '../documents.ts'
 import type { DebianHost, Hosts } from '../hosts.ts'
+import { installPatroni, START_PATRONI, startEtcd } from './patroni-hosts.ts'
 import { copy, hostsWithPackage } from './quick-hosts.ts'
 
 const PAGE = 'docs/observe.md'
@@ -23,17 +20,6 @@ const MEMBERS: Readonly<Record<string, string>> = { db1: '192.0.2.11', db2: '192
 const ETCD = '192.0.2.20'
 const DATA = '/var/lib/postgresql/orders'
 const PASSWORD = 'secret'
-
-/** Packs etcd, and Python with the modules that Patroni imports, because Debian 12's own Patroni is too old. */
-function programs(): Buffer {
-  const libraries = ['click', 'dateutil', 'dnspython', 'etcd', 'prettytable', 'psutil', 'psycopg2', 'urllib3', 'yaml']
-  const packages = ['etcd-server', ...libraries.map((name) => `python3-${name}`)]
-  const root = cached('patroni-hosts', (making) =>
-    unpack(release('bookworm'), packages, making, /^(lib)?python3|^libyaml|^libexpat/),
-  )
-  const script = 'tar -c -C "$0" usr -C "$1"/lib/python3*/site-packages --transform "s,^patroni,opt/patroni," patroni'
-  return execFileSync('sh', ['-c', script, root, patroniFolder() ?? ''], { maxBuffer: 2 ** 30 })
-}
 
 const configuration = (name: string): string => `scope: orders
 name: ${name}
@@ -68,9 +54,9 @@ async function curl(from: DebianHost, method: string, url: string, body: unknown
 
 /** A Patroni cluster with TLS, a password and an allowlist on its REST API, on an etcd with authentication. */
 async function startPatroni(hosts: Hosts): Promise<ObservedCluster> {
-  const [dcs, archive] = [hosts.get('dcs'), programs()]
-  for (const host of hosts.all) await host.do('tar -x -C / --skip-old-files', archive)
-  await dcs.do(`systemd-run -u etcd etcd --data-dir /var/lib/etcd --unsafe-no-fsync --listen-client-urls http://${ETCD}:2379 --advertise-client-urls http://${ETCD}:2379
+  const dcs = hosts.get('dcs')
+  await installPatroni(hosts)
+  await dcs.do(`${startEtcd(ETCD)}
     mkdir /opt/tls && openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=orders -keyout /opt/tls/rest.key -out /opt/tls/rest.pem \\
       -addext subjectAltName=IP:${Object.values(MEMBERS).join(',IP:')} && cp -r /opt/tls .`)
   const etcd = async (path: string, body: unknown, token = ''): Promise<Record<string, unknown>> =>
@@ -88,9 +74,7 @@ async function startPatroni(hosts: Hosts): Promise<ObservedCluster> {
       'mv tls /opt && chown -R postgres /opt/tls && cat | install -o postgres -m 600 /dev/stdin /etc/patroni.yml',
       configuration(name),
     )
-    await host.do(
-      'systemd-run -u patroni --uid postgres -p KillMode=process -E PYTHONPATH=/opt python3 -m patroni /etc/patroni.yml',
-    )
+    await host.do(START_PATRONI)
   }
   const patroni: ObservedCluster['patroni'] = async (name, method, path, body) => {
     const text = await curl(dcs, method, `https://${MEMBERS[name]}:8008${path}`, body, '-u admin:rest')

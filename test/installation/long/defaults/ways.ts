@@ -1,0 +1,278 @@
+// Every way to get a cluster. Each sets only what it must, and returns when the cluster has a primary and a replica.
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { TestContext } from 'node:test'
+import { parse, stringify } from 'yaml'
+import { debianArchive } from '../../../../scripts/debian.mjs'
+import { ManagedCluster } from '../../../harness/operator/managed-cluster.ts'
+import { kubectl, type OperatorLab, startImageLab, startOperatorLab } from '../../../harness/operator/operator-lab.ts'
+import { sleep, until } from '../../../harness/wait.ts'
+import { execute, first, archive as image, prepare } from '../../containers.ts'
+import { stepOf } from '../../documents.ts'
+import { type DebianHost, debian, Hosts } from '../../hosts.ts'
+import { Account } from '../aws-account.ts'
+import { ANSIBLE, layCheckout, prepareAnsible, typeAt } from '../control-node.ts'
+import { installPatroni, START_PATRONI, startEtcd } from '../patroni-hosts.ts'
+import { CLUSTER } from '../playbook-lab.ts'
+import { HEAL_MS, hostsWithPackage, QUICK_START, start } from '../quick-hosts.ts'
+
+/** Runs a bash script. @returns what it printed, also if it failed */
+type Shell = (script: string) => Promise<string>
+
+export interface Running {
+  /** The agent's own account on the primary, where `psql` and `matriarchctl` need no options. */
+  readonly owner: Shell
+  /** A host that is no member, with this machine's programs. */
+  readonly stranger: Shell
+  /** Another account on the primary's host. A container has none. */
+  readonly neighbour: Shell | null
+  /** The addresses of the built-in Raft, if the cluster uses it. */
+  readonly raft: readonly string[] | null
+  /** The database and its access rules were there before Matriarch, and so are the user's. */
+  readonly isInherited?: true
+}
+
+const { MATRIARCH_BARE_DEBIAN: bareDebian = '' } = process.env
+const MEMBERS = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13' }
+const OUTSIDE = '192.0.2.21'
+const ADDRESSES = { ...MEMBERS, app1: OUTSIDE }
+const RAFT = Object.values(MEMBERS).map((address) => `${address}:2380`)
+
+const withOwnPasswords = (text: string): string => text.replaceAll('change-me-', 'own-password-')
+
+const accountOn =
+  (host: DebianHost, user: string): Shell =>
+  async (script) =>
+    (await host.tryTo(`cd /; runuser -u ${user} -- bash`, script)).output
+
+const strangerAt =
+  (host: DebianHost): Shell =>
+  async (script) =>
+    (await host.tryInNetwork(script)).output
+
+const here = (script: string, command = ['bash', '-c'], env = {}): Promise<string> =>
+  new Promise((resolve) => {
+    const [program = '', ...words] = command
+    const options = { timeout: HEAL_MS, env: { ...process.env, ...env } }
+    execFile(program, [...words, script], options, (_, stdout, stderr) => resolve(stdout + stderr))
+  })
+
+function closing(t: TestContext, hosts: Hosts | string): Hosts {
+  if (typeof hosts === 'string') throw new Error(`no hosts can be started here: ${hosts}`)
+  t.after(() => hosts.close())
+  return hosts
+}
+
+const membersOf = (hosts: Hosts): readonly DebianHost[] => Object.keys(MEMBERS).map((name) => hosts.get(name))
+
+function primaryAmong<T>(members: readonly T[], shellOf: (member: T) => Shell): Promise<T> {
+  const streams = `psql -XAtc "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"`
+  return until('a primary has all its replicas', 2 * HEAL_MS, async () => {
+    await sleep(1000)
+    for (const one of members) if ((await shellOf(one)(streams)) === `${members.length - 1}\n`) return one
+    return null
+  })
+}
+
+async function onHosts(members: readonly DebianHost[], outside: DebianHost, raft: Running['raft']): Promise<Running> {
+  const primary = await primaryAmong(members, (one) => accountOn(one, 'postgres'))
+  return {
+    owner: accountOn(primary, 'postgres'),
+    neighbour: accountOn(primary, 'nobody'),
+    stranger: strangerAt(outside),
+    raft,
+  }
+}
+
+const putFile = (host: DebianHost, text: string, path = '/etc/matriarch/patroni.yml'): Promise<string> =>
+  host.do(`cat | install -o postgres -m 600 /dev/stdin ${path}`, text)
+
+/** The least that a file must say. */
+const shortestFile = (name: string, address: string): string => `scope: orders
+name: ${name}
+restapi: {listen: '0.0.0.0:8008', connect_address: '${address}:8008'}
+etcd3: {host: '${OUTSIDE}:2379'}
+bootstrap:
+  dcs: {}
+  pg_hba: [host all all samenet scram-sha-256, host replication all samenet scram-sha-256]
+postgresql:
+  listen: 0.0.0.0:5432
+  connect_address: ${address}:5432
+  bin_dir: /usr/lib/postgresql/15/bin
+  data_dir: /var/lib/postgresql/orders
+  authentication: {superuser: {username: postgres, password: one}, replication: {username: replicator, password: two}}
+`
+
+async function hostsWithEtcd(t: TestContext): Promise<Hosts> {
+  const hosts = closing(t, await hostsWithPackage(ADDRESSES))
+  await installPatroni(hosts)
+  await hosts.get('app1').do(startEtcd(OUTSIDE))
+  for (const [name, address] of Object.entries(MEMBERS)) {
+    await putFile(hosts.get(name), shortestFile(name, address), '/etc/patroni.yml')
+    await hosts.get(name).do('ln -s /etc/patroni.yml /etc/matriarch/patroni.yml')
+  }
+  return hosts
+}
+
+async function handWritten(t: TestContext): Promise<Running> {
+  const hosts = await hostsWithEtcd(t)
+  for (const host of membersOf(hosts)) await host.do('systemctl start --no-block matriarch')
+  return onHosts(membersOf(hosts), hosts.get('app1'), null)
+}
+
+async function migrated(t: TestContext): Promise<Running> {
+  const hosts = await hostsWithEtcd(t)
+  for (const host of membersOf(hosts)) await host.do(START_PATRONI)
+  await onHosts(membersOf(hosts), hosts.get('app1'), null)
+  const patronictl = 'PYTHONPATH=/opt python3 -c "from patroni.ctl import ctl; ctl()" -c /etc/patroni.yml'
+  for (const host of membersOf(hosts)) {
+    await host.do(`set -e; ${patronictl} pause --wait; systemctl stop patroni; systemctl start matriarch`)
+    await until(`${host.name} is back`, HEAL_MS, async () => (await host.do('matriarchctl list')).includes(host.name))
+    await host.do(`${patronictl} resume --wait`)
+  }
+  return { ...(await onHosts(membersOf(hosts), hosts.get('app1'), null)), isInherited: true }
+}
+
+async function exampleFile(t: TestContext): Promise<Running> {
+  const hosts = closing(t, await hostsWithPackage(ADDRESSES))
+  const example = withOwnPasswords(readFileSync('examples/patroni.yml', 'utf8'))
+  for (const [name, address] of Object.entries(MEMBERS)) {
+    const own = (line: string): string => line.replace('db1', name).replace(MEMBERS.db1, address)
+    await putFile(hosts.get(name), example.replace(/^.* # \(\*\)$/gm, own))
+    await hosts.get(name).do('systemctl start --no-block matriarch')
+  }
+  return onHosts(membersOf(hosts), hosts.get('app1'), RAFT)
+}
+
+async function init(t: TestContext): Promise<Running> {
+  const hosts = closing(t, await hostsWithPackage(ADDRESSES))
+  const db1 = hosts.get('db1')
+  await db1.do(stepOf(QUICK_START, '3. Write the files')[0] ?? '')
+  await Promise.all(membersOf(hosts).map((host) => start(db1, host, `orders/${host.name}`)))
+  return onHosts(membersOf(hosts), hosts.get('app1'), RAFT)
+}
+
+async function playbook(t: TestContext): Promise<Running> {
+  const hosts = closing(t, await Hosts.boot(debian(bareDebian), ADDRESSES))
+  const home = mkdtempSync(join(tmpdir(), 'matriarch-ansible-'))
+  t.after(() => rmSync(home, { recursive: true, force: true }))
+  layCheckout(home)
+  await prepareAnsible(home, hosts, ANSIBLE.newest)
+  const inventory = parse(stepOf(QUICK_START, '## Three commands', 'yaml').join(''))
+  writeFileSync(join(home, 'inventory.yml'), stringify(inventory))
+  await hosts.get('db1').do('mkdir /srv/backups')
+  const { status, output } = await typeAt(hosts.get('app1'), home, CLUSTER)
+  if (status !== 0) throw new Error(output.slice(-5000))
+  return onHosts(membersOf(hosts), hosts.get('app1'), RAFT)
+}
+
+async function awsTemplate(t: TestContext): Promise<Running> {
+  const spare = { host1: '192.0.2.101', host2: '192.0.2.102', host3: '192.0.2.103' }
+  const account = new Account(
+    closing(t, await Hosts.boot(debian(debianArchive('trixie')), { client: OUTSIDE, ...spare })),
+  )
+  t.after(() => account.close())
+  await account.open()
+  for (const member of [1, 2, 3]) await account.newVolume(member)
+  await Promise.all([1, 2, 3].map((member) => account.launch(member)))
+  // The first start restarts the members for the backups.
+  for (const host of account.instances)
+    await until(`${host.name} is set up`, 3 * HEAL_MS, async () => {
+      await sleep(2000)
+      return /SubState=dead/.test(await host.do('systemctl show matriarch-aws -p SubState'))
+    })
+  return onHosts(account.instances, account.client, RAFT)
+}
+
+async function adopted(t: TestContext): Promise<Running> {
+  const hosts = closing(t, await hostsWithPackage(ADDRESSES))
+  const [db1, ...others] = [hosts.get('db1'), hosts.get('db2'), hosts.get('db3')]
+  await db1.do(`set -e; systemctl enable postgresql; test -d /etc/postgresql/15/main || pg_createcluster 15 main
+    systemctl start postgresql@15-main; matriarch adopt --cluster orders --yes; matriarchctl restart orders --force`)
+  for (const host of others)
+    await host.do('cat > db1.yml; matriarch adopt --join db1.yml --yes', await db1.do('cat /etc/matriarch/patroni.yml'))
+  return { ...(await onHosts(membersOf(hosts), hosts.get('app1'), RAFT)), isInherited: true }
+}
+
+async function compose(t: TestContext): Promise<Running> {
+  const file = parse(readFileSync('examples/compose.yaml', 'utf8'))
+  const variables = Object.entries<string>(file['x-member'].environment).map(([name, value]) => `"${name}=${value}"`)
+  const names = Object.entries(MEMBERS).map(([name, address]) => `${address} ${name}`)
+  // These containers share no volume, so each gets a copy of what the service `passwords` writes.
+  const volume = mkdtempSync(join(tmpdir(), 'matriarch-passwords-'))
+  t.after(() => rmSync(volume, { recursive: true }))
+  await here(`cd ${volume}; ${file.services.passwords.entrypoint.at(-1).replaceAll('$$', '$')}`)
+  const copies = readdirSync(volume).map(
+    (name) => `echo '${readFileSync(join(volume, name), 'utf8').trim()}' > ${name}`,
+  )
+  const command = `[ $(hostname) != app1 ] || exec sleep infinity
+    (mkdir /passwords; cd /passwords; ${copies.join('; ')})
+    printf '%s\\n' '127.0.0.1 localhost' '${names.join("' '")}' > /etc/hosts; set -- ${variables.join(' ')}\n${first}`
+  const hosts = closing(t, await Hosts.boot({ archive: image, prepare, first: command, isUp: null }, ADDRESSES))
+  const ownerOf = (container: DebianHost) => (script: string) => execute(container, `{ ${script}\n} 2>&1 || true`)
+  const primary = await primaryAmong(membersOf(hosts), ownerOf)
+  return { owner: ownerOf(primary), neighbour: null, stranger: strangerAt(hosts.get('app1')), raft: RAFT }
+}
+
+async function inPods({ lab }: OperatorLab, cluster: string): Promise<Running> {
+  const ownerOf = (pod: string) => async (script: string) => {
+    const command = `export PGHOST=/run/postgresql PGUSER=postgres; { ${script}\n} 2>&1 || true`
+    return (await lab.container(pod).run(['setpriv', '--reuid=101', 'bash', '-c', command], HEAL_MS)) ?? ''
+  }
+  const pods = [0, 1, 2].map((ordinal) => `${cluster}-${ordinal}`)
+  return { owner: ownerOf(await primaryAmong(pods, ownerOf)), neighbour: null, stranger: here, raft: null }
+}
+
+async function operator(t: TestContext): Promise<Running> {
+  const place = await startOperatorLab()
+  t.after(() => place.close())
+  const manifest = readFileSync('examples/operator/minimal-cluster.yaml', 'utf8')
+  await kubectl(place.lab.api, ['apply', '-f', '-'], manifest.replace("version: '17'", `version: '${place.major}'`))
+  await new ManagedCluster(place.lab, 'orders').settled()
+  return inPods(place, 'orders')
+}
+
+async function kubernetesExample(t: TestContext): Promise<Running> {
+  const place = await startImageLab()
+  t.after(() => place.close())
+  await place.lab.apply(withOwnPasswords(readFileSync('examples/kubernetes/cluster.yaml', 'utf8')))
+  return inPods(place, 'demo')
+}
+
+/** The demo listens only on loopback, so its stranger is another account. */
+async function demo(t: TestContext): Promise<Running> {
+  const child = spawn(process.execPath, ['.build/tools/demo.cjs'], { stdio: ['ignore', 'pipe', 'inherit'] })
+  t.after(() => child.kill('SIGINT') && once(child, 'close'))
+  let said = ''
+  child.stdout.on('data', (part: Buffer) => (said += part.toString()))
+  const path = await until('the demo names its files', HEAL_MS, () => /matriarchctl -c (\S+) list/.exec(said)?.[1])
+  const files = ['pg1', 'pg2', 'pg3'].map((name) => path.replace('pg1', name))
+  const ownerOf = (file: string): Shell => {
+    const { connect_address, authentication } = parse(readFileSync(file, 'utf8')).postgresql
+    const [PGHOST, PGPORT] = connect_address.split(':')
+    const login = { PGHOST, PGPORT, PGUSER: 'postgres', PGPASSWORD: authentication.superuser.password }
+    const env = { ...login, PATRONICTL_CONFIG_FILE: file, PATH: `${process.cwd()}/bin:${process.env['PATH']}` }
+    return (script) => here(script, undefined, env)
+  }
+  const other: Shell = (script) => here(`cd /; ${script}`, ['runuser', '-u', 'nobody', '--', 'bash', '-c'])
+  const raft = parse(readFileSync(path, 'utf8')).raft
+  const owner = ownerOf(await primaryAmong(files, ownerOf))
+  return { owner, neighbour: other, stranger: other, raft: [raft.self_addr, ...raft.partner_addrs] }
+}
+
+export const WAYS: Readonly<Record<string, (t: TestContext) => Promise<Running>>> = {
+  'a hand-written file': handWritten,
+  'a migration from Patroni': migrated,
+  'examples/patroni.yml': exampleFile,
+  'matriarch init': init,
+  'the playbook': playbook,
+  'the AWS template': awsTemplate,
+  'matriarch adopt': adopted,
+  'the image with examples/compose.yaml': compose,
+  'the operator': operator,
+  'examples/kubernetes': kubernetesExample,
+  'the demo': demo,
+}
