@@ -334,7 +334,7 @@ export const PROBLEMS = {
   },
   slot_unmanaged: {
     meaning:
-      'The primary has a logical slot that is not in `slots`. It does not survive a failover, and the agent drops it when it has been unused for `member_slots_ttl`.',
+      'The primary has a logical slot that is not in `slots`. It does not survive a failover, and the agent drops it if it is unused and its WAL fills the disk.',
     remedy: 'Add it to [`slots`](cdc.md), or to `ignore_slots` if its consumer can do without it after a failover.',
   },
   foreign_sender: {

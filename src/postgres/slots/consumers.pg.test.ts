@@ -51,11 +51,16 @@ function acknowledging(name: string): JsonObject {
   return { acknowledged_slot_gaps: { [name]: printLsn(record.lsn) } }
 }
 
-test('an unconfigured logical slot is kept with a warning, and is dropped after the ttl without a consumer, but only once its slot gap is recorded in the DCS', async () => {
+test('an unconfigured logical slot is kept with a warning, and is dropped if it is unused and crowds the disk, but only once its slot gap is recorded in the DCS', async () => {
   await create('debezium')
   await cycles(3, {})
   assert.equal(await has('debezium'), true)
-  assert.match(problem('slot_unmanaged'), /after 10 min without a consumer.*: debezium$/)
+  assert.match(problem('slot_unmanaged'), /A failover loses .*: debezium$/)
+  await cycles(3, {}, { ttlMs: 0 })
+  assert.deepEqual([await has('debezium'), problem('slot_gap')], [true, ''], 'the disk has room')
+  primary.walKeeper.crowdingSlot = 'debezium'
+  await cycles(3, {})
+  assert.equal(await has('debezium'), true, 'it was used a moment ago')
   await cycles(3, {}, { ttlMs: 0, isDcsWritable: false })
   assert.equal(await has('debezium'), true)
   await cycles(3, {}, { ttlMs: 0 })
@@ -63,9 +68,10 @@ test('an unconfigured logical slot is kept with a warning, and is dropped after 
   assert.equal(problem('slot_unmanaged'), '')
   assert.match(problem('slot_gap'), /debezium has a gap .* the agent dropped it/)
 
+  primary.walKeeper.crowdingSlot = null
   await create('debezium')
-  await cycles(3, {})
-  assert.equal(await has('debezium'), true, 'a new one has its own time')
+  await cycles(3, {}, { ttlMs: 0 })
+  assert.equal(await has('debezium'), true, 'the gap of its predecessor does not end a new one')
   assert.match(problem('slot_gap'), /debezium/)
   await cycles(1, acknowledging('debezium'))
   assert.deepEqual([problem('slot_gap'), stored], ['', {}])

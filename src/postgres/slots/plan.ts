@@ -151,8 +151,8 @@ function dropOrKeepSteps(slot: SlotFact, input: PlanInput): SlotStep[] {
 }
 
 /**
- * Whether a primary keeps a logical slot that a consumer has created for itself. Such a slot is dropped only after it has been unused for too long
- * and its gap has been published.
+ * Whether a primary keeps a logical slot that a consumer has created for itself. Such a slot is dropped only after it has expired and its gap has
+ * been published.
  */
 function awaitsItsConsumer(slot: SlotFact, { situation, observation, unmanaged }: PlanInput): boolean {
   if (slot.type !== 'logical' || observation.inRecovery || givesUpLogicalSlots(situation.settings)) return false

@@ -1,6 +1,4 @@
-import { spanText } from '../../cluster/text/quantities.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import { unusedLimitMs } from '../../config/slot-edit.ts'
 import type { Context } from '../context.ts'
 import { isOwnFailoverSlot, ownSlotFate } from './failover-slots.ts'
 import { gapText } from './gaps.ts'
@@ -66,8 +64,7 @@ export class SlotReports {
     this.#logNewErrors([...errors, ...active, ...unusable])
     problems.report('slot_unusable', unusable.join('; ') || null)
     const unmanaged = slotsWithStep('leave-unmanaged').toSorted().join(', ')
-    const limit = spanText(unusedLimitMs(input.situation.settings))
-    const warning = `The agent drops a logical slot that is not in slots after ${limit} without a consumer, and a failover loses it. Add to slots or ignore_slots: ${unmanaged}`
+    const warning = `A failover loses a logical slot that is not in slots, and the agent drops an unused one that fills the disk. Add to slots or ignore_slots: ${unmanaged}`
     // `problems.report` returns whether the problem is new, so each is logged once.
     if (problems.report('slot_unmanaged', unmanaged === '' ? null : warning)) log.warning(warning)
     // Only the leader reports gaps, which in a standby cluster is in recovery too.

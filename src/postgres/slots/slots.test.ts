@@ -475,10 +475,10 @@ test('a demoted cluster drops its logical slots, but not while its swap can be r
 test('a former primary publishes the logical slots that consumers had created on it, until the new primary has recorded a slot gap for them', () => {
   const unmanaged = new UnmanagedSlots()
   const seen = (inRecovery: boolean) => ({ at: 0, inRecovery, slots: [logical('l')] }) as unknown as Observation
-  unmanaged.trackUse(['l'], situation(), seen(false))
+  unmanaged.trackUse(['l'], null, situation(), seen(false))
   assert.deepEqual(unmanaged.leftBehind, {})
-  unmanaged.trackUse([], situation({ leader: 'node-2' }), seen(true))
+  unmanaged.trackUse([], null, situation({ leader: 'node-2' }), seen(true))
   assert.deepEqual(unmanaged.leftBehind, { l: 50 })
-  unmanaged.trackUse([], situation({ leader: 'node-2', records: { l: record({ gap: MISSING }) } }), seen(true))
+  unmanaged.trackUse([], null, situation({ leader: 'node-2', records: { l: record({ gap: MISSING }) } }), seen(true))
   assert.deepEqual(unmanaged.leftBehind, {})
 })

@@ -229,7 +229,7 @@ export class ServerSlots implements ReplicationSlots {
     const unmanagedNames = steps.flatMap((step) => (step.kind === 'leave-unmanaged' ? [step.name] : []))
     // With `keepsAll` the plan considers no drops, so it does not say which of a primary's slots are unmanaged.
     if (!awaitsPromotion(situation) && (observation.inRecovery || !keepsAll))
-      unmanaged.trackUse(unmanagedNames, situation, observation)
+      unmanaged.trackUse(unmanagedNames, this.#parts.givenUp.crowdingSlot, situation, observation)
     const failures = await this.#steps.performAll(steps, signal)
     this.#reports.report(input, steps, errors, failures)
     const dropped = steps.flatMap((step) => (step.kind === 'drop' ? [step.name] : []))

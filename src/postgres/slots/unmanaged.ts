@@ -15,9 +15,9 @@ interface LastUse {
 }
 
 /**
- * Tracks "unmanaged" slots: logical slots that consumers created on the primary, and that are not in the configuration's `slots`. An abandoned one
- * would retain WAL for ever, so it is dropped after `unusedLimitMs` without use. An inactive slot is not dropped sooner, because a consumer that
- * takes its first snapshot, or polls with SQL, is hardly ever seen connected.
+ * Tracks "unmanaged" slots: logical slots that consumers created on the primary, and that are not in the configuration's `slots`. Dropping one
+ * costs its consumer changes, so it expires only if its WAL crowds the disk or the user has removed its entry, and only after `unusedLimitMs` without
+ * use: a consumer that takes its first snapshot, or polls with SQL, is hardly ever seen connected.
  * Invariant: the primary drops such a slot only after the DCS has its gap, the record that its consumer has lost changes, so no crash in between can
  * hide the loss.
  */
@@ -32,7 +32,6 @@ export class UnmanagedSlots {
   #expired: readonly string[] = []
   #isPrimary = true
 
-  /** Slots that have been unused for too long. */
   get expired(): readonly string[] {
     return this.#expired
   }
@@ -75,7 +74,12 @@ export class UnmanagedSlots {
    * Updates the time of each slot's last use, and finds the expired ones. A slot counts as used if it is active or has advanced.
    * @param kept the unmanaged slots that the plan of this cycle has left alone
    */
-  trackUse(kept: readonly string[], { view, settings }: SlotSituation, seen: Observation): void {
+  trackUse(
+    kept: readonly string[],
+    crowding: string | null,
+    { view, settings }: SlotSituation,
+    seen: Observation,
+  ): void {
     this.#isPrimary = !seen.inRecovery
     // A primary forgets a slot that it no longer keeps. A former primary remembers it for `leftBehind` until the DCS has a record of it, or the DBA
     // has accepted its gap (`isGapAcknowledged`). A member of a standby cluster forgets it at once.
@@ -89,7 +93,15 @@ export class UnmanagedSlots {
       if (active || this.#lastUses.get(name)?.position !== position) this.#lastUses.set(name, { position, at: seen.at })
     }
     const unusedMs = (name: string): number => elapsedMs(this.#lastUses.get(name)?.at ?? seen.at, seen.at)
-    this.#expired = kept.filter((name) => unusedMs(name) >= unusedLimitMs(settings))
+    // A slot has a record if it has lost its entry, or if its drop has begun. One that was created after the gap is another slot.
+    const isRecorded = ({ name, restartLsn }: SlotFact): boolean => {
+      const record = entryForSlot(view.status.logicalSlots, name)
+      return record !== undefined && (!record.gap || (restartLsn ?? 0) < record.gap.at)
+    }
+    this.#expired = seen.slots
+      .filter((slot) => kept.includes(slot.name) && (slot.name === crowding || isRecorded(slot)))
+      .map(({ name }) => name)
+      .filter((name) => unusedMs(name) >= unusedLimitMs(settings))
   }
 }
 

@@ -35,6 +35,7 @@ function cycle(
   const records = slotRecords({ name: 'n1', known, settings, seen, beforePromotion: null })
   const givenUp = {
     slotsToGiveUp: more.slotsToGiveUp ? ['s'] : [],
+    crowdingSlot: null,
     dropped: new Map(more.dropped ? [['s', lsn(950)]] : []),
   }
   return parseSlotRecords(printSlotRecords(withGapsOfGivenUpSlots(records, givenUp, settings, seen)))

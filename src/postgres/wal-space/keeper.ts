@@ -95,6 +95,7 @@ export class WalKeeper implements GivenUpSlots {
    * that gap in the DCS.
    */
   slotsToGiveUp: readonly string[] = []
+  crowdingSlot: string | null = null
   /** The logical slots that this agent has dropped, each with the server's WAL position at that time. */
   readonly dropped = new Map<string, Lsn>()
   #retention: WalRetention | null = null
@@ -171,6 +172,7 @@ export class WalKeeper implements GivenUpSlots {
     this.#slotStandstills.clear()
     this.#lastFacts = null
     this.slotsToGiveUp = []
+    this.crowdingSlot = null
     this.#retention = null
     for (const code of ['wal_retained', 'slot_given_up'] as const) this.#parts.problems.report(code, null)
   }
@@ -192,6 +194,8 @@ export class WalKeeper implements GivenUpSlots {
     const verdict = judgeWalSpace(facts)
     const expendable = verdict.giveUp.filter(({ standing }) => standing === 'expendable' && !users.inRecovery)
     this.slotsToGiveUp = expendable.map(({ slot }) => slot.name)
+    const { heldBytes, roomBytes } = verdict
+    this.crowdingSlot = verdict.holder?.kind === 'slot' && heldBytes >= roomBytes ? verdict.holder.slot.name : null
     this.#report(facts, verdict, host)
     for (const holder of verdict.giveUp) {
       const { name, position } = holder.slot

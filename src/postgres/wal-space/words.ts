@@ -20,7 +20,7 @@ const SLOT_ADVICE: Readonly<Record<SlotStanding, string>> = {
   paused: 'No slot is given up while the cluster is paused. Start its consumer, resume, or enlarge the disk',
   permanent:
     'Start its consumer, or enlarge the disk. If the consumer can be resynchronized, set expendable: true for it in slots',
-  foreign: 'The agent never gives this slot up. Start its consumer, or enlarge the disk',
+  foreign: 'Start its consumer, drop the slot if it has none, or enlarge the disk',
 }
 
 const ADVICE = {

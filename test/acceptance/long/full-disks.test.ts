@@ -9,7 +9,7 @@ import { Disk } from '../../harness/disk.ts'
 import { armedPrimary } from '../../harness/fast-failover.ts'
 import type { Member } from '../../harness/member.ts'
 import { giveTo, serverUser } from '../../harness/server-user.ts'
-import { until } from '../../harness/wait.ts'
+import { sleep, until } from '../../harness/wait.ts'
 import { Runbook } from '../../support/runbook.ts'
 import {
   DISK_LIMIT_MS,
@@ -82,6 +82,30 @@ test(
       assert.equal(await slotsReady(cluster, ['cdc']), primary)
     })
   },
+)
+
+test(
+  "a consumer's own logical slot outlasts member_slots_ttl, and is dropped with a gap before its WAL fills the disk",
+  OPTIONS,
+  (t) =>
+    onSmallDisks(
+      { ...ALONE, dcs: { ...ALONE.dcs, member_slots_ttl: 0 }, parameters: { wal_level: 'logical' } },
+      async (cluster) => {
+        const primary = await cluster.healthy(DISK_LIMIT_MS)
+        await primary.sql("SELECT pg_create_logical_replication_slot('debezium', 'pgoutput')")
+        await statusMatches(cluster, /A failover loses .*debezium/)
+        // The limit is at least `ttl`, which is 30 s here.
+        await sleep(40_000)
+        assert.deepEqual(await slotNames(primary), ['debezium'])
+        await until('the slot is dropped', DISK_LIMIT_MS, async () => {
+          t.diagnostic(`least free: ${await writeWal(cluster, primary, DISK_MB / 10)} MB`)
+          await sleep(4000)
+          return (await slotNames(primary)).length === 0
+        })
+        await statusMatches(cluster, /debezium has a gap .* it was unused/)
+        await writeWal(cluster, primary, 2 * DISK_MB)
+      },
+    ),
 )
 
 const ARCHIVING = { archive_mode: 'on', archive_command: 'true' }
