@@ -4,8 +4,10 @@ import type { Config } from '../config/types.ts'
 import type { HeartbeatClient } from '../http/heartbeat-client.ts'
 import { createPeers, type PeersDeps } from '../peers/peers.ts'
 import { RoundTrips } from '../peers/round-trips.ts'
+import { askSiteAgent } from '../peers/site-agents.ts'
 import { aborted } from '../ports/clock.ts'
 import type { Insight } from '../ports/insight.ts'
+import type { SiteAgents } from '../ports/other-site.ts'
 import type { Peers } from '../ports/peers.ts'
 
 /** Calls the other members with the credentials and certificates that are configured now. */
@@ -34,6 +36,7 @@ export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
     this.#peers.endFailsafe(member, farewell, budget)
   readonly probe: Peers['probe'] = (member, question, budget) => this.#peers.probe(member, question, budget)
   readonly rehearse: Peers['rehearse'] = (member, upstream, budget) => this.#peers.rehearse(member, upstream, budget)
+  readonly siteStatement: SiteAgents['siteStatement'] = (apiUrl, budget) => askSiteAgent(this.ask, apiUrl, budget)
   readonly isAlive: Peers['isAlive'] = (apiUrl, budget) => this.#peers.isAlive(apiUrl, budget)
   readonly ask: Insight['ask'] = (apiUrl, request, budget) => this.#peers.ask(apiUrl, request, budget)
   readonly heartbeat: HeartbeatClient['post'] = (apiUrl, body, budget) => this.#peers.heartbeat(apiUrl, body, budget)

@@ -11,6 +11,7 @@ const TOP = {
   strict_mode_suspended: true,
   joining_hosts: ['192.0.2.14'],
   removed_members: ['db-2'],
+  site_promotion: { number: 7 },
   cluster_swap: { id: 'a' },
   former_standby_cluster: { restore_command: 'fetch' },
 }
@@ -22,9 +23,9 @@ const STORED = {
   backup: { full: 'daily 01:00', storage_id: 'new' },
 }
 
-test('31 keys of the dynamic configuration are state', () => {
+test('the dynamic configuration has 32 keys that are state', () => {
   const dynamic = KEYS.filter(({ path }) => path.startsWith(`${DYNAMIC}.`))
-  assert.equal(dynamic.filter(({ path }) => isState(path.split('.').slice(2))).length, 31)
+  assert.equal(dynamic.filter(({ path }) => isState(path.split('.').slice(2))).length, 32)
 })
 
 for (const [way, change] of Object.entries({ withStoredState, patchedConfig, editedConfig })) {
@@ -63,4 +64,10 @@ test('the editor removes only what the manual tells a person to remove', () => {
   const { cluster_swap: _swap, strict_mode_suspended: _suspended, ...rest } = STORED
   assert.deepEqual(editedConfig(STORED, rest), rest)
   assert.deepEqual(editedConfig(STORED, SETTINGS), STORED)
+})
+
+test('the patch that promotes a site may store its record, but a saved copy does not bring an old one back', () => {
+  const site_promotion = { number: 9, kind: 'drill' }
+  assert.deepEqual(patchedConfig(STORED, { standby_cluster: null, site_promotion })['site_promotion'], site_promotion)
+  assert.deepEqual(patchedConfig(STORED, { ttl: 30, site_promotion }), STORED)
 })

@@ -25,6 +25,7 @@ const STATE: readonly StateKey[] = [
   { path: ['removed_members'] },
   { path: ['cluster_swap'], isRemovedByHand: true },
   { path: ['former_standby_cluster'] },
+  { path: ['site_promotion'] },
   { path: ['standby_cluster', 'rejoined'] },
   { path: ['standby_cluster', 'upgraded'] },
   { path: ['backup', 'storage_id'], returnsWithSection: true },
@@ -52,9 +53,12 @@ export function patchedConfig(stored: JsonObject, patch: JsonObject): JsonObject
   const isOnlyState = Object.entries(patch).every(
     ([key, value]) => isState([key]) || (isObject(value) && Object.keys(value).every((inner) => isState([key, inner]))),
   )
+  // `promote-cluster` stores its record in the patch that promotes. No saved copy has a null for `standby_cluster`.
+  const record = patch['standby_cluster'] === null ? patch['site_promotion'] : undefined
   if (isOnlyState) return merged
   const nulled = STATE.filter(({ path }) => at(patch, path) === null)
-  return withStoredState(without(stored, nulled), merged)
+  const patched = withStoredState(without(stored, nulled), merged)
+  return isObject(record) ? { ...patched, site_promotion: record } : patched
 }
 
 /** Takes the text of an editor, which may be a pasted copy. It removes state only in an edit that does nothing else. */

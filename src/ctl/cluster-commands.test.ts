@@ -252,7 +252,8 @@ test('promote-cluster sets partner_site.expect_backups and suggests backups --se
     world.answer = () => answered(200, '{}')
     world.onWait = () => void world.clusters.set('orders', ORDERS)
     const { code, err } = await world.run('promote-cluster', '--force')
-    return [code, world.sent[0]?.body, err.includes('matriarchctl backups --setup')]
+    const { site_promotion: _, ...body } = world.sent.find(({ method }) => method === 'PATCH')?.body ?? {}
+    return [code, body, err.includes('matriarchctl backups --setup')]
   }
   const marked = { standby_cluster: null, partner_site: { host: 'east', expect_backups: true } }
   assert.deepEqual(await promoted({ partner_site: { host: 'east' } }), [0, marked, true])

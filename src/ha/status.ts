@@ -9,6 +9,7 @@ import { isVersionBelow } from '../cluster/keys/member.ts'
 import { type LastLeader, NO_STATUS, type Status, withRemovedSlots, withSlotRecords } from '../cluster/keys/status.ts'
 import { parsePartnerSite, serversOf } from '../cluster/partner-site.ts'
 import { removedSlotRecords } from '../cluster/removed-slots.ts'
+import { sitePromotion } from '../cluster/site-promotion.ts'
 import { oldestUnarchived } from '../cluster/wal/archiving.ts'
 import { type Lsn, ZERO_LSN } from '../cluster/wal/lsn.ts'
 import { highestCredible, type Timeline, timeline, UNKNOWN_TIMELINE } from '../cluster/wal/timeline.ts'
@@ -60,6 +61,7 @@ async function currentStatus(c: StatusScope, hasHistory = false): Promise<Status
     ),
     ...highestTimelineField(c, c.view.status, seen.timeline),
     ...followedTimelineField(followedTimeline(c, seen)),
+    ...partnerField(c),
     ...lastFailovers(c.view.status),
     // A winner that fails before its promotion ends has not moved the cluster to its site.
     ...currentSiteField(seen.inRecovery && !c.settings.standbyCluster ? c.view.status.currentSite : c.identity().site),
@@ -181,6 +183,14 @@ function followedTimelineField(followedTimeline: Timeline | undefined): Pick<Sta
   return followedTimeline === undefined ? {} : { followedTimeline }
 }
 
+/** How the partner site looks. `source` stays until the promotion of this site is recorded (site/watch.ts). */
+function partnerField({ view, settings, memory }: StatusScope): Pick<Status, 'partner'> {
+  const [stored, document] = [view.status.partner, view.config?.document ?? {}]
+  const isSource = settings.standbyCluster || (stored?.was === 'source' && sitePromotion(document).kind === null)
+  const partner = isSource ? ({ was: 'source' } as const) : (memory.partner.watch?.seen ?? stored)
+  return partner && parsePartnerSite(document['partner_site']) ? { partner } : {}
+}
+
 function onlyPermanent(c: Pick<Cycle, 'name' | 'settings'>, slots: Record<string, Lsn>): Record<string, Lsn> {
   const own = slotName(c.name)
   return Object.fromEntries(Object.entries(slots).filter(([name]) => name === own || name in c.settings.permanentSlots))
@@ -213,6 +223,7 @@ export async function writeLastLsn(
     ...withRemovedSlots(stored?.removedSlots),
     ...highestTimelineField(ha, stored ?? NO_STATUS, UNKNOWN_TIMELINE),
     ...followedTimelineField(stored?.followedTimeline),
+    ...(stored?.partner && { partner: stored.partner }),
     ...lastFailovers(stored ?? NO_STATUS),
     ...currentSiteField(stored?.currentSite),
     ...(stored?.leader ? { leader: { ...stored.leader, ...(records && { hasRecordedSlots: true }) } } : {}),

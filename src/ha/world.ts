@@ -15,6 +15,7 @@ import type { Dcs } from '../ports/dcs.ts'
 import type { Fence } from '../ports/fence.ts'
 import type { Journal } from '../ports/journal.ts'
 import type { Log } from '../ports/log.ts'
+import type { SiteAgents, SiteSql } from '../ports/other-site.ts'
 import type { FastFailoverHooks } from '../ports/peer-lease.ts'
 import type { Peers } from '../ports/peers.ts'
 import type { PostgresPorts } from '../ports/postgres.ts'
@@ -62,6 +63,9 @@ export interface Identity {
 
 /** The HA core of one agent: its interfaces to the outside (`World`), the agent's memory, and the work that runs beside the loop. */
 export interface Ha extends World {
+  /** Only a real agent can read the partner site's record. A simulated one acts as beside a partner that tells nothing. */
+  readonly siteSql?: SiteSql
+  readonly peers: Peers & Partial<SiteAgents>
   readonly memory: Memory
   readonly actions: LongActions
   readonly mutex: Mutex

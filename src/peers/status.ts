@@ -26,11 +26,11 @@ export function readPeerStatus(name: string, body: string): PeerStatus {
   // overlook a primary, whatever its name.
   const isPrimary = status.kind === 'reachable' && !status.inRecovery
   if (whyFromWrongMember(name, document) !== null) return isPrimary ? status : { kind: 'unreachable', name }
-  const record = isObject(document) ? document['partner_record'] : undefined
+  const record = isObject(document) ? parsePartnerRecord(document['partner_record']) : null
   const heardTimeline = isObject(document) ? heardIn(document) : null
   return {
     ...status,
-    ...(record === undefined ? {} : { partnerRecord: parsePartnerRecord(record) }),
+    ...(record ? { partnerRecord: record } : {}),
     ...(heardTimeline ? { heardTimeline } : {}),
   }
 }

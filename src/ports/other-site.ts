@@ -3,6 +3,8 @@
  * site's PostgreSQL servers, so that `status` and the metrics can show the lag and any fault.
  */
 import type { ServerAddress } from '../cluster/partner-site.ts'
+import type { SiteNote, SiteStatement } from '../cluster/site-promotion.ts'
+import type { Budget } from './clock.ts'
 
 /** What one PostgreSQL server of the other site has said. `address` is its `host:port`. */
 export type SiteAnswer = { readonly address: string } & (
@@ -21,8 +23,21 @@ export type SiteAnswer = { readonly address: string } & (
 
 /** Asks the servers of the other site directly, so their agents may be of any release. */
 export interface SiteServers {
-  /** Asks all servers at once, within a few seconds. Connections to servers that are not in the list are closed. */
-  ask(servers: readonly ServerAddress[], signal: AbortSignal): Promise<readonly SiteAnswer[]>
+  /** Asks all servers at once, within a few seconds. Connections to servers that are not in the list are closed, and the others carry the note. */
+  ask(servers: readonly ServerAddress[], signal: AbortSignal, note?: SiteNote): Promise<readonly SiteAnswer[]>
+}
+
+export interface SiteAgents {
+  /** Asks an agent of the other site about that site. `null`: it does not answer, or cannot read its DCS. */
+  siteStatement(apiUrl: string, budget: Budget): Promise<SiteStatement | null>
+}
+
+/** How a site learns of the other's promotion through PostgreSQL. */
+export interface SiteSql {
+  /** Reads the dynamic configuration that the agent of this server has saved. `null`: the server is no primary, or does not tell it. */
+  statementOf(server: ServerAddress, budget: Budget): Promise<SiteStatement | null>
+  /** What the other site's leader has said on the local server in the last seconds. */
+  notes(signal: AbortSignal): Promise<readonly SiteNote[]>
 }
 
 /**

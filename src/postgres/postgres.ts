@@ -16,7 +16,7 @@ import { dataDirectoryModes, errorText } from './files.ts'
 import { Lifecycle, type LifecycleHooks } from './lifecycle/lifecycle.ts'
 import { GuardSessions } from './monitoring/echo-sessions.ts'
 import { LocalProbes } from './monitoring/probes.ts'
-import { OtherSiteServers } from './monitoring/site-servers.ts'
+import { OtherSiteServers, siteSql } from './monitoring/site-servers.ts'
 import { WatchedServer } from './processes/watched-server.ts'
 import { TimelineLimit } from './restore-command/timeline-limit.ts'
 import { ArchivedTimelines } from './restore-command/timelines.ts'
@@ -154,6 +154,7 @@ function createPorts(context: Context) {
     walKeeper,
     configuration,
     archiveWatch,
+    siteSql: siteSql(context, sql),
     timelineLimit,
   }
 }

@@ -56,6 +56,7 @@ class Sites {
     const ha = {
       clock: this.clock,
       wake: () => this.wakes++,
+      identity: () => ({ apiUrl: 'https://here1:8008/patroni' }),
       sql: { serverVersion: 170_004, observeNow: async () => ({ kind: 'observed', observation: this.#observation() }) },
       get memory() {
         return memory()

@@ -1,4 +1,5 @@
 import { type PartnerSite, parsePartnerSite, type ServerAddress, serversOf } from '../../cluster/partner-site.ts'
+import { apiOf, sitePromotion } from '../../cluster/site-promotion.ts'
 import { type LocalReplicationEnd, OtherSiteWatch } from '../../diagnostics/status/sites/other-site-watch.ts'
 import { isLeader } from '../../ha/lease/lease.ts'
 import { askPartnerAgainNow, whySiteWouldClose } from '../../ha/site/watch.ts'
@@ -15,7 +16,7 @@ import type { Job, TaskOutcome } from '../../ports/scheduler.ts'
 const ROUND_PAUSE_MS = 3000
 const LOCAL_QUERY_LIMIT_MS = 2000
 
-type Scope = Pick<Ha, 'memory' | 'clock' | 'sql' | 'wake'>
+type Scope = Pick<Ha, 'memory' | 'clock' | 'sql' | 'wake' | 'identity'>
 
 /**
  * Lets the leader of a cluster with `partner_site` poll the other site's servers, for the lag and the faults in `status` and the metrics. When
@@ -80,7 +81,9 @@ export class OtherSite {
     const at = clock.now()
     // In either site, the primary's WAL position is read before the standby's, so that WAL written in between does not count as lag.
     const before = source ? null : await this.#observeLocalServer(signal)
-    const answers = await this.#servers.ask(servers, signal)
+    const { kind, number } = sitePromotion(memory.store.dynamicConfig)
+    const says = source ? 'standby' : kind === 'production' ? number : 0
+    const answers = await this.#servers.ask(servers, signal, { api: apiOf(this.#ha.identity().apiUrl), says })
     const after = source ? await this.#observeLocalServer(signal) : null
     const kinds = answers.map(({ address, kind }) => `${address} ${kind}`).join()
     if (kinds !== this.#lastAnswerKinds) askPartnerAgainNow(this.#ha)

@@ -1,3 +1,4 @@
+import { parseSeenPartner, type SeenPartner } from '../site-promotion.ts'
 import { isObject, type Json, type JsonObject, parseJson } from '../text/json.ts'
 import { type Lsn, parseLsn, ZERO_LSN } from '../wal/lsn.ts'
 import { parseTimeline, type Timeline } from '../wal/timeline.ts'
@@ -34,6 +35,8 @@ export interface Status {
    * this timeline by that promotion and not by a failover. Only a cluster with `partner_site` has it, and Patroni drops it.
    */
   readonly followedTimeline?: Timeline
+  /** How the partner site looked to the leader. Only a cluster with `partner_site` has it, and Patroni and 5.6 drop it. */
+  readonly partner?: SeenPartner
   /** A stalled primary last gave up the lock at this time, in seconds since 1970. Each new leader keeps the value, but Patroni drops it. */
   readonly stallFailoverAt?: number
   /** This is like `stallFailoverAt`, for a crashed primary that gave up the lock instead of running crash recovery. */
@@ -97,6 +100,7 @@ export function parseStatus(stored: StoredValue | undefined, legacy: string | un
     ...withRemovedSlots(parseSlotRecords(parsed['removed_slots'])),
     ...(timeline === null ? {} : { timeline }),
     ...(followedTimeline === null ? {} : { followedTimeline }),
+    ...(parsed['partner'] === undefined ? {} : { partner: parseSeenPartner(parsed['partner']) }),
     ...(typeof parsed['stall_failover_at'] === 'number' ? { stallFailoverAt: parsed['stall_failover_at'] } : {}),
     ...(typeof parsed['crash_failover_at'] === 'number' ? { crashFailoverAt: parsed['crash_failover_at'] } : {}),
     ...(leader === null ? {} : { leader }),
@@ -185,6 +189,7 @@ export function printStatus(status: Status): JsonObject {
     ...(status.removedSlots === undefined ? {} : { removed_slots: printSlotRecords(status.removedSlots) }),
     ...(status.timeline === undefined ? {} : { timeline: status.timeline }),
     ...(status.followedTimeline === undefined ? {} : { followed_timeline: status.followedTimeline }),
+    ...(status.partner === undefined ? {} : { partner: { ...status.partner } }),
     ...(status.stallFailoverAt === undefined ? {} : { stall_failover_at: status.stallFailoverAt }),
     ...(status.crashFailoverAt === undefined ? {} : { crash_failover_at: status.crashFailoverAt }),
     ...(status.leader === undefined ? {} : { last_leader: printLastLeader(status.leader) }),

@@ -63,6 +63,8 @@ function exposureOf(path: Path, value: Json): Exposure {
       // A method without a section is run as a command.
       if (key === 'create_replica_methods') return 'visible'
       return plainIf(key === 'host' ? /^[-\w.,:[\]/ ]*$/.test(textForm(value)) : PLAIN_OF_SITE.includes(key))
+    case 'site_promotion':
+      return plainIf(key === 'number' || key === 'kind')
     case 'routing':
       return plainIf(Object.hasOwn(ROUTING_SETTINGS, key))
     case 'backup':
@@ -80,7 +82,7 @@ function exposureOf(path: Path, value: Json): Exposure {
 }
 
 const SECTIONS = words(
-  'postgresql postgresql.parameters standby_cluster former_standby_cluster partner_site routing backup upgrade upgrade_in_place',
+  'postgresql postgresql.parameters standby_cluster former_standby_cluster partner_site site_promotion routing backup upgrade upgrade_in_place',
 )
 
 /** Any other mapping counts as one value, because its keys could hold a command or a secret too. */

@@ -93,6 +93,10 @@ export const CLUSTER_KEYS: readonly Key[] = [
   }),
   ...section('bootstrap.dcs', 'reload', {
     cluster_swap: ['Written by `matriarchctl swap-clusters` while it runs.', { type: 'mapping' }],
+    site_promotion: [
+      'Written by `matriarchctl promote-cluster` and the agents: the `number` of the last promotion of a site, and its `kind`, which is `production`, `drill` or `unstated`.',
+      { type: 'mapping' },
+    ],
     former_standby_cluster: [
       'Settings of `standby_cluster` that `swap-clusters` keeps for the way back.',
       { type: 'mapping' },

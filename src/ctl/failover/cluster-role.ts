@@ -17,6 +17,7 @@ import type { Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
 import { confirm } from '../term/prompts.ts'
 import { printSeconds } from '../term/time-text.ts'
+import { canBecomeProduction, type Purpose, promotionRecord } from './promotion-record.ts'
 
 export interface RoleChange {
   readonly action: 'demote' | 'promote'
@@ -24,6 +25,8 @@ export interface RoleChange {
   /** The new section `standby_cluster`, or `null` to remove it. */
   readonly standbyCluster: JsonObject | null
   readonly force: boolean
+  /** What the user has said that a promotion is for. */
+  readonly purpose?: Purpose | null
 }
 
 const POLL_MS = 1000
@@ -40,8 +43,12 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
   const leader = lockOwner(group.view)
   if (leader === null) throw new CtlError(`Cluster has no leader, ${noun} is not possible`)
   const target = action === 'demote' ? 'standby_leader' : 'primary'
-  if (leaderMember(group.view)?.data.role === target) throw new CtlError('Cluster is already in the required state')
+  const purpose = change.purpose ?? null
+  const isRestated = action === 'promote' && canBecomeProduction(group, purpose)
+  if (leaderMember(group.view)?.data.role === target && !isRestated)
+    throw new CtlError('Cluster is already in the required state')
   await refuseForeignSource(session, group, change)
+  const record = action === 'promote' ? await promotionRecord(session, cluster, group, purpose) : null
   terminal.write(`Current cluster topology\n${await memberTable(before)}`)
   // A swap is the planned exchange of roles between a primary cluster and its standby cluster (`swap-clusters`).
   const swap = group.settings.clusterSwap
@@ -58,8 +65,12 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
     )
   if (!force && !(await confirm(terminal, `Are you sure you want to ${action} ${cluster} cluster?`)))
     throw new CtlError(`Aborted cluster ${noun}`)
-  await patchStandbySection(session, group, leader, change)
+  await patchStandbySection(session, group, leader, change, record)
   await awaitNewRole(session, { ...change, target, leader })
+  if (record?.['kind'] === 'drill')
+    session.log.warning(
+      `This is a drill, so the other site stays open. To make ${cluster} production, run promote-cluster --production`,
+    )
   const reminder = action === 'promote' ? backupReminder(cluster, group.view.config?.document ?? {}) : null
   if (reminder !== null) session.log.warning(reminder)
 }
@@ -89,13 +100,14 @@ async function patchStandbySection(
   group: Group,
   leader: string,
   { action, cluster, standbyCluster }: RoleChange,
+  record: JsonObject | null,
 ): Promise<void> {
   const failed = `Failed to ${action} ${cluster} cluster`
   const member = memberNamed(group.view, leader)
   if (!member) throw new CtlError(`${failed}: the leader ${leader} has no member key`)
   // A promotion of a site with a partner also sets `partner_site.expect_backups`, unless it is set, so that `status` reports missing backups.
   const mark = action === 'promote' ? promotionMark(group.view.config?.document ?? {}) : {}
-  const body = { standby_cluster: standbyCluster, ...mark }
+  const body = { standby_cluster: standbyCluster, ...mark, ...(record && { site_promotion: record }) }
   const call = { method: 'PATCH', endpoint: 'config', body, limitMs: QUICK_MS } as const
   const answer = await callMember(session, { name: leader, member }, call)
   if (answer.kind !== 'answered') throw new CtlError(`${failed}: ${answer.reason}`)

@@ -20,6 +20,7 @@ import { closesSite } from '../../cluster/reports/member-problem.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { needsMoreLocks, withDoubledLocks } from '../../cluster/settings/lock-table.ts'
 import { permanentSlotsKey } from '../../cluster/settings/settings.ts'
+import { withoutPromotionKind } from '../../cluster/site-promotion.ts'
 import { isObject, type JsonObject, sectionOf } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { at } from '../../config/document-path.ts'
@@ -171,7 +172,10 @@ export function rejoiningDocument(
     ['cluster_swap'],
   ]
   return {
-    ...removed.reduce((rest, path) => mergePatch(rest, removalPatch(path)), mergePatch(document, slots)),
+    ...removed.reduce(
+      (rest, path) => mergePatch(rest, removalPatch(path)),
+      mergePatch(withoutPromotionKind(document), slots),
+    ),
     standby_cluster: {
       host,
       port: /^\d+$/.test(port) ? Number(port) : port,

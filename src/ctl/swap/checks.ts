@@ -69,6 +69,7 @@ const UNCOMPARED_KEYS = [
   'former_standby_cluster',
   'cluster_swap',
   'partner_site',
+  'site_promotion',
   'slots',
   'pause',
 ]

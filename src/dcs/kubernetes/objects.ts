@@ -130,6 +130,7 @@ export function annotationsFor(key: string, text: string | null): AnnotationChan
         'removed_slots',
         'timeline',
         'followed_timeline',
+        'partner',
         'stall_failover_at',
         'crash_failover_at',
         'last_leader',
@@ -173,6 +174,7 @@ function statusText(annotations: Annotations): string | undefined {
     current_site: site,
     timeline,
     followed_timeline: followed,
+    partner,
     last_leader: leader,
   } = annotations
   const shutdown = annotations['shutdown_lsn']
@@ -187,6 +189,7 @@ function statusText(annotations: Annotations): string | undefined {
     ...(removed === undefined ? {} : { removed_slots: parseJson(removed) ?? removed }),
     ...(timeline === undefined ? {} : { timeline: parseInteger(timeline) ?? timeline }),
     ...(followed === undefined ? {} : { followed_timeline: parseInteger(followed) ?? followed }),
+    ...(partner === undefined ? {} : { partner: parseJson(partner) ?? partner }),
     ...(stalledAt === undefined ? {} : { stall_failover_at: parseInteger(stalledAt) ?? stalledAt }),
     ...(crashedAt === undefined ? {} : { crash_failover_at: parseInteger(crashedAt) ?? crashedAt }),
     ...(leader === undefined ? {} : { last_leader: parseJson(leader) ?? leader }),

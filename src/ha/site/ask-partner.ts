@@ -4,17 +4,29 @@
  */
 import { type ServerAddress, upgradeSystems } from '../../cluster/partner-site.ts'
 import { WAITS } from '../../cluster/reports/waits.ts'
+import { agentUrls, apiOf, type SiteStatement, sitePromotion } from '../../cluster/site-promotion.ts'
 import { localTimeMs } from '../../cluster/text/timestamp.ts'
 import { controlTimeline } from '../../cluster/wal/timeline.ts'
 import { withBudget } from '../../ports/clock.ts'
-import type { Finding } from '../state/partner.ts'
+import type { Finding, Word } from '../state/partner.ts'
 import { serverAt } from '../upstream.ts'
 import type { Cycle } from '../world.ts'
 import { findingOf, needsHistory, type OwnSite } from './partner-finding.ts'
+import { wordOf } from './partner-word.ts'
 
 export type PartnerScope = Pick<
   Cycle,
-  'view' | 'settings' | 'clock' | 'signal' | 'log' | 'dataDirectory' | 'recovery' | 'probes'
+  | 'view'
+  | 'settings'
+  | 'clock'
+  | 'signal'
+  | 'log'
+  | 'dataDirectory'
+  | 'recovery'
+  | 'probes'
+  | 'peers'
+  | 'siteSql'
+  | 'identity'
 >
 
 /** How long the partner's servers have to answer. */
@@ -22,21 +34,55 @@ export const [PARTNER_ANSWER_MS] = WAITS['silent partner'].limit
 
 export const addressOf = ({ host, port }: ServerAddress): string => `${host}:${port}`
 
+export interface PartnerAnswers {
+  readonly findings: readonly Finding[]
+  readonly word: Word | null
+  /** The highest promotion number that the partner has named, or 0. */
+  readonly number: number
+  /** The word comes from the partner's primary, after a login there. */
+  readonly isFromPrimary: boolean
+}
+
 /**
- * Asks all servers at once, so that a dead host does not use up the time. The first answer that proves a promotion ends the wait for the others.
+ * Asks all servers and their agents at once, so that a dead host does not use up the time. The first answer that proves a promotion ends the wait for
+ * the other servers, and the statement of a primary ends the wait for the agents.
+ * @param api the scheme and the port of the partner's REST API, if its leader has told them. Otherwise this member's own are tried.
  * @param onFailure is told the error of each server that gives no answer
  */
 export function askPartner(
   c: PartnerScope,
   servers: readonly ServerAddress[],
+  api = c.view.status.partner?.api ?? apiOf(c.identity().apiUrl),
   onFailure: (address: string, reason: string) => void = () => {},
-): Promise<readonly Finding[]> {
-  return withBudget(c.clock, PARTNER_ANSWER_MS, c.signal, ({ signal }) => {
-    const own = readOwnSiteFacts(c, signal)
-    const questions = servers.map((server) => askServer(c, server, own, onFailure, signal))
-    const all = Promise.all(questions)
-    return Promise.race([all, ...questions.map((one) => one.then((it) => (it.kind === 'promoted' ? [it] : all)))])
+): Promise<PartnerAnswers> {
+  return withBudget(c.clock, PARTNER_ANSWER_MS, c.signal, async (budget) => {
+    const own = readOwnSiteFacts(c, budget.signal)
+    // A standby cluster needs only the partner's number.
+    const asked = c.settings.standbyCluster ? [] : servers
+    const questions = asked.map((server) => askServer(c, server, own, onFailure, budget.signal))
+    const ofSite = (one?: SiteStatement | null) => (one?.systemIdentifier === c.view.initialize ? [one] : [])
+    const ofPrimary = allUnless(
+      servers.map(async (server) => ofSite(await c.siteSql?.statementOf(server, budget))),
+      (one) => one.length > 0,
+    )
+    const urls = agentUrls(servers, api).filter((url) => url !== c.identity().apiUrl)
+    const ofAgents = Promise.all(urls.map(async (url) => ofSite(await c.peers.siteStatement?.(url, budget))))
+    const findings = await allUnless(questions, ({ kind }) => kind === 'promoted')
+    const fromPrimary = (await ofPrimary).flat()
+    // A firewall in front of the agents must not hold up a site whose partner is plainly a standby cluster.
+    const isSettled =
+      fromPrimary.length > 0 || (findings.length > 0 && findings.every(({ kind }) => kind === 'standby'))
+    const statements = isSettled ? fromPrimary : (await ofAgents).flat()
+    const word = wordOf(statements, sitePromotion(c.view.config?.document ?? {}).number)
+    const number = Math.max(0, ...statements.map((one) => one.number))
+    return { findings, word, number, isFromPrimary: fromPrimary.length > 0 }
   })
+}
+
+/** All answers, or only the first that decides. */
+function allUnless<T>(questions: readonly Promise<T>[], decides: (answer: T) => boolean): Promise<readonly T[]> {
+  const all = Promise.all(questions)
+  return Promise.race([all, ...questions.map((one) => one.then((it) => (decides(it) ? [it] : all)))])
 }
 
 /** Gathers this site's identity and timeline history, with which the partner's answers are compared. */

@@ -4,8 +4,8 @@
  * verdict.
  *
  * The questions to the partner run in rounds beside the cycle. A round that shows no promotion gives the member a clearance: for a short time it may
- * start and lead without waiting for the next round. The *record* is what the site's last primary had seen of the partner (watch.ts). It tells a new
- * promotion from one that this primary already knew of.
+ * start and lead without waiting for the next round. The *record* is what the site's last primary had seen of the partner (watch.ts). It excuses
+ * trouble that this primary already knew of.
  *
  * These verdicts let the member start and lead:
  * - `open`: its site is in service, which normally means that it has a primary.
@@ -32,7 +32,6 @@ import {
   isCleared,
   isSlowOrFailing,
   judgeSiteStart,
-  newPartnerFindings,
   ordinaryFailoverMs,
   type SiteStartVerdict,
 } from './partner-verdict.ts'
@@ -43,9 +42,13 @@ const DOUBT_SHOWN_MS = 3_600_000
 /** A cycle waits this long for the partner. Later answers wake the loop, so a slow partner holds up no cycle. */
 const PROMPT_ANSWER_MS = 250
 
+const HOW_TO_OPEN =
+  'Run matriarchctl status. If the partner is not production, matriarchctl edit-config --set partner_site.keep_open=true opens this site'
+
 const NO_INQUIRY: Inquiry = {
   reportedPromotion: null,
   findings: [],
+  word: null,
   round: null,
   hasAsked: false,
   slowPartnerDeadline: null,
@@ -60,7 +63,7 @@ export const PARTNER_NOT_ASKED: Partner = {
   watch: null,
 }
 
-type Scope = PartnerScope & Asker & Pick<Cycle, 'name' | 'memory' | 'postgres' | 'problems' | 'wake'>
+type Scope = PartnerScope & Asker & Pick<Cycle, 'name' | 'memory' | 'postgres' | 'problems' | 'wake' | 'dcs'>
 
 /** A clearance lasts long enough for the next cycle to ask again, and for that question to time out. */
 const clearanceMs = ({ loopWaitMs }: Scope['settings']): number => loopWaitMs + 2 * PARTNER_ANSWER_MS
@@ -108,12 +111,14 @@ export async function checkSiteMayStart(c: Scope): Promise<SiteClosure | null> {
   // Only the configuration in the DCS counts. The copy cached in the data directory does not, because a clone made for testing inherits it.
   const document = view.config?.document ?? {}
   // There is no partner to guard against in a standby cluster, or if the DBA has set `partner_site.keep_open`.
-  const partner = settings.standbyCluster || isKeptOpen(document) ? null : parsePartnerSite(document['partner_site'])
+  const partner = parsePartnerSite(document['partner_site'])
+  const hasPartner = partner !== null && !settings.standbyCluster && !isKeptOpen(document)
   const servers = partner ? serversOf(partner) : []
   const judge = (isSiteOpen: boolean | null): SiteStartVerdict =>
     judgeSiteStart({
       ...memory.partner,
-      hasPartner: partner !== null,
+      hasPartner,
+      was: memory.partner.watch?.seen?.was === 'production' ? 'production' : view.status.partner?.was,
       isPaused: settings.paused,
       isAlive: c.postgres.isAlive(),
       isPrimary: runsPrimary(c),
@@ -126,13 +131,13 @@ export async function checkSiteMayStart(c: Scope): Promise<SiteClosure | null> {
   const verdictWithoutAsking = judge(null)
   const verdict =
     verdictWithoutAsking.kind === 'ask' ? judge(await askMembersAndPartner(c, servers)) : verdictWithoutAsking
-  rememberVerdict(c, verdict, partner !== null)
+  rememberVerdict(c, verdict, hasPartner)
   reportVerdict(c, verdict)
-  const isOpen = verdict.kind === 'open'
-  if (partner && isOpen && runsPrimary(c) && holdsLock(c)) watchPartner(c, servers)
-  // The record of the partner is kept only by the primary. It ends when another member is the primary, or in a pause,
+  const isLeading = holdsLock(c) && (settings.standbyCluster ? !runsPrimary(c) : runsPrimary(c))
+  if (partner && isLeading) await watchPartner(c, servers)
+  // The record of the partner is kept only by the leader. It ends when another member is the primary, or in a pause,
   // where the DBA may have stopped this server in order to promote the partner.
-  else if (!partner || ((isOpen || settings.paused) && !runsPrimary(c))) endPartnerWatch(c)
+  else if (!hasPartner || ((verdict.kind === 'open' || settings.paused) && !runsPrimary(c))) endPartnerWatch(c)
   return 'reason' in verdict ? verdict : null
 }
 
@@ -161,14 +166,9 @@ async function askMembersAndPartner(c: Scope, servers: readonly ServerAddress[])
   const [reporter] = othersReporting(c, 'site_replaced')
   if (reporter !== undefined && memory.partner.inquiry.reportedPromotion === null)
     updateInquiry(memory, { reportedPromotion: `${reporter} has seen that the partner site was promoted` })
-  // A new round is needed unless one is in progress, or a promotion that closes the site is already proven.
-  const isDue = (): boolean =>
-    newPartnerFindings(memory.partner).proof === null && memory.partner.inquiry.round === null
-  let answered = isDue() ? beginRound(c, servers) : null
+  // The questions go on in a closed site too, because the partner may yet say that its promotion is a drill.
+  const answered = memory.partner.inquiry.round === null ? beginRound(c, servers) : null
   if (await askOwnSite(c)) return true
-  // The last primary's record, which has just arrived, may show that it already knew of this promotion while it took writes. The promotion then does
-  // not close the site, and the partner has to be asked again.
-  if (isDue()) answered = beginRound(c, servers)
   if (!answered) return false
   await withBudget(c.clock, PROMPT_ANSWER_MS, c.signal, ({ signal }) => Promise.race([answered, aborted(signal)]))
   if (!memory.partner.inquiry.round?.isDone) void answered.then(c.wake)
@@ -181,10 +181,10 @@ async function askMembersAndPartner(c: Scope, servers: readonly ServerAddress[])
  */
 async function askOwnSite(c: Scope): Promise<boolean> {
   const { memory, view } = c
-  // A record counts if it is readable, and not from an earlier timeline than the site's.
-  const isCurrent = (one: Partner['record']): boolean =>
-    typeof one === 'object' && (one?.timeline ?? 0) >= siteTimeline(view)
-  const recordOf = (peer: PeerStatus): Partner['record'] => peer.partnerRecord ?? null
+  // A record does not count if it is from an earlier timeline than the site's.
+  const isCurrent = (one: Partner['record']): boolean => (one?.timeline ?? 0) >= siteTimeline(view)
+  const recordOf = (peer: PeerStatus): Partner['record'] =>
+    typeof peer.partnerRecord === 'object' ? peer.partnerRecord : null
   const isSitePrimary = (peer: PeerStatus): boolean =>
     peer.kind === 'reachable' && !peer.inRecovery && view.members.some(({ name }) => name === peer.name)
   // A member with a clearance may be in an election, which must not wait for lost members in each cycle. So it asks
@@ -207,8 +207,7 @@ async function askOwnSite(c: Scope): Promise<boolean> {
     (answersSoFar) =>
       answersSoFar.some((peer) => isSitePrimary(peer) || (hasClearance && needsRecord && isCurrent(recordOf(peer)))),
   )
-  const records = [own, ...answers.map(recordOf)]
-  updateInquiry(memory, {}, { record: records.find(isCurrent) ?? records.find((one) => one === 'damaged') ?? null })
+  updateInquiry(memory, {}, { record: [own, ...answers.map(recordOf)].find(isCurrent) ?? null })
   return answers.some(isSitePrimary)
 }
 
@@ -219,17 +218,18 @@ async function beginRound(c: Scope, servers: readonly ServerAddress[]): Promise<
   updateInquiry(memory, { round })
   const logFailure = (address: string, reason: string): void =>
     c.log.info(`The partner site does not answer at ${address}: ${reason}`)
-  const found = await askPartner(c, servers, logFailure).catch((error: unknown) => {
+  const found = await askPartner(c, servers, undefined, logFailure).catch((error: unknown) => {
     c.log.error('Unexpected exception while asking the partner site', error)
     const text = `could not be asked: ${String(error)}`
-    return servers.map((server): Finding => ({ address: addressOf(server), kind: 'suspect', text }))
+    const findings = servers.map((server): Finding => ({ address: addressOf(server), kind: 'suspect', text }))
+    return { findings, word: null }
   })
   const { inquiry } = memory.partner
   // An agent that is shutting down has aborted its questions, and the missing answers must not look like an absent partner.
   if (inquiry.round !== round || c.signal.aborted) return
   const before = ({ address }: Finding): Finding | undefined => inquiry.findings.find((one) => one.address === address)
-  const findings = found.map((one) => mergeFindings(before(one), one))
-  updateInquiry(memory, { round: { ...round, isDone: true }, findings })
+  const findings = found.findings.map((one) => mergeFindings(before(one), one))
+  updateInquiry(memory, { round: { ...round, isDone: true }, findings, word: found.word ?? inquiry.word })
 }
 
 /**
@@ -274,20 +274,12 @@ function rememberVerdict(
  * Reports the verdict as a problem, unless the member only waits for an answer. Only a proven promotion is reported as `site_replaced`, because
  * the other members take that problem as proof.
  */
-function reportVerdict({ problems, log, memory }: Scope, verdict: SiteStartVerdict): void {
-  const { record } = memory.partner
-  const why =
-    record === null
-      ? ' (no earlier record of the partner)'
-      : record === 'damaged'
-        ? ' (the record of the partner is damaged)'
-        : ''
-  const closed =
-    verdict.kind === 'closed' ? `this site stays closed to prevent split-brain${why}: ${verdict.reason}` : null
+function reportVerdict({ problems, log }: Scope, verdict: SiteStartVerdict): void {
+  const closed = verdict.kind === 'closed' ? `this site stays closed to prevent split-brain: ${verdict.reason}` : null
   const held =
-    verdict.kind === 'held' ? `this site stays closed until split-brain is ruled out${why}: ${verdict.reason}` : null
+    verdict.kind === 'held' ? `this site stays closed until split-brain is ruled out: ${verdict.reason}` : null
   const isNew = [problems.report('site_replaced', closed), problems.report('site_held', held)].includes(true)
-  if (isNew) log.error(`PostgreSQL is neither started nor promoted, and ${closed ?? held}. Run matriarchctl status`)
+  if (isNew) log.error(`PostgreSQL is neither started nor promoted, and ${closed ?? held}. ${HOW_TO_OPEN}`)
   if (closed ?? held) problems.report('partner_in_doubt', null)
   // A verdict with a `doubt` lets the site take writes although the partner may be a primary.
   if (!('doubt' in verdict)) return

@@ -12,7 +12,6 @@
 import { clusterTimeline, isSkippedTimeline } from '../../cluster/keys/history.ts'
 import { partnerTakeoverProof } from '../../cluster/partner-moved-on.ts'
 import { hasPartnerForkedEarlier, type OwnHistory, takeoverBy } from '../../cluster/partner-site.ts'
-import { printLsn } from '../../cluster/wal/lsn.ts'
 import type { RewindSource, ServerHistory } from '../../ports/postgres-recovery.ts'
 import type { Finding } from '../state/partner.ts'
 
@@ -61,38 +60,27 @@ export function needsHistory(answer: Omit<Answer, 'history'>): boolean {
     : source.kind === 'in-recovery'
 }
 
-/**
- * Classifies an answer. A sign of a takeover also gets `marks`, which identify the server's timeline switches, so that a takeover which was already
- * known can be told from a new one.
- */
 export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
-  const finding = classify(answer, own)
-  const isPrimary = answer.source.kind === 'primary'
-  const reported = answer.source.kind === 'primary' ? answer.source : answer.history
-  if (!reported || (finding.kind !== 'promoted' && finding.kind !== 'suspect')) return finding
-  const system = String(reported.systemIdentifier)
-  const switches = reported.history.map(({ timeline, switchpoint }) => `${system} ${timeline} ${printLsn(switchpoint)}`)
-  const marks = system === own.systemIdentifier ? switches : [system, ...switches]
-  return { ...finding, lineage: { marks, isPrimary } }
-}
-
-function classify(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
   const { source, history } = answer
   if (source.kind === 'primary') {
     const proof = takeoverProof(source, own)
-    if (proof !== null) return { kind: 'promoted', text: proof }
+    if (proof !== null) return { kind: 'promoted', shows: 'primary', text: proof }
     // The partner may have been promoted before it followed this site's major upgrade. The upgrade has erased the common timeline history, so
     // there can be no proof.
     if (own.otherSystems.includes(source.systemIdentifier ?? ''))
-      return { kind: 'suspect', text: 'is a primary of this database under another major version' }
+      return { kind: 'suspect', shows: 'primary', text: 'is a primary of this database under another major version' }
     return hasPartnerForkedEarlier(source, own)
-      ? { kind: 'suspect', text: "is a primary of this database, on a timeline that began before this site's" }
+      ? {
+          kind: 'suspect',
+          shows: 'primary',
+          text: "is a primary of this database, on a timeline that began before this site's",
+        }
       : { kind: 'primary', text: 'is a primary' }
   }
   if (source.kind === 'in-recovery') {
     const sign = history && signOfPromotion(history, own)
     return sign
-      ? { kind: 'suspect', text: `is a standby, but ${sign}` }
+      ? { kind: 'suspect', shows: 'forked', text: `is a standby, but ${sign}` }
       : { kind: 'standby', text: 'is a standby', isHarmless: history !== null }
   }
   if (needsHistory(answer)) {
@@ -107,7 +95,8 @@ function classify(answer: Answer, own: OwnSite): Omit<Finding, 'address'> {
     // A server that is not harmless is `suspect` if its history may show a takeover, if it is a primary, or if it has refused the login. Any other
     // error, such as "too many clients", makes it only `failing`.
     const kindIfUnproven = history !== null || isPrimary || hasRefusedLogin(answer) ? 'suspect' : 'failing'
-    return { kind: isHarmless ? 'any role' : kindIfUnproven, text: `${what}: ${source.reason}`, isHarmless }
+    const shows = isHarmless ? undefined : isPrimary ? 'primary' : history ? 'forked' : undefined
+    return { kind: isHarmless ? 'any role' : kindIfUnproven, shows, text: `${what}: ${source.reason}`, isHarmless }
   }
   return answer.acceptsConnections
     ? { kind: 'slow', text: 'accepts connections, but has not said whether it is a primary' }
@@ -140,10 +129,11 @@ function takeoverProof(server: Parameters<typeof takeoverBy>[0], own: OwnSite): 
 export const isAnswer = ({ kind }: Finding): boolean => !['failing', 'slow', 'absent'].includes(kind)
 
 /**
- * A server's last finding stays until the server answers again. So one failed connection neither erases an answer nor ends the wait for a slow
+ * A server's last finding stays until the server answers again, and a proof stays for good. So one failed connection neither erases an answer nor ends the wait for a slow
  * server. A server that falls silent after a mere error, such as "shutting down", may be gone for good, so it is awaited like a slow one.
  */
 export function mergeFindings(before: Finding | undefined, now: Finding): Finding {
+  if (before?.kind === 'promoted') return before
   if (now.kind === 'failing') return before?.kind === 'suspect' ? before : now
   if (before?.kind === 'failing' && !isAnswer(now)) return { ...before, kind: 'slow' }
   return before && !isAnswer(now) && before.kind !== 'absent' ? before : now

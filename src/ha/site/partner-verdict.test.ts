@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { printStatus } from '../../cluster/keys/status.ts'
 import { parsePartnerRecord, printPartnerRecord } from '../../cluster/reports/partner-record.ts'
-import type { Json } from '../../cluster/text/json.ts'
+import { type SiteNote, siteStatement } from '../../cluster/site-promotion.ts'
+import { type Json, type JsonObject, printJson } from '../../cluster/text/json.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { parseTimelineHistory, timeline } from '../../cluster/wal/timeline.ts'
 import type { RewindSource } from '../../ports/postgres-recovery.ts'
@@ -40,7 +42,6 @@ const PARTNERS = {
   promoted: primaryAfter(DRILL),
   'promoted, in its failover': { source: { kind: 'in-recovery' }, history: DRILL },
   'promoted, and failed over': primaryAfter(`${DRILL}\n2\t0/300\tpromoted`),
-  'promoted anew': primaryAfter('1\t0/200\tpromoted'),
 } satisfies Record<string, Says>
 type Partner = keyof typeof PARTNERS
 
@@ -93,7 +94,8 @@ async function survivor(): Promise<Scene> {
 
 /** Lets the agent of b answer with this record, as it does while its server is stopped. */
 function toldBy(s: Scene, record: Json | undefined): Scene {
-  const told = record === undefined ? {} : { partnerRecord: parsePartnerRecord(record) }
+  const partnerRecord = parsePartnerRecord(record)
+  const told = partnerRecord ? { partnerRecord } : {}
   s.peers.set('b', { kind: 'unreachable', name: 'b', stopped: true, ...told })
   return s
 }
@@ -146,8 +148,7 @@ const CASES: readonly (readonly [site: keyof typeof EVENTS, before: Partner, now
   ['a DCS outage', 'hung', 'promoted', 'is closed'],
   ['a DCS outage', 'starting', 'starting', 'opens in doubt'],
   ['a DCS outage', 'starting', 'standby', 'opens'],
-  ['a DCS outage', 'starting', 'full', 'is held'],
-  ['a DCS outage', 'starting', 'refused login', 'is held'],
+  ['a DCS outage', 'starting', 'full', 'opens in doubt'],
   ['a DCS outage', 'starting', 'promoted', 'is closed'],
   ['a DCS outage', 'refused login', 'refused login', 'opens in doubt'],
   ['a DCS outage', 'refused login', 'refused, with new history', 'is held'],
@@ -160,7 +161,6 @@ const CASES: readonly (readonly [site: keyof typeof EVENTS, before: Partner, now
   ['a DCS outage', 'promoted', 'promoted, and failed over', 'opens in doubt'],
   ['a DCS outage', 'promoted', 'full', 'opens in doubt'],
   ['a DCS outage', 'promoted', 'hung', 'opens in doubt'],
-  ['a DCS outage', 'promoted', 'promoted anew', 'is closed'],
   ['a DCS outage', 'promoted, in its failover', 'promoted, and failed over', 'is closed'],
   ["the loss of Raft's majority", 'standby', 'promoted', 'is closed'],
   ["the loss of Raft's majority", 'starting', 'starting', 'opens in doubt'],
@@ -187,19 +187,26 @@ for (const [event, before, now, outcome] of CASES)
     for (const s of await EVENTS[event](await inService(before))) assert.equal(await outcomeOf(beside(s, now)), outcome)
   })
 
-test('a record that is missing, damaged or of an earlier primary excuses nothing, and the problem says so', async () => {
+test('a record that is missing, damaged or of an earlier primary excuses nothing', async () => {
   const good = recordOf(await withoutDcs(await inService('promoted'))) as Record<string, Json>
-  const closedWith = async (record: Json | undefined, history = '[]'): Promise<string> => {
+  const outcomeWith = (record: Json | undefined, history = '[]'): Promise<Outcome> => {
     const s = beside(toldBy(restarted(), record), 'promoted')
     s.keys.set('history', history)
-    assert.match(await outcomeOf(s), /is closed|is held/)
-    return s.problems.list[0]?.text ?? ''
+    return outcomeOf(s)
   }
-  assert.match(await closedWith(undefined), /no earlier record of the partner/)
-  assert.match(await closedWith(good, '[[1, 512, "promoted"]]'), /no earlier record of the partner/)
-  const damaged: Json[] = [null, 'x', [], {}, { ...good, timeline: 0 }, { ...good, errors: [1] }]
-  for (const record of [...damaged, { ...good, forks: ['x'.repeat(401)] }, { ...good, forks: Array(65).fill('x') }])
-    assert.match(await closedWith(record), /the record of the partner is damaged/)
+  assert.equal(await outcomeWith(good), 'opens in doubt')
+  assert.equal(await outcomeWith(good, '[[1, 512, "promoted"]]'), 'is held')
+  for (const record of [undefined, null, 'x', [], {}, { ...good, timeline: 0 }, { ...good, was: 'fine' }])
+    assert.equal(await outcomeWith(record), 'is closed')
+})
+
+test('the record of a last primary that runs 5.6 excuses what it has seen, and nothing graver', async () => {
+  const outcomeWith = (signs: JsonObject, now: Partner): Promise<Outcome> =>
+    outcomeOf(beside(toldBy(restarted(), { timeline: 1, promotions: [], forks: [], errors: [], ...signs }), now))
+  assert.equal(await outcomeWith({ promotions: ['7 1 0/100'] }, 'promoted'), 'opens in doubt')
+  assert.equal(await outcomeWith({ errors: ['west1:5432 is full'] }, 'full'), 'opens in doubt')
+  assert.equal(await outcomeWith({ errors: ['west1:5432 is full'] }, 'promoted'), 'is closed')
+  assert.equal(await outcomeWith({}, 'full'), 'is held')
 })
 
 test('the record of a primary that lost the DCS just after its promotion counts for its new timeline, and for no later one', async () => {
@@ -261,4 +268,160 @@ test('the primary tells beforehand why a restart would keep its site closed, onc
     await cycles(beside(s, partner), 7)
     assert.equal(ahead(), null)
   }
+})
+
+const STANDBY = { standby_cluster: { host: 'east1' } }
+const recorded = (kind: string, number: Json = 5): JsonObject => ({ site_promotion: { number, kind } })
+
+/** The partner's dynamic configuration as its primary and its agents tell it, and what its leader says on this site's primary. */
+interface Told {
+  readonly primary?: JsonObject
+  readonly agent?: JsonObject
+  readonly note?: SiteNote['says']
+  readonly system?: string
+}
+
+function hearing(s: Scene, { primary, agent, note, system = SYSTEM_ID }: Told): Scene {
+  const statementOf = async () => (primary ? siteStatement(primary, system, true) : null)
+  const notes = async () => (note === undefined ? [] : [{ api: 'http:8009', says: note }])
+  Object.assign(s.ha, { siteSql: { statementOf, notes } })
+  s.ha.peers.siteStatement = async () => (agent ? siteStatement(agent, system, false) : null)
+  return s
+}
+
+function storing(s: Scene): Scene {
+  const store = async (key: string, document: JsonObject) => {
+    s.keys.set(key, printJson(document))
+    return { kind: 'done', value: undefined } as const
+  }
+  Object.assign(s.ha.dcs, {
+    writeStatus: (status: Parameters<typeof printStatus>[0]) => store('status', printStatus(status)),
+    writeConfig: (document: JsonObject) => store('config', document),
+  })
+  return s
+}
+
+const stored = (s: Scene, key: string) => JSON.parse(s.keys.get(key) ?? '{}')
+const running = (config: JsonObject = {}): Scene =>
+  storing(
+    new Scene()
+      .config({ ...PARTNER, ...config })
+      .primary()
+      .leader('a'),
+  )
+
+function havingSeen(s: Scene, partner: Json): Scene {
+  s.keys.set('status', printJson({ optime: 1, partner }))
+  return s
+}
+
+const WORDS: readonly (readonly [before: Partner, now: Partner, Told, afterOutage: Outcome, afterRestart: Outcome])[] =
+  [
+    ['refused login', 'refused login', { agent: recorded('production') }, 'is held', 'is held'],
+    ['refused login', 'refused login', { agent: {} }, 'is held', 'is held'],
+    ['refused login', 'refused login', { agent: STANDBY }, 'opens', 'opens'],
+    ['refused login', 'refused login', { agent: STANDBY, system: '8' }, 'opens in doubt', 'is held'],
+    ['standby', 'refused login', { agent: recorded('drill') }, 'opens in doubt', 'opens in doubt'],
+    ['standby', 'promoted', { agent: STANDBY }, 'is closed', 'is closed'],
+    ['absent', 'absent', { agent: recorded('production') }, 'is held', 'is held'],
+    ['absent', 'absent', { agent: {} }, 'opens', 'opens'],
+    ['promoted', 'promoted', { primary: recorded('production') }, 'is closed', 'is closed'],
+    ['promoted', 'promoted', { primary: recorded('production'), agent: recorded('drill') }, 'is closed', 'is closed'],
+    ['promoted', 'promoted', { primary: recorded('drill') }, 'opens in doubt', 'opens in doubt'],
+    ['promoted', 'promoted', { primary: recorded('unstated') }, 'opens in doubt', 'is closed'],
+    ['promoted', 'promoted', { primary: {} }, 'opens in doubt', 'is closed'],
+    ['standby', 'promoted', { primary: recorded('drill', 'x') }, 'is closed', 'is closed'],
+    ['standby', 'promoted', { primary: recorded('test') }, 'is closed', 'is closed'],
+    ['standby', 'promoted', { primary: { ...recorded('drill'), ...STANDBY } }, 'is closed', 'is closed'],
+  ]
+
+for (const [before, now, told, afterOutage, afterRestart] of WORDS)
+  test(`if its partner was '${before}', is '${now}' and says ${JSON.stringify(told)}, a site ${afterOutage} after a DCS outage, and ${afterRestart} after a restart`, async () => {
+    assert.equal(await outcomeOf(hearing(beside(await withoutDcs(await inService(before)), now), told)), afterOutage)
+    assert.equal(await outcomeOf(hearing(beside(restarted(), now), told)), afterRestart)
+  })
+
+test('a partner that does not answer keeps a returning site down only if it was sound, or if the note of that is damaged', async () => {
+  const outcomeAfter = (seen: Json, now: Partner, told: Told = {}): Promise<Outcome> =>
+    outcomeOf(hearing(beside(havingSeen(restarted(), seen), now), told))
+  for (const now of ['absent', 'hung'] as const)
+    for (const seen of [{ was: 'sound' }, { was: 7 }, 'x']) assert.equal(await outcomeAfter(seen, now), 'is held')
+  for (const was of ['absent', 'failing', 'primary', 'source'])
+    assert.equal(await outcomeAfter({ was }, 'absent'), 'opens')
+  assert.equal(await outcomeAfter({ was: 'sound' }, 'absent', { agent: STANDBY }), 'opens')
+  assert.equal(await outcomeAfter({ was: 'sound' }, 'standby'), 'opens')
+})
+
+test('the primary publishes a partner as sound while anything shows a standby cluster, and as absent only after a second silent round', async () => {
+  for (const [partner, told] of [
+    ['standby', {}],
+    ['refused login', { agent: STANDBY }],
+    ['refused login', { note: 'standby' }],
+  ] as const) {
+    const s = await cycles(hearing(beside(running(), partner), told), 2)
+    assert.equal(stored(s, 'status').partner.was, 'sound')
+    askPartnerAgainNow(hearing(beside(s, 'absent'), {}).ha)
+    await cycles(s, 1)
+    assert.equal(s.ha.memory.partner.watch?.seen?.was, 'sound')
+    assert.equal(stored(await cycles(s, 2), 'status').partner.was, 'absent')
+  }
+})
+
+test('a running primary stops only for a higher production number that has come with a login, and tells its standbys first', async () => {
+  const closes = async (told: Told, config: JsonObject = {}): Promise<boolean> => {
+    const s = await cycles(hearing(beside(running(config), told.primary ? 'promoted' : 'refused login'), told), 2)
+    if (s.did('stop')) assert.equal(stored(s, 'status').partner.was, 'production')
+    return s.did('stop')
+  }
+  const production = recorded('production')
+  assert.equal(await closes({ primary: production }), true)
+  assert.equal(await closes({ primary: production }, recorded('production', 4)), true)
+  assert.equal(await closes({ agent: production, note: 5 }), true)
+  for (const told of [
+    { agent: production },
+    { note: 5 },
+    { agent: production, note: 4 },
+    { primary: production, system: '8' },
+    { primary: recorded('drill') },
+    { primary: recorded('unstated') },
+    { primary: {} },
+  ])
+    assert.equal(await closes(told), false, JSON.stringify(told))
+  for (const config of [
+    production,
+    recorded('production', 6),
+    { pause: true },
+    { partner_site: { host: 'west1', keep_open: true } },
+  ])
+    assert.equal(await closes({ primary: production }, config), false, JSON.stringify(config))
+})
+
+test('a standby does not take over from a primary that has closed its site, although that looks like an ordinary failover', async () => {
+  const s = await cycles(beside(new Scene().config(PARTNER).leader('b').peer('b', { inRecovery: false }), 'absent'), 1)
+  s.peers.clear()
+  assert.equal(await outcomeOf(havingSeen(s.leader(null), { was: 'production' })), 'is closed')
+  assert.equal(s.did('promote'), false)
+})
+
+test('a promotion that nobody has recorded becomes production, unless the other site may have a primary', async () => {
+  for (const [partner, kind] of [
+    ['absent', 'production'],
+    ['standby', 'production'],
+    ['promoted', 'unstated'],
+    ['refused login', 'unstated'],
+  ] as const) {
+    const s = beside(havingSeen(running({ site_promotion: { number: 2 ** 40 } }), { was: 'source' }), partner)
+    assert.deepEqual(stored(await cycles(s, 4), 'config').site_promotion, { number: 2 ** 40 + 1, kind })
+  }
+  assert.equal(stored(await cycles(beside(running(), 'absent'), 4), 'config').site_promotion, undefined)
+})
+
+test("a standby leader drops the kind of its site's last promotion, and takes over the partner's number", async () => {
+  const s = storing(new Scene().config({ ...PARTNER, ...STANDBY, ...recorded('drill', 3) }).leader('a'))
+  Object.assign(s.server, { role: 'standby_leader', streams: true })
+  await cycles(hearing(beside(s, 'promoted'), { primary: recorded('production') }), 3)
+  assert.deepEqual(
+    [stored(s, 'config').site_promotion, stored(s, 'status').partner],
+    [{ number: 5 }, { was: 'source' }],
+  )
 })

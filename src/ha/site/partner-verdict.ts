@@ -6,16 +6,17 @@
  * - A member that has just seen its site in service does not ask the partner. So an ordinary failover neither waits for the partner, nor is it
  *   stopped by a drill there. If the failover takes longer, the member asks in the background until the site has a primary.
  * - A member waits for the partner's answer only if it has not been watching, as after its own start or an outage of the DCS.
- * - A partner that cannot be reached is no reason to close this site. A partner whose PostgreSQL sends any error counts as reached.
- * - If the last primary's agent has outlasted an outage of the DCS, it has a record of what it had seen of the partner (watch.ts). Only findings that
- *   are not in that record (news) then close the site.
+ * - A partner that cannot be reached keeps this site down only if it was sound when the site last had a primary. A partner whose PostgreSQL sends
+ *   any error counts as reached.
+ * - The partner's word, and the record of a primary that has outlasted an outage of the DCS, may excuse a finding (partner-word.ts).
  */
 import { WAITS } from '../../cluster/reports/waits.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
+import type { PartnerState } from '../../cluster/site-promotion.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
-import type { Finding, Partner } from '../state/partner.ts'
+import type { Finding, Inquiry, Partner } from '../state/partner.ts'
 import { isAnswer } from './partner-finding.ts'
-import { downgradeKnownFindings, NO_SIGNS } from './partner-news.ts'
+import { excuse } from './partner-word.ts'
 
 /** A slow partner is awaited for this long, because logins are slow while hosts boot. The limit keeps a hung partner from causing an outage. */
 const [SLOW_PARTNER_MS] = WAITS['slow partner'].limit
@@ -30,6 +31,8 @@ export const ordinaryFailoverMs = ({ ttlMs, loopWaitMs }: ClusterSettings): numb
  */
 export interface SiteStartFacts extends Pick<Partner, 'inServiceUntil' | 'mayLeadUntil' | 'inquiry' | 'record'> {
   readonly hasPartner: boolean
+  /** How the partner looked to the site's last primary, according to the `status` key. */
+  readonly was: PartnerState | undefined
   readonly isPaused: boolean
   /** This member's PostgreSQL runs. */
   readonly isAlive: boolean
@@ -85,26 +88,42 @@ function suspicionIn(findings: readonly Finding[]): string | null {
   return suspect && !findings.some(({ kind }) => kind === 'primary') ? `its partner ${findingText(suspect)}` : null
 }
 
-/** Why these findings would keep a site closed that has no record of its partner, or `null` if they would not. */
-export function whyClosedBy(findings: readonly Finding[]): string | null {
-  return proofAmong(findings) ?? suspicionIn(findings)
+const WAS_SOUND = 'its partner could take over when this site last had a primary'
+const PRODUCTION = 'its partner was promoted to production after this site'
+
+/** Why these answers would keep a site closed after a restart, or `null` if they would not. */
+export function whyClosedBy(answers: Pick<Inquiry, 'findings' | 'word'>, was: PartnerState): string | null {
+  const { proof, suspicion } = newPartnerFindings({
+    inquiry: { ...answers, reportedPromotion: null },
+    record: null,
+    was,
+  })
+  return proof ?? suspicion
 }
 
-/** The findings that are not in the record, and the proof or suspicion of a promotion that follows from them. */
+/** The findings after all excuses, and the proof or suspicion of a promotion that follows from them. */
 interface News {
   readonly findings: readonly Finding[]
   readonly proof: string | null
   readonly suspicion: string | null
 }
 
-/** Judges the findings, but not those that the last primary's record already has, such as a drill that it has seen. */
-export function newPartnerFindings({ inquiry, record }: Pick<Partner, 'inquiry' | 'record'>): News {
-  const known = record === null || record === 'damaged' ? NO_SIGNS : record
-  const findings = downgradeKnownFindings(inquiry.findings, known)
-  // `hearsay` is another member's report of a promotion. A member that has not got the record, or runs an older release, takes a known promotion for
-  // a new one.
-  const hearsay = known.promotions.length > 0 ? null : inquiry.reportedPromotion
-  return { findings, proof: proofAmong(findings) ?? hearsay, suspicion: suspicionIn(findings) }
+function newPartnerFindings({
+  inquiry,
+  record,
+  was,
+}: Pick<SiteStartFacts, 'record' | 'was'> & {
+  readonly inquiry: Pick<Inquiry, 'findings' | 'word' | 'reportedPromotion'>
+}): News {
+  const { word } = inquiry
+  const findings = excuse(inquiry.findings, word, record?.was)
+  // `hearsay` is another member's report of a promotion. A member that has not got the record, or runs 5.6, takes a drill for production.
+  const isDrill = word === 'drill' || (record?.was === 'primary' && word !== 'production')
+  const hearsay = isDrill ? null : inquiry.reportedPromotion
+  const [silent] = was === 'sound' && !findings.some(isAnswer) ? findings : []
+  const sign = suspicionIn(findings) ?? (silent ? `${WAS_SOUND}, and now ${findingText(silent)}` : null)
+  const suspicion = word === 'production' ? PRODUCTION + (sign === null ? '' : `, and ${sign}`) : sign
+  return { findings, proof: proofAmong(findings) ?? hearsay, suspicion }
 }
 
 /** Whether the partner's last answers still let this member start and lead. */
@@ -114,6 +133,9 @@ export function isCleared({ mayLeadUntil }: Pick<Partner, 'mayLeadUntil'>, now: 
 
 /** Decides from this member's own state if that suffices, and otherwise from the answers of the other members and of the partner. */
 export function judgeSiteStart(f: SiteStartFacts): SiteStartVerdict {
+  // This also stops a running primary, except in a pause.
+  if (f.hasPartner && f.was === 'production' && !(f.isPaused && f.isAlive))
+    return { kind: 'closed', reason: PRODUCTION }
   const news = newPartnerFindings(f)
   const isSuspected = (news.proof ?? news.suspicion) !== null
   // A running primary goes on, unless it was never cleared to lead and the partner may have been promoted. Such a

@@ -20,7 +20,7 @@ import { forgetFirstCheckpoint } from '../promotion/first-checkpoint.ts'
 import { clearStartRequest } from '../recovery/start.ts'
 import { endInquiry, endOrdinaryFailover, endPartnerQuestions } from '../site/inquiry.ts'
 import { endRejoinWait } from '../site/rejoining.ts'
-import { endPartnerWatch, recordDcsOutage } from '../site/watch.ts'
+import { recordDcsOutage } from '../site/watch.ts'
 import { consumeResumeFlag } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
 import { type Facts, isLockConfirmed, type Situation } from './situation.ts'
@@ -71,8 +71,8 @@ const LIFETIMES: readonly Lifetime[] = [
   // A silent DCS ends the present round of questions to the partner site, which may be promoted unnoticed during the outage. So a member that was the
   // primary until recently also records the outage.
   { lastsWhile: (now) => now.lock !== 'unknown', ends: [endPartnerQuestions, endOrdinaryFailover, recordDcsOutage] },
-  // A standby cluster need not watch whether its partner was promoted.
-  { lastsWhile: (now) => !now.isStandbyCluster, ends: [endInquiry, endPartnerWatch] },
+  // A standby cluster need not ask whether its partner was promoted.
+  { lastsWhile: (now) => !now.isStandbyCluster, ends: [endInquiry] },
   // A member of a rejoining site reports that it waits, so that the other members go on without it. The report must last while its disk hangs
   // or the DCS is silent.
   {

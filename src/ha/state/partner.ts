@@ -1,4 +1,5 @@
 import type { PartnerRecord } from '../../cluster/reports/partner-record.ts'
+import type { SeenPartner } from '../../cluster/site-promotion.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 
@@ -20,18 +21,21 @@ export interface Partner {
   /** Until this time the member reports the problem `partner_in_doubt`: its site has begun to take writes although the partner may be a primary. */
   readonly doubtUntil: Instant
   readonly inquiry: Inquiry
-  /**
-   * What the site's last primary knew of the partner before an outage of the DCS, as its agent said when it was last asked. It is `damaged` if that
-   * answer could not be read.
-   */
-  readonly record: PartnerRecord | 'damaged' | null
+  /** What the site's last primary knew of the partner before an outage of the DCS, as its agent said when it was last asked. */
+  readonly record: PartnerRecord | null
   readonly watch: PartnerWatch | null
 }
 
-/** What this member has seen of the partner as its site's primary. */
+/** What this member has seen of the partner as its site's leader. */
 export interface PartnerWatch {
-  /** The partner's timeline switches and errors that the primary has seen; `null` until the first round of questions has ended. */
-  readonly signs: Omit<PartnerRecord, 'timeline'> | null
+  /** What the leader publishes in the `status` key; `null` until the first round of questions has ended. */
+  readonly seen: SeenPartner | null
+  /** The highest promotion number that the partner has named. */
+  readonly heardNumber: number
+  /** When a partner that was sound first gave no answer. */
+  readonly absentSince: Instant | null
+  /** In the last round, the partner's servers were standbys or out of reach. */
+  readonly isWithoutPrimary: boolean
   /** The site's timeline, and the time, in the last cycle in which this member was the primary. */
   readonly timeline: Timeline
   readonly primaryAt: Instant
@@ -51,6 +55,8 @@ export interface Inquiry {
   readonly reportedPromotion: string | null
   /** The last finding about each server. Silence does not replace an answer, because the partner is also silent during its own failovers. */
   readonly findings: readonly Finding[]
+  /** The partner's last word. Silence does not replace it either. */
+  readonly word: Word | null
   /** The round of questions to the partner's servers that runs beside the cycle, or whose answers no cycle has judged yet. */
   readonly round: { readonly isDone: boolean; readonly outdatedAt: Instant } | null
   /** A cycle has judged the answers of at least one round of questions. */
@@ -79,9 +85,15 @@ export interface Finding {
   readonly text: string
   /** The server has told its timeline history, which shows no takeover. */
   readonly isHarmless?: boolean
-  /** Set if the server's timeline history shows a takeover, or might show one. `marks` identifies each of its timeline switches, the oldest first. */
-  readonly lineage?: { readonly marks: readonly string[]; readonly isPrimary: boolean }
+  /** With a takeover, or the suspicion of one: the server is a `primary`, or its timeline has `forked` from this site's. */
+  readonly shows?: 'primary' | 'forked' | undefined
 }
+
+/**
+ * What the partner says of itself: it is a `standby` cluster, or was promoted for `production` after this site, or for a `drill`. With `promoted`, it
+ * is no standby cluster, and does not say why.
+ */
+export type Word = 'standby' | 'production' | 'drill' | 'promoted'
 
 /** Why the old data of a rejoining member cannot be kept beside a new copy. Written only by site/rejoining.ts. */
 export interface RejoinRefusal {

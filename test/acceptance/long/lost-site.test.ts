@@ -138,7 +138,7 @@ async function reload(site: Cluster): Promise<void> {
 }
 
 told(
-  'a restarted primary site that cannot log in to its partner says why it waits, and starts no PostgreSQL until partner_site is removed',
+  'a restarted primary site that can neither log in to its partner nor reach the agents there says why it waits, and starts no PostgreSQL until partner_site is removed',
   async (sites) => {
     const { east, west } = sites
     await lose(east)
@@ -149,9 +149,11 @@ told(
 
     await lose(east)
     mend = spoilPasswords(east, 'rewind', 'replication')
+    for (const member of west.members) member.signalAgent('SIGSTOP')
     await start(east)
     await isHeld(east)
     await set(east, 'partner_site=null')
+    for (const member of west.members) member.signalAgent('SIGCONT')
     await until('a server starts', LIMIT_MS, () =>
       east.members.some((one) => existsSync(`/proc/${one.postmasterPid()}`)),
     )
@@ -330,7 +332,7 @@ told(
   async (sites) => {
     const { east, west } = sites
     await haveRows(west, '1,2,3,4,5')
-    assertSucceeded(await ctl(west, ['promote-cluster', '--force']))
+    assertSucceeded(await ctl(west, ['promote-cluster', '--force', '--drill']))
     await (await west.writable(LIMIT_MS)).sql('INSERT INTO t VALUES (6)')
     await shows(east, /other site west has a primary too/, 2)
     const former = await east.writable(LIMIT_MS)
@@ -383,10 +385,10 @@ told(
 )
 
 told(
-  'a site that is closed after a trial promotion of its partner takes writes once partner_site is removed, and the partner rejoins it',
+  'a site that is closed after a trial promotion of its partner by edit-config takes writes once partner_site is removed, and the partner rejoins it',
   async (sites) => {
     const { east, west } = sites
-    assertSucceeded(await ctl(west, ['promote-cluster', '--force']))
+    await set(west, 'standby_cluster=null')
     await (await west.writable(LIMIT_MS)).sql('INSERT INTO t VALUES (9)')
     await (await east.writable(LIMIT_MS)).sql('INSERT INTO t VALUES (10)')
     await lose(east)

@@ -95,7 +95,8 @@ for (const store of ['etcd3', 'raft'] as const)
 
     told('opens after a DCS outage during a drill', async () => {
       await until('the west leads', LIMIT_MS, async () => (await partner.report())?.role === 'standby_leader')
-      assertSucceeded(await ctl(west, ['promote-cluster', '--force']))
+      // Without the command, nothing says that this is a drill.
+      assertSucceeded(await ctl(west, ['edit-config', '--force', '--set', 'standby_cluster=null']))
       await west.writable(LIMIT_MS)
       // The east keeps its clients. Without a write, both sites would leave this timeline at one LSN, and their histories would show no takeover.
       await (await healthyPrimary()).sql('CREATE TABLE during_the_drill ()')
@@ -117,7 +118,7 @@ for (const store of ['etcd3', 'raft'] as const)
         const closed = JSON.parse(stdout).problems.find(({ code }: { code: string }) =>
           /site_(held|replaced)/.test(code),
         )
-        assert.match(closed.text, /no earlier record of the partner/)
+        assert.match(closed.text, /this site stays closed.*its partner/)
         assert.deepEqual([closed.ways[0].command, closed.ways[0].loses, await east.leader()], [null, null, null])
       },
     )

@@ -106,10 +106,12 @@ told('an ordinary failover does not ask a partner that hangs', async () => {
 })
 
 told(
-  'a restarted site is held while its partner cannot fork, and opens by itself when that partner answers as a standby',
+  'a restarted site is held while its partner cannot fork and has no agent that answers, and opens by itself when that partner answers as a standby',
   async () => {
+    partner.signalAgent('SIGSTOP')
     await isHeldAfterRestart('could not fork', () => limitProcesses(1))
     await limitProcesses(4096)
+    partner.signalAgent('SIGCONT')
     await partnerFollows('restarted')
   },
 )

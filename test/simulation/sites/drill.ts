@@ -165,6 +165,9 @@ class Round {
     const site = this.#site
     const before = site.timelines.promotions
     await site.run(10_000)
+    // A site whose partner was sound would stay closed.
+    const seen = () => viewFromKeys(site.store.tree.keys).status.partner?.was
+    await this.#until('the site has missed its partner', () => seen() !== 'sound')
     await this.#powerOff()
     this.#powerOn()
     await this.#until('the site has a primary again', () => this.#hasPrimary(site))

@@ -8,7 +8,7 @@ const SEEDS = Number(process.env['SITE_SEEDS'] ?? 26)
 for (const [partner, outcome] of [
   ['promoted', 'stays closed beside its promoted partner'],
   ['standby', 'gets a primary again if its partner was not promoted'],
-  ['silent', 'gets a primary again if its partner hangs'],
+  ['silent', 'stays closed until keep_open is set if its partner has begun to hang'],
 ] as const)
   test(`whichever members of a lost site have survived, it ${outcome}`, async () => {
     const reached: string[] = []

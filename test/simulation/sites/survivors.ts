@@ -2,6 +2,7 @@
  * Simulates a site that loses its primary, but not all of its members. Each standby host keeps its agent, its server, both or neither, and the DCS
  * may be away. If the site cannot elect a leader, its partner is promoted, or in the mirror case is not. Then everything returns in any order.
  */
+import { sectionOf } from '../../../src/cluster/text/json.ts'
 import type { Violation } from '../checks/violations.ts'
 import { holderOf } from '../faults/fault.ts'
 import { bootHost, crashHost, freezeHost, killAgent, release } from '../faults/processes.ts'
@@ -60,7 +61,16 @@ export async function loseSitePartly(
       await until('a promoted partner', () => hasPrimary(west))
     }
     for (const repair of repairs) east.scheduler.after(rng.chance(0.5) ? 0 : rng.between(0, 40_000), repair)
-    await (partner === 'promoted' ? east.run(200_000) : until('a primary again', hasPrimary))
+    if (partner !== 'standby') await east.run(200_000)
+    if (partner === 'silent') {
+      if (hasPrimary())
+        east.violations.report('one writable primary', 'it has opened beside a partner that may be promoted')
+      editConfig(east, (document) => ({
+        ...document,
+        partner_site: { ...sectionOf(document, 'partner_site'), keep_open: true },
+      }))
+    }
+    if (partner !== 'promoted') await until('a primary again', hasPrimary)
   }
   const reached = isLost ? fates.map(([, fate]) => `${fate}, ${isDcsAway ? 'without' : 'with'} DCS`) : []
   const result = { violation: east.violations.found[0] ?? null, reached, trace: [...east.trace.lines()] }
