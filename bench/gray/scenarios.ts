@@ -97,7 +97,7 @@ const HUNG = {
   postmaster_stopped: { begin: ({ primary }) => freezePostgres(primary, 'postmaster'), cause: SUSPENDED, target: 30 },
   port_unreachable: {
     begin: ({ world, primary }) => blockPort(world, primary),
-    cause: /port unreachable|cannot connect to its PostgreSQL port/,
+    cause: /port unreachable|cannot connect to the PostgreSQL port/,
     target: 30,
   },
 } as const satisfies Record<string, Scenario>

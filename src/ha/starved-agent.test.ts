@@ -51,7 +51,7 @@ test('a test write is late only by the time in which the agent could run, so a s
       answer: null,
       leaderLsn: ZERO_LSN,
     }
-    return findStalls({ ...NO_SIGNALS, io: { mark: '', since } }, sample, false).map(({ cause }) => cause)
+    return findStalls({ ...NO_SIGNALS, io: { mark: '', since } }, sample, null).map(({ cause }) => cause)
   }
   assert.deepEqual(causes(5000), [])
   assert.deepEqual(causes(16_000), ['disk_stalled'])

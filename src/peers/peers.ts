@@ -114,7 +114,11 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
 
   /** Has a member run one probe for a primary that suspects a stall. No answer counts as `pending`. */
   async probe({ apiUrl }: PeerAddress, question: ProbeQuestion, budget: Budget): Promise<ProbeAnswer> {
-    const reply = await this.ask(apiUrl, { method: 'GET', endpoint: `probe?of=${question}` }, budget)
+    const reply = await this.ask(
+      apiUrl,
+      { method: 'GET', endpoint: `probe?of=${encodeURIComponent(question)}` },
+      budget,
+    )
     if (reply.kind === 'silent') return 'pending'
     // The body is checked, because Patroni and older agents do not know `/probe` and answer it as a health check.
     const document = parseJson(reply.body)

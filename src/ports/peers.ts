@@ -72,9 +72,9 @@ export interface PeerAddress {
 
 /**
  * What a primary that suspects a stall asks another member. `leader`: does the leader's PostgreSQL answer you? `candidate`: do your own disk and
- * postmaster work? `dcs`: can you read and write the DCS?
+ * postmaster work? `dcs`: can you read and write the DCS? `port:NAME`: does the PostgreSQL of that member answer you?
  */
-export type ProbeQuestion = 'leader' | 'candidate' | 'dcs'
+export type ProbeQuestion = 'leader' | 'candidate' | 'dcs' | `port:${string}`
 
 /** `pending`: no result in time. `unavailable`: the member cannot run the probe, or does not know it. */
 export const PROBE_ANSWERS = ['passed', 'failed', 'pending', 'unavailable'] as const

@@ -140,6 +140,8 @@ export interface ServerActivity {
   readonly serverTime?: number
   /** By the server's clock, when the newest statement began whose commit waits for a standby; `null`: none waits. */
   readonly newestWaitingCommit?: number | null
+  /** The same for clients that use neither the Unix socket nor a loopback address. */
+  readonly newestRemoteCommit?: number | null
   /** The next transaction ID, less the agent's own transactions. It changes when another transaction that has written ends. */
   readonly nextXid: string
   /**

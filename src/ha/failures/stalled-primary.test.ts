@@ -52,6 +52,8 @@ class Primary {
   login: LoginFailure | undefined
   refusal: ObservationOutcome | null = null
   peers: Record<ProbeQuestion, ProbeAnswer> = { leader: 'passed', candidate: 'passed', dcs: 'failed' }
+  /** The members whose PostgreSQL port the primary reaches. */
+  reached = ['a', 'b']
 
   constructor(config: JsonObject = {}) {
     const { scene } = this
@@ -81,8 +83,9 @@ class Primary {
       testDisk: () => disk.start(),
       isDiskTestPending: () => disk.isRunning,
       testConnection: () => connection.start(),
+      reaches: async (url: string) => this.reached.includes(new URL(url).hostname),
     })
-    ha.peers.probe = async (_, question) => this.peers[question]
+    ha.peers.probe = async (_, question) => this.peers[question] ?? 'failed'
     ha.journal.record = (event) => void this.journal.push(event)
     ha.dcs.writeStatus = async (status: Status) => {
       scene.keys.set('status', printJson(printStatus(status)))
@@ -345,6 +348,47 @@ for (const [title, each, seconds] of [
     assert.deepEqual(p.causes, ['unreachable'])
   })
 
+for (const [title, reached, ownTestOfB, seconds] of [
+  ['it reaches the standby', ['a', 'b'], 'passed', 20],
+  ['it does not reach the standby either', ['a'], 'passed', null],
+  ['it reaches neither the standby nor itself, and the standby reaches itself', [], 'passed', 20],
+  ['neither member reaches its own address, as behind a NAT', [], 'failed', null],
+  ['it reaches nothing, and the standby cannot test its own address', [], 'unavailable', null],
+] as const)
+  test(`a primary that its only standby cannot connect to ${seconds ? 'fails over' : 'stays, and names the link,'} if ${title}`, async () => {
+    const p = Object.assign(new Primary(), { reached })
+    p.scene.keys.delete('members/c')
+    Object.assign(p.peers, { leader: 'failed', 'port:b': ownTestOfB })
+    assert.equal(await p.run(60), seconds)
+    const [stall] = progressVerdict(p.scene.ha).stalls
+    assert.equal(stall?.detail.startsWith('the link between a and b fails'), seconds === null)
+  })
+
+test('a primary that no standby reaches fails over only to a successor whose own port somebody reaches', async () => {
+  const failsOverAfter = (reached: readonly string[], cReachesB: ProbeAnswer): Promise<number | null> => {
+    const p = Object.assign(new Primary(), { reached })
+    p.scene.peer('c', { tags: { nofailover: true } })
+    p.scene.ha.peers.probe = async ({ name }, question) =>
+      name === 'c' && question === 'port:b' ? cReachesB : question === 'candidate' ? 'passed' : 'failed'
+    return p.run(60)
+  }
+  assert.equal(await failsOverAfter(['a'], 'passed'), 20)
+  assert.equal(await failsOverAfter(['a'], 'failed'), null)
+  assert.equal(await failsOverAfter(['a', 'c'], 'failed'), null)
+})
+
+test('commits that arrive from other hosts clear the primary, unless strict mode keeps them waiting for good', async () => {
+  const failsOverAfter = (lastCommitAt: number, strict: boolean): Promise<number | null> => {
+    const p = new Primary({ synchronous_mode: true, synchronous_mode_strict: strict })
+    p.scene.keys.set('sync', printJson({ leader: 'a', sync_standby: 'b', quorum: 0 }))
+    p.seen = { synchronousStandbyNames: 'b', walSenders: [{ ...STANDBY, syncState: 'sync' }] }
+    p.peers.leader = 'failed'
+    return p.run(60, (at) => (p.activity = { serverTime: at + 1, newestRemoteCommit: Math.min(at, lastCommitAt) }))
+  }
+  const results = [await failsOverAfter(2, false), await failsOverAfter(16, false), await failsOverAfter(16, true)]
+  assert.deepEqual(results, [20, null, 20])
+})
+
 test('a stalled primary does not fail over to a candidate whose disk hangs too, nor for a while after that disk works again', async () => {
   const p = new Primary().hangDisk()
   p.peers.candidate = 'failed'
@@ -584,17 +628,24 @@ for (const [config, seconds] of [
     assert.equal(await p.run(200), seconds)
   })
 
-test('starvation does not put off the failover of a primary whose Raft log hangs', async () => {
-  const failsOverAfter = (share: number, problem: string | null): Promise<number | null> => {
-    const p = Object.assign(new Primary(), { connection: HANGS })
+test('starvation puts off a failover only for what the agent alone has seen, and not while its Raft log hangs', async () => {
+  const failsOverAfter = (
+    share: number,
+    leader: ProbeAnswer,
+    problem: string | null = null,
+  ): Promise<number | null> => {
+    const p = Object.assign(new Primary({ primary_start_timeout: 20, primary_stall_timeout: 20 }), {
+      connection: HANGS,
+    })
     const { clock } = p.scene.ha
     clock.starvedMs = (since) => share * (clock.now() - since)
-    p.peers.leader = 'failed'
+    p.peers.leader = leader
     p.scene.problems.report('raft_storage', problem)
     return p.run(200)
   }
-  const [usual, starved] = [await failsOverAfter(0, null), await failsOverAfter(0.5, null)]
-  assert.deepEqual([usual, starved, await failsOverAfter(0.5, 'a write hangs')], [20, 40, 20])
+  assert.deepEqual([await failsOverAfter(0, 'unavailable'), await failsOverAfter(0.5, 'unavailable')], [20, 40])
+  assert.equal(await failsOverAfter(0.5, 'failed'), 20)
+  assert.equal(await failsOverAfter(0.5, 'unavailable', 'a write hangs'), 20)
 })
 
 test('a failover that the primary cannot record goes ahead only if the candidates can use the DCS', async () => {

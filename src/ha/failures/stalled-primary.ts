@@ -227,7 +227,9 @@ async function judgeCandidates(
   for (const { member, verdict, detail } of succession.considered) considered(c, member, verdict, detail)
   // A standby in the `sync` key usually wins before one outside it, so the working disk of the latter is no reason for a failover.
   const synchronous = succession.winners.filter((name) => isSyncActive(c) && isSyncMember(c.view.sync, name))
-  const likely = synchronous.length > 0 ? synchronous : succession.winners
+  const likely = (synchronous.length > 0 ? synchronous : succession.winners).filter(
+    (name) => !stall.cutOff?.includes(name),
+  )
   // Whether one of the likely winners has given one of these answers to the test write.
   const isPossibleWith = (...answers: readonly ProbeAnswer[]): boolean =>
     members.some(({ name }, i) => likely.includes(name) && answers.includes(probes[i] ?? 'pending'))

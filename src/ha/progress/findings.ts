@@ -7,7 +7,7 @@
  * when its current series of failed or unanswered attempts began, and `settledAt` is when an attempt last passed or could not run.
  */
 import type { StallCause } from '../../cluster/reports/progress.ts'
-import { type ClusterSettings, syncMode } from '../../cluster/settings/settings.ts'
+import { namesText } from '../../cluster/text/quantities.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { ProbeState } from '../../ports/postgres-probes.ts'
 import { lastedMs, observationIn, type Sample, type Signals, type Standstill } from './signals.ts'
@@ -20,10 +20,23 @@ export interface StallSign {
   readonly detail: string
   /** A fault of this host's disk explains the crash loop, so the loop would not follow a failover to another host. */
   readonly isLocal?: boolean
-  /** The only evidence is that answers come late. That may be the agent's own delay, if it is starved: its host does not let it run. */
+  /** The members whose own PostgreSQL port nobody reaches. A failover to one of them would not help. */
+  readonly cutOff?: readonly string[]
+  /** Only this agent has seen that answers come late. That may be its own delay, if it is starved: its host does not let it run. */
   readonly isOnlyLate?: boolean
   /** For how long the agent could not run since `since`. It is measured only for a stall that `isOnlyLate`. */
   readonly starvedMs?: number
+}
+
+/** What is known about the connections between the hosts, after other members have failed to connect to the primary, and none has succeeded. */
+export interface Links {
+  readonly primary: string
+  /** The members that have just failed to connect. */
+  readonly witnesses: readonly string[]
+  /** See `findCutOff`. */
+  readonly cutOff: readonly string[]
+  /** In strict mode the primary cannot commit without a standby, however well its clients reach it. */
+  readonly needsStandby: boolean
 }
 
 /** Shorter waits are normal under load. */
@@ -57,15 +70,11 @@ export function isOverdue({ openSince }: ProbeState, now: Instant): boolean {
  */
 export function discountStarvation(
   findings: readonly StallSign[],
-  settings: ClusterSettings,
   starvedSince: (since: Instant) => number,
   now: Instant,
 ): readonly StallSign[] {
-  // Without strict mode, a primary soon drops the synchronous standbys that cannot reach it. No member can take over after that, so such a
-  // failover must not be put off.
-  const dropsStandbys = syncMode(settings) !== 'off' && !settings.synchronousModeStrict
   return findings.flatMap((finding) => {
-    if (!finding.isOnlyLate || (finding.cause === 'unreachable' && dropsStandbys)) return [finding]
+    if (!finding.isOnlyLate) return [finding]
     const starvedMs = starvedSince(finding.since)
     return lastedMs(finding, now) - starvedMs >= PROBE_LATE_MS ? [{ ...finding, starvedMs }] : []
   })
@@ -133,9 +142,9 @@ export function withSlowSuccessors(signals: Signals, since: Instant): Signals {
 
 /**
  * Lists the server's stalls, from the signals and from the probes that confirm them. `answer` is the outcome of the agent's own status query, and
- * `peersFail` says that the other members have just failed to connect. `slotsFull` is about connection slots.
+ * `links` is `null` unless the other members have just failed to connect. `slotsFull` is about connection slots.
  */
-export function findStalls(signals: Signals, sample: Sample, peersFail: boolean): readonly StallSign[] {
+export function findStalls(signals: Signals, sample: Sample, links: Links | null): readonly StallSign[] {
   const { at, answer } = sample
   const stallIfLasting = (
     cause: StallCause,
@@ -145,14 +154,14 @@ export function findStalls(signals: Signals, sample: Sample, peersFail: boolean)
   ): StallSign | null =>
     signal && lastedMs(signal, at) >= leastMs ? { cause, since: signal.since, confirmed: true, detail } : null
   const disk = diskStall(signals, sample)
-  const unresponsive = noResponseStall(signals, sample, peersFail)
+  const unresponsive = noResponseStall(signals, sample, links !== null)
   const wait = observationIn(sample)?.activity?.startupWait
   const replay = `received WAL is not replayed${wait ? ` (the startup process waits for ${wait})` : ''}`
   const full = answer?.kind === 'unreachable' ? answer.reason : 'too many clients for max_connections'
   return [
     disk,
     // A hung disk explains a silent server.
-    (disk && !unresponsive?.confirmed ? null : unresponsive) ?? unreachableStall(signals, sample, peersFail),
+    (disk && !unresponsive?.confirmed ? null : unresponsive) ?? unreachableStall(signals, sample, links),
     loginStall(sample),
     disk ? null : walStall(signals, sample),
     stallIfLasting('commits_wait', signals.syncStandby, STALL_MS, 'the confirmed WAL position does not advance'),
@@ -216,7 +225,7 @@ function noResponseStall({ silence, connectionWait }: Signals, sample: Sample, p
     const detail = `the postmaster does not answer new connections${secondSign ? `, and ${secondSign}` : ''}`
     // The stall counts from the server's last sign of life, which may be a late answer to a test connection, or evidence of overload.
     const since = Math.max(connection.openSince, lateAnswerAt, excuse?.since ?? LONG_AGO) as Instant
-    return { cause, since, confirmed: secondSign !== null, detail, isOnlyLate }
+    return { cause, since, confirmed: secondSign !== null, detail, isOnlyLate: isOnlyLate && !secondSign }
   }
   if (silence === null || lastedMs(silence, at) < LONG_STALL_MS) return null
   return {
@@ -229,18 +238,31 @@ function noResponseStall({ silence, connectionWait }: Signals, sample: Sample, p
 }
 
 /**
- * The primary answers its own agent, but the other hosts cannot reach it. The stall is confirmed only while no client commits, because a failover
- * would lose the commits that cannot reach a standby.
+ * The primary answers its own agent, but the other members cannot reach it. A link has two ends, so the stall is confirmed only if the other end is
+ * sound: the port of a witness can be reached, and no client on another host reaches the primary. Nor is it confirmed while clients commit, because a
+ * failover would lose the commits that cannot reach a standby.
  */
-function unreachableStall({ replies }: Signals, sample: Sample, peersFail: boolean): StallSign | null {
+function unreachableStall({ replies }: Signals, sample: Sample, links: Links | null): StallSign | null {
   if (replies?.peers !== 'fail' || observationIn(sample) === null || lastedMs(replies, sample.at) < STALL_MS)
     return null
   // A server that is late for its own agent is late for the other members too, whatever the network does.
   if (isOverdue(sample.connection, sample.at)) return null
-  const isIdle = !replies.mayHaveCommitted
-  const clients = isIdle ? 'no client commits' : 'clients may have commits that no standby has'
-  const detail = `no standby replies, and the other members cannot connect to its PostgreSQL port; ${clients}`
-  return { cause: 'unreachable', since: replies.since, confirmed: isIdle && peersFail, detail, isOnlyLate: true }
+  const { since, mayHaveCommitted, hasRemoteWriter } = replies
+  const clients = mayHaveCommitted ? 'clients may have commits that no standby has' : 'no client commits'
+  const stall = { cause: 'unreachable', since, confirmed: false } as const
+  if (links === null) return { ...stall, detail: `the other members could not connect to its port; ${clients}` }
+  const { primary, witnesses, cutOff, needsStandby } = links
+  const names = namesText(witnesses)
+  const link = `the link between ${primary} and ${names} fails`
+  const failure = `${names} cannot connect to the PostgreSQL port of ${primary}`
+  if (witnesses.every((name) => cutOff.includes(name)))
+    return {
+      ...stall,
+      detail: `${link} both ways: neither side can connect to the other's PostgreSQL port; ${clients}`,
+    }
+  if (hasRemoteWriter && !needsStandby)
+    return { ...stall, detail: `${link}: ${failure}, although clients on other hosts have reached it` }
+  return { ...stall, confirmed: !mayHaveCommitted, cutOff, detail: `${failure}; ${clients}` }
 }
 
 /** A probe can lack `dd`, a permission, disk space or the server's socket. That is only reported, because it says nothing about PostgreSQL. */

@@ -49,6 +49,10 @@ export interface Replies {
   readonly commitSamples: number
   /** Clients may have committed since the last reply of a standby, and a failover would lose those commits. */
   readonly mayHaveCommitted: boolean
+  /** The time of the last sample, by the server's clock. */
+  readonly serverTime: number
+  /** Since the other members failed to connect, a client on another host has sent a commit that waits for a standby. So it reaches this server. */
+  readonly hasRemoteWriter: boolean
 }
 
 /** What the server has done since the agent's test connection began to wait for an answer. */
@@ -240,13 +244,24 @@ function nextReplies(before: Replies | null, seen: Observation, at: Instant): Re
   const marks = remote.map(({ pid, writeLsn, repliedAt }) => `${pid} ${writeLsn} ${repliedAt}`)
   const isOwed = remote.every(({ writeLsn }) => (writeLsn ?? 0) < seen.primaryLsn)
   const clients = clientsOf(seen)
-  const now = { marks, isOwed, clients }
+  const now = { marks, isOwed, clients, serverTime: seen.activity?.serverTime ?? 0 }
   // In the first sample the agent cannot know what clients have committed. It assumes that they have, unless a standby has all the WAL.
   if (before === null || marks.some((mark) => !before.marks.includes(mark)))
-    return { ...now, since: at, peers: null, commitSamples: 0, mayHaveCommitted: before === null && isOwed }
+    return {
+      ...now,
+      since: at,
+      peers: null,
+      commitSamples: 0,
+      mayHaveCommitted: before === null && isOwed,
+      hasRemoteWriter: false,
+    }
   // A new transaction ID may be autovacuum's. It counts as a client's if the sessions have changed too, or if it keeps happening (`COMMIT_SAMPLES`).
   const hasCommitted = clients?.nextXid !== before.clients?.nextXid
   const commitSamples = before.commitSamples + Number(hasCommitted)
   const hasClientCommitted = hasCommitted && (clients?.mark !== before.clients?.mark || commitSamples >= COMMIT_SAMPLES)
-  return { ...before, ...now, commitSamples, mayHaveCommitted: before.mayHaveCommitted || hasClientCommitted }
+  const mayHaveCommitted = before.mayHaveCommitted || hasClientCommitted
+  // A statement that began before the other members failed to connect may have arrived just before the port was closed.
+  const hasRemoteWriter =
+    before.hasRemoteWriter || (before.peers === 'fail' && (seen.activity?.newestRemoteCommit ?? 0) > before.serverTime)
+  return { ...before, ...now, commitSamples, mayHaveCommitted, hasRemoteWriter }
 }

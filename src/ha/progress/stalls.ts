@@ -19,7 +19,7 @@ export interface OpenStall extends StallSign {
   readonly blindMs: number
   /**
    * The longest time for which a sample found the agent starved of CPU. The agent's clock measures starvation only over the last two minutes, so it
-   * delays a failover by no more than that.
+   * delays a failover by no more than that. It is 0 for a confirmed stall, which does not rest on this agent's timing alone.
    */
   readonly starvedMs: number
 }
@@ -58,7 +58,7 @@ export function nextStalls(
         samples: (continued?.samples ?? 0) + 1,
         confirmedSamples: (continued?.confirmedSamples ?? 0) + Number(finding.confirmed),
         blindMs: (continued?.blindMs ?? 0) + blindMs,
-        starvedMs: Math.max(continued?.starvedMs ?? 0, finding.starvedMs ?? 0),
+        starvedMs: finding.confirmed ? 0 : Math.max(continued?.starvedMs ?? 0, finding.starvedMs ?? 0),
       },
     ]
   })

@@ -10,6 +10,7 @@
 import { type InstanceState, isStarting } from '../../cluster/instance.ts'
 import { diskFault } from '../../cluster/reports/disk-fault.ts'
 import { PROGRESSING, type ProgressVerdict } from '../../cluster/reports/progress.ts'
+import { requiresStandby } from '../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import type { ProbeReadings } from '../../ports/postgres-probes.ts'
@@ -22,6 +23,8 @@ import { crashesAfterDown, crashesAfterRunning, crashesAfterStarting, crashLoop,
 import {
   discountStarvation,
   findStalls,
+  isOverdue,
+  type Links,
   needsDiskProbe,
   needsPeerProbe,
   needsSuccessorProbe,
@@ -38,7 +41,7 @@ import {
   type Standstill,
 } from './signals.ts'
 import { nextStalls, type OpenStall } from './stalls.ts'
-import { areSuccessorsSlow, askMembersToProbe } from './witness.ts'
+import { areSuccessorsSlow, askMembersToProbe, findCutOff } from './witness.ts'
 
 export const NO_PROGRESS_SEEN: Progress = {
   sampleDueSince: null,
@@ -199,7 +202,7 @@ export async function watchProgress(
   }
   let signals = nextSignals(memory.progress.signals, sample)
   if (needsDiskProbe(signals, sample)) probes.testDisk()
-  let isUnreachableForPeers: boolean | null = null
+  let links: Links | null = null
   // Without a current view, the last one that had a leader names the successors.
   const viewOfSuccessors = view ?? memory.store.lockedView
   const others = addressesOf(view?.members.filter(({ name }) => name !== c.name) ?? [])
@@ -214,15 +217,22 @@ export async function watchProgress(
   if (areSuccessorsSlowToo) signals = withSlowSuccessors(signals, sample.at)
   if (peerResults) {
     // One member that reaches this primary clears it. If none has passed or failed, the result is unknown (`null`).
-    isUnreachableForPeers = peerResults.includes('passed') ? false : peerResults.includes('failed') || null
+    const isUnreachableForPeers = peerResults.includes('passed') ? false : peerResults.includes('failed') || null
     signals = withPeerProbeResult(signals, isUnreachableForPeers, sample.at)
+    if (isUnreachableForPeers) {
+      const witnesses = others.filter((_, i) => peerResults[i] === 'failed')
+      // If the server is late for its own agent too, the network is not in question.
+      const cutOff = isOverdue(sample.connection, sample.at) ? [] : await findCutOff(c, others, witnesses)
+      const needsStandby = requiresStandby(memory.settings)
+      links = { primary: c.name, witnesses: witnesses.map(({ name }) => name), cutOff, needsStandby }
+    }
   }
   const seen = observationIn(sample)
   updateProgress(memory, { signals, ...(seen ? { crashes: crashesAfterRunning(memory.progress.crashes, seen) } : {}) })
   if (answer?.kind !== 'unreachable')
     updateProgress(memory, { commitsAreSynchronous: !!seen && hasSynchronousCommits(seen) })
-  const findings = findStalls(signals, sample, isUnreachableForPeers === true)
-  updateStalls(c, discountStarvation(findings, memory.settings, starvedSince, sample.at), sample.at)
+  const findings = findStalls(signals, sample, links)
+  updateStalls(c, discountStarvation(findings, starvedSince, sample.at), sample.at)
   // The hung disk explains why the server has not answered so far. That silence must not count as a second stall when the disk is back.
   if (isDiskStalled(memory)) updateProgress(memory, { signals: { ...signals, silence: null } })
   // These signs may lead to a failover, so the next cycle comes early.

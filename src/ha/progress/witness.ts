@@ -4,7 +4,7 @@
  * and the answers. It has nothing to do with a Raft witness.
  */
 import { withDistance } from '../../cluster/distance.ts'
-import { leaderMember } from '../../cluster/keys/view.ts'
+import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { budgetOf, withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, ProbeAnswer, ProbeQuestion } from '../../ports/peers.ts'
@@ -27,7 +27,9 @@ const POLL_MS = 20
 /** The result of a test write is reused for this long. A test write that has been running for this long counts as failed. */
 const DISK_MS = 5000
 
-/** Asks other members to run a probe: a connection to the leader, or a test of their disk or the DCS. The answers are in the order of `members`. */
+type Prober = Pick<Cycle, 'name' | 'clock' | 'memory' | 'signal' | 'probes' | 'peers'>
+
+/** Asks other members to run a probe: a connection to a member, or a test of their disk or the DCS. The answers are in the order of `members`. */
 export function askMembersToProbe(
   c: Pick<Cycle, 'clock' | 'memory' | 'signal' | 'peers'>,
   members: readonly PeerAddress[],
@@ -40,21 +42,40 @@ export function askMembersToProbe(
 }
 
 /**
+ * Returns those of `members` that may themselves be the reason why they cannot connect to this primary, because neither it nor a third member reaches
+ * their PostgreSQL port. A firewall that closes the primary's port in both directions looks the same to two members. So each end also tries its own
+ * address, and a member is cleared if it succeeds where the primary fails.
+ * @param witnesses the members that have just answered, and so can be asked again without a long wait
+ */
+export async function findCutOff(
+  c: Prober,
+  members: readonly PeerAddress[],
+  witnesses: readonly PeerAddress[],
+): Promise<readonly string[]> {
+  const began = c.clock.now()
+  // A starved agent may give up before it has tried, which says nothing about its port.
+  const isOwnPortBlocked = reachMember(c, c.name, c.signal, ASK_MS).then(
+    (answer) => answer === 'failed' && (c.clock.starvedMs?.(began) ?? 0) < ASK_MS / 2,
+  )
+  const isCleared = await Promise.all(
+    members.map(async ({ name }) => {
+      const asked = askMembersToProbe(c, witnesses, `port:${name}`)
+      if ((await reachMember(c, name, c.signal, ASK_MS)) === 'passed') return true
+      const answers = await asked
+      const reachedBy = witnesses.filter((_, i) => answers[i] === 'passed')
+      return reachedBy.some((one) => one.name !== name) || (reachedBy.length > 0 && (await isOwnPortBlocked))
+    }),
+  )
+  return members.filter((_, i) => !isCleared[i]).map(({ name }) => name)
+}
+
+/**
  * Whether no possible successor's PostgreSQL answers a new connection in time, although at least one accepts the TCP connection. The primary tests
  * that itself, so that it also works with members that run Patroni or an older release. A port that it cannot reach proves nothing, because its own
  * network may be at fault.
  */
-export async function areSuccessorsSlow(
-  {
-    name,
-    clock,
-    memory,
-    signal,
-    probes,
-    peers,
-  }: Pick<Cycle, 'name' | 'clock' | 'memory' | 'signal' | 'probes' | 'peers'>,
-  view: Cycle['view'],
-): Promise<boolean> {
+export async function areSuccessorsSlow(c: Prober, view: Cycle['view']): Promise<boolean> {
+  const { name, clock, memory, signal, probes, peers } = c
   const { settings } = memory
   const urls = successorCandidates({ name, view, settings, request: null }).map(({ data }) => data.connUrl ?? '')
   const limitMs = Math.min(withDistance(ASK_MS, 'greeting', peers), settings.retryTimeoutMs)
@@ -90,23 +111,33 @@ export class Witness {
   }
 
   readonly answer = (question: ProbeQuestion): Promise<ProbeAnswer> => {
-    const probe = { leader: reachLeader, candidate: testCandidate, dcs: reachDcs }[question]
-    const running =
-      this.#running.get(question) ??
-      probe(this.#ha, new AbortController().signal).finally(() => this.#running.delete(question))
+    const running = this.#running.get(question) ?? this.#probe(question).finally(() => this.#running.delete(question))
     this.#running.set(question, running)
     return running
   }
+
+  #probe(question: ProbeQuestion): Promise<ProbeAnswer> {
+    const [ha, { signal }] = [this.#ha, new AbortController()]
+    if (question === 'candidate') return testCandidate(ha, signal)
+    if (question === 'dcs') return reachDcs(ha, signal)
+    const { view } = ha.memory.store
+    return reachMember(ha, question === 'leader' ? view && lockOwner(view) : question.slice('port:'.length), signal)
+  }
 }
 
-/** Tries to connect to the leader. Its address comes from the DCS, never from the caller. */
-async function reachLeader({ clock, memory, probes, peers }: WitnessScope, signal: AbortSignal): Promise<ProbeAnswer> {
+/** Tries to connect to a member's PostgreSQL. The address comes from the DCS, never from the caller. */
+async function reachMember(
+  { clock, memory, probes, peers }: Omit<WitnessScope, 'dcs'>,
+  name: string | null,
+  signal: AbortSignal,
+  lanMs = ANSWER_MS,
+): Promise<ProbeAnswer> {
   const { view } = memory.store
-  const connUrl = view && leaderMember(view)?.data.connUrl
+  const connUrl = view && name !== null && memberNamed(view, name)?.data.connUrl
   if (!connUrl) return 'unavailable'
   // The result must reach the leader within its `retry_timeout`, or a blocked port would never be reported.
   const awaitedMs = memory.settings.retryTimeoutMs - withDistance(REPLY_MS, 'request', peers)
-  const limitMs = Math.max(ANSWER_MS, Math.min(withDistance(ANSWER_MS, 'greeting', peers), awaitedMs))
+  const limitMs = Math.max(ANSWER_MS, Math.min(withDistance(lanMs, 'greeting', peers), awaitedMs))
   const isReached = await withBudget(clock, limitMs, signal, (budget) => probes.reaches(connUrl, budget))
   return isReached === null ? 'unavailable' : isReached ? 'passed' : 'failed'
 }

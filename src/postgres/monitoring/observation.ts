@@ -94,6 +94,8 @@ FROM (SELECT pg_catalog.pg_is_in_recovery() AS in_recovery) r, pg_catalog.pg_sta
   (SELECT pg_catalog.max(pg_catalog.lower(wait_event)) FILTER (
       WHERE pg_catalog.lower(wait_event) IN ('syncrep', 'walsync', 'walwrite', 'walwritelock')) AS commits_wait_for,
     pg_catalog.date_part('epoch', pg_catalog.max(query_start) FILTER (WHERE wait_event = 'SyncRep' AND wait_event_type = 'IPC')) AS newest_waiting_commit,
+    pg_catalog.date_part('epoch', pg_catalog.max(query_start) FILTER (WHERE wait_event = 'SyncRep' AND wait_event_type = 'IPC'
+      AND NOT (client_addr << '127.0.0.0/8' OR client_addr = '::1'))) AS newest_remote_commit,
     pg_catalog.bool_or(wait_event_type = 'IO') AS waits_for_io,
     pg_catalog.bool_or(wait_event = 'relation') AS waits_for_relation,
     (pg_catalog.max(query_start) FILTER (WHERE application_name NOT LIKE 'Patroni%'))::text AS last_statement_at,
@@ -191,6 +193,7 @@ function activity(row: SqlRow, own: OwnActivity): ServerActivity {
     checkpointerWait: text(row['checkpointer_wait']),
     serverTime: Number(row['server_time']),
     newestWaitingCommit: Number(row['newest_waiting_commit']) || null,
+    newestRemoteCommit: Number(row['newest_remote_commit']) || null,
     nextXid: minusOwn(row['next_xid'], own.transactions),
     // An opaque value that changes when a client runs a statement or opens a session.
     clientMark: `${text(row['last_statement_at'])} ${minusOwn(row['sessions'], own.sessions)}`,

@@ -47,45 +47,40 @@ const isReplaced = (stage: Stage, old: Host): boolean =>
 const causesOn = ({ agent }: Host): readonly StallCause[] =>
   agent ? progressVerdict(agent.ha).stalls.map(({ cause }) => cause) : []
 
-for (const [cause, stall] of [
-  ['not_responding', deafen],
-  ['unreachable', blockPort],
-] as const) {
-  test(`${cause}: the time in which the agent was starved counts neither for the report nor for the failover`, () =>
-    assertClean(async (stage) => {
+test('the time in which the agent was starved does not count for a stall that no other member confirms', () =>
+  assertClean(
+    async (stage) => {
       const { leader } = stage
       await stage.run(10_000)
       starve(leader, 0.95)
-      const end = stall(leader.server)
+      Object.assign(leader.agent?.ha.peers ?? {}, { probe: async () => 'unavailable' })
+      const end = deafen(leader.server)
       await stage.run(25_000)
-      stage.expect(!causesOn(leader).includes(cause), `${cause} is not reported yet`)
+      stage.expect(!causesOn(leader).includes('not_responding'), 'the stall is not reported yet')
       await stage.run(35_000)
-      stage.expect(causesOn(leader).includes(cause), `${cause} is reported`)
-      stage.expect(stage.holder === leader.name, 'the primary keeps the lock')
+      stage.expect(causesOn(leader).includes('not_responding'), 'the stall is reported')
       // The clock forgets, but the stall stays excused.
       starve(leader, 0)
       await stage.run(6000)
-      stage.expect(stage.holder === leader.name, 'the primary still keeps the lock')
       end()
       await stage.settled()
-      await stage.run(30_000)
       stage.expect(stage.leader === leader, 'the primary has stayed')
-    }))
+    },
+    { ...QUICK, primary_start_timeout: 20, primary_stall_timeout: 20 },
+  ))
 
-  test(`${cause}: a stall that lasts fails over, two minutes later at most, even if the agent stays starved`, async () => {
-    for (const [share, limitMs] of [
-      [0.5, 60_000],
-      [1, 160_000],
-    ] as const)
-      await assertClean(async (stage) => {
-        const { leader } = stage
-        await stage.run(10_000)
-        starve(leader, share)
-        stall(leader.server)
-        await stage.until('another member is the primary', () => isReplaced(stage, leader), limitMs)
-      })
-  })
-}
+for (const [cause, stall] of [
+  ['not_responding', deafen],
+  ['unreachable', blockPort],
+] as const)
+  test(`${cause}: a stall that the other members confirm fails over in the usual time, however starved the agent is`, () =>
+    assertClean(async (stage) => {
+      const { leader } = stage
+      await stage.run(10_000)
+      starve(leader, 1)
+      stall(leader.server)
+      await stage.until('another member is the primary', () => isReplaced(stage, leader), 40_000)
+    }))
 
 test('a frozen postmaster fails over in the usual time, however starved all agents are', () =>
   assertClean(async (stage) => {

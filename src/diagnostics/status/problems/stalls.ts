@@ -20,7 +20,7 @@ const ADVICE: Readonly<Record<StallCause, string>> = {
   not_responding:
     'The cause is unknown. Check the PostgreSQL log, the load of its host, and DNS if log_hostname is on.',
   login_fails: 'Check its storage for the missing or damaged file.',
-  unreachable: 'Check the firewall and the network in front of its port, and postgresql.connect_address.',
+  unreachable: 'Check the firewalls at both ends, the network between them, and postgresql.connect_address.',
   wal_stalled: 'Check the storage of pg_wal, and the wait events in pg_stat_activity.',
   commits_wait: 'Check the synchronous standby. Commits continue when it catches up or is replaced.',
   replay_stuck: 'End the queries on it that conflict with recovery, or lower max_standby_streaming_delay.',

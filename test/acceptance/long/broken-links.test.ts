@@ -1,0 +1,155 @@
+// Firewall rules between hosts. A member, or a server of etcd, is blamed only on evidence about itself.
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { repeat } from '../../chaos/gray-faults.ts'
+import { Cluster } from '../../harness/cluster.ts'
+import { ctl } from '../../harness/ctl.ts'
+import type { Host } from '../../harness/host.ts'
+import type { ConfigDocument, Member } from '../../harness/member.ts'
+import { type Drop, Network } from '../../harness/network.ts'
+import { sleep, until } from '../../harness/wait.ts'
+import { Writer } from '../../harness/writer.ts'
+
+const LIMIT_MS = 90_000
+const TTL = 20
+const SYNCHRONOUS = { synchronous_mode: true }
+const skip = process.getuid?.() !== 0 && 'needs root'
+
+interface Site {
+  readonly network: Network
+  readonly cluster: Cluster
+  readonly primary: Member
+  readonly standby: Member
+  readonly standbys: readonly Member[]
+}
+
+async function build(t: TestContext, count: number, dcs: ConfigDocument, stores = ['etcd1']): Promise<Site> {
+  const members = ['n1', 'n2', 'n3'].slice(0, count)
+  const network = await Network.open()
+  const hosts = new Map<string, Host>()
+  for (const name of new Set([...stores, ...members])) hosts.set(name, await network.addHost(name))
+  const hostOf = (name: string): Host => hosts.get(name) ?? assert.fail(name)
+  const cluster = await Cluster.create({
+    checkout: process.cwd(),
+    scope: 'links',
+    members,
+    store: 'etcd3',
+    timing: { ttl: TTL, loopWait: 2, retryTimeout: 5 },
+    purpose: 'links',
+    dcs,
+    storeHosts: stores.map(hostOf),
+    placeOf: (name) => ({ host: hostOf(name) }),
+  })
+  t.after(async () => {
+    await cluster.destroy()
+    await network.close()
+  })
+  for (const { config } of cluster.members) Object.assign(config['postgresql'] as object, { use_unix_socket: true })
+  await cluster.bootstrap(LIMIT_MS)
+  const primary = await cluster.healthy(LIMIT_MS)
+  if (dcs['synchronous_mode'])
+    await until('a standby is synchronous', LIMIT_MS, async () =>
+      (await cluster.rows()).some(({ role }) => role === 'sync_standby'),
+    )
+  const standbys = cluster.members.filter((member) => member !== primary)
+  return { network, cluster, primary, standbys, standby: standbys[0] ?? assert.fail() }
+}
+
+const inbound = ({ name, pgPort }: Member): Drop => ({ from: null, to: name, share: 1, port: pgPort })
+const outbound = (from: Member, to: Member): Drop => ({ ...inbound(to), from: from.name })
+const bothWays = ({ cluster }: Site, member: Member): readonly Drop[] => [
+  inbound(member),
+  ...cluster.members.filter((other) => other !== member).map((other) => outbound(member, other)),
+]
+
+function statusSays(t: TestContext, { cluster }: Site, text: RegExp): Promise<{ code: number | null; stdout: string }> {
+  return until(`status says ${text}`, LIMIT_MS, async () => {
+    const result = await ctl(cluster, ['status'])
+    await sleep(1000)
+    assert.match(result.stdout.replace(/\s+/g, ' '), text)
+    t.diagnostic(result.stdout)
+    return result
+  })
+}
+
+async function assertStays(t: TestContext, site: Site, drops: readonly Drop[]): Promise<void> {
+  const { cluster, network, primary, standbys } = site
+  const [writer, postmaster] = [await Writer.start(cluster), primary.postmasterPid()]
+  await network.drop(drops)
+  const began = performance.now()
+  await statusSays(
+    t,
+    site,
+    new RegExp(`the link between ${primary.name} and ${standbys.map(({ name }) => name).join(' and ')} fails`),
+  )
+  const write = await until('commits resume', LIMIT_MS, () => writer.firstWrite(null, began + 1000))
+  t.diagnostic(`commits resumed after ${Math.round(write.at - began)} ms`)
+  await sleep(10_000)
+  assert.deepEqual([write.node, primary.postmasterPid()], [primary.name, postmaster])
+  await network.restore()
+  await writer.stop()
+  assert.equal(await cluster.healthy(LIMIT_MS), primary)
+}
+
+async function assertReplaced(
+  t: TestContext,
+  { cluster, network, primary }: Site,
+  drops: readonly Drop[],
+): Promise<number> {
+  const writer = await Writer.start(cluster)
+  await network.drop(drops)
+  const began = performance.now()
+  const write = await until('another member takes writes', LIMIT_MS, () =>
+    writer.acknowledged.find(({ node }) => node !== primary.name),
+  ).finally(() => writer.stop())
+  t.diagnostic(`replaced after ${Math.round(write.at - began)} ms`)
+  return write.at - began
+}
+
+test('the primary stays if its only standby closes the port in both directions', { skip }, async (t) => {
+  const site = await build(t, 2, SYNCHRONOUS)
+  await assertStays(t, site, bothWays(site, site.standby))
+})
+
+test('the primary stays if its clients reach it, and only its standby does not', { skip }, async (t) => {
+  const site = await build(t, 2, SYNCHRONOUS)
+  await assertStays(t, site, [outbound(site.standby, site.primary)])
+})
+
+test('the primary stays if both standbys close the port in both directions', { skip }, async (t) => {
+  const site = await build(t, 3, SYNCHRONOUS)
+  await assertStays(
+    t,
+    site,
+    site.standbys.flatMap((standby) => bothWays(site, standby)),
+  )
+})
+
+test('a primary of two members is replaced if its port is closed', { skip }, async (t) => {
+  const site = await build(t, 2, SYNCHRONOUS)
+  await assertReplaced(t, site, [inbound(site.primary)])
+})
+
+test('a primary of two members is replaced if it closes the port in both directions, also to itself', {
+  skip,
+}, async (t) => {
+  const site = await build(t, 2, SYNCHRONOUS)
+  await assertReplaced(t, site, [...bothWays(site, site.primary), outbound(site.primary, site.primary)])
+})
+
+test('a primary of three members is replaced if it closes the port in both directions', { skip }, async (t) => {
+  const site = await build(t, 3, SYNCHRONOUS)
+  await assertReplaced(t, site, bothWays(site, site.primary))
+})
+
+test('the starvation of its agent does not excuse a port that the standby finds closed', { skip }, async (t) => {
+  const site = await build(t, 2, {})
+  const end = repeat(250, async () => {
+    site.primary.signalAgent('SIGSTOP')
+    await sleep(1000)
+    site.primary.signalAgent('SIGCONT')
+  })
+  // If the four fifths of the time in which the agent stands still were excused, this would take five times `ttl`.
+  const ms = await assertReplaced(t, site, [inbound(site.primary)]).finally(end)
+  assert.ok(ms < 3 * TTL * 1000)
+})
