@@ -5,11 +5,9 @@ import { initdbOptions } from './cluster.ts'
 import { withImageDefaults } from './completed.ts'
 import { type Environment, Variables } from './variables.ts'
 
-function options(initdb: readonly Json[], env: Environment = {}, major = '17'): unknown {
+function options(initdb: readonly Json[], env: Environment = {}): unknown {
   const variables = new Variables({ ADD_IMAGE_DEFAULTS: 'true', LC_ALL: 'C.UTF-8', ...env })
-  return withImageDefaults({ bootstrap: { initdb } }, variables, { major, defaults: initdbOptions(variables) })[
-    'bootstrap'
-  ]
+  return withImageDefaults({ bootstrap: { initdb } }, variables, initdbOptions(variables))['bootstrap']
 }
 
 test("the image's default locale and checksums are added to the user's initdb options only if ADD_IMAGE_DEFAULTS is set", () => {
@@ -22,6 +20,6 @@ test("the image's default locale and checksums are added to the user's initdb op
 
 test("a locale in the user's initdb options overrides the image's, and data-checksums: false switches checksums off", () => {
   const off = { 'data-checksums': 'false' }
-  assert.deepEqual(options([{ locale: 'C' }, off]), { initdb: [{ locale: 'C' }] })
-  assert.deepEqual(options([off], { LC_ALL: 'de_DE.UTF-8' }, '18'), { initdb: ['no-data-checksums'] })
+  assert.deepEqual(options([{ locale: 'C' }, off]), { initdb: [{ locale: 'C' }, 'no-data-checksums'] })
+  assert.deepEqual(options([off], { LC_ALL: 'de_DE.UTF-8' }), { initdb: ['no-data-checksums'] })
 })

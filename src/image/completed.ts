@@ -19,17 +19,13 @@ const section = (parent: Json | undefined, key: string): JsonObject => {
  * With `ADD_IMAGE_DEFAULTS`, the user's initdb options add to the image's instead of replacing them.
  * `defaults` are the image's initdb options.
  */
-export function withImageDefaults(
-  user: JsonObject,
-  variables: Variables,
-  { major, defaults }: { readonly major: string; readonly defaults: readonly Json[] },
-): JsonObject {
+export function withImageDefaults(user: JsonObject, variables: Variables, defaults: readonly Json[]): JsonObject {
   if (!variables.flag('ADD_IMAGE_DEFAULTS')) return user
   const bootstrap = section(user, 'bootstrap')
   const given: readonly Json[] = Array.isArray(bootstrap['initdb']) ? bootstrap['initdb'] : []
   const nameOf = (option: Json): string => (isObject(option) ? (Object.keys(option)[0] ?? '') : textForm(option))
   const isOff = (option: Json): boolean =>
-    option === 'no-data-checksums' || (isObject(option) && textForm(option['data-checksums']).toLowerCase() === 'false')
+    isObject(option) && textForm(option['data-checksums']).toLowerCase() === 'false'
   const named = new Set(given.map((option) => nameOf(option).replace(/^no-/, '')))
   // initdb takes the locale from LC_ALL if no option names one.
   if (variables.text('INITDB_LOCALE') === null && (variables.text('LC_ALL') ?? 'C.UTF-8') !== 'C.UTF-8')
@@ -37,7 +33,7 @@ export function withImageDefaults(
   if (named.has('locale')) named.add('encoding')
   const initdb = [
     ...defaults.filter((option) => !named.has(nameOf(option))),
-    ...given.flatMap((option) => (isOff(option) ? (Number(major) >= 18 ? ['no-data-checksums'] : []) : [option])),
+    ...given.map((option) => (isOff(option) ? 'no-data-checksums' : option)),
   ]
   return { ...user, bootstrap: { ...bootstrap, initdb } }
 }

@@ -102,7 +102,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
       ...(callback ? { callbacks: { on_start: callback, on_stop: callback, on_role_change: callback } } : {}),
     },
   }
-  const userConfigWithDefaults = withImageDefaults(userConfig, variables, { major, defaults: initdbOptions(variables) })
+  const userConfigWithDefaults = withImageDefaults(userConfig, variables, initdbOptions(variables))
   const { document: finalConfig, note: aboutLibraries } = withoutSpiloLibraries(
     merged(document, userConfigWithDefaults),
     facts,
