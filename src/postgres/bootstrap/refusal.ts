@@ -5,14 +5,16 @@ import { toolArguments } from '../tools/tool-options.ts'
 import { customMethod } from './custom.ts'
 import { choosesMethod } from './initdb-access.ts'
 
+/** A standby cluster has the roles of its source, and a router uses one password for both sites. */
+const SHARED_BY_SITES = /^(postgresql|restapi\.routers)\./
+
 /**
  * Why this configuration must create no cluster, with the remedy; `null`: it may.
- * @param isStandbyCluster the roles and the access files are then those of the other site
  */
 export function bootstrapRefusal(config: Config, isStandbyCluster: boolean): string | null {
   // The second cluster of `matriarchctl upgrade` continues an existing one, with its passwords.
   if (config.bootstrap?.method === 'upgrade') return null
-  const keys = publishedPasswordKeys(config.local).filter((key) => !(isStandbyCluster && key.startsWith('postgresql.')))
+  const keys = publishedPasswordKeys(config.local).filter((key) => !(isStandbyCluster && SHARED_BY_SITES.test(key)))
   const named = namesText(keys.map((key) => key.replace(/^postgresql\.authentication\./, '')))
   if (keys.length > 0)
     return `the manual or an example prints the value of ${named}. Set passwords of your own on every member, and restart the agents`
