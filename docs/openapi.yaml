@@ -3283,7 +3283,7 @@ paths:
     post:
       tags: [action]
       operationId: post_bootstrap
-      summary: Create a new, empty cluster on this member although members in bootstrap.members are absent
+      summary: Create a new, empty cluster on this member although Raft partners or bootstrap.members are absent
       security:
       - {}
       - basicAuth: []

@@ -1,7 +1,9 @@
+import { existsSync } from 'node:fs'
 import { RestServer } from '../api/server/rest-server.ts'
 import { MemberProblems } from '../cluster/reports/member-problem.ts'
 import type { Timing } from '../cluster/settings/settings.ts'
 import { VERSION } from '../cluster/version.ts'
+import { cachePath } from '../config/cache.ts'
 import type { LocalConfiguration } from '../config/local.ts'
 import { EARLY_LOG } from '../config/sections/section-log.ts'
 import type { Config, Problem } from '../config/types.ts'
@@ -76,6 +78,7 @@ export async function assemble(
       ...storeDeps,
       problems,
       host: {
+        hasRunBefore: existsSync(cachePath(config.postgresql.dataDir)),
         describe: () => raftHost.describe(),
         stopIfGroupReplaced: (reason) => raftHost.stopIfGroupReplaced(reason),
       },

@@ -5,6 +5,8 @@ import type { Json } from '../cluster/text/json.ts'
  * no agent.
  */
 export interface RaftHost {
+  /** At the agent's start, its data directory had a dynamic configuration that an agent or Patroni had saved. */
+  readonly hasRunBefore?: boolean
   /** Returns a `HostReport` on the host's data within two seconds, or `MEASURING` if it is not ready by then. */
   describe(): Promise<Json>
   /**

@@ -10,7 +10,7 @@ import { confirm } from '../term/prompts.ts'
 
 export default defineCommand({
   description:
-    'Create a new, empty cluster although members in bootstrap.members are absent. It is refused where a cluster exists or a member shows data.',
+    'Create a new, empty cluster although Raft partners or bootstrap.members are absent. It is refused where a cluster exists or a member shows data.',
   arguments: { cluster: optional('CLUSTER_NAME') },
   options: {
     group: integer('--group', 'Citus group'),

@@ -25,7 +25,7 @@ interface JoiningDeps {
   /** The ID of the group, should this member found it. */
   readonly newGroup: string
   /** Why this member must not found a group, or `null` if it may. */
-  readonly foundingRefusal: string | null
+  readonly foundingRefusal: () => string | null
   readonly driver: Driver
   /** Says why this member is excluded: `matriarchctl recover` has replaced its group with one that leaves it out. Otherwise it returns `null`. */
   readonly dismissal: () => string | null
@@ -223,7 +223,8 @@ export class Joining {
       return `${missing}; what answers at ${alias} calls itself ${self}, as this member does: compare raft.self_addr there, and set raft.bind_addr where members share a host`
     }
     // Only now is it known that the group is new. A member with a wiped disk must not be told to change its password.
-    if (foundingRefusal !== null) return foundingRefusal
+    const refusal = foundingRefusal()
+    if (refusal !== null) return refusal
     const [founder] = configured
     if (founder !== self)
       return `raft: waiting for ${founder} to found the group. If that host is lost, take it out of raft.partner_addrs`

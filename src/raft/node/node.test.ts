@@ -529,3 +529,19 @@ test("a published password founds a group only in place of Patroni's, and a boot
   await until('all have arrived', () => group.allArrived && node.membership.members.every((one) => one.isConnected))
   assert.deepEqual(node.partnerAgents, [absent])
 })
+
+test('a published password does not keep a group from being founded if any listed host has run the cluster before', async (t) => {
+  const ports = (await freePorts(2)).toSorted((one, other) => one - other)
+  const group = new Group(t, ports)
+  for (const port of ports) {
+    const partners = ports.filter((one) => one !== port).map((one) => `127.0.0.1:${one}`)
+    const place = { selfAddress: `127.0.0.1:${port}`, bind: { host: '127.0.0.1', port }, dataDir: group.folder }
+    const options = { ...place, partners, password: 'change-me-2', isPasswordPublished: true, tls: null }
+    // The founder, whose address sorts first, is the empty one.
+    const host = { hasRunBefore: port !== ports[0], describe: async () => null, stopIfGroupReplaced: () => {} }
+    const started = await RaftNode.start(options, { ...deps, host })
+    if (started.kind !== 'started') return assert.fail(started.text)
+    group.nodes.set(port, started.node)
+  }
+  await until('both have arrived', () => group.allArrived)
+})

@@ -15,7 +15,7 @@ import { openTls, type RaftCredentials } from '../transport/trust.ts'
 import type { KeyAccess, ReadOutcome, SubmitOutcome } from './access.ts'
 import { firstSuccess, type Pacing } from './attempts.ts'
 import { Driver } from './driver.ts'
-import { foundingRefusal, isOpenToNetwork } from './founding.ts'
+import { foundingRefusal, hasRunBefore, isOpenToNetwork } from './founding.ts'
 import { Joining, type JoinProgress } from './joining.ts'
 import { atMost } from './limits.ts'
 import type { Successor } from './lineage.ts'
@@ -75,7 +75,7 @@ export class RaftNode implements KeyAccess {
     deps: NodeDeps,
     opened: Extract<Awaited<ReturnType<typeof Storage.open>>, { kind: 'opened' }>,
     trust: RaftCredentials,
-    { successor, refusal }: { readonly successor: Successor | null; readonly refusal: string | null },
+    { successor, ranBefore }: { readonly successor: Successor | null; readonly ranBefore: boolean },
   ) {
     this.#options = options
     this.#deps = deps
@@ -113,7 +113,7 @@ export class RaftNode implements KeyAccess {
       successor,
     )
     this.#mesh = new Mesh({
-      self: { kind: 'member', id: opened.storage.id, cluster: deps.cluster },
+      self: { kind: 'member', id: opened.storage.id, cluster: deps.cluster, ranBefore },
       ...trust,
       listing: { partners: options.partners, members: () => this.#knownMembers },
       clock,
@@ -133,7 +133,10 @@ export class RaftNode implements KeyAccess {
       id: opened.storage.id,
       partners: options.partners,
       newGroup: this.#newGroup,
-      foundingRefusal: refusal,
+      foundingRefusal: () =>
+        ranBefore || options.partners.some((address) => this.#mesh.peerAt(address)?.ranBefore)
+          ? null
+          : foundingRefusal(options),
       dismissal: () => this.#succession.whyExcluded,
       leaderChange: () => this.#leaderChange.signal,
       driver: this.#driver,
@@ -167,8 +170,8 @@ export class RaftNode implements KeyAccess {
         `raft: no password: every account on ${hosts} can change the keys of the cluster, and by them run commands on its hosts. Set raft.password`,
       )
     }
-    const refusal = await foundingRefusal(options)
-    const node = new RaftNode(options, deps, opened, { secret, tls }, { successor, refusal })
+    const ranBefore = await hasRunBefore(options, deps)
+    const node = new RaftNode(options, deps, opened, { secret, tls }, { successor, ranBefore })
     const problem = await node.#mesh.listen(bind.host, bind.port)
     if (problem !== null) {
       await node.stop()

@@ -74,7 +74,6 @@ export class Gate {
   }
 
   #admittedHosts(): BlockList {
-    const own = Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address))
     const listed = this.listed.flatMap((address) => [
       splitHostPort(address, null).host,
       ...(this.#resolved.get(address) ?? []),
@@ -82,8 +81,17 @@ export class Gate {
     ])
     const hosts = new BlockList()
     hosts.addSubnet('127.0.0.0', 8)
-    for (const ip of [...own, ...listed]) if (isIP(ip) !== 0) hosts.addAddress(ip, familyOf(ip))
+    for (const ip of [...ownAddresses(), ...listed]) if (isIP(ip) !== 0) hosts.addAddress(ip, familyOf(ip))
     return hosts
+  }
+}
+
+/** A service without netlink sockets (`RestrictAddressFamilies`) cannot list them. Its listed address still counts. */
+function ownAddresses(): readonly string[] {
+  try {
+    return Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address))
+  } catch {
+    return []
   }
 }
 

@@ -2,9 +2,17 @@ import { isIP } from 'node:net'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { type NodeId, nodeId } from '../core/types.ts'
 
-/** The other end of a connection. A client only sends requests, and is not part of the group. A witness has no `cluster`. */
+/**
+ * The other end of a connection. A client only sends requests, and is not part of the group. A witness has no `cluster`.
+ * `ranBefore`: the member's host had the files of an existing cluster when it started.
+ */
 export type Peer =
-  | { readonly kind: 'member'; readonly id: NodeId; readonly cluster?: string | undefined }
+  | {
+      readonly kind: 'member'
+      readonly id: NodeId
+      readonly cluster?: string | undefined
+      readonly ranBefore?: boolean
+    }
   | { readonly kind: 'client' }
 
 /** Both sides send this greeting first, unencrypted. */
@@ -32,9 +40,9 @@ const TLS_HANDSHAKE = 0x16
 const TLS_ALERT = 0x15
 
 export function printHello({ peer, secured, nonce, publicKey, ...rest }: Hello): Buffer {
-  const id = peer.kind === 'member' ? peer.id : null
-  const cluster = peer.kind === 'member' ? peer.cluster : undefined
-  const json = { id, cluster, secured, nonce: nonce.toString('base64'), key: publicKey.toString('base64'), ...rest }
+  const member =
+    peer.kind === 'member' ? { id: peer.id, cluster: peer.cluster, ranBefore: peer.ranBefore } : { id: null }
+  const json = { ...member, secured, nonce: nonce.toString('base64'), key: publicKey.toString('base64'), ...rest }
   const body = Buffer.from(JSON.stringify(json), 'utf8')
   const header = Buffer.alloc(HEADER)
   MAGIC.copy(header)
@@ -76,13 +84,18 @@ export function parseHello(received: Buffer): HelloOutcome {
 function readHello(text: string): Hello | null {
   const json = parseJson(text)
   if (!isObject(json)) return null
-  const { id, secured, nonce, key, cluster, token, tokenHash, refused } = json
+  const { id, secured, nonce, key, cluster, ranBefore, token, tokenHash, refused } = json
   if ((id !== null && typeof id !== 'string') || typeof secured !== 'boolean') return null
   if (typeof nonce !== 'string' || typeof key !== 'string') return null
   const peer: Peer =
     id === null
       ? { kind: 'client' }
-      : { kind: 'member', id: nodeId(id), ...(typeof cluster === 'string' && { cluster }) }
+      : {
+          kind: 'member',
+          id: nodeId(id),
+          ...(typeof cluster === 'string' && { cluster }),
+          ...(ranBefore === true && { ranBefore }),
+        }
   return {
     peer,
     secured,
