@@ -3,11 +3,13 @@ import { backupTool } from '../../backup/tools/choose.ts'
 import { TASKS } from '../../cluster/background-tasks.ts'
 import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import type { ProblemCode } from '../../cluster/reports/member-problem.ts'
+import { AMCHECK_SINCE, type CheckingProgram, missingProgramsText } from '../../cluster/reports/missing-program.ts'
 import { BY_ROLE, type RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import type { Config } from '../../config/types.ts'
+import { realHostProbes } from '../../config/validation/world.ts'
 import { remedyForError } from '../../diagnostics/remedy.ts'
 import type { Ha } from '../../ha/world.ts'
 import type { Checkup, LatentFault, ServerCheckup } from '../../ports/checkup.ts'
@@ -188,11 +190,22 @@ export class Checkups {
     const before = problems.list
     this.#lastCleanFileCheck = null
     await runTask('accessFiles')
-    for (const { code, text } of checkupDefects(outcome.found))
+    const programs = { code: 'program_missing', text: await this.#missingPrograms() } as const
+    for (const { code, text } of [...checkupDefects(outcome.found), programs])
       if (problems.report(code, text)) log.warning(`Checkup: ${text}`)
     this.#awaitsFirstCheckup = false
     if (problems.list !== before) wake()
     return { nextMs: Math.max(TASKS.checkup.everyMs, outcome.databases * PER_DATABASE_MS) }
+  }
+
+  async #missingPrograms(): Promise<string | null> {
+    const { ha, config, server } = this.#parts
+    const { binName, binDir } = config().postgresql
+    const testsBackups = ha.memory.settings.backup && server.ports.sql.serverVersion >= AMCHECK_SINCE * 10000
+    const missing: CheckingProgram[] = []
+    for (const name of testsBackups ? (['pg_waldump', 'pg_amcheck'] as const) : (['pg_waldump'] as const))
+      if ((await realHostProbes.findExecutable(binName[name] ?? name, binDir)) === null) missing.push(name)
+    return missing.length === 0 ? null : missingProgramsText(missing, binDir)
   }
 
   /** Tries the login that a diverged member needs on the leader before a rewind or a new copy. Returns the reason if it is refused. */

@@ -360,6 +360,12 @@ export const PROBLEMS = {
       'PostgreSQL runs, but could not load `postgresql.conf`, `pg_hba.conf`, `pg_ident.conf` or an included file at its next start.',
     remedy: 'Correct the named line before this member restarts. Then run `matriarchctl doctor` to check again.',
   },
+  program_missing: {
+    meaning:
+      'The member has no `pg_waldump`, so it cannot check its WAL before a start. Or it has backups and no `pg_amcheck`, so it cannot test them.',
+    remedy:
+      'Install the program, which on Red Hat and Fedora is in `postgresql-contrib`. Then run `matriarchctl doctor` to check again.',
+  },
   checksum_failures: {
     meaning: 'PostgreSQL has read pages with a wrong checksum on this member (PostgreSQL 15 and later).',
     remedy:

@@ -206,6 +206,7 @@ const ONLY_WARNINGS: readonly ProblemCode[] = [
   'wal_retained',
   'wraparound_near',
   'ca_rotation_unfinished',
+  'program_missing',
 ]
 
 /** The problems that the member's agent reports itself, except those that are listed once for the whole cluster or by another check. */
