@@ -6,6 +6,7 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import type { Store } from '../dcs/tree/store.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
+import type { AskOutcome } from '../raft/client/client.ts'
 import type { HostRequest } from '../raft/node/requests.ts'
 import type { UnreadSecret } from './configuration/unread-secrets.ts'
 import type { SqlClient } from './sql/client.ts'
@@ -180,6 +181,6 @@ export type RaftAnswer =
 export interface RaftGroup {
   status(budget: Budget): Promise<RaftStatus>
   change(action: 'add' | 'remove' | 'transfer', address: string, budget: Budget): Promise<RaftAnswer>
-  /** Asks one member, with or without a majority. A string result is the reason why it cannot be reached. */
-  ask(address: string, request: HostRequest, budget: Budget): Promise<JsonObject | string>
+  /** Asks one member, with or without a majority. */
+  ask(address: string, request: HostRequest, budget: Budget): Promise<AskOutcome>
 }

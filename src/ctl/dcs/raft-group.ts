@@ -38,10 +38,7 @@ export function openRaftGroup(
       const asked = await group.askAt(first.leader, { do: 'status' }, budget)
       return asked.kind === 'answer' ? statusOf(asked.body) : first
     },
-    async ask(address, request, budget): Promise<JsonObject | string> {
-      const asked = await (await open()).askAt(address, request, budget)
-      return asked.kind === 'answer' ? asked.body : asked.reason
-    },
+    ask: async (address, request, budget) => (await open()).askAt(address, request, budget),
     async change(action, address, budget): Promise<RaftAnswer> {
       const group = await open()
       // `hops: 1` lets the member that gets the request forward it to the leader. `again` is a reason to retry later.

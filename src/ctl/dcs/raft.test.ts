@@ -27,7 +27,7 @@ function groupWorld(answers: readonly RaftAnswer[], after: (asked: number) => re
       logLength: 20,
       members: after(asked),
     }),
-    ask: async () => ({ successor: null }),
+    ask: async () => ({ kind: 'answer', body: { successor: null } }),
     change: async () => answers[asked++] ?? { kind: 'refused', reason: 'asked too often' },
   }
   return world

@@ -95,8 +95,11 @@ export async function clusterCertificates(session: Session): Promise<Certificate
 
 /** Asks the witness at this Raft address for its certificates. A returned text says why it cannot take part. */
 async function witnessCertificates({ raft, clock, signal }: Session, at: string): Promise<CertificateHost | string> {
-  const ask = (change?: CertificateChange): Promise<JsonObject | string> =>
-    withBudget(clock, CHANGE_MS, signal, (budget) => raft.ask(at, { do: 'certificates', ...change }, budget))
+  const ask = async (change?: CertificateChange): Promise<JsonObject | string> => {
+    const request = { do: 'certificates', ...change } as const
+    const asked = await withBudget(clock, CHANGE_MS, signal, (budget) => raft.ask(at, request, budget))
+    return asked.kind === 'answer' ? asked.body : asked.reason
+  }
   const answer = await ask()
   if (typeof answer === 'string') return `${at}: it is down (${answer})`
   const { name, certificate, authorities, failed } = answer

@@ -168,7 +168,10 @@ test('a CA rotation also replaces the certificates of a witness, which it reache
   const witness = witnessFile(documents['db3'] ?? {})
   world.raft = {
     ...world.raft,
-    ask: (_address, request) => answerCertificates(witness, { ...request } as JsonObject, NOW_MS),
+    ask: async (_address, request) => ({
+      kind: 'answer',
+      body: await answerCertificates(witness, { ...request } as JsonObject, NOW_MS),
+    }),
   }
   const { code, err, out } = await run('certificates', 'rotate-ca', '--ca', at('new'), '--force')
   assert.equal(code, 0, err)

@@ -17,8 +17,6 @@ import { parseRaftOptions, type RaftOptions } from '../../dcs/raft/index.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { parseSurvey, type Survey } from '../../raft/node/lineage.ts'
 import { addressOf } from '../../raft/replica/identity.ts'
-import { NOT_ADMITTED } from '../../raft/transport/gate.ts'
-import { TIMED_OUT } from '../../raft/transport/mesh.ts'
 import { settingsOf } from '../dcs/snapshot.ts'
 import { CtlError, SetupError } from '../errors.ts'
 import type { Session } from '../session.ts'
@@ -104,13 +102,13 @@ export async function askPeer({ raft, clock, signal }: Session, address: string)
     new CtlError(`Nothing was changed: ${address} cannot be compared: ${why}. Repair or stop the agent there`)
   for (let attempt = 1; clock.now() < end && !signal.aborted; attempt += 1) {
     const answer = await withBudget(clock, ASK_MS, signal, (budget) => raft.ask(address, { do: 'survey' }, budget))
-    if (typeof answer === 'string') {
-      if (answer.includes(NOT_ADMITTED)) throw refuse(answer)
+    if (answer.kind === 'nobody') {
+      if (answer.cause === 'refused') throw refuse(answer.reason)
       // A timeout or a first failure is tried again, because a busy host must not be taken for a lost one.
-      if (answer.endsWith(TIMED_OUT) || attempt === 1) continue
-      return answer
+      if (answer.cause === 'timeout' || attempt === 1) continue
+      return answer.reason
     }
-    const survey = parseSurvey(answer)
+    const survey = parseSurvey(answer.body)
     if (!survey) throw refuse('it runs a release before 5.1')
     // The agent is still looking for the end of its WAL.
     if (survey.host === MEASURING) continue

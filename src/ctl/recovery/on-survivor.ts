@@ -75,11 +75,13 @@ async function foundRaftGroup(session: Session, cluster: string, facts: Recovery
   // `instead` names the group to be replaced. The member refuses if it no longer belongs to that group.
   const request = { do: 'refound', instead: facts.own.survey.group, refounding } as const
   const answer = await withBudget(clock, QUICK_MS, signal, (budget) => raft.ask(selfAddress, request, budget))
-  // A string says why no answer came. The request may have been carried out all the same, so the hosts are asked again.
-  if (typeof answer === 'string' && !(await awaitVerdict(session, cluster)).isFounded)
-    throw new CtlError(`It is unknown whether the new Raft group was founded (${answer}). Run this command again`)
-  if (typeof answer !== 'string' && typeof answer['failed'] === 'string')
-    throw new CtlError(`Nothing was changed: ${answer['failed']}`)
+  // The request may have been carried out although no answer came, so the hosts are asked again.
+  if (answer.kind === 'nobody' && !(await awaitVerdict(session, cluster)).isFounded)
+    throw new CtlError(
+      `It is unknown whether the new Raft group was founded (${answer.reason}). Run this command again`,
+    )
+  if (answer.kind === 'answer' && typeof answer.body['failed'] === 'string')
+    throw new CtlError(`Nothing was changed: ${answer.body['failed']}`)
   terminal.write(`Founded a new Raft group. A copy of the old log is in ${dataDir}.\n`)
 }
 

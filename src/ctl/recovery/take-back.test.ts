@@ -38,7 +38,10 @@ async function add(survey: JsonObject | null, successor: Json = SUCCESSOR): Prom
       isAdded.push(true)
       return { kind: 'under way' }
     },
-    ask: async (address) => (address === 'db1:2380' ? { successor } : (survey ?? 'connect ECONNREFUSED')),
+    ask: async (address) => {
+      const body = address === 'db1:2380' ? { successor } : survey
+      return body ? { kind: 'answer', body } : { kind: 'nobody', reason: 'connect ECONNREFUSED' }
+    },
   }
   const { out, err, code } = await world.run('raft', 'add', 'db2:2380')
   assert.equal(isAdded.length > 0, code === 0)
@@ -75,7 +78,7 @@ test('raft add refuses a PostgreSQL host that no replication rule in pg_hba admi
     world.raft = {
       status: async () => ({ ...counts, self: '192.0.2.1:2380', role: 'leader', leader: null, members: [] }),
       change: async () => ({ kind: 'refused', reason: 'the group was asked' }),
-      ask: async () => survey,
+      ask: async () => ({ kind: 'answer', body: survey }),
     }
     return (await world.run('raft', 'add', '192.0.2.2:2380')).err
   }

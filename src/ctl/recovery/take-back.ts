@@ -41,9 +41,9 @@ export async function checkTakeBack(session: Session, address: string): Promise<
   const answer = await withBudget(clock, ANSWER_LIMIT_MS, signal, (budget) =>
     raft.ask(asked, { do: 'successor' }, budget),
   )
-  if (typeof answer === 'string') throw new CtlError(`Nothing was changed: ${asked} does not answer (${answer})`)
+  if (answer.kind === 'nobody') throw new CtlError(`Nothing was changed: ${asked} does not answer (${answer.reason})`)
   // The successor describes the Raft group that `recover` founded: its first members, and the groups that it replaces.
-  const successor = parseSuccessor(answer['successor'])
+  const successor = parseSuccessor(answer.body['successor'])
   if (!successor) return
   const peer = await askPeer(session, address)
   if (typeof peer === 'string') throw new CtlError(`Nothing was changed: ${address} does not answer (${peer})`)

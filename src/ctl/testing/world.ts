@@ -103,7 +103,7 @@ export function testWorld(clusters: Readonly<Record<string, Keys>>): TestWorld {
     raft: {
       status: () => Promise.reject(new CtlError('no group')),
       change: () => Promise.reject(new CtlError('no group')),
-      ask: () => Promise.resolve('connect ECONNREFUSED'),
+      ask: () => Promise.resolve({ kind: 'nobody', reason: 'connect ECONNREFUSED' }),
     },
     sent: [],
     addressees: [],

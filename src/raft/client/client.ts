@@ -6,7 +6,7 @@ import { atMost } from '../node/limits.ts'
 import type { NodeDeps } from '../node/options.ts'
 import { type HostRequest, parseReadAnswer, parseSubmitAnswer, printRequest, type Request } from '../node/requests.ts'
 import { stretchPassword } from '../transport/keys.ts'
-import { Mesh } from '../transport/mesh.ts'
+import { Mesh, type NoAnswer } from '../transport/mesh.ts'
 import type { TlsFiles } from '../transport/tls-files.ts'
 import type { RaftCredentials } from '../transport/trust.ts'
 
@@ -20,7 +20,7 @@ export interface ClientOptions {
 
 export type AskOutcome =
   | { readonly kind: 'answer'; readonly body: JsonObject }
-  | { readonly kind: 'nobody'; readonly reason: string }
+  | ({ readonly kind: 'nobody' } & NoAnswer)
 
 const ATTEMPT_MS = 2500
 const RETRY_PAUSE_MS = 100
@@ -107,7 +107,7 @@ export class RaftClient implements KeyAccess {
     const time = clock.deadline(limited.deadline, budget.signal)
     const outcome = await this.#mesh.call(address, printRequest(request), { ...limited, signal: time.signal })
     time.done()
-    return outcome.kind === 'answer' ? outcome : { kind: 'nobody', reason: outcome.reason }
+    return outcome.kind === 'answer' ? outcome : { ...outcome, kind: 'nobody' }
   }
 
   close(): Promise<void> {

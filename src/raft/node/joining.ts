@@ -8,7 +8,6 @@ import { majority } from '../core/membership.ts'
 import type { NodeId } from '../core/types.ts'
 import { foundingSnapshotData } from '../replica/group.ts'
 import { addressOf } from '../replica/identity.ts'
-import { NOT_ADMITTED } from '../transport/gate.ts'
 import type { CallOutcome } from '../transport/mesh.ts'
 import type { Driver } from './driver.ts'
 import { withinMs } from './limits.ts'
@@ -172,7 +171,7 @@ export class Joining {
     const refusals: string[] = []
     const asked = [...addresses].map(async (address) => {
       const outcome = await call(address, { do: 'membership', asker: membershipReport(driver.replica) }, time.budget)
-      if (outcome.kind !== 'answer' && outcome.reason.includes(NOT_ADMITTED)) refusals.push(outcome.reason)
+      if (outcome.kind !== 'answer' && outcome.cause === 'refused') refusals.push(outcome.reason)
       const report = outcome.kind === 'answer' ? parseMembershipReport(outcome.body) : null
       return report && { address, report }
     })

@@ -115,7 +115,11 @@ export class RaftNode implements KeyAccess {
     this.#mesh = new Mesh({
       self: { kind: 'member', id: opened.storage.id, cluster: deps.cluster, ranBefore },
       ...trust,
-      listing: { partners: options.partners, members: () => this.#knownMembers },
+      listing: {
+        partners: options.partners,
+        members: () => this.#knownMembers,
+        replacement: () => this.#succession.replacement,
+      },
       clock,
       log,
       group: () => this.#group,
@@ -128,6 +132,7 @@ export class RaftNode implements KeyAccess {
       },
       onLost: (address) => this.#onConnectionLost(address),
       onConnected: (address) => this.#onConnected(address),
+      onRefusedBySuccessor: (address, replacement) => this.#succession.recordRefusal(address, replacement),
     })
     this.#joining = new Joining({
       id: opened.storage.id,

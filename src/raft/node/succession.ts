@@ -16,10 +16,11 @@ import { readTextIfExists } from '../../files/read.ts'
 import { type Budget, type Clock, nextTick, withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import { isMember } from '../core/membership.ts'
-import type { Message, MessageKind } from '../core/types.ts'
+import { type Message, type MessageKind, nodeId } from '../core/types.ts'
 import { addressOf } from '../replica/identity.ts'
 import { latestKeys, refoundingSnapshot, replacedGroups } from '../replica/refounding.ts'
 import { keepCopy, writeAtomically } from '../storage/files.ts'
+import type { Replacement } from '../transport/hello.ts'
 import type { CallOutcome } from '../transport/mesh.ts'
 import type { Driver } from './driver.ts'
 import {
@@ -120,6 +121,20 @@ export class Succession {
    */
   recordOtherGroupSender({ from }: Message): void {
     this.#otherGroupSenders.add(addressOf(from))
+  }
+
+  /** What this member tells a caller that it does not admit, which may be a member of a replaced group. */
+  get replacement(): Replacement | undefined {
+    const successor = this.#successorToReport
+    return successor ? { group: successor.group, replaces: successor.replaces } : undefined
+  }
+
+  /**
+   * Takes the news from a refusal, because a member that is not admitted cannot ask. A refusal has no node IDs, so the
+   * address stands in for the members, and with the lowest index any answer to a request replaces this news.
+   */
+  recordRefusal(address: string, replacement: Replacement): void {
+    this.#recordSuccessor({ ...replacement, members: [nodeId(address)], lastIndex: 1 })
   }
 
   /** Whether this member may send a Raft message. Once its group is replaced, it may only catch up with the successor, if it belongs to that. */

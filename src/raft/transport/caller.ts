@@ -31,6 +31,8 @@ const PING = printPacket({ kind: 'request', number: 0, body: {} })
 export class Caller {
   /** Why the last connection failed or ended. */
   lastError = 'not connected yet'
+  /** Whether the last connection ended at the peer's gate. */
+  wasRefused = false
   readonly #options: CallerOptions
   readonly #end = new AbortController()
   #link: Link | null = null
@@ -131,6 +133,7 @@ export class Caller {
           this.#isUp = false
           this.#link = null
           this.lastError = reason
+          this.wasRefused = link.wasRefused
           if (this.#end.signal.aborted) return
           onLost(link, reason)
           this.#wake()

@@ -11,18 +11,19 @@ import { networkInterfaces } from 'node:os'
 import { splitHostPort } from '../../cluster/text/host-port.ts'
 import type { NodeId } from '../core/types.ts'
 import { addressOf } from '../replica/identity.ts'
-import type { Hello } from './hello.ts'
+import type { Hello, Replacement } from './hello.ts'
 
 export interface Listing {
   readonly members: () => readonly NodeId[]
   readonly partners: readonly string[]
+  readonly replacement: () => Replacement | undefined
 }
 
-/** Callers tell a refusal from the silence of a lost host by this text in the reason. */
-export const NOT_ADMITTED = "its Raft group has no raft.password, so it admits only its members' hosts"
+/** A greeting has room for this many group IDs. */
+const REPLACED_MAX = 32
 
 export function refusalText(source: string): string {
-  return `${NOT_ADMITTED}, and not ${source}. Set the same raft.password on every member and here. To let a new member in without one, run on a member: matriarchctl raft add HOST:PORT`
+  return `its Raft group has no raft.password, so it admits only its members' hosts, and not ${source}. Set the same raft.password on every member and here. To let a new member in without one, run on a member: matriarchctl raft add HOST:PORT`
 }
 
 export class Gate {
@@ -44,6 +45,12 @@ export class Gate {
 
   get listed(): readonly string[] {
     return [...this.#listing.members().map(addressOf), ...this.#listing.partners]
+  }
+
+  /** What a refusal tells of a recovery. Group IDs open no gate. */
+  get replacement(): Replacement | undefined {
+    const known = this.#listing.replacement()
+    return known && { ...known, replaces: known.replaces.slice(0, REPLACED_MAX) }
   }
 
   /** Takes the IP addresses of a host name from an outgoing connection, so that no admission waits for DNS. */

@@ -1,5 +1,5 @@
 import { isIP } from 'node:net'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { isObject, isTexts, type Json, parseJson } from '../../cluster/text/json.ts'
 import { type NodeId, nodeId } from '../core/types.ts'
 
 /**
@@ -15,6 +15,12 @@ export type Peer =
     }
   | { readonly kind: 'client' }
 
+/** The ID of a group that `matriarchctl recover` has founded, and the IDs of the groups that it replaces. */
+export interface Replacement {
+  readonly group: string
+  readonly replaces: readonly string[]
+}
+
 /** Both sides send this greeting first, unencrypted. */
 export interface Hello {
   readonly peer: Peer
@@ -28,6 +34,8 @@ export interface Hello {
   readonly tokenHash?: string | undefined
   /** The acceptor does not admit the initiator, which it sees at this IP address. */
   readonly refused?: string | undefined
+  /** Comes with a refusal, so that a member of a replaced group stops although it cannot ask. */
+  readonly replacement?: Replacement | undefined
 }
 
 export const VERSION = 1
@@ -84,7 +92,7 @@ export function parseHello(received: Buffer): HelloOutcome {
 function readHello(text: string): Hello | null {
   const json = parseJson(text)
   if (!isObject(json)) return null
-  const { id, secured, nonce, key, cluster, ranBefore, token, tokenHash, refused } = json
+  const { id, secured, nonce, key, cluster, ranBefore, token, tokenHash, refused, replacement } = json
   if ((id !== null && typeof id !== 'string') || typeof secured !== 'boolean') return null
   if (typeof nonce !== 'string' || typeof key !== 'string') return null
   const peer: Peer =
@@ -104,5 +112,12 @@ function readHello(text: string): Hello | null {
     ...(typeof token === 'string' && { token }),
     ...(typeof tokenHash === 'string' && { tokenHash }),
     ...(typeof refused === 'string' && isIP(refused) !== 0 && { refused }),
+    ...readReplacement(replacement),
   }
+}
+
+function readReplacement(value: Json | undefined): Pick<Hello, 'replacement'> {
+  if (!isObject(value)) return {}
+  const { group, replaces } = value
+  return typeof group === 'string' && isTexts(replaces) ? { replacement: { group, replaces } } : {}
 }

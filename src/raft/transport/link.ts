@@ -39,6 +39,7 @@ export class Link {
   readonly #texts = new TextReader()
   #state: 'greeting' | 'proving' | 'ready' | 'closed' = 'greeting'
   #wasReady = false
+  #wasRefused = false
   #greetingBytes: Buffer = Buffer.alloc(0)
   #encryptor: Sealer | null = null
   #decryptor: Opener | null = null
@@ -76,6 +77,11 @@ export class Link {
   /** The link completed its handshake, even if it is closed now. */
   get wasReady(): boolean {
     return this.#wasReady
+  }
+
+  /** The other side's gate has not admitted this side. */
+  get wasRefused(): boolean {
+    return this.#wasRefused
   }
 
   /** @returns false when too much is waiting already, or nothing can be sent: the text is lost */
@@ -149,7 +155,14 @@ export class Link {
     const source = socket.remoteAddress ?? ''
     if (side === 'initiator' || !gate || gate.admits(source, hello)) return false
     const { nonce, publicKey } = this.#ephemeralKey
-    const refusal = { secured: false, nonce, publicKey, tokenHash: gate.tokenHash, refused: source }
+    const refusal = {
+      secured: false,
+      nonce,
+      publicKey,
+      tokenHash: gate.tokenHash,
+      refused: source,
+      replacement: gate.replacement,
+    }
     socket.write(printHello({ peer: { kind: 'client' }, ...refusal }))
     if (hello) this.#peer = hello.peer
     this.close("this group has no raft.password, and that is no member's host")
@@ -163,7 +176,10 @@ export class Link {
       return hello.secured ? 'it uses raft.password, and here is none' : 'it uses no raft.password, and here is one'
     }
     this.#options.onGreeting?.(hello)
-    if (hello.refused !== undefined) return refusalText(hello.refused)
+    if (hello.refused !== undefined) {
+      this.#wasRefused = true
+      return refusalText(hello.refused)
+    }
     this.#peer = hello.peer
     if (secret) {
       const greetings =

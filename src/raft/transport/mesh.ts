@@ -10,15 +10,12 @@ import { addressOf } from '../replica/identity.ts'
 import { Caller } from './caller.ts'
 import { ThrottledProblemLog } from './complaints.ts'
 import { Gate, type Listing } from './gate.ts'
-import type { Hello, Peer } from './hello.ts'
+import type { Hello, Peer, Replacement } from './hello.ts'
 import { Link } from './link.ts'
 import { UnauthenticatedSockets } from './strangers.ts'
 import { connectTls, TlsAcceptor } from './tls.ts'
 import type { RaftCredentials } from './trust.ts'
 import { parsePacket, printPacket } from './wire.ts'
-
-/** The reason of a timed-out call ends with this text, by which callers recognize a host that may only be busy. */
-export const TIMED_OUT = 'has not answered in time'
 
 export interface MeshOptions extends RaftCredentials {
   readonly self: Peer
@@ -38,13 +35,21 @@ export interface MeshOptions extends RaftCredentials {
   readonly onLost: (address: string) => void
   /** This is called when the outgoing connection to an address has opened. */
   readonly onConnected?: (address: string) => void
+  /** This is called when a member of a group that `matriarchctl recover` has founded refuses this one. */
+  readonly onRefusedBySuccessor?: (address: string, replacement: Replacement) => void
+}
+
+/** Why a call got no answer. With a `cause` the host is not lost: it does not admit the caller, or may only be busy. */
+export interface NoAnswer {
+  readonly reason: string
+  readonly cause?: 'refused' | 'timeout'
 }
 
 export type CallOutcome =
   | { readonly kind: 'answer'; readonly body: JsonObject }
   /** The request has certainly not reached the peer. */
-  | { readonly kind: 'not-sent'; readonly reason: string }
-  | { readonly kind: 'unknown'; readonly reason: string }
+  | ({ readonly kind: 'not-sent' } & NoAnswer)
+  | ({ readonly kind: 'unknown' } & NoAnswer)
 
 /** An incoming connection has this long to authenticate. */
 const GREETING_MS = 5000
@@ -151,7 +156,12 @@ export class Mesh {
 
   async #ask(caller: Caller, address: string, body: JsonObject, budget: Budget): Promise<CallOutcome> {
     const link = await caller.whenReady(budget)
-    if (!link) return { kind: 'not-sent', reason: `${address}: ${caller.lastError}` }
+    if (!link)
+      return {
+        kind: 'not-sent',
+        reason: `${address}: ${caller.lastError}`,
+        ...(caller.wasRefused && { cause: 'refused' }),
+      }
     const number = this.#nextCall
     this.#nextCall += 1
     if (!link.send(printPacket({ kind: 'request', number, body, group: this.#group() }))) {
@@ -166,7 +176,8 @@ export class Mesh {
         resolve(outcome)
       }
       this.#waiting.set(number, { link, done })
-      const expire = (): void => done({ kind: 'unknown', reason: `${address} ${TIMED_OUT}` })
+      const expire = (): void =>
+        done({ kind: 'unknown', reason: `${address} has not answered in time`, cause: 'timeout' })
       if (time.signal.aborted) expire()
       else time.signal.addEventListener('abort', expire, { once: true })
     })
@@ -204,7 +215,10 @@ export class Mesh {
       connect: (place, events) => {
         const socket = tls ? connectTls(place, tls) : createConnection(place)
         this.#gate?.learnFrom(socket, address)
-        const onGreeting = (hello: Hello): void => void this.#greetings.set(address, hello)
+        const onGreeting = (hello: Hello): void => {
+          this.#greetings.set(address, hello)
+          if (hello.replacement) this.#options.onRefusedBySuccessor?.(address, hello.replacement)
+        }
         return new Link({ socket, side: 'initiator', self, secret, gate: this.#gate, onGreeting, ...events })
       },
       onText: (link, text) => this.#onText(link, text),
