@@ -29,6 +29,9 @@ const BAD: readonly (readonly [string, RegExp])[] = [
   ['host all all 192.0.2.0/24', /a field is missing; expected: host DATABASE USER ADDRESS METHOD/],
   ['local all peer', /a field is missing; expected: local DATABASE USER METHOD/],
   ['host all all 192.0.2.0/24 scram-sha256', /scram-sha256 is no method/],
+  ['host all all 192.0.2.0/24 ldapbindpasswd=s3cret', /rule: ldapbindpasswd= is no method/],
+  ['radiussecrets=s3cret', /it begins with radiussecrets=; expected/],
+  ['host all all ldapbindpasswd=s3/cret', /rule: a field is missing/],
   ['local all all 192.0.2.0/24 md5', /192\.0\.2\.0\/24 is no method/],
 ]
 

@@ -12,7 +12,8 @@ const METHODS = 'trust reject scram-sha-256 md5 password gss sspi ident peer pam
 export function accessRuleMistake(line: string): string | null {
   const text = line.replace(/#.*$/s, '').trim()
   if (text === '' || /["\n\\]|,\s/.test(text)) return null
-  const [type = '', ...fields] = text.split(/\s+/)
+  // The value of a misplaced option may be a secret, and the answer goes to logs and reports.
+  const [type = '', ...fields] = text.replaceAll(/=\S+/g, '=').split(/\s+/)
   if (INCLUDES.includes(type)) return null
   if (type !== 'local' && !HOST_TYPES.includes(type))
     return `PostgreSQL will refuse this rule: it begins with ${type}; expected: local, ${HOST_TYPES.join(', ')}`
