@@ -118,6 +118,7 @@ export class RaftNode implements KeyAccess {
       listing: {
         partners: options.partners,
         members: () => this.#knownMembers,
+        hasLeader: () => this.replica.raft.leader !== null,
         replacement: () => this.#succession.replacement,
       },
       clock,

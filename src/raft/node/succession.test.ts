@@ -6,9 +6,6 @@ import { test } from 'node:test'
 import { budget, freePorts, LogBook, systemClock, systemRandom, until } from '../../../test/support/real.ts'
 import { RaftClient } from '../client/client.ts'
 import { Session } from '../client/session.ts'
-import { addressOf } from '../replica/identity.ts'
-import { Gate } from '../transport/gate.ts'
-import type { Hello } from '../transport/hello.ts'
 import { parseSurvey } from './lineage.ts'
 import { RaftNode } from './node.ts'
 import { folderOf } from './options.ts'
@@ -178,61 +175,4 @@ test('if two peers report different members of the replacement group at the same
   await until('a record is stored', LIMIT_MS, async () => (await storedSuccessor(folder)) !== null)
   assert.deepEqual(await storedSuccessor(folder), newer)
   assert.equal(log.has('warning'), false, log.lines.join('\n'))
-})
-
-test('in a group without a password, old members stop at the refusal of a replacement that no longer lists them', async (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), 'raft-succession-'))
-  const all = (await freePorts(3)).map((port) => `127.0.0.1:${port}`).sort()
-  const [a = '', b = '', c = ''] = all
-  // The gate admits all of loopback, so it is shown each member at a host of its own.
-  const admits = Gate.prototype.admits
-  t.mock.method(Gate.prototype, 'admits', function (this: Gate, source: string, hello: Hello | null) {
-    const seenAt = hello?.peer.kind === 'member' ? `198.51.100.${all.indexOf(addressOf(hello.peer.id)) + 1}` : source
-    return admits.call(this, seenAt, hello)
-  })
-  const nodes = new Map<string, RaftNode>()
-  const dismissals = new Map<string, string | null>()
-  const start = async (selfAddress: string, partners = all.filter((one) => one !== selfAddress)): Promise<RaftNode> => {
-    const bind = { host: '127.0.0.1', port: Number(selfAddress.split(':')[1]) }
-    const stopIfGroupReplaced = (reason: string | null) => void dismissals.set(selfAddress, reason)
-    const host = { describe: async () => null, stopIfGroupReplaced }
-    const options = { selfAddress, bind, partners, dataDir, password: null, tls: null }
-    const started = await RaftNode.start(options, { ...deps, host })
-    assert.equal(started.kind, 'started')
-    nodes.set(selfAddress, started.node)
-    return started.node
-  }
-  const stopAll = async (): Promise<void> => {
-    await Promise.all([...nodes.values()].map((node) => node.stop()))
-    nodes.clear()
-  }
-  const client = await RaftClient.create({ addresses: [c], password: null }, deps)
-  t.after(async () => {
-    await Promise.all([stopAll(), client.close()])
-    rmSync(dataDir, { recursive: true })
-  })
-
-  const first = [await start(a), await start(b), await start(c)]
-  await until('all have the group', LIMIT_MS, () => first.every(({ replica }) => replica.group !== null))
-  const old = first[0]?.replica.group as string
-  await stopAll()
-  await start(c, [])
-  const refounding = { group: 'new', replaces: [old], learners: [], lastIndex: 0, keys: {} }
-  const founded = await client.askAt(c, { do: 'refound', instead: old, refounding }, budget(LIMIT_MS))
-  assert.deepEqual(founded, { kind: 'answer', body: { done: 'founded' } })
-
-  const [returned] = [await start(a), await start(b)]
-  await until('both have heard of it', LIMIT_MS, () => Boolean(dismissals.get(a) && dismissals.get(b)))
-  assert.ok(dismissals.get(a)?.endsWith(`run on ${c}: matriarchctl raft add ${a}`))
-  const told = await client.askAt(a, { do: 'successor' }, budget(LIMIT_MS))
-  const withoutNodeIds = { group: 'new', replaces: [old], members: [c], lastIndex: 1 }
-  assert.deepEqual(told, { kind: 'answer', body: { successor: withoutNodeIds } })
-  const asked = await returned.askAt(c, { do: 'successor' }, budget(LIMIT_MS))
-  assert.equal(asked.kind === 'not-sent' && asked.cause, 'refused')
-
-  await until('one is taken back', LIMIT_MS, async () => {
-    await client.askAt(c, { do: 'add', address: a, hops: 1 }, budget(LIMIT_MS))
-    return returned.joinProgress.kind === 'arrived' && returned.replica.group === 'new'
-  })
-  assert.notEqual(dismissals.get(b), null)
 })

@@ -4,6 +4,7 @@
  *
  * Invariant: neither DNS nor address translation can split the group. A member whose source address is not the listed
  * one is recognized by a random value that no refused peer learns: its node ID, or after a wiped disk its token.
+ * A member without a leader may have missed who has joined, so it also admits a member that knows its node ID.
  */
 import { createHash, randomBytes } from 'node:crypto'
 import { BlockList, isIP, isIPv6, type Socket } from 'node:net'
@@ -16,6 +17,7 @@ import type { Hello, Replacement } from './hello.ts'
 export interface Listing {
   readonly members: () => readonly NodeId[]
   readonly partners: readonly string[]
+  readonly hasLeader: () => boolean
   readonly replacement: () => Replacement | undefined
 }
 
@@ -53,6 +55,10 @@ export class Gate {
     return known && { ...known, replaces: known.replaces.slice(0, REPLACED_MAX) }
   }
 
+  memberAt(address: string): NodeId | undefined {
+    return this.#listing.members().find((id) => addressOf(id) === address)
+  }
+
   /** Takes the IP addresses of a host name from an outgoing connection, so that no admission waits for DNS. */
   learnFrom(socket: Socket, address: string): void {
     const found: string[] = []
@@ -70,9 +76,10 @@ export class Gate {
     return Boolean(member) || this.#admittedHosts().check(source, familyOf(source))
   }
 
-  #recognizedAddress({ peer, token }: Hello): string | undefined {
+  #recognizedAddress({ peer, token, callee }: Hello): string | undefined {
     if (peer.kind !== 'member') return undefined
-    if (this.#listing.members().includes(peer.id)) return addressOf(peer.id)
+    const proves = (id: NodeId): boolean => id === peer.id || (id === callee && !this.#listing.hasLeader())
+    if (this.#listing.members().some(proves)) return addressOf(peer.id)
     return this.listed.find((address) => {
       const answer = this.#greetingAt(address)
       if (answer?.peer.kind === 'member' && answer.peer.id === peer.id) return true

@@ -32,6 +32,8 @@ export interface Hello {
   /** In a group without a password or TLS, the initiator sends its token and the acceptor the hash of its own (`Gate`). */
   readonly token?: string | undefined
   readonly tokenHash?: string | undefined
+  /** In such a group, the initiator also sends the node ID that its membership has for the address that it calls. */
+  readonly callee?: string | undefined
   /** The acceptor does not admit the initiator, which it sees at this IP address. */
   readonly refused?: string | undefined
   /** Comes with a refusal, so that a member of a replaced group stops although it cannot ask. */
@@ -92,7 +94,7 @@ export function parseHello(received: Buffer): HelloOutcome {
 function readHello(text: string): Hello | null {
   const json = parseJson(text)
   if (!isObject(json)) return null
-  const { id, secured, nonce, key, cluster, ranBefore, token, tokenHash, refused, replacement } = json
+  const { id, secured, nonce, key, cluster, ranBefore, token, tokenHash, callee, refused, replacement } = json
   if ((id !== null && typeof id !== 'string') || typeof secured !== 'boolean') return null
   if (typeof nonce !== 'string' || typeof key !== 'string') return null
   const peer: Peer =
@@ -111,6 +113,7 @@ function readHello(text: string): Hello | null {
     publicKey: Buffer.from(key, 'base64'),
     ...(typeof token === 'string' && { token }),
     ...(typeof tokenHash === 'string' && { tokenHash }),
+    ...(typeof callee === 'string' && { callee }),
     ...(typeof refused === 'string' && isIP(refused) !== 0 && { refused }),
     ...readReplacement(replacement),
   }

@@ -13,6 +13,8 @@ export interface LinkOptions {
   readonly secret: Buffer | null
   /** Only a member of a group without a password or TLS has one. */
   readonly gate?: Gate | null
+  /** The node ID that an initiator with a gate expects on the other side. */
+  readonly callee?: string | undefined
   /** This is called with the other side's greeting, even if that refuses this side. */
   readonly onGreeting?: (hello: Hello) => void
   readonly onReady: (link: Link) => void
@@ -50,9 +52,9 @@ export class Link {
 
   constructor(options: LinkOptions) {
     this.#options = options
-    const { socket, side, self, secret, gate } = options
+    const { socket, side, self, secret, gate, callee } = options
     const { nonce, publicKey } = this.#ephemeralKey
-    const proof = side === 'initiator' ? { token: gate?.token } : { tokenHash: gate?.tokenHash }
+    const proof = side === 'initiator' ? { token: gate?.token, callee } : { tokenHash: gate?.tokenHash }
     this.#ownHello = printHello({ peer: self, secured: secret !== null, nonce, publicKey, ...proof })
     socket.setNoDelay(true)
     socket.setKeepAlive(true, 5000)

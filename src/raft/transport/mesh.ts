@@ -219,7 +219,8 @@ export class Mesh {
           this.#greetings.set(address, hello)
           if (hello.replacement) this.#options.onRefusedBySuccessor?.(address, hello.replacement)
         }
-        return new Link({ socket, side: 'initiator', self, secret, gate: this.#gate, onGreeting, ...events })
+        const callee = this.#gate?.memberAt(address)
+        return new Link({ socket, side: 'initiator', self, secret, gate: this.#gate, callee, onGreeting, ...events })
       },
       onText: (link, text) => this.#onText(link, text),
       onLost: (link, reason) => {
