@@ -8,7 +8,7 @@ name: db1 # (*)
 restapi:
   listen: 0.0.0.0:8008
   connect_address: 192.0.2.11:8008 # (*)
-  # Without it everybody who reaches this port can restart or move the primary.
+  # Without it every account on a member's host can restart or move the primary.
   authentication:
     username: admin
     password: change-me-1
