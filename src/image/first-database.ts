@@ -21,8 +21,6 @@ export function firstStatements(users: Users, humans: string | null, hasCron: bo
     ...roles,
     'CREATE EXTENSION IF NOT EXISTS pg_stat_statements;',
     ...(hasCron ? ['CREATE EXTENSION IF NOT EXISTS pg_cron;'] : []),
-    '\\connect template1',
-    'CREATE EXTENSION IF NOT EXISTS pg_stat_statements;',
     '',
   ].join('\n')
 }

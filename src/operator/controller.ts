@@ -18,6 +18,7 @@ import { listAt, mapAt, textAt, valueAt } from './core/fields.ts'
 import { backupEvidence } from './core/health.ts'
 import { API_VERSION } from './core/manifest/manifest.ts'
 import { memberKeyOf } from './core/member-key.ts'
+import { certificateSecret } from './core/names.ts'
 import { POOLER_LABELS } from './core/objects/pooler.ts'
 import { overloadOf } from './core/overload.ts'
 import { durationMs, type Settings } from './core/settings.ts'
@@ -341,6 +342,8 @@ export class Controller {
     if (!cluster) return
     this.#deps.reconciler.forget(this.#uids.get(key) ?? '', object)
     this.#queue.add(key, cluster, 'urgent')
+    // The Secrets of its Databases must have a new CA before the members use it.
+    if (object.name === certificateSecret(object.cluster)) this.#databases.wakeAllOf(key)
   }
 
   /** Agents update their pod's annotation in every cycle, so only the fields that can change the next step cause a reconcile. */

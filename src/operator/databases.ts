@@ -13,15 +13,30 @@ import { isScramOf, scramSecret } from '../postgres/bootstrap/scram.ts'
 import { holderOfDatabase, withoutDatabaseOwnedEntries } from './core/database-objects/ownership.ts'
 import { connectGrant } from './core/database-objects/statements.ts'
 import { lockOutInheritedPooler, membershipProvisions } from './core/databases/memberships.ts'
-import { poolerLookup } from './core/databases/pooler-lookup.ts'
+import { poolerLookup, shadowPrivilege } from './core/databases/pooler-lookup.ts'
 import { preparedProvisions } from './core/databases/prepared-provisions.ts'
 import type { Provision } from './core/databases/provision.ts'
 import { roleSteps, type ServerFacts, usersOf } from './core/databases/roles.ts'
 import { copyUserAttributes, isLoginOf, loginProvisions } from './core/databases/rotation.ts'
-import type { ClusterSpec, PoolerSpec, RoleFlag } from './core/manifest/manifest.ts'
+import type { ClusterSpec, RoleFlag } from './core/manifest/manifest.ts'
+import { secretOf } from './core/names.ts'
+import { keepBounds, loginsByDatabase, releaseFormerLogins } from './database-objects/bounds.ts'
 import type { Observation } from './observation.ts'
+import { dropInheritedExtension } from './parts/inherited-extension.ts'
 import { inDatabase, type LeaderLogin, withLeader } from './parts/leader-access.ts'
+import { shadowReaders } from './parts/pooler-lookup.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
+import { secretReference } from './secrets.ts'
+
+type Scope = Omit<ReconcileScope, 'recent'>
+
+interface Session {
+  readonly spec: ClusterSpec
+  readonly access: LeaderLogin
+  /** It is connected to the database `postgres`. */
+  readonly client: Client
+  readonly shadowReaders: readonly string[]
+}
 
 interface Role extends Readonly<Record<string, unknown>> {
   readonly rolname: string
@@ -43,18 +58,20 @@ const RIGHTS: readonly (readonly [string, RoleFlag])[] = [
 /** Creates and updates the manifest's users and databases, as soon as there is a primary. @returns what went wrong */
 export async function ensureUsersAndDatabases(
   scope: ReconcileScope,
-  { leader, members }: Pick<Observation, 'leader' | 'members'>,
+  { leader, members, majorVersion }: Pick<Observation, 'leader' | 'members' | 'majorVersion'>,
   passwords: ReadonlyMap<string, string>,
 ): Promise<string | null> {
   const { manifest, settings, log, recent } = scope
   const isReady = members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true
   if (!isReady || !leader || manifest.spec.standby || !settings.enable_database_access) return null
+  const readers = await shadowReaders(scope).catch(errorText)
+  if (typeof readers === 'string') return readers
   // The work is skipped if it has succeeded with the same input within the last minute.
-  const input = [manifest.generation, leader.ip, ...passwords, ...manifest.spec.grants]
+  const input = [manifest.generation, leader.ip, majorVersion, readers, ...passwords, ...manifest.spec.grants]
   return recent.unlessDone(`${manifest.uid} databases`, input, async () => {
     const work = new Provisioning()
     await work.attempt('', () =>
-      withLeader(scope, leader, passwords, (access) => syncDatabases(scope, access, passwords, work)),
+      withLeader(scope, leader, passwords, (access) => syncDatabases(scope, access, { passwords, readers }, work)),
     )
     if (work.changes > 0)
       log.info(`${manifest.namespace}/${manifest.name}: ${work.changes} changes to users and databases`)
@@ -85,19 +102,20 @@ export class Provisioning {
 
 /**
  * Creates the manifest's users and databases that the leader lacks, and gives the users the passwords of their Secrets. It works in this order:
- * roles, databases and passwords; role memberships; the objects inside each database; the settings of rotated login roles; the pooler's access to the
- * databases of `Database` objects.
- * @param passwords by user name
+ * roles, databases and passwords; role memberships; the objects inside each database; the settings of rotated login roles; the bounds of the logins of
+ * `Database` objects.
  */
 async function syncDatabases(
-  { manifest, settings, clock, log }: Pick<ReconcileScope, 'manifest' | 'settings' | 'clock' | 'log'>,
+  scope: Scope,
   access: LeaderLogin,
-  passwords: ReadonlyMap<string, string>,
+  { passwords, readers }: { readonly passwords: ReadonlyMap<string, string>; readonly readers: readonly string[] },
   work: Provisioning,
 ): Promise<undefined> {
+  const { manifest, settings, clock, log } = scope
   const manifestSpec = manifest.spec
   const manifestUsers = usersOf(manifestSpec)
-  if (manifestUsers.size === 0 && manifestSpec.databases.size === 0 && !manifestSpec.clone) return
+  const { databases, databaseObjects, clone } = manifestSpec
+  if (manifestUsers.size + databases.size + databaseObjects.namespaces.length === 0 && !clone) return
   // With password rotation, a user logs in through a separate role, whose name only `passwords` has.
   const rotatedLoginOf = (user: string): string | undefined =>
     [...passwords.keys()].find((name) => isLoginOf(user, name) && !manifestUsers.has(name))
@@ -122,15 +140,35 @@ async function syncDatabases(
     // A clone has inherited the pooler user of its source, whose password must stop working here.
     for (const provision of [...lockOutInheritedPooler(spec), ...membershipProvisions(spec, settings)])
       await work.attempt(provision.make, () => applyProvisions(client, [provision]))
-    await provisionEachDatabase(spec, access, client, work)
+    // Failures that a team can cause, and those of a cleanup, do not count against the cluster.
+    const repairs = new Provisioning()
+    // The pooler's lookup comes first, because its clients must not wait for a missing extension.
+    await providePoolerLookup(scope, { spec, access, client, shadowReaders: readers }, { work, repairs })
+    for (const database of spec.prepared) {
+      access.signal.throwIfAborted()
+      await work.attempt(`database ${database.name}`, () =>
+        inDatabase(access, database.name, (inside) => applyProvisions(inside, preparedProvisions(database))),
+      )
+    }
     // The settings of each user are copied to its rotated login role again, because an entry of `preparedDatabases` may just have changed the user's
     // search path.
     for (const user of usersOf(spec).keys()) {
       const login = rotatedLoginOf(user)
       if (login) await work.attempt(`user ${user}`, () => applyProvisions(client, copyUserAttributes(user, login)))
     }
-    for (const failure of spec.pooler ? await admitPooler(spec.pooler, facts, access, client) : [])
-      log.warning(`${manifest.namespace}/${manifest.name}: the pooler is not admitted to ${JSON.stringify(failure)}`)
+    const about = `${manifest.namespace}/${manifest.name}`
+    await client.query(SHORT_LOCK_TIMEOUT)
+    await repairs.attempt('former logins of Databases', () => releaseFormerLogins(client, facts))
+    for (const team of loginsByDatabase(facts))
+      await repairs.attempt(`the logins of ${team[0]}`, () => keepBounds(client, spec, facts, team))
+    await repairs.attempt('pg_stat_statements', async () => {
+      const dropped = await dropInheritedExtension(access, spec, facts)
+      if (dropped.length > 0)
+        log.info(`${about}: the unused pg_stat_statements is dropped in ${JSON.stringify(dropped)}`)
+      return dropped.length
+    })
+    work.changes += repairs.changes
+    for (const failure of repairs.failures) log.warning(`${about}: ${JSON.stringify(failure)}`)
   })
 }
 
@@ -147,64 +185,72 @@ export async function setPassword(client: Client, login: string, password: strin
   return 1
 }
 
-/** Creates the grants, schemas and extensions in each database. The pooler's grant comes first: its clients must not wait for a missing extension. */
-async function provisionEachDatabase(
-  { pooler, prepared }: ClusterSpec,
-  access: LeaderLogin,
-  client: Client,
-  work: Provisioning,
+/** A team can hold locks in its database for days, and the cluster's reconcile must not wait for them. */
+const SHORT_LOCK_TIMEOUT = "SET lock_timeout = '100ms'"
+
+interface DatabaseRow {
+  readonly datname: string
+  /** Whether the pooler's user can connect, and may call a function. */
+  readonly servesPooler: boolean
+  /** The roles that have been granted pg_shadow. */
+  readonly readers: readonly string[]
+}
+
+/** pg_shdepend has the grants of all databases. A `datconnlimit` of -2 marks a database whose DROP was interrupted. */
+const DATABASES = `SELECT datname,
+    EXISTS (SELECT FROM pg_shdepend JOIN pg_roles r ON r.oid = refobjid WHERE dbid = d.oid AND rolname = $1
+      AND classid = 'pg_proc'::regclass AND has_database_privilege(r.oid, d.oid, 'CONNECT')) AS "servesPooler",
+    ARRAY(SELECT pg_get_userbyid(refobjid)::text FROM pg_shdepend WHERE dbid = d.oid AND deptype = 'a'
+      AND classid = 'pg_class'::regclass AND objid = 'pg_shadow'::regclass) AS readers
+  FROM pg_database d WHERE datallowconn AND datconnlimit <> -2`
+
+/**
+ * Gives each database the pooler's lookup, and takes pg_shadow from the pooler users that no longer need it.
+ * @param repairs gets the failures in the databases of `Database` objects, whose teams can make sessions in them fail.
+ * Their own reconcile does this work too, but a database outlives its object, and a clone has no such objects
+ */
+async function providePoolerLookup(
+  scope: Scope,
+  { spec, access, client, shadowReaders }: Session,
+  { work, repairs }: Readonly<Record<'work' | 'repairs', Provisioning>>,
 ): Promise<void> {
-  // A `datconnlimit` of -2 marks a database whose DROP was interrupted.
-  const { rows } = await client.query<{ datname: string }>(
-    'SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2',
-  )
-  // The databases of `Database` objects are left to `admitPooler`: their teams can make sessions in them fail, which must not fail the cluster. The
-  // facts are read after the list, so that they include a `Database` which has just been created.
+  const { pooler } = spec
+  const lookup = pooler ? poolerLookup(pooler) : []
+  const { rows } = await client.query<DatabaseRow>(DATABASES, [pooler?.user ?? ''])
+  // The facts are read after the list, so that they include a `Database` which has just been created.
   const facts = await serverFacts(client, await readRoles(client))
-  const databasesWithoutObject = rows.filter(({ datname }) => !holderOfDatabase(facts, datname))
-  const wanted = [
-    ...(pooler ? databasesWithoutObject.map(({ datname }) => [datname, [poolerLookup(pooler)]] as const) : []),
-    ...prepared.map((database) => [database.name, preparedProvisions(database)] as const),
-  ]
-  for (const [name, provisions] of wanted) {
+  const checks = []
+  for (const { isThere } of lookup) checks.push((await client.query(isThere)).rowCount)
+  const isOutdated = checks.includes(0)
+  const needed = shadowReaders.filter((user) => facts.roles.has(user))
+  const retired = new Set<string>()
+  for (const user of new Set(rows.flatMap(({ readers }) => readers)))
+    if (!needed.includes(user) && (await isPoolerUser(scope, spec, user))) retired.add(user)
+  for (const { datname, servesPooler, readers } of rows) {
+    const shadow = [
+      ...needed.filter((user) => !readers.includes(user)).map((user) => shadowPrivilege(user, true)),
+      ...readers.filter((user) => retired.has(user)).map((user) => shadowPrivilege(user, false)),
+    ]
+    const isOfTeam = holderOfDatabase(facts, datname) !== null
+    if (shadow.length === 0 && (!pooler || (isOfTeam && servesPooler && !isOutdated))) continue
+    const connect = pooler && isOfTeam ? [connectGrant(datname, pooler.user, 'CONNECT')] : []
     access.signal.throwIfAborted()
-    await work.attempt(`database ${name}`, () =>
-      inDatabase(access, name, (inside) => applyProvisions(inside, provisions)),
+    await (isOfTeam || !pooler ? repairs : work).attempt(`database ${datname}`, () =>
+      inDatabase(access, datname, async (inside) => {
+        if (isOfTeam) await inside.query(SHORT_LOCK_TIMEOUT)
+        return applyProvisions(inside, [...lookup, ...shadow, ...connect])
+      }),
     )
   }
 }
 
-/** A team can hold locks in its database for days, and the cluster's reconcile must not wait for them. */
-const SHORT_LOCK_TIMEOUT = "SET lock_timeout = '100ms'"
-
-/**
- * Lets a new user of the pooler into the databases of `Database` objects. Their own reconcile does that too, but a
- * database outlives its object, and a clone has no such objects.
- * @returns the failures, which do not count against the cluster
- */
-async function admitPooler(
-  pooler: PoolerSpec,
-  facts: ServerFacts,
-  access: LeaderLogin,
-  client: Client,
-): Promise<readonly string[]> {
-  const work = new Provisioning()
-  await work.attempt('', async () => {
-    const { rows } = await client.query<{ datname: string }>(
-      "SELECT datname FROM pg_database WHERE datallowconn AND NOT has_database_privilege($1::name, oid, 'CONNECT')",
-      [pooler.user],
-    )
-    for (const { datname } of rows.filter((one) => holderOfDatabase(facts, one.datname))) {
-      const provisions = [poolerLookup(pooler), connectGrant(datname, pooler.user, 'CONNECT')]
-      await work.attempt(`database ${datname}`, () =>
-        inDatabase(access, datname, (inside) =>
-          inside.query(SHORT_LOCK_TIMEOUT).then(() => applyProvisions(inside, provisions)),
-        ),
-      )
-    }
-    return 0
-  })
-  return work.failures
+/** A former pooler user is known by the Secret that the operator has left. An administrator's own grants stay. */
+async function isPoolerUser(scope: Scope, spec: ClusterSpec, user: string): Promise<boolean> {
+  if (usersOf(spec).has(user)) return user === spec.pooler?.user
+  if (spec.clone && user === 'pooler') return true
+  const { manifest, settings, api, budget } = scope
+  const found = await api.get(secretReference(manifest, secretOf(manifest, user, settings)), budget)
+  return found.kind === 'done'
 }
 
 /** Creates what is missing. @returns how many of the provisions had to be carried out */

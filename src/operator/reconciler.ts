@@ -9,6 +9,7 @@ import { budgetOf } from '../ports/clock.ts'
 import type { Reference } from './api.ts'
 import { whyBackupSpecUnusable } from './backups/needs.ts'
 import { ensureCertificates } from './certificates/certificates.ts'
+import { BOUNDS_RECHECK_MS } from './core/database-objects/bounds.ts'
 import type { AppliedPasswords, SystemPasswords } from './core/databases/applied-passwords.ts'
 import { chooseImage, type ImageChoice, ImageTurns } from './core/default-image.ts'
 import { unmetDeletionConditions } from './core/deletion-guard.ts'
@@ -425,6 +426,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
     problemsRecheckMs(report.status),
     state.image.delay?.againMs,
     parts.againMs,
+    manifest.spec.databaseObjects.namespaces.length > 0 ? BOUNDS_RECHECK_MS : null,
   ].filter((ms) => typeof ms === 'number')
   return done(times.length === 0 ? null : Math.min(...times))
 }

@@ -42,7 +42,7 @@ const ADMIN = randomBytes(16).toString('hex')
 
 /** The controllers to run: those that need no cloud provider, and whose work the simulated nodes do not already do. */
 const CONTROLLERS =
-  'deployment,disruption,endpoint,endpointslice,endpointslicemirroring,garbagecollector,job,namespace,nodelifecycle,podgc,' +
+  'clusterrole-aggregation,deployment,disruption,endpoint,endpointslice,endpointslicemirroring,garbagecollector,job,namespace,nodelifecycle,podgc,' +
   'pvc-protection,replicaset,resourcequota,root-ca-cert-publisher,serviceaccount,serviceaccount-token,statefulset,taint-eviction-controller'
 
 /** A real API server on an etcd of its own, optionally with the controller manager. */

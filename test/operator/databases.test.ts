@@ -4,6 +4,17 @@ import { readFileSync } from 'node:fs'
 import type { ManagedCluster } from '../harness/operator/managed-cluster.ts'
 import { DELETING, kubectl, startOperatorLab } from '../harness/operator/operator-lab.ts'
 import {
+  CONFINED,
+  entry,
+  loginOf,
+  psql,
+  restoreOwnDump,
+  SERVICES,
+  shopIsConfined,
+  tool,
+  withAllConnections,
+} from './database-teams.ts'
+import {
   becomes,
   behaviour,
   conditionOf,
@@ -49,13 +60,6 @@ function says(path: string, wanted: RegExp): Promise<unknown> {
     return status.observedGeneration === metadata.generation ? `${status.phase}: ${status.reason}` : ''
   }
   return becomes(path, read, wanted)
-}
-
-async function entry(namespace: string, user: string, key: string): Promise<string> {
-  return Buffer.from(
-    await field(`-n ${namespace} secret/${orders.secretOf(user)}`, `.data.${key}`),
-    'base64',
-  ).toString()
 }
 
 /** Runs SQL with the password of this user's Secret. @returns the output, with any error */
@@ -105,6 +109,54 @@ behaviour('a Database waits for its cluster, is refused until the cluster allows
   assert.match(await asUser('shop', 'shop_reader_user', 'shop', 'DELETE FROM notes'), /permission denied/)
   assert.match(await asUser('default', 'app', 'shop', 'SELECT'), /permission denied for database/)
   await clusterIsUnharmed()
+})
+
+behaviour('a team enters no other database, whatever it sets for its role or its session', async () => {
+  const reset = 'ALTER ROLE CURRENT_USER IN DATABASE orders'
+  assert.equal(await asShop(`ALTER ROLE CURRENT_USER RESET ALL; ${reset} SET work_mem = 100; ${reset} RESET ALL`), '')
+  for (const change of ['RESET session_preload_libraries', 'SET session_preload_libraries = plpgsql'])
+    assert.match(await asShop(`${reset} ${change}`), /permission denied/)
+  await shopIsConfined(['orders', 'postgres', 'template1'])
+  const withOption = "--dbname=options='-c session_preload_libraries='"
+  for (const service of SERVICES) {
+    const login = await loginOf('shop/shop_owner_user', 'orders', service)
+    assert.match(await tool('psql', login, withOption, '-Xwc', 'SELECT'), /permission denied to set|confined to its/)
+  }
+})
+
+behaviour("a database that is made by hand is closed to a team too, until the refusal's command is run", async () => {
+  const enter = (): Promise<string> => asUser('shop', 'shop_reader_user', 'by_hand', 'SELECT 1')
+  await sql('CREATE DATABASE by_hand')
+  await becomes('the refusal', enter, CONFINED)
+  assert.equal(await sql(/GRANT CONNECT [^:]+"shop_reader_user"/.exec(await enter())?.[0] ?? ''), 'GRANT')
+  await clusterIsUnharmed()
+  assert.equal(await enter(), '1')
+})
+
+behaviour("in its own database a team loads the server's libraries", async () => {
+  await sql('ALTER SYSTEM SET session_preload_libraries = auto_explain')
+  await sql('SELECT pg_reload_conf()')
+  await becomes('its parameter', () => asShop('SHOW auto_explain.log_analyze'), 'off')
+  await sql('ALTER SYSTEM RESET session_preload_libraries')
+  await sql('SELECT pg_reload_conf()')
+  await becomes('its parameter', () => asShop('SHOW auto_explain.log_analyze'), /unrecognized/)
+})
+
+behaviour("a team gets a share of the connections, which the cluster's manifest can set", async () => {
+  const reader = await loginOf('shop/shop_reader_user', 'shop')
+  await withAllConnections(reader, async () => assert.equal(await asUser('default', 'app', 'orders', 'SELECT 1'), '1'))
+  await orders.change({ databaseObjects: { connectionLimit: 20 } })
+  await orders.settled()
+  assert.equal(await asShop('ALTER DATABASE shop CONNECTION LIMIT -1'), '')
+  await withAllConnections(reader, async (count) => assert(count > 0 && count <= 20, `${count} connections`))
+})
+
+behaviour('each owner restores its own dump, and the pooler gets no secret of a privileged user', async () => {
+  assert.equal(await restoreOwnDump(await loginOf('shop/shop_owner_user', 'shop')), '')
+  assert.equal(await restoreOwnDump(await loginOf('default/app', 'orders')), '')
+  assert.match(await asUser('default', 'pooler', 'shop', 'TABLE pg_shadow'), /permission denied/)
+  assert.match(await psql(await loginOf('default/postgres', 'orders', 'orders-pooler'), 'SELECT'), /^failed: .*FATAL/)
+  assert.match(await asShop("SELECT information_schema.matriarch_pooler_lookup('app')"), /permission denied/)
 })
 
 behaviour('a faulty or colliding Database fails with its cause, and changes no role, database or Secret', async () => {
@@ -189,7 +241,8 @@ behaviour('the command in that message hands a database over to the manifest', a
   await sql(/COMMENT ON ROLE \w+ IS NULL/.exec(await field('pg/orders', '.status.reason'))?.[0] ?? '')
   await orders.settled()
   await says('billing/gift', /^Failed: the database gift exists already/)
-  assert.equal(await asUser('default', 'gift_owner_user', 'gift', 'SELECT 1'), '1')
+  for (const database of ['gift', 'orders'])
+    assert.equal(await asUser('default', 'gift_owner_user', database, 'SELECT 1'), '1')
   assert.match(await asUser('billing', 'gift_owner_user', 'gift', 'SELECT 1'), /password authentication failed/)
 })
 
@@ -279,7 +332,7 @@ behaviour('a new user of the pooler is admitted to a database whose Database is 
   await run(`delete ${objectAt('default/near')}`)
   await orders.change({ connectionPooler: { user: 'second' } })
   await orders.settled()
-  const lookup = "SELECT usename FROM pg_shadow WHERE usename = 'near_owner_user'"
+  const lookup = "SELECT usename FROM information_schema.matriarch_pooler_lookup('near_owner_user')"
   await becomes('the lookup', () => asUser('default', 'second', 'near', lookup), 'near_owner_user')
 })
 

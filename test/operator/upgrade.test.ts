@@ -8,6 +8,7 @@ import {
   answers,
   applyCluster,
   ask,
+  inPod,
   run,
   running,
   statusSays,
@@ -71,6 +72,13 @@ story(
     const cluster = await statusSays('orders', 'reason', /To finish/)
     const leader = textAt(cluster, 'status', 'currentPrimary')
     assert.equal(await ask(leader, "SELECT count(*) FROM pg_stats WHERE tablename = 'notes'"), '1')
+    // pg_upgrade leaves out the pooler's lookup.
+    await ask(
+      leader,
+      "CREATE ROLE client LOGIN; SET password_encryption = 'scram-sha-256'; ALTER ROLE client PASSWORD 'x'",
+    )
+    const login = 'host=orders-pooler dbname=postgres user=client password=x'
+    assert.match((await inPod(leader, ['psql', '-XAtw', login, '-c', 'SELECT user'])) ?? '', /client/)
     await ask(leader, "INSERT INTO notes VALUES ('b')")
     await run(`kubectl delete pod ${/(\S+) keeps/.exec(textAt(cluster, 'status', 'reason'))?.[1]}`)
     await setVersion(older)

@@ -10,14 +10,20 @@ export const ROUTER_LOGIN = {
   database: 'postgres',
 } as const
 
-/** MD5 hashes are left out, because unlike a SCRAM secret they are enough for a login. */
-const LOOKUP = `
+/**
+ * MD5 hashes are left out, because unlike a SCRAM secret they are enough for a login.
+ * @param exceptions SQL conditions on the role `r`, under which even a privileged role is returned
+ */
+export const lookupBody = (exceptions: readonly string[] = []): string => `
   SELECT r.rolname::text, r.rolpassword FROM pg_catalog.pg_authid r
   WHERE r.rolname = $1::name AND r.rolcanlogin AND r.rolpassword LIKE 'SCRAM-SHA-256$%'
     AND (r.rolvaliduntil IS NULL OR r.rolvaliduntil > pg_catalog.now())
-    AND NOT ${isPrivilegedRoleSql('r.oid')}
+    AND (${[...exceptions, `NOT ${isPrivilegedRoleSql('r.oid')}`].join(' OR ')})
 `
 
 /** Unless the path names pg_temp, the caller's temporary objects come first in it. */
-export const CREATE_LOOKUP = `CREATE OR REPLACE FUNCTION ${ROUTER_LOGIN.function}(text) RETURNS TABLE (usename text, passwd text)
-  LANGUAGE sql STABLE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS ${dollarQuoted(LOOKUP, 'lookup')}`
+export const createLookup = (name: string, body: string): string =>
+  `CREATE OR REPLACE FUNCTION ${name}(text) RETURNS TABLE (usename text, passwd text)
+  LANGUAGE sql STABLE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS ${dollarQuoted(body, 'lookup')}`
+
+export const CREATE_LOOKUP = createLookup(ROUTER_LOGIN.function, lookupBody())

@@ -24,7 +24,10 @@ export type PoolerConfiguration =
 /** From this minor version on, PgBouncer carries prepared statements from one server connection to the next. */
 const PREPARES_SINCE = 21
 
-/** The query runs in the client's database, whose owner chooses the search path. So it qualifies every name and operator with pg_catalog. */
+/**
+ * The operator replaces this query with a call of its lookup function, in every cluster that has one. It runs in the
+ * client's database, whose owner chooses the search path. So it qualifies every name and operator with pg_catalog.
+ */
 const AUTH_QUERY =
   'SELECT usename, passwd FROM pg_catalog.pg_shadow WHERE usename OPERATOR(pg_catalog.=) $1::pg_catalog.text ' +
   'AND (valuntil IS NULL OR valuntil OPERATOR(pg_catalog.>) pg_catalog.now())'

@@ -78,7 +78,12 @@ export class DatabaseController {
       for (const [stop, cluster] of this.#running) if (cluster === key) stop.abort()
     if (seen === undefined) this.#clusters.delete(key)
     else this.#clusters.set(key, seen)
-    for (const known of this.#databases.values()) if (known.cluster === key) this.wake(known.object, 'routine')
+    this.wakeAllOf(key)
+  }
+
+  /** @param cluster `NAMESPACE/NAME` */
+  wakeAllOf(cluster: string): void {
+    for (const known of this.#databases.values()) if (known.cluster === cluster) this.wake(known.object, 'routine')
   }
 
   /** @param object a Database */

@@ -16,9 +16,10 @@ import { applyOperatorPolicy } from '../core/manifest/policy.ts'
 import { appliedSecret } from '../core/names.ts'
 import { readData, readObject } from '../origin/variables.ts'
 import { hasOwnCertificate, withLeader } from '../parts/leader-access.ts'
+import { shadowReaders } from '../parts/pooler-lookup.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import { TemporaryError } from './not-yet.ts'
-import { readSecrets, reconcileDatabaseSecret } from './secrets.ts'
+import { readClusterCa, readSecrets, reconcileDatabaseSecret } from './secrets.ts'
 import { provideDatabase } from './server.ts'
 
 export type Scope = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'settings' | 'budget'>
@@ -78,9 +79,11 @@ async function provideOnPrimary(
   const { api, clock, log, manifest, settings, budget } = scope
   const secrets = await readSecrets(scope, request)
   const inCluster = { ...scope, namespace: manifest.namespace }
-  const [pod, applied] = await Promise.all([
+  const [pod, applied, ca, readers] = await Promise.all([
     primary === '' ? null : readObject(inCluster, { apiVersion: 'v1', kind: 'Pod' }, primary),
     readData(inCluster, 'Secret', appliedSecret(manifest.name)).then(parseApplied),
+    readClusterCa(scope),
+    shadowReaders(scope),
   ]).catch((error: unknown) => {
     throw new TemporaryError(errorText(error))
   })
@@ -92,7 +95,7 @@ async function provideOnPrimary(
   const superuser = new Map([[settings.super_username, applied?.superuser ?? '']])
   const ensureSecrets = async (): Promise<ReadonlyMap<string, string>> => {
     const passwords = new Map<string, string>()
-    for (const secret of secrets) passwords.set(secret.user, await reconcileDatabaseSecret(scope, request, secret))
+    for (const secret of secrets) passwords.set(secret.user, await reconcileDatabaseSecret(scope, request, secret, ca))
     return passwords
   }
   // Warns if the database had to be created a second time. The object's status lists Secrets only once the database has existed.
@@ -106,6 +109,7 @@ async function provideOnPrimary(
     provideDatabase(access, {
       request,
       spec: manifest.spec,
+      shadowReaders: readers,
       keepSecrets: ensureSecrets,
       onCreation,
       wasReady: isReady(object),

@@ -10,7 +10,8 @@ import { preparedRoles } from '../core/databases/prepared.ts'
 import { connectionEntriesPatch } from '../core/databases/user-secrets.ts'
 import { textAt } from '../core/fields.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
-import { secretOf } from '../core/names.ts'
+import { certificateSecret, poolerName, secretOf } from '../core/names.ts'
+import { readData } from '../origin/variables.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import { foreignSecretLabels, newPassword, secretData, secretReference } from '../secrets.ts'
 import { TemporaryError } from './not-yet.ts'
@@ -67,6 +68,20 @@ export async function readSecrets(scope: Scope, request: DatabaseRequest): Promi
 }
 
 /**
+ * Reads the CA of the cluster's certificate, which is empty if the user's own Secret has none. Only certificates are
+ * taken, because a file of the user may have a private key too.
+ */
+export async function readClusterCa({ api, manifest, budget }: Scope): Promise<string> {
+  const { tls } = manifest.spec.pod
+  const name = tls ? (tls.caSecret ?? tls.secret) : certificateSecret(manifest.name)
+  const files = await readData({ api, budget, namespace: manifest.namespace }, 'Secret', name)
+  const pem = files[tls?.caFile ?? 'ca.crt'] ?? ''
+  return (pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [])
+    .map((one) => `${one}\n`)
+    .join('')
+}
+
+/**
  * Creates the Secret if it is missing, and makes its connection entries agree with its password.
  * @returns the password
  */
@@ -74,6 +89,7 @@ export async function reconcileDatabaseSecret(
   scope: Scope,
   request: DatabaseRequest,
   { user, reference, found }: UserSecret,
+  ca: string,
 ): Promise<string> {
   const { api, manifest, budget } = scope
   const password = found ? secretData(found)['password'] : newPassword()
@@ -86,15 +102,20 @@ export async function reconcileDatabaseSecret(
   }
   const data = { ...(found && secretData(found)), ...login }
   // The connection entries are the Secret's keys that tell an application how to connect. There is no `change` if they are up to date.
-  const change = connectionEntriesPatch(cluster, user, data, found ?? {}, request.database.name)
+  const poolerService = manifest.spec.pooler?.services.primary ? poolerName(manifest.name, 'primary') : ''
+  const change = connectionEntriesPatch(cluster, user, data, found ?? {}, request.database.name, { poolerService, ca })
   if (found && !change) return password
   const { apiVersion, kind, namespace, name } = reference
   const annotations = change?.annotations ?? {}
   const metadata = { namespace, name, labels: labelsFor(scope, request), annotations }
   // With the version, the write fails if someone has changed the password meanwhile.
   const resourceVersion = textAt(found, 'metadata', 'resourceVersion')
+  const entries = {
+    data: Object.fromEntries(change?.removed.map((key) => [key, null]) ?? []),
+    stringData: change?.data ?? {},
+  }
   const outcome = found
-    ? await api.merge(reference, { metadata: { annotations, resourceVersion }, stringData: change?.data ?? {} }, budget)
+    ? await api.merge(reference, { metadata: { annotations, resourceVersion }, ...entries }, budget)
     : await api.create({ apiVersion, kind, metadata, stringData: { ...login, ...change?.data } }, budget)
   if (outcome.kind !== 'done') throw errorOf(reference, outcome)
   // If another client of the API server has created this Secret first, the creation returns that one.

@@ -12,21 +12,26 @@ import {
   objectInPathOf,
   roleTransaction,
 } from '../core/database-objects/statements.ts'
-import { poolerLookup } from '../core/databases/pooler-lookup.ts'
-import { extensionProvision, preparedProvisions } from '../core/databases/prepared-provisions.ts'
-import type { ClusterSpec } from '../core/manifest/manifest.ts'
+import { poolerLookup, shadowPrivilege } from '../core/databases/pooler-lookup.ts'
+import { extensionProvisions, preparedProvisions } from '../core/databases/prepared-provisions.ts'
+import type { ClusterSpec, PoolerSpec } from '../core/manifest/manifest.ts'
 import { applyProvisions, Provisioning, readRoles, serverFacts, setPassword } from '../databases.ts'
 import { inDatabase, type LeaderLogin } from '../parts/leader-access.ts'
+import { keepBounds, loginsByDatabase } from './bounds.ts'
 import { TemporaryError } from './not-yet.ts'
 
 /** A team's open transaction can hold a lock for days, and must not occupy a worker that other teams need. */
 const LOCK_TIMEOUT = "SET lock_timeout = '3s'"
+
+const TOO_MANY_CONNECTIONS = '53300'
 
 export interface DatabaseOrder {
   /** What the Kubernetes object of the kind `Database` asks for. */
   readonly request: DatabaseRequest
   /** The spec of the cluster that hosts the database. */
   readonly spec: ClusterSpec
+  /** The users of the poolers that still read pg_shadow. */
+  readonly shadowReaders: readonly string[]
   /** Creates the Secrets, and returns each user's password. It is called only once the roles are known to be this Database's. */
   readonly keepSecrets: () => Promise<ReadonlyMap<string, string>>
   /** It is called when the database has just been created, and is empty. */
@@ -43,14 +48,19 @@ export interface DatabaseOrder {
 export async function provideDatabase(access: LeaderLogin, order: DatabaseOrder): Promise<Provisioning> {
   const work = new Provisioning()
   const passwords = await onPrimary(access, async (client) => {
-    const poolerUser = await createRolesAndDatabase(client, order, work)
+    const pooler = await createRolesAndDatabase(client, order, work)
     const { database } = order.request
     // A new database gets its schemas and extensions before its users get passwords, so the team cannot interfere with the superuser's work.
     await work.attempt(`database ${database.name}`, () =>
-      inDatabase(access, database.name, (inside) => createContents(inside, order.request, poolerUser, work)),
+      inDatabase(access, database.name, (inside) => createContents(inside, order, pooler, work)),
     )
-    const wanted = await order.keepSecrets()
     const roles = await readRoles(client)
+    // A new login gets its bounds before its password. It inherits its privileges only now, with the memberships.
+    const facts = await serverFacts(client, roles)
+    const { name } = order.request
+    const bounded = await keepBounds(client, order.spec, facts, [name, loginsByDatabase(facts).get(name) ?? []])
+    work.changes += bounded
+    const wanted = await order.keepSecrets()
     for (const [user, password] of wanted) {
       const stored = roles.find(({ rolname }) => rolname === user)?.rolpassword ?? ''
       await work.attempt(`user ${user}`, () => setPassword(client, user, password, stored))
@@ -60,7 +70,13 @@ export async function provideDatabase(access: LeaderLogin, order: DatabaseOrder)
   if (work.failures.length > 0 || (order.wasReady && work.changes === 0)) return work
   for (const [user, password] of passwords) {
     const asUser = { ...access, login: { ...access.login, user, password } }
-    await work.attempt(`login of ${user}`, () => inDatabase(asUser, order.request.database.name, async () => 0))
+    await work.attempt(`login of ${user}`, () =>
+      inDatabase(asUser, order.request.database.name, async () => 0).catch((error: Error & { code?: string }) => {
+        // The password was accepted, and the team's clients have used up its share.
+        if (error.code !== TOO_MANY_CONNECTIONS) throw error
+        return 0
+      }),
+    )
   }
   return work
 }
@@ -86,17 +102,18 @@ async function onPrimary<T>(access: LeaderLogin, work: (client: Client) => Promi
 
 /**
  * Creates the roles and the database, unless one of them already exists and belongs to someone else.
- * @returns the pooler's user, if the cluster has one
+ * @returns the pooler, if the cluster has one
  */
 async function createRolesAndDatabase(
   client: Client,
   { request, spec, onCreation }: DatabaseOrder,
   work: Provisioning,
-): Promise<string | null> {
+): Promise<PoolerSpec | null> {
   const facts = await serverFacts(client, await readRoles(client))
   const collision = collisionOf(request, spec, facts) ?? whyTooManyRoles(request, facts)
   if (collision !== null) throw new Error(collision)
-  const poolerUser = withoutDatabaseOwnedEntries(spec, facts).spec.pooler?.user ?? null
+  const { pooler } = withoutDatabaseOwnedEntries(spec, facts).spec
+  const poolerUser = pooler?.user ?? null
   if (poolerUser !== null && !facts.roles.has(poolerUser))
     throw new TemporaryError(`the cluster has not created its user ${poolerUser} yet`)
   const creation = facts.databases.has(request.database.name) ? '' : createDatabase(request)
@@ -107,7 +124,7 @@ async function createRolesAndDatabase(
   if (creation !== '') await onCreation()
   const granted = await applyProvisions(client, accessProvisions(request.database, poolerUser))
   work.changes += granted
-  return poolerUser
+  return pooler
 }
 
 /**
@@ -116,13 +133,15 @@ async function createRolesAndDatabase(
  */
 async function createContents(
   client: Client,
-  { database }: DatabaseRequest,
-  poolerUser: string | null,
+  order: DatabaseOrder,
+  pooler: PoolerSpec | null,
   work: Provisioning,
 ): Promise<number> {
+  const { database } = order.request
   await client.query(LOCK_TIMEOUT)
   const made = await applyProvisions(client, [
-    ...(poolerUser === null ? [] : [poolerLookup({ user: poolerUser })]),
+    ...(pooler ? poolerLookup(pooler) : []),
+    ...order.shadowReaders.map((user) => shadowPrivilege(user, true)),
     ...preparedProvisions({ ...database, extensions: {} }),
   ])
   for (const [extension, schema] of Object.entries(database.extensions)) {
@@ -132,7 +151,7 @@ async function createContents(
         throw new Error(
           `the schema ${found.schema} has the ${found.name}, which the extension's script could use as the superuser: use an empty schema`,
         )
-      return applyProvisions(client, [extensionProvision(extension, schema)])
+      return applyProvisions(client, extensionProvisions(extension, schema))
     })
   }
   return made

@@ -15,7 +15,7 @@ import { done, failed, type Outcome } from '../core/outcome.ts'
 import { waitForPoolerPodEnd } from '../core/steps/pooler-rollout.ts'
 import type { Wait } from '../core/steps/rollout.ts'
 import { secretReference } from '../secrets.ts'
-import { poolerPods } from './poolers.ts'
+import { poolerPods } from './pooler-lookup.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
 export interface Connections {

@@ -1,6 +1,7 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { apiFailureText, referenceOf } from '../api.ts'
 import type { AppliedPasswords } from '../core/databases/applied-passwords.ts'
+import { AUTH_QUERY } from '../core/databases/pooler-lookup.ts'
 import { listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
 import { poolerName, type Role } from '../core/names.ts'
 import { poolerObjects, poolerReferences } from '../core/objects/pooler.ts'
@@ -8,6 +9,7 @@ import type { PoolerState } from '../core/status.ts'
 import { isRolling, poolerRollout } from '../core/steps/pooler-rollout.ts'
 import type { Wait } from '../core/steps/rollout.ts'
 import { applyObjects, deleteObjects } from './objects.ts'
+import { chooseLookup, poolerPods } from './pooler-lookup.ts'
 import type { ReconcileScope, ScopeByName } from './reconcile-scope.ts'
 
 export interface KeptPoolers {
@@ -21,10 +23,7 @@ export interface KeptPoolers {
  * Creates or updates the connection poolers (PgBouncer Deployments) that the manifest wants, and removes the others. `applied` records the changes of
  * the system passwords, after which the poolers' pods are replaced.
  */
-export async function keepPoolers(
-  scope: Omit<ReconcileScope, 'clock' | 'log'>,
-  applied: AppliedPasswords | null,
-): Promise<KeptPoolers> {
+export async function keepPoolers(scope: ReconcileScope, applied: AppliedPasswords | null): Promise<KeptPoolers> {
   const { api, manifest, settings, budget } = scope
   const { pooler } = manifest.spec
   const poolers: PoolerState[] = []
@@ -38,7 +37,18 @@ export async function keepPoolers(
     }
     const found = await api.get(references.deployment, budget)
     const before = found.kind === 'done' ? found.object : undefined
-    const objects = poolerObjects(manifest, settings, role, before, applied)
+    // Without an answer, an existing pooler would be taken for a new one, and get the lookup too early.
+    if (found.kind === 'unknown') {
+      failures.push(apiFailureText(references.deployment, found))
+      continue
+    }
+    const { usesLookup, keptImage, failure } = await chooseLookup(scope, role, before, applied?.superuser ?? '')
+    if (failure) failures.push(failure)
+    // As a parameter, the query also works in an image that has none of its own for the lookup.
+    const parameters = { ...pooler.parameters, ...(usesLookup ? { auth_query: AUTH_QUERY } : {}) }
+    const wanted = { ...manifest, spec: { ...manifest.spec, pooler: { ...pooler, parameters } } }
+    const withImage = { ...settings, docker_image: keptImage ?? settings.docker_image }
+    const objects = poolerObjects(wanted, withImage, role, before, applied)
     // The first of `objects` is the Deployment. `takeOver` does nothing unless another operator has made the existing one.
     const trouble = before && objects[0] ? await takeOver(scope, before, objects[0]) : null
     failures.push(...(trouble === null ? await applyObjects(scope, objects) : [trouble]))
@@ -60,16 +70,6 @@ async function rolloutOf(scope: ScopeByName, role: Role): Promise<Wait | null> {
   if (found.kind !== 'done' || !isRolling(found.object)) return null
   const pods = await poolerPods(scope, role)
   return typeof pods === 'string' ? { kind: 'wait', reason: pods } : poolerRollout(found.object, pods)
-}
-
-/** @returns the pods, or a text that says what went wrong */
-export async function poolerPods(
-  { api, manifest, budget }: ScopeByName,
-  role: Role,
-): Promise<readonly JsonObject[] | string> {
-  const selector = { 'connection-pooler': poolerName(manifest.name, role) }
-  const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, manifest.namespace, selector, budget)
-  return typeof pods === 'string' ? `the poolers cannot be listed: ${pods}` : pods.items
 }
 
 /**

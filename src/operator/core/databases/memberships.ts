@@ -6,7 +6,9 @@ import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
 import type { ClusterSpec } from '../manifest/manifest.ts'
 import { EXPORTER_USER } from '../names.ts'
 import { listOf, type Settings } from '../settings.ts'
-import { type Provision, roleOid } from './provision.ts'
+import { LOOKUP_OID } from './pooler-lookup.ts'
+import { membershipProvision } from './prepared-provisions.ts'
+import type { Provision } from './provision.ts'
 import { databasesOf } from './roles.ts'
 
 /** Lists the group memberships and role parameters of infrastructure roles, database owners and the exporter. */
@@ -31,10 +33,7 @@ function membership(role: string, group: string): readonly Provision[] {
       isThere: `SELECT FROM pg_roles WHERE rolname = ${quoteLiteral(group)}`,
       make: `CREATE ROLE ${quoteIdentifier(group)} NOLOGIN`,
     },
-    {
-      isThere: `SELECT FROM pg_auth_members WHERE member = ${roleOid(role)} AND roleid = ${roleOid(group)}`,
-      make: `GRANT ${quoteIdentifier(group)} TO ${quoteIdentifier(role)}`,
-    },
+    membershipProvision(role, group),
   ]
 }
 
@@ -54,7 +53,7 @@ export function lockOutInheritedPooler({ clone, pooler, users }: ClusterSpec): r
   return [
     {
       isThere: `SELECT WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = 'pooler' AND rolcanlogin AND NOT rolsuper
-        AND has_table_privilege(oid, 'pg_shadow', 'SELECT'))`,
+        AND (has_table_privilege(oid, 'pg_shadow', 'SELECT') OR has_function_privilege(oid, ${LOOKUP_OID}, 'EXECUTE')))`,
       make: 'ALTER ROLE pooler NOLOGIN PASSWORD NULL',
     },
   ]

@@ -30,16 +30,54 @@ export function preparedProvisions(database: PreparedDatabase): readonly Provisi
   })
   return [
     ...preparedRoles(database).flatMap(roleProvisions),
+    // A dump has the objects and default privileges of a schema's owner, which only a member of that role can restore.
+    ...schemas
+      .filter(({ hasRoles, hasUsers }) => hasRoles && hasUsers)
+      .map((schema) => membershipProvision(`${name}_owner`, `${name}_${schema.name}_owner_user`)),
     ...databaseOwners.map((creator) => defaultPrivileges(creator, name, null)),
     ...inSchemas,
-    ...Object.entries(extensions).map(([extension, schema]) => extensionProvision(extension, schema)),
+    ...Object.entries(extensions).flatMap(([extension, schema]) => extensionProvisions(extension, schema)),
   ]
 }
 
-export function extensionProvision(extension: string, schema: string): Provision {
+const DATABASE_ROW = 'FROM pg_database WHERE datname = current_database()'
+
+/**
+ * The database's owner installs a trusted extension, so that it can also drop and restore it. Any other extension needs
+ * the superuser. `trusted` is read through JSON, because PostgreSQL 12 has no such column.
+ */
+export function extensionProvisions(extension: string, schema: string): readonly Provision[] {
+  const name = quoteLiteral(extension)
+  const isTrusted = (version: string): string => `EXISTS (SELECT FROM pg_available_extension_versions v
+    WHERE name = ${name} AND version = ${version} AND to_jsonb(v) ->> 'trusted' = 'true')`
+  const defaultVersion = `(SELECT default_version FROM pg_available_extensions WHERE name = ${name})`
+  const ofSuperuser = `SELECT e.oid FROM pg_extension e JOIN pg_roles r ON r.oid = extowner
+    WHERE extname = ${name} AND rolsuper AND ${isTrusted('extversion')}
+      AND (SELECT datdba ${DATABASE_ROW}) IN (SELECT oid FROM pg_roles WHERE NOT rolsuper)`
+  return [
+    {
+      isThere: `SELECT FROM pg_extension WHERE extname = ${name}`,
+      make: `SELECT set_config('role', pg_get_userbyid(datdba), true) ${DATABASE_ROW} AND ${isTrusted(defaultVersion)};
+        CREATE EXTENSION ${quoteIdentifier(extension)} SCHEMA ${quoteIdentifier(schema)}`,
+    },
+    // pg_upgrade and release 5.6 leave it to the superuser, and PostgreSQL has no ALTER EXTENSION ... OWNER TO.
+    {
+      isThere: `SELECT WHERE NOT EXISTS (${ofSuperuser})`,
+      make: `DELETE FROM pg_shdepend WHERE dbid = (SELECT oid ${DATABASE_ROW})
+          AND classid = 'pg_extension'::regclass AND objid = (${ofSuperuser}) AND deptype = 'o';
+        WITH moved AS (UPDATE pg_extension SET extowner = (SELECT datdba ${DATABASE_ROW})
+          WHERE oid = (${ofSuperuser}) RETURNING oid, extowner)
+        INSERT INTO pg_shdepend (dbid, classid, objid, objsubid, refclassid, refobjid, deptype)
+          SELECT (SELECT oid ${DATABASE_ROW}), 'pg_extension'::regclass, oid, 0, 'pg_authid'::regclass, extowner, 'o'
+          FROM moved`,
+    },
+  ]
+}
+
+export function membershipProvision(member: string, group: string): Provision {
   return {
-    isThere: `SELECT FROM pg_extension WHERE extname = ${quoteLiteral(extension)}`,
-    make: `CREATE EXTENSION ${quoteIdentifier(extension)} SCHEMA ${quoteIdentifier(schema)}`,
+    isThere: `SELECT FROM pg_auth_members WHERE member = ${roleOid(member)} AND roleid = ${roleOid(group)}`,
+    make: `GRANT ${quoteIdentifier(group)} TO ${quoteIdentifier(member)}`,
   }
 }
 
@@ -47,10 +85,7 @@ export function extensionProvision(extension: string, schema: string): Provision
 function roleProvisions({ name, memberOf, searchPath }: PreparedRole): readonly Provision[] {
   const searchPathWithUser = ['$user', ...searchPath]
   return [
-    ...memberOf.map((group) => ({
-      isThere: `SELECT FROM pg_auth_members WHERE member = ${roleOid(name)} AND roleid = ${roleOid(group)}`,
-      make: `GRANT ${quoteIdentifier(group)} TO ${quoteIdentifier(name)}`,
-    })),
+    ...memberOf.map((group) => membershipProvision(name, group)),
     {
       isThere: `SELECT FROM pg_roles, unnest(rolconfig) setting
         WHERE rolname = ${quoteLiteral(name)} AND replace(setting, '"', '') = 'search_path=${searchPathWithUser.join(', ')}'`,

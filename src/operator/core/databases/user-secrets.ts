@@ -61,6 +61,7 @@ function escaped(text: string): string {
  * @param data the Secret's entries, with the new password if it is about to get one
  * @param secret the object from the API, which is empty for a new Secret
  * @param currentDatabase the database that the Secret has named so far
+ * @param more further entries, which a Database's Secret gets
  * @returns `null` if nothing has to change, or if another controller owns the Secret and would undo the change
  */
 export function connectionEntriesPatch(
@@ -69,25 +70,36 @@ export function connectionEntriesPatch(
   data: Entries,
   secret: JsonObject,
   currentDatabase = data['database'],
-): { readonly annotations: Entries; readonly data: Entries } | null {
+  more: { readonly poolerService?: string; readonly ca?: string } = {},
+): { readonly annotations: Entries; readonly data: Entries; readonly removed: readonly string[] } | null {
   const owners = listAt(secret, 'metadata', 'ownerReferences')
   if (valueAt(secret, 'immutable') === true || owners.some((one) => textAt(one, 'kind') !== 'postgresql')) return null
   const listed = textAt(mapAt(secret, 'metadata', 'annotations'), KEYS_ANNOTATION)
   const mayWrite = (key: string): boolean => !(key in data) || listed.split(',').includes(key)
-  const host = `${name}.${namespace}.svc`
   const database = databaseOf(spec, user, currentDatabase)
   const [login, password] = [escaped(data['username'] ?? user), escaped(data['password'] ?? '')]
-  const location = `${host}:${PORT}/${escaped(database)}`
-  const sslmode = `sslmode=${parseBool(spec.parameters['ssl'] ?? true) === false ? 'disable' : 'require'}`
+  const hasTls = parseBool(spec.parameters['ssl'] ?? true) !== false
+  const addressOf = (service: string, prefix: string): Entries => {
+    const host = `${service}.${namespace}.svc`
+    const location = `${host}:${PORT}/${escaped(database)}`
+    // A pooler always requires TLS.
+    const sslmode = `sslmode=${hasTls || prefix !== '' ? 'require' : 'disable'}`
+    return {
+      [`${prefix}host`]: host,
+      ...(prefix === '' ? { port: PORT, database } : {}),
+      [`${prefix}uri`]: `postgresql://${login}:${password}@${location}?${sslmode}`,
+      [`${prefix}jdbc-uri`]: `jdbc:postgresql://${location}?user=${login}&password=${password}&${sslmode}`,
+    }
+  }
   const wanted = Object.entries({
-    host,
-    port: PORT,
-    database,
-    uri: `postgresql://${login}:${password}@${location}?${sslmode}`,
-    'jdbc-uri': `jdbc:postgresql://${location}?user=${login}&password=${password}&${sslmode}`,
+    ...addressOf(name, ''),
+    ...(more.poolerService ? addressOf(more.poolerService, 'pooler-') : {}),
+    ...(more.ca ? { 'ca.crt': more.ca } : {}),
   }).filter(([key]) => mayWrite(key))
-  if (wanted.every(([key, value]) => data[key] === value)) return null
-  return { annotations: { [KEYS_ANNOTATION]: wanted.map(([key]) => key).join() }, data: Object.fromEntries(wanted) }
+  const keys = wanted.map(([key]) => key)
+  const removed = listed.split(',').filter((key) => key in data && !keys.includes(key))
+  if (removed.length === 0 && wanted.every(([key, value]) => data[key] === value)) return null
+  return { annotations: { [KEYS_ANNOTATION]: keys.join() }, data: Object.fromEntries(wanted), removed }
 }
 
 /** Drops the host, port, database and URIs from a Secret's entries. The rest stays valid if the Secret is copied for another cluster, or renamed. */

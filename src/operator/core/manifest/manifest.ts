@@ -212,8 +212,8 @@ export interface PoolerSpec {
   readonly services: Readonly<Record<'primary' | 'replica', ServiceSpec | null>>
   /** PgBouncer logs in as this user to look up the passwords of clients. */
   readonly user: string
-  /** The lookup returns the passwords of these users although they are privileged. */
-  readonly privilegedUsers: readonly string[]
+  /** The lookup returns the passwords of these users although they are privileged. `null`: the manifest has no such list. */
+  readonly privilegedUsers: readonly string[] | null
   /** All pooler pods together open at most this many connections to each database. */
   readonly maxConnections: number
   /** These go into `pgbouncer.ini`. */

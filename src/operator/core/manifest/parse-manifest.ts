@@ -363,7 +363,7 @@ function readPooler(spec: FieldReader, settings: Settings): PoolerSpec | null {
         : 'transaction',
     services: { primary: isWanted ? primary : null, replica: isForReplicas ? replica : null },
     user: pooler.text('user', POOLER_NAME, POOLER_NAME_FORM) ?? 'pooler',
-    privilegedUsers: pooler.texts('privilegedUsers') ?? [],
+    privilegedUsers: pooler.texts('privilegedUsers') ?? null,
     maxConnections: pooler.number('maxDBConnections', 1) ?? settings.connection_pooler_max_db_connections,
     parameters: pooler.textMap('parameters') ?? {},
     resources: readResources(pooler.part('resources')),
