@@ -13,7 +13,7 @@ import { isScramOf, scramSecret } from '../postgres/bootstrap/scram.ts'
 import { holderOfDatabase, withoutDatabaseOwnedEntries } from './core/database-objects/ownership.ts'
 import { connectGrant } from './core/database-objects/statements.ts'
 import { lockOutInheritedPooler, membershipProvisions } from './core/databases/memberships.ts'
-import { poolerLookup, shadowPrivilege } from './core/databases/pooler-lookup.ts'
+import { poolerLookup, poolerOutOfTemplate, shadowPrivilege } from './core/databases/pooler-lookup.ts'
 import { preparedProvisions } from './core/databases/prepared-provisions.ts'
 import type { Provision } from './core/databases/provision.ts'
 import { roleSteps, type ServerFacts, usersOf } from './core/databases/roles.ts'
@@ -138,7 +138,8 @@ async function syncDatabases(
       })
     }
     // A clone has inherited the pooler user of its source, whose password must stop working here.
-    for (const provision of [...lockOutInheritedPooler(spec), ...membershipProvisions(spec, settings)])
+    const ofPooler = [...lockOutInheritedPooler(spec), ...(spec.pooler ? [poolerOutOfTemplate(spec.pooler.user)] : [])]
+    for (const provision of [...ofPooler, ...membershipProvisions(spec, settings)])
       await work.attempt(provision.make, () => applyProvisions(client, [provision]))
     // Failures that a team can cause, and those of a cleanup, do not count against the cluster.
     const repairs = new Provisioning()

@@ -126,7 +126,8 @@ behaviour('a team enters no other database, whatever it sets for its role or its
 
 behaviour("a database that is made by hand is closed to a team too, until the refusal's command is run", async () => {
   const enter = (): Promise<string> => asUser('shop', 'shop_reader_user', 'by_hand', 'SELECT 1')
-  await sql('CREATE DATABASE by_hand')
+  // The team has just named template1 at the pooler, whose session there would block this.
+  assert.equal(await sql('CREATE DATABASE by_hand'), 'CREATE DATABASE')
   await becomes('the refusal', enter, CONFINED)
   assert.equal(await sql(/GRANT CONNECT [^:]+"shop_reader_user"/.exec(await enter())?.[0] ?? ''), 'GRANT')
   await clusterIsUnharmed()

@@ -38,6 +38,19 @@ export function poolerLookup({ user, privilegedUsers }: PoolerSpec): readonly Pr
   ]
 }
 
+/**
+ * Any client can name template1, even without a password. PgBouncer would then keep the session of its lookup there for
+ * minutes, in which nobody can create a database. CREATE DATABASE waits 5 s for it. The parameter needs PostgreSQL 14.
+ */
+export function poolerOutOfTemplate(user: string): Provision {
+  return {
+    isThere: `SELECT WHERE current_setting('idle_session_timeout', true) IS NULL OR EXISTS (
+      SELECT FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase, unnest(setconfig) setting
+      WHERE datname = 'template1' AND setrole = ${roleOid(user)} AND starts_with(setting, 'idle_session_timeout='))`,
+    make: `ALTER ROLE ${quoteIdentifier(user)} IN DATABASE template1 SET idle_session_timeout = '1s'`,
+  }
+}
+
 /** Grants or revokes what a pooler without `AUTH_QUERY` needs, such as one that release 5.6 has started. */
 export function shadowPrivilege(user: string, isWanted: boolean): Provision {
   const name = quoteIdentifier(user)
