@@ -1,26 +1,34 @@
-import { isPrivilegedRoleSql } from '../../cluster/connections/privileged-roles.ts'
-import { CREATE_LOOKUP, ROUTER_LOGIN } from '../../cluster/connections/router-login.ts'
+import { ROUTER_LOGIN } from '../../cluster/connections/router-login.ts'
+import { FIND_LEAKY_LOOKUP, installLookupSql } from '../../cluster/connections/router-lookup.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { isLeader } from '../../ha/lease/lease.ts'
 import type { Ha } from '../../ha/world.ts'
+import { withBudget } from '../../ports/clock.ts'
+import type { Insight } from '../../ports/insight.ts'
 import type { Job, TaskOutcome } from '../../ports/scheduler.ts'
-import { failureText, queryOnce, type SqlOutcome, textColumn } from '../../postgres/connection/sql.ts'
+import { failureText, queryOnce, type SqlOutcome } from '../../postgres/connection/sql.ts'
 import type { SqlSessions } from '../../postgres/connection/sql-sessions.ts'
+import { lookupFaults } from '../../postgres/monitoring/exposures.ts'
 
-/** The SHA-256 of the function's body in Matriarch 5.6. A function that the user has changed is left alone. */
-const LEAKY_BODY = '431f279269790217fe41315628b8ae6b256bcfb1799ecc08be63ea9bac3ad200'
 const LIMIT_MS = 10_000
+const ACTIVITY = { method: 'GET', endpoint: 'activity', needsCredentials: true, maxBodyBytes: 1_000_000 } as const
 
 const HAS_LOOKUP_ROLE = `SELECT FROM pg_roles WHERE rolname = '${ROUTER_LOGIN.role}'`
-const IS_LEAKY = `SELECT FROM pg_proc WHERE oid = to_regprocedure('${ROUTER_LOGIN.function}(text)')
-  AND encode(sha256(convert_to(prosrc, 'UTF8')), 'hex') = '${LEAKY_BODY}'`
-const LEAKED_ROLES = `SELECT usename FROM pg_roles r, ${ROUTER_LOGIN.function}(r.rolname)
-  WHERE ${isPrivilegedRoleSql('r.oid')} ORDER BY 1`
 
 /** On the primary, replaces the routers' lookup function of 5.6, which returned the secrets of some privileged roles. */
-export function lookupRepair(ha: Ha, sql: SqlSessions): Job {
+export function lookupRepair(ha: Ha, sql: SqlSessions, askMember: Insight['ask']): Job {
   const failed = (outcome: Exclude<SqlOutcome, { kind: 'rows' }>): TaskOutcome => {
     ha.log.warning(`Could not check or replace ${ROUTER_LOGIN.function}: ${failureText(outcome)}`)
     return { failed: true }
+  }
+  /** A router's readers have sessions only there. A silent member does not keep the leak open. */
+  const usersOfStandbys = async (signal: AbortSignal): Promise<readonly string[]> => {
+    const urls =
+      ha.memory.store.view?.members.flatMap(({ name, data }) => (name !== ha.name && data.apiUrl) || []) ?? []
+    const replies = await withBudget(ha.clock, LIMIT_MS, signal, (budget) =>
+      Promise.all(urls.map((url) => askMember(url, ACTIVITY, budget))),
+    )
+    return replies.flatMap((reply) => (reply.kind === 'answered' ? networkUsers(reply.body) : []))
   }
   const run = async (signal: AbortSignal): Promise<TaskOutcome> => {
     const role = await sql.query(HAS_LOOKUP_ROLE, [], signal)
@@ -29,22 +37,24 @@ export function lookupRepair(ha: Ha, sql: SqlSessions): Job {
     const keywords = { ...sql.superuserKeywords, dbname: ROUTER_LOGIN.database, options }
     const ask = (text: string): Promise<SqlOutcome> =>
       queryOnce({ connector: sql.connector, clock: ha.clock }, keywords, { sql: text, limitMs: LIMIT_MS }, signal)
-    const leaky = await ask(IS_LEAKY)
+    const leaky = await ask(FIND_LEAKY_LOOKUP)
     if (leaky.kind !== 'rows') return failed(leaky)
     if (leaky.rows.length === 0) return {}
-    const leaked = await ask(LEAKED_ROLES)
-    if (leaked.kind !== 'rows') return failed(leaked)
-    const replaced = await ask(CREATE_LOOKUP)
+    const replaced = await ask(installLookupSql(await usersOfStandbys(signal)))
     if (replaced.kind !== 'rows') return failed(replaced)
-    ha.log.info(`Replaced ${ROUTER_LOGIN.function}, so that it returns no secret of a privileged role`)
-    const roles = leaked.rows.map((row) => textColumn(row, 'usename'))
-    if (roles.length > 0)
-      ha.log.warning(
-        `The routers no longer look up these privileged roles: ${roles.join(', ')}. ` +
-          `To admit one, add the line "ROLE" "PASSWORD" to PgBouncer's auth_file`,
-      )
+    ha.log.info(`Replaced ${ROUTER_LOGIN.function}, so that it leaves out privileged roles`)
+    for (const { text, todo } of await lookupFaults(ask)) ha.log.warning(`Checkup: ${text}. ${todo}`)
     return {}
   }
   const mayRepair = (): boolean => isLeader(ha) && !ha.memory.settings.paused && sql.lastObserved?.inRecovery === false
   return { key: () => (mayRepair() ? 'primary' : null), run }
+}
+
+/** @param body an answer to `GET /activity` */
+function networkUsers(body: string): readonly string[] {
+  const document = parseJson(body)
+  const list = isObject(document) && isObject(document['sessions']) ? document['sessions']['sessions'] : null
+  return (Array.isArray(list) ? list : []).flatMap((one) =>
+    isObject(one) && one['client'] && typeof one['user'] === 'string' ? [one['user']] : [],
+  )
 }

@@ -25,5 +25,3 @@ export const lookupBody = (exceptions: readonly string[] = []): string => `
 export const createLookup = (name: string, body: string): string =>
   `CREATE OR REPLACE FUNCTION ${name}(text) RETURNS TABLE (usename text, passwd text)
   LANGUAGE sql STABLE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS ${dollarQuoted(body, 'lookup')}`
-
-export const CREATE_LOOKUP = createLookup(ROUTER_LOGIN.function, lookupBody())

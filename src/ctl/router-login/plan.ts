@@ -4,7 +4,8 @@
  * the only other role with a privilege on either.
  */
 
-import { CREATE_LOOKUP, ROUTER_LOGIN } from '../../cluster/connections/router-login.ts'
+import { ROUTER_LOGIN } from '../../cluster/connections/router-login.ts'
+import { installLookupSql } from '../../cluster/connections/router-lookup.ts'
 import { dollarQuoted, quoteLiteral } from '../../cluster/text/sql.ts'
 
 const { role: ROLE, schema: SCHEMA, database: DATABASE } = ROUTER_LOGIN
@@ -95,7 +96,7 @@ export function loginStatements({ hasRole, hasSchema }: LoginFacts, secret: stri
     `ALTER ROLE ${ROLE} LOGIN${secret === null ? '' : ` PASSWORD ${quoteLiteral(secret)}`}`,
     `GRANT CONNECT ON DATABASE ${DATABASE} TO ${ROLE}`,
     ...(hasSchema ? [] : [`CREATE SCHEMA ${SCHEMA}`]),
-    CREATE_LOOKUP,
+    installLookupSql(),
     `ALTER FUNCTION ${FUNCTION} OWNER TO CURRENT_USER`,
     `DO ${dollarQuoted(REVOKE_OTHERS, 'revoke')}`,
     `GRANT USAGE ON SCHEMA ${SCHEMA} TO ${ROLE}`,

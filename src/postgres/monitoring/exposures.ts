@@ -2,6 +2,8 @@
  * For `matriarchctl doctor`: finds what lets a stranger in. A new cluster has none of it by default, but an older one
  * keeps its user's files. These findings are for authenticated readers only.
  */
+import { isPrivilegedRoleSql } from '../../cluster/connections/privileged-roles.ts'
+import { ADMISSION, hasAdmissionSql } from '../../cluster/connections/router-lookup.ts'
 import { isLoopback, splitHostPort } from '../../cluster/text/host-port.ts'
 import { namesText } from '../../cluster/text/quantities.ts'
 import { isTruthy, textForm } from '../../cluster/text/values.ts'
@@ -17,7 +19,31 @@ const QUERY = `SELECT current_setting('data_checksums') AS checksums,
     FROM pg_hba_file_rules WHERE auth_method = 'trust')) AS trusted`
 
 export async function exposures(config: Config, ask: (sql: string) => Promise<SqlOutcome>): Promise<LatentFault[]> {
-  return [...openRaftGroup(config), ...publishedPasswords(config), ...serverFaults(await ask(QUERY))]
+  const ofServer = [...serverFaults(await ask(QUERY)), ...(await lookupFaults(ask))]
+  return [...openRaftGroup(config), ...publishedPasswords(config), ...ofServer]
+}
+
+const UNDECIDED_ROLES = `SELECT quote_ident(rolname) AS name, ${hasAdmissionSql('kept')} AS is_kept FROM pg_roles r
+  WHERE ${hasAdmissionSql('kept', 'dropped')} AND ${isPrivilegedRoleSql('r.oid')} ORDER BY rolname`
+
+/** Names each privileged role that the routers' lookup of 5.6 returned, until the DBA has decided on it. */
+export async function lookupFaults(ask: (sql: string) => Promise<SqlOutcome>): Promise<LatentFault[]> {
+  const outcome = await ask(UNDECIDED_ROLES)
+  if (outcome.kind !== 'rows') return [notChecked("the privileged roles of the routers' lookup", outcome)]
+  return outcome.rows.map((row) => {
+    const name = textColumn(row, 'name')
+    const text =
+      row['is_kept'] === true
+        ? `each application host can read the SCRAM secret of the privileged role ${name}, which was in use at the upgrade`
+        : `since the upgrade the routers no longer look up the privileged role ${name}, so it may be unable to log in there`
+    const todo = `If it logs in through a router, run ALTER ROLE ${name} SET ${ADMISSION} = on, and else ALTER ROLE ${name} RESET ${ADMISSION}.`
+    return { code: 'lookup_privileged', severity: 'warning', text, todo }
+  })
+}
+
+function notChecked(what: string, outcome: Exclude<SqlOutcome, { kind: 'rows' }>): LatentFault {
+  const text = `not checked: ${what} (${failureText(outcome)})`
+  return { code: 'not_checked', severity: 'unknown', text, todo: 'Remove the cause and check again.' }
 }
 
 function openRaftGroup({ store: { kind, section } }: Config): LatentFault[] {
@@ -41,10 +67,7 @@ function publishedPasswords({ local }: Config): LatentFault[] {
 }
 
 function serverFaults(outcome: SqlOutcome): LatentFault[] {
-  if (outcome.kind !== 'rows') {
-    const text = `not checked: trust in pg_hba.conf, and data checksums (${failureText(outcome)})`
-    return [{ code: 'not_checked', severity: 'unknown', text, todo: 'Remove the cause and check again.' }]
-  }
+  if (outcome.kind !== 'rows') return [notChecked('trust in pg_hba.conf, and data checksums', outcome)]
   const [row = {}] = outcome.rows
   // The container of our image, which sets PGROOT, has no other account that could use the socket.
   const isSocketPrivate = row['is_private'] === true || process.env['PGROOT'] !== undefined

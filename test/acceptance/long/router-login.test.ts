@@ -5,8 +5,9 @@ import { after, before, test } from 'node:test'
 import { Cluster } from '../../harness/cluster.ts'
 import { CountingClients } from '../../harness/counting-clients.ts'
 import { agentCommand, ctl } from '../../harness/ctl.ts'
+import type { Member } from '../../harness/member.ts'
 import { Pooler } from '../../harness/pooler.ts'
-import { query } from '../../harness/sql.ts'
+import { query, Session } from '../../harness/sql.ts'
 import { until } from '../../harness/wait.ts'
 import { withLogs } from '../../support/story.ts'
 
@@ -124,18 +125,58 @@ test('only the lookup role may call the function, which returns only ordinary ro
   )
 })
 
-test('a new primary replaces the function that Matriarch 5.6 installed, and names the roles that it leaves out', async () => {
-  await sql(`CREATE OR REPLACE FUNCTION ${LOOKUP}(text) RETURNS TABLE (usename text, passwd text) LANGUAGE sql
+const lookedUp = async (): Promise<string> =>
+  (await sql(`SELECT usename FROM pg_roles, ${LOOKUP}(rolname) ORDER BY 1`)).map(({ usename }) => usename).join(' ')
+const installLookupOf56 = () =>
+  sql(`CREATE OR REPLACE FUNCTION ${LOOKUP}(text) RETURNS TABLE (usename text, passwd text) LANGUAGE sql
     STABLE STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $body$${BODY_OF_5_6}$body$`)
-  const found = async () => (await sql(`SELECT FROM pg_roles, ${LOOKUP}(rolname)`)).length
-  assert.equal(await found(), 11)
-  const from = await cluster.healthy(LIMIT_MS)
-  assert.equal((await ctl(cluster, ['switchover', 'pooled', '--force'])).code, 0)
-  const to = await cluster.writable(LIMIT_MS, { otherThan: from })
-  await until('the warning', LIMIT_MS, () =>
-    /privileged roles: errand, helper, maker, reader, runner, seer, writer\. .*auth_file/.test(to.logSince()),
+/** The roles that `doctor` wants a decision on. */
+const undecided = async (): Promise<string> => {
+  const { findings } = JSON.parse((await ctl(cluster, ['doctor', '--json'])).stdout) as {
+    findings: { remedy: string }[]
+  }
+  return findings
+    .flatMap(({ remedy }) => /ALTER ROLE (\w+) SET matriarch_pooler.lookup = on/.exec(remedy)?.[1] ?? [])
+    .join(' ')
+}
+
+test('the primary replaces the function of Matriarch 5.6, keeps the roles that are in use on any member, and doctor names them all', async () => {
+  const primary = await cluster.healthy(LIMIT_MS)
+  const standby = cluster.member(primary.name === 'db1' ? 'db2' : 'db1')
+  // A pause holds the repair back until the sessions are open.
+  assert.equal((await ctl(cluster, ['pause', '--wait'])).code, 0)
+  await installLookupOf56()
+  assert.equal(await lookedUp(), 'errand helper lasting maker matriarch_pooler rails reader runner seer shop writer')
+  await sql('GRANT CONNECT ON DATABASE postgres TO maker, reader, writer')
+  await sql('ALTER ROLE seer SET matriarch_pooler.lookup = on')
+  const open = ({ pgPort: port }: Member, user: string) =>
+    until(`${user} logs in`, LIMIT_MS, () => Session.open({ port, user, password: 'x' }, LIMIT_MS).catch(() => null))
+  const sessions = [await open(primary, 'maker'), await open(standby, 'reader')]
+  try {
+    assert.equal((await ctl(cluster, ['resume', '--wait'])).code, 0)
+    await until('the warning', LIMIT_MS, () => /no longer look up the privileged role writer/.test(primary.logSince()))
+  } finally {
+    for (const session of sessions) session.destroy()
+  }
+  assert.equal(await lookedUp(), 'lasting maker matriarch_pooler rails reader seer shop')
+  assert.equal(await undecided(), 'errand helper maker reader runner writer')
+})
+
+test('only a superuser admits a privileged role, and never one that can copy the data directory', async () => {
+  const { pgPort: port } = await cluster.writable(LIMIT_MS)
+  await assert.rejects(
+    query({ port, user: 'maker', password: 'x' }, 'ALTER ROLE maker SET matriarch_pooler.lookup = on'),
+    /permission denied/,
   )
-  assert.equal(await found(), 4)
+  for (const role of ['writer', 'admin', 'copier']) await sql(`ALTER ROLE ${role} SET matriarch_pooler.lookup = on`)
+  await sql('ALTER ROLE reader RESET matriarch_pooler.lookup')
+  assert.equal(await lookedUp(), 'lasting maker matriarch_pooler rails seer shop writer')
+  assert.equal(await undecided(), 'errand helper maker runner')
+  // router-login keeps the decisions, and replaces the function of 5.6 as the primary does.
+  await installLookupOf56()
+  assert.equal((await routerLogin()).code, 0)
+  assert.equal(await lookedUp(), 'lasting maker matriarch_pooler rails seer shop writer')
+  assert.equal(await undecided(), 'errand helper maker reader runner')
 })
 
 test('after router setup, a new role and a new password work at once, and the old password does not', async () => {
@@ -156,7 +197,8 @@ test('after router setup, a new role and a new password work at once, and the ol
   assert.deepEqual(await logIn('shop', 'second'), [{ name: 'shop' }])
   await sql(`CREATE ROLE "New one" LOGIN PASSWORD 'new'`)
   assert.deepEqual(await logIn('New one', 'new'), [{ name: 'New one' }])
-  await assert.rejects(logIn('admin', 'x'), /no such user|authentication failed/)
+  for (const name of ['maker', 'writer']) assert.deepEqual(await logIn(name, 'x'), [{ name }])
+  for (const name of ['admin', 'runner']) await assert.rejects(logIn(name, 'x'), /no such user|authentication failed/)
   await sql('ALTER ROLE "New one" NOLOGIN')
   await assert.rejects(logIn('New one', 'new'), /no such user|authentication failed/)
   for (const log of [pooler.routerLog(), readFileSync(join(pooler.folder, 'databases.ini'), 'utf8')])
