@@ -245,6 +245,18 @@ test("10 demote-cluster prints the leader's state every second until a standby l
   ])
 })
 
+test("demote-cluster gives a restore_command to this host's member if the leader refuses it", async () => {
+  const demoted = async (ownHost: string) => {
+    const world = testWorld({ orders: ORDERS })
+    const standbyLeader = memberKey('10.20.0.11', { role: 'standby_leader' })
+    world.answer = ({ url }) => (url.includes(ownHost) ? answered(200, '{}') : answered(403, 'Access is denied'))
+    world.onWait = () => void world.clusters.set('orders', { ...ORDERS, 'members/db1': standbyLeader })
+    return world.run('demote-cluster', '--restore-command', 'fetch %f %p', '--force')
+  }
+  assert.equal((await demoted('10.20.0.12')).code, 0)
+  assert.match((await demoted('192.0.2.50')).err, /status code=403, \(Access is denied\)/)
+})
+
 test('promote-cluster sets partner_site.expect_backups and suggests backups --setup, unless backups or archiving are configured or expect_backups is false', async () => {
   const promoted = async (config: JsonObject): Promise<readonly unknown[]> => {
     const standbyLeader = memberKey('10.20.0.11', { role: 'standby_leader' })

@@ -10,7 +10,7 @@ import { textForm } from '../../cluster/text/values.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import type { Group, Snapshot } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { answerText, callMember, QUICK_MS } from '../members/calls.ts'
+import { answerText, callMember, hasStatus, QUICK_MS } from '../members/calls.ts'
 import { restoreCommandKeys } from '../rejoin/plan.ts'
 import { askPartnerServer } from '../rejoin/run.ts'
 import type { Session } from '../session.ts'
@@ -97,7 +97,13 @@ async function patchStandbySection(
   const mark = action === 'promote' ? promotionMark(group.view.config?.document ?? {}) : {}
   const body = { standby_cluster: standbyCluster, ...mark }
   const call = { method: 'PATCH', endpoint: 'config', body, limitMs: QUICK_MS } as const
-  const answer = await callMember(session, { name: leader, member }, call)
+  let answer = await callMember(session, { name: leader, member }, call)
+  // A REST API without a password takes a restore_command only from its own host, which may be another member's.
+  for (const other of group.view.members.filter(({ name }) => name !== leader)) {
+    if (!hasStatus(answer, 403)) break
+    const next = await callMember(session, { name: other.name, member: other }, call)
+    if (next.kind !== 'not sent') answer = next
+  }
   if (answer.kind !== 'answered') throw new CtlError(`${failed}: ${answer.reason}`)
   if (answer.status !== 200) {
     const details = `status code=${answer.status}, (${answerText(answer.body)})`
