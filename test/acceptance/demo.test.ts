@@ -69,7 +69,9 @@ test('the demo runs without etcd and shows three members, and Ctrl-C leaves no p
   })
   const [place = ''] = /(?<=below )\S+/.exec(said()) ?? []
   assert.ok(workersIn(place).length > 3)
-  await until('it says how to look closer', LIMIT_MS, () => /matriarchctl -c \S+ raft status/.test(said()))
+  await until('it says how to look closer', LIMIT_MS, () => /matriarchctl -c \S+ raft status[^]*\/primary/.test(said()))
+  const [api = ''] = /(?<=curl -i )\S+(?=\/primary)/.exec(said()) ?? []
+  assert.equal((await fetch(`${api}/reload`, { method: 'POST' })).status, 401)
   child.kill('SIGINT')
   assert.equal(await end, 0, said())
   assert.match(said(), /Nothing is left behind\.\n$/)

@@ -15,6 +15,7 @@ export interface PoolerOptions {
   /** The address at which the router listens, so that members that run Patroni can tell it that they are about to stop. */
   readonly listen?: string
   readonly holdLimitSeconds?: number
+  readonly credentials?: { readonly username: string; readonly password: string }
   /** The cluster in the other site. */
   readonly partner?: Cluster
   /** The databases that are routed to replicas. Each maps the name for clients to the name on the server. */
@@ -87,12 +88,13 @@ export class Pooler {
   }
 
   /** Writes the router's configuration file. */
-  configure({ holdLimitSeconds, readers, databases, lookup, partner, ...router }: PoolerOptions): void {
+  configure({ holdLimitSeconds, credentials, readers, databases, lookup, partner, ...router }: PoolerOptions): void {
     const [sockets, include] = [[join(this.folder, `.s.PGSQL.${this.#port}`)], join(this.folder, 'databases.ini')]
     const clusters = {
       [this.#cluster.scope]: {
         members: this.#cluster.members.map(({ apiUrl }) => apiUrl),
         partner: partner && { cluster: partner.scope, members: partner.members.map(({ apiUrl }) => apiUrl) },
+        credentials,
         hold_limit: holdLimitSeconds,
         pgbouncer: { sockets, include, readers, databases, lookup },
       },

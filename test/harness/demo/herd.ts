@@ -1,5 +1,6 @@
+import { randomBytes } from 'node:crypto'
 import { Cluster, type ClusterOptions, type MemberRow } from '../cluster.ts'
-import { SUPERUSER } from '../member.ts'
+import { type ConfigDocument, SUPERUSER } from '../member.ts'
 import type { StoreKind } from '../store.ts'
 import { until } from '../wait.ts'
 import { chapter, good, say, seconds } from './screen.ts'
@@ -19,9 +20,13 @@ const STORES: Readonly<Record<StoreKind, string>> = {
   zookeeper: 'three ZooKeeper servers',
 }
 
+/** Every account of this machine can reach the REST API, so each run has passwords of its own. */
+const newLogin = (username: string) => ({ username, password: randomBytes(12).toString('hex') })
+export const ROUTER_LOGIN = newLogin('router')
+
 /** Prepares three members. With etcd, this also starts the DCS. With Raft, the members are the DCS. */
 export async function prepareHerd(store: StoreKind, changes: Partial<ClusterOptions> = {}): Promise<Cluster> {
-  return Cluster.create({
+  const cluster = await Cluster.create({
     checkout: process.cwd(),
     scope: 'demo',
     members: ['pg1', 'pg2', 'pg3'],
@@ -31,6 +36,9 @@ export async function prepareHerd(store: StoreKind, changes: Partial<ClusterOpti
     purpose: 'demo',
     ...changes,
   })
+  const access = { authentication: newLogin('admin'), routers: ROUTER_LOGIN }
+  for (const { config } of cluster.members) Object.assign(config['restapi'] as ConfigDocument, access)
+  return cluster
 }
 
 /** Starts the cluster, and returns when `GET /cluster` shows all replicas as streaming. */

@@ -4,7 +4,7 @@ import { CountingClients } from '../counting-clients.ts'
 import { ctl } from '../ctl.ts'
 import { Pooler } from '../pooler.ts'
 import { sleep } from '../wait.ts'
-import { bringUp, settledRows } from './herd.ts'
+import { bringUp, ROUTER_LOGIN, settledRows } from './herd.ts'
 import { bad, chapter, clear, command, good, memberTable, progress, quote, say } from './screen.ts'
 
 const LIMIT_MS = 60_000
@@ -19,7 +19,7 @@ export async function unnoticed(cluster: Cluster): Promise<boolean> {
   }
   await bringUp(cluster)
   chapter('A PgBouncer with `matriarch router` beside it, and an application of eight clients')
-  const pooler = await Pooler.start(cluster)
+  const pooler = await Pooler.start(cluster, { credentials: ROUTER_LOGIN })
   const clients = await CountingClients.start(pooler.address, KINDS)
   try {
     await counting(clients, 1500)

@@ -3,6 +3,7 @@ import { CountingClients } from '../counting-clients.ts'
 import { Pooler } from '../pooler.ts'
 import { query } from '../sql.ts'
 import type { NewVersion } from '../upgrade/new-version.ts'
+import { ROUTER_LOGIN } from './herd.ts'
 import { chapter, command, good, quote, say } from './screen.ts'
 import { counting, tellAccount } from './unnoticed.ts'
 
@@ -13,7 +14,7 @@ export async function upgradeAndBack(cluster: Cluster, newer: NewVersion): Promi
   chapter('Two PostgreSQL servers, one etcd, a PgBouncer, and an application of four clients')
   say(`  Everything runs on this machine, below ${cluster.folder}`)
   await cluster.bootstrap(LIMIT_MS)
-  const pooler = await Pooler.start(cluster)
+  const pooler = await Pooler.start(cluster, { credentials: ROUTER_LOGIN })
   const clients = await CountingClients.start(pooler.address, ['keep', 'keep', 'new', 'tx'])
   const tell = async (): Promise<void> => {
     await counting(clients, 1500)
