@@ -502,7 +502,7 @@ test('a member that returns waits for no pause between connections, no heartbeat
   })
 })
 
-test("a published password founds a group only in place of Patroni's, and a bootstrap awaits only the partners that may be of its own cluster", async (t) => {
+test("a published password founds no new group but one in place of Patroni's, and a bootstrap awaits only the partners that may be of its own cluster", async (t) => {
   const ports = (await freePorts(3)).toSorted((one, other) => one - other)
   const group = new Group(t, ports)
   const [founder, other, absent] = ports.map((port) => `127.0.0.1:${port}`)

@@ -15,7 +15,8 @@ import { until } from '../../harness/wait.ts'
 import { withLogs } from '../../support/story.ts'
 
 const LIMIT_MS = 90_000
-const NAMES = ['n1', 'n2', 'n3']
+/** The last host is a spare. */
+const NAMES = ['n1', 'n2', 'n3', 'n4']
 const options = { skip: process.getuid?.() === 0 ? lacksCommit(PREVIOUS_RELEASE) : 'needs root', timeout: 6 * LIMIT_MS }
 
 /** Answers for the names `*.test` from the file `hosts` beside it, and fails while that file is missing. */
@@ -41,6 +42,17 @@ interface Site {
   readonly ctl: (member: Member | null, ...args: string[]) => string
 }
 
+function writeByHand(member: Member): void {
+  const [postgresql, bootstrap] = [section(member, 'postgresql'), section(member, 'bootstrap')]
+  const pg_hba = ['host all all samenet md5', 'host replication all samenet md5']
+  member.config['bootstrap'] = { dcs: bootstrap['dcs'], pg_hba }
+  postgresql['listen'] = `0.0.0.0:${member.pgPort}`
+  delete postgresql['pg_hba']
+  delete section(member, 'postgresql', 'parameters')['unix_socket_permissions']
+  section(member, 'restapi')['authentication'] = { username: 'admin', password: 'its own' }
+  Object.assign(section(member, 'raft'), { password: null, data_dir: join(member.folder, 'raft') })
+}
+
 async function onThreeHosts(t: TestContext, tell: (site: Site) => Promise<void>): Promise<void> {
   const network = await Network.open()
   const hosts: Host[] = []
@@ -49,7 +61,7 @@ async function onThreeHosts(t: TestContext, tell: (site: Site) => Promise<void>)
     checkout: process.cwd(),
     store: 'raft',
     scope: 'orders',
-    members: NAMES,
+    members: NAMES.slice(0, 3),
     timing: { ttl: 30, loopWait: 1, retryTimeout: 10 },
     purpose: 'founding',
     raftAddresses: hosts.map(({ address }) => address),
@@ -59,16 +71,7 @@ async function onThreeHosts(t: TestContext, tell: (site: Site) => Promise<void>)
     await cluster.destroy()
     await network.close()
   })
-  for (const member of cluster.members) {
-    const [postgresql, bootstrap] = [section(member, 'postgresql'), section(member, 'bootstrap')]
-    const pg_hba = ['host all all samenet md5', 'host replication all samenet md5']
-    member.config['bootstrap'] = { dcs: bootstrap['dcs'], pg_hba }
-    postgresql['listen'] = `0.0.0.0:${member.pgPort}`
-    delete postgresql['pg_hba']
-    delete section(member, 'postgresql', 'parameters')['unix_socket_permissions']
-    section(member, 'restapi')['authentication'] = { username: 'admin', password: 'its own' }
-    Object.assign(section(member, 'raft'), { password: null, data_dir: join(member.folder, 'raft') })
-  }
+  for (const member of cluster.members) writeByHand(member)
   const on: Site['on'] = (member, ...argv) => {
     const [program = '', ...args] = member ? ['ip', 'netns', 'exec', network.namespaceOf(member.name), ...argv] : argv
     const env = { ...process.env, MATRIARCH_NODE: cluster.programs.node }
@@ -93,6 +96,8 @@ function login({ on, cluster }: Site, member: Member, account: string, host: str
 async function wipe(member: Member): Promise<void> {
   await member.killHost()
   for (const folder of [member.dataDir, join(member.folder, 'raft')]) rmSync(folder, { recursive: true })
+  // PostgreSQL takes this lock for valid until the killed server has been reaped.
+  rmSync(join(member.folder, `.s.PGSQL.${member.pgPort}.lock`), { force: true })
 }
 
 test('a hand-written file founds only a safe cluster, and rebuilt hosts found no second one', options, (t) =>
@@ -201,5 +206,39 @@ test('a group without a password from the last release stays whole, and admits n
     await standby.start()
     await logs(n1, new RegExp(`raft: connected to ${hostOf(standby)}`), from)
     await cluster.healthy(LIMIT_MS)
+    writeFileSync(join(cluster.folder, 'hosts'), hostOf(n1))
+
+    // All Raft logs are lost, and the host that would found the group has lost its data too.
+    const [founder, heir] = [n2, n1] as const
+    if ((await cluster.leader()) !== heir) ctl(n1, 'switchover', '--force', '--candidate', heir.name)
+    assert.equal(await cluster.healthy(LIMIT_MS), heir)
+    await heir.sql('CREATE TABLE kept ()')
+    for (const member of members) await member.killHost()
+    for (const member of members) rmSync(join(member.folder, 'raft'), { recursive: true })
+    rmSync(founder.dataDir, { recursive: true })
+    for (const member of [founder, heir]) await member.start()
+    await logs(founder, /raft: founding a group of/)
+    await cluster.writable(LIMIT_MS)
+    await n3.start()
+    await isWhole()
+    await (await cluster.healthy(LIMIT_MS)).sql('TABLE kept')
+
+    // A host that no member lists is told how to get in.
+    const n4 = await cluster.addMember('n4')
+    writeByHand(n4)
+    section(n4, 'postgresql', 'authentication', 'superuser')['password'] = 'change-me-3'
+    await n4.start()
+    await logs(n4, /admits only its members' hosts.*matriarchctl raft add/)
+    ctl(n3, 'raft', 'add', String(section(n4, 'raft')['self_addr']))
+    const primary = await cluster.healthy(LIMIT_MS)
+
+    // A standby cluster has the roles of its source, and so their passwords.
+    await wipe(n4)
+    n4.config['scope'] = 'orders-west'
+    Object.assign(section(n4, 'raft'), { partner_addrs: [], password: 'its own' })
+    section(n4, 'bootstrap', 'dcs')['standby_cluster'] = { host: hostOf(primary), port: primary.pgPort }
+    await n4.start()
+    await until('it leads', LIMIT_MS, async () => (await n4.rest('GET', '/standby-leader'))?.status === 200)
+    await n4.sql('TABLE kept')
   }),
 )
