@@ -22,7 +22,7 @@ const STORED = {
   backup: { full: 'daily 01:00', storage_id: 'new' },
 }
 
-test('31 keys of the dynamic configuration are state', () => {
+test('the dynamic configuration has 31 keys that are state', () => {
   const dynamic = KEYS.filter(({ path }) => path.startsWith(`${DYNAMIC}.`))
   assert.equal(dynamic.filter(({ path }) => isState(path.split('.').slice(2))).length, 31)
 })
