@@ -12,7 +12,7 @@ import { isGapAcknowledged } from '../slots/gaps.ts'
 export interface GivenUpSlots {
   /** Expendable slots that a primary is about to give up. Invariant: none is touched before the DCS has its gap, so no crash can hide the loss. */
   readonly slotsToGiveUp: readonly string[]
-  /** The slot that retains the most WAL, if that is as much as there is room left. */
+  /** The slot that keeps the disk from being freed, once it retains as much WAL as there is room left. */
   readonly crowdingSlot: string | null
   /** Logical slots that were dropped here to free disk space, each with the server's LSN at the time of the drop. */
   readonly dropped: ReadonlyMap<string, Lsn>

@@ -194,8 +194,7 @@ export class WalKeeper implements GivenUpSlots {
     const verdict = judgeWalSpace(facts)
     const expendable = verdict.giveUp.filter(({ standing }) => standing === 'expendable' && !users.inRecovery)
     this.slotsToGiveUp = expendable.map(({ slot }) => slot.name)
-    const { heldBytes, roomBytes } = verdict
-    this.crowdingSlot = verdict.holder?.kind === 'slot' && heldBytes >= roomBytes ? verdict.holder.slot.name : null
+    this.crowdingSlot = verdict.crowdingSlot
     this.#report(facts, verdict, host)
     for (const holder of verdict.giveUp) {
       const { name, position } = holder.slot

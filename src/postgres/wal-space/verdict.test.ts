@@ -62,6 +62,20 @@ test('when the WAL disk is nearly full, the slot of a member is given up once it
   assert.deepEqual(givenUp({ freeMb: 500, dynamic: { min_free_wal_space: '600MB' } }), ['n3'])
 })
 
+test("a consumer's slot crowds the disk also behind an older slot, which is not given up while that one stays", () => {
+  const crowding = (given: Case): string | null => {
+    const { users, ...rest } = facts(given)
+    const own = users.slots.map((slot) => ({ ...slot, name: 'own', type: 'logical', position: lsn(SEGMENT) }) as const)
+    const verdict = judgeWalSpace({ ...rest, users: { ...users, slots: [...users.slots, ...own] } })
+    assert.deepEqual(verdict.giveUp, [])
+    return verdict.crowdingSlot
+  }
+  assert.equal(crowding({}), 'own')
+  assert.equal(crowding({ dynamic: { slots: { n3: { expendable: true } } } }), 'own')
+  assert.equal(crowding({ freeMb: 1590 }), null, 'the disk has room')
+  assert.equal(crowding({ unarchived: 0 }), null, 'its drop would free nothing')
+})
+
 const KEPT: Readonly<Record<string, Case>> = {
   'the disk has enough free space': { freeMb: 201 },
   'recycled segments make up for the missing free space': { recycled: 7 },

@@ -68,6 +68,8 @@ export interface WalVerdict {
   readonly heldBytes: number
   /** Whether `holder` retains much: at least half as much WAL as there is room left, and at least three segments. */
   readonly isFilling: boolean
+  /** The oldest holder that `giveUp` may not name, if it is a slot and retains as much WAL as there is room left. */
+  readonly crowdingSlot: string | null
   readonly giveUp: readonly SlotHolder[]
   readonly needsCheckpoint: boolean
 }
@@ -113,7 +115,8 @@ export function judgeWalSpace(facts: WalFacts): WalVerdict {
   // These would still retain WAL after a new checkpoint. `oldestNeededLsn` is how far WAL could be removed after giving up every slot that permits
   // it.
   const holdersAfterCheckpoint = sortedHolders.filter(({ kind }) => kind !== 'checkpoint')
-  const oldestNeededLsn = holdersAfterCheckpoint.find((holder) => !mayGiveUp(holder))?.position ?? users.end
+  const needed = holdersAfterCheckpoint.find((holder): boolean => !mayGiveUp(holder))
+  const oldestNeededLsn = needed?.position ?? users.end
   // A remedy is used only while room is short, and only if it frees `wanted` bytes and at least two segments.
   const freesEnough = (gain: number, wanted: number): boolean => isShort && gain >= Math.max(wanted, 2 * segmentBytes)
   const holder =
@@ -131,6 +134,7 @@ export function judgeWalSpace(facts: WalFacts): WalVerdict {
     heldBytes,
     isFilling:
       heldBytes >= Math.max(roomBytes / 2, 3 * segmentBytes, isRoutine ? disk.totalBytes * USUAL_WAL_SHARE : 0),
+    crowdingSlot: needed?.kind === 'slot' && users.end - needed.position >= roomBytes ? needed.slot.name : null,
     giveUp: sortedHolders
       .filter(mayGiveUp)
       .filter(({ position }) => freesEnough(oldestNeededLsn - position, roomBytes)),
