@@ -6,10 +6,12 @@
 import { apiFailureText, type Reference } from './api.ts'
 import { resumedEvent } from './core/events.ts'
 import { textAt, valueAt } from './core/fields.ts'
+import type { ClusterSpec } from './core/manifest/manifest.ts'
 import { podsService } from './core/names.ts'
 import { changeableNames } from './core/objects/access.ts'
 import { done, failed, type Outcome } from './core/outcome.ts'
 import { readClaim } from './core/storage/claims.ts'
+import { takesWrites } from './parts/configuration.ts'
 import { deleteObjects } from './parts/objects.ts'
 import type { ReconcileScope, ScopeByName } from './parts/reconcile-scope.ts'
 import type { Report } from './parts/report.ts'
@@ -68,11 +70,25 @@ export async function readStoreOfClaims(scope: ReconcileScope): Promise<Outcome<
   const claims = await claimUids(scope)
   if (claims.kind !== 'done') return claims
   if (claims.value.some((uid) => kept.includes(uid))) return store
+  // An operator of 5.6 starts kept data without removing the mark, and the claims may have been replaced since.
+  const set = await scope.api.get(statefulSetOf(scope.manifest), scope.budget)
+  if ('reason' in set) return failed(apiFailureText(statefulSetOf(scope.manifest), set))
+  if (set.kind === 'done') return store
   for (const reference of keptObjects(scope)) {
     const [failure] = await deleteObjects(scope, [reference])
     if (failure !== undefined) return failed(failure)
   }
   return readStore(scope)
+}
+
+/** The members follow the kept DCS, whatever the new manifest says. So one that asks for other data must start no pod. */
+export function whyKeptDataDoNotFit({ clone, standby }: ClusterSpec, store: DcsConfigObject): string | null {
+  if (store.keptClaims === null) return null
+  const ways = 'remove the section to go on with their data, use another name, or delete all old claims with their data'
+  if (clone) return `spec.clone needs new volumes, and an earlier cluster of this name has left its claims: ${ways}`
+  return standby && takesWrites(store.configuration)
+    ? `spec.standby is set, and a primary cluster of this name has left its claims, which would take writes: ${ways}`
+    : null
 }
 
 /** Says that a new manifest has found data, and removes their mark. @returns what went wrong */

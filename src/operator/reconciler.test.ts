@@ -17,6 +17,7 @@ import { observe } from './observation.ts'
 import { reconcileDynamicConfig } from './parts/configuration.ts'
 import { RecentWork } from './parts/recent-work.ts'
 import { Reconciler } from './reconciler.ts'
+import { KEPT_CLAIMS } from './store.ts'
 import { reconcileMajorVersion } from './upgrade/upgrade.ts'
 
 const { signal } = new AbortController()
@@ -434,6 +435,42 @@ const WITHOUT_SECRET = {
   'secrets/standby.shop.credentials.postgresql.acid.zalan.do': null,
 }
 const podsIn = (phase: string): JsonObject => ({ items: [{ metadata: { name: 'shop-0' }, status: { phase } }] })
+
+/** What a deleted manifest has left: the DCS with this configuration, and the claim of `shop-1`. */
+function kept(config: JsonObject, uid = 'kept'): Readonly<Record<string, JsonObject>> {
+  const annotations = { initialize: '1', config: JSON.stringify(config), [KEPT_CLAIMS]: 'deleted,kept' }
+  return {
+    'configmaps/shop-config': { metadata: { labels: { 'cluster-name': 'shop' }, annotations } },
+    'secrets/shop.agents': AGENTS,
+    persistentvolumeclaims: { items: [{ metadata: { name: 'pgdata-shop-1', uid } }] },
+  }
+}
+
+test("a manifest for a standby cluster starts no pod on a primary cluster's kept data, which would take writes", async () => {
+  const spec = { ...TLS, standby: { standby_host: 'source' } }
+  const writes = await site(spec, kept({ ttl: 30 })).writesOfLook()
+  assert.doesNotMatch(writes, /^(statefulsets|configmaps)/m)
+  assert.match(writes, /would take writes/)
+  assert.match(await site(spec, kept({ standby_cluster: { host: 'source' } })).writesOfLook(), /^statefulsets/m)
+  assert.match(await site(TLS, kept({ ttl: 30 })).writesOfLook(), /^statefulsets/m)
+})
+
+test('a clone starts no pod while any kept claim is left, whose data would be served in place of the copy', async () => {
+  const source = { 'postgresqls/source': {} }
+  const writes = await site({ ...TLS, clone: { cluster: 'source' } }, { ...kept({}), ...source }).writesOfLook()
+  assert.doesNotMatch(writes, /^(statefulsets|configmaps)/m)
+  assert.match(writes, /spec.clone needs new volumes/)
+})
+
+test('a kept DCS is deleted with its last claim, but not under pods that an operator of 5.6 has started on it', async () => {
+  const replaced = kept({ ttl: 30 }, 'another')
+  const deletion = /^configmaps\/shop-config (?!.*kept-claims)/m
+  assert.match(await site(TLS, replaced).writesOfLook(), deletion)
+  const set = statefulSet(site(TLS).manifest(), settings, { replicas: 2, firstConfiguration: '' })
+  const writes = await site(TLS, { ...replaced, 'statefulsets/shop': set }).writesOfLook()
+  assert.doesNotMatch(writes, deletion)
+  assert.match(writes, /kept-claims":null/)
+})
 
 test('a cluster with data that is restored without its Secrets waits for them, however old its manifest is', async () => {
   for (const writes of [

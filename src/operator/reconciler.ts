@@ -45,7 +45,7 @@ import { drainStep, nextStep, type RolloutStep, type Wait } from './core/steps/r
 import { volumesOf } from './core/storage/spec.ts'
 import { writesRecheckMs } from './core/writable.ts'
 import { ensureUsersAndDatabases } from './databases.ts'
-import { announceKeptData, readStoreOfClaims } from './kept-data.ts'
+import { announceKeptData, readStoreOfClaims, whyKeptDataDoNotFit } from './kept-data.ts'
 import { type Observation, observe } from './observation.ts'
 import { prepareOrigin } from './origin/origin.ts'
 import { Predecessors } from './origin/predecessors.ts'
@@ -309,9 +309,10 @@ async function followManifest(
   const read = await readStoreOfClaims(firstScope)
   if (read.kind !== 'done') return read
   const store = read.value
-  // A new manifest with `spec.clone` asks for other data than the kept ones, and `prepareOrigin` refuses their claims.
+  // A standby cluster whose Secrets were deleted with the manifest needs those of its source again.
   const ofOrigin = store.keptClaims === null ? store : { ...store, system: '' }
   const obstacle =
+    whyKeptDataDoNotFit(given.manifest.spec, store) ??
     (await whyBackupSpecUnusable(firstScope)) ??
     (await prepareOrigin(given, ofOrigin, predecessors.ended(`${given.manifest.namespace}/${given.manifest.name}`))) ??
     (await planBootstrapSql(given, store.system !== '', report))

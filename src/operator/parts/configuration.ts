@@ -99,7 +99,7 @@ export async function reconcileDynamicConfig(
 }
 
 /** Tells whether this is the configuration of a primary cluster, not of a standby cluster. It is false for a new cluster, which has none yet. */
-function takesWrites(configuration: JsonObject): boolean {
+export function takesWrites(configuration: JsonObject): boolean {
   const follows = ['host', 'restore_command'].some((key) => textAt(configuration, 'standby_cluster', key) !== '')
   return Object.keys(configuration).length > 0 && !follows
 }
