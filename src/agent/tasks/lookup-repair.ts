@@ -1,6 +1,7 @@
 import { ROUTER_LOGIN } from '../../cluster/connections/router-login.ts'
 import { FIND_LEAKY_LOOKUP, installLookupSql } from '../../cluster/connections/router-lookup.ts'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { isLeader } from '../../ha/lease/lease.ts'
 import type { Ha } from '../../ha/world.ts'
 import { withBudget } from '../../ports/clock.ts'
@@ -11,6 +12,8 @@ import type { SqlSessions } from '../../postgres/connection/sql-sessions.ts'
 import { lookupFaults } from '../../postgres/monitoring/exposures.ts'
 
 const LIMIT_MS = 10_000
+/** A promotion leaves no session of a writer, and a router opens one only on demand. PgBouncer keeps an idle one this long. */
+const RECONNECT_MS = 600_000
 const ACTIVITY = { method: 'GET', endpoint: 'activity', needsCredentials: true, maxBodyBytes: 1_000_000 } as const
 
 const HAS_LOOKUP_ROLE = `SELECT FROM pg_roles WHERE rolname = '${ROUTER_LOGIN.role}'`
@@ -46,7 +49,12 @@ export function lookupRepair(ha: Ha, sql: SqlSessions, askMember: Insight['ask']
     for (const { text, todo } of await lookupFaults(ask)) ha.log.warning(`Checkup: ${text}. ${todo}`)
     return {}
   }
-  const mayRepair = (): boolean => isLeader(ha) && !ha.memory.settings.paused && sql.lastObserved?.inRecovery === false
+  let wasStandbyAt: Instant | null = null
+  const mayRepair = (): boolean => {
+    if (sql.lastObserved?.inRecovery) wasStandbyAt = ha.clock.now()
+    if (wasStandbyAt !== null && elapsedMs(wasStandbyAt, ha.clock.now()) < RECONNECT_MS) return false
+    return isLeader(ha) && !ha.memory.settings.paused && sql.lastObserved?.inRecovery === false
+  }
   return { key: () => (mayRepair() ? 'primary' : null), run }
 }
 
