@@ -5,6 +5,8 @@ import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { type Browser, chromium, type Page } from 'playwright-core'
+import { fakeAgent, statusOf } from '../../src/api/testing/fake-agent.ts'
+import { withServer } from '../../src/api/testing/wire.ts'
 
 const executablePath = ['chromium', 'chromium-browser', 'google-chrome']
   .map((name) => spawnSync('which', [name], { encoding: 'utf8' }).stdout.trim())
@@ -151,3 +153,25 @@ test('long names and long errors stay within the page, and markup in them is sho
   }
   await page.close()
 })
+
+test('the text of a problem is shown only after a login', { skip }, () =>
+  withServer(
+    { authentication: { username: 'admin', password: 'its own' } },
+    async ({ port }) => {
+      const page = await browser.newPage()
+      page.setDefaultTimeout(30_000)
+      const body = gunzipSync(readFileSync('dist/dashboard.html.gz')).toString()
+      await page.route('**/dashboard', (route) => route.fulfill({ contentType: 'text/html', body }))
+      await page.goto(`http://127.0.0.1:${port}/dashboard`)
+      await page.getByText('Sign in to see error messages').click()
+      assert.doesNotMatch(await page.content(), /s3cret/)
+      await page.getByLabel('User name').fill('admin')
+      await page.getByLabel('Password').fill('its own')
+      await page.keyboard.press('Enter')
+      await page.getByText('s3cret').first().waitFor()
+      assert.equal(await page.getByText('Sign in to see error messages').count(), 0)
+      await page.close()
+    },
+    fakeAgent(statusOf({ problems: [{ code: 'parameter_refused', text: 'PostgreSQL refuses s3cret' }] })),
+  ),
+)
