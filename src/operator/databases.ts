@@ -20,7 +20,7 @@ import { roleSteps, type ServerFacts, usersOf } from './core/databases/roles.ts'
 import { copyUserAttributes, isLoginOf, loginProvisions } from './core/databases/rotation.ts'
 import type { ClusterSpec, RoleFlag } from './core/manifest/manifest.ts'
 import { secretOf } from './core/names.ts'
-import { keepBounds, loginsByDatabase, releaseFormerLogins } from './database-objects/bounds.ts'
+import { keepBounds, loginsByDatabase, releaseFormerLogins, sessionsOnMembers } from './database-objects/bounds.ts'
 import type { Observation } from './observation.ts'
 import { dropInheritedExtension } from './parts/inherited-extension.ts'
 import { inDatabase, type LeaderLogin, withLeader } from './parts/leader-access.ts'
@@ -160,8 +160,9 @@ async function syncDatabases(
     const about = `${manifest.namespace}/${manifest.name}`
     await client.query(SHORT_LOCK_TIMEOUT)
     await repairs.attempt('former logins of Databases', () => releaseFormerLogins(client, facts))
+    const mostSessions = sessionsOnMembers(scope, access)
     for (const team of loginsByDatabase(facts))
-      await repairs.attempt(`the logins of ${team[0]}`, () => keepBounds(client, spec, facts, team))
+      await repairs.attempt(`the logins of ${team[0]}`, () => keepBounds(client, spec, facts, team, mostSessions))
     await repairs.attempt('pg_stat_statements', async () => {
       const dropped = await dropInheritedExtension(access, spec, facts)
       if (dropped.length > 0)

@@ -4,6 +4,7 @@ import {
   confinement,
   connectionShare,
   type LoginFacts,
+  NO_LIMIT,
   PRELOAD,
   REFUSAL,
   type ShareFacts,
@@ -11,7 +12,23 @@ import {
 import { holderOfDatabase, holderOfRole, ownerRoleOf } from '../core/database-objects/ownership.ts'
 import { databaseNameOf } from '../core/database-objects/request.ts'
 import type { ServerFacts } from '../core/databases/roles.ts'
+import { textAt } from '../core/fields.ts'
 import type { ClusterSpec } from '../core/manifest/manifest.ts'
+import { labelsOf } from '../core/names.ts'
+import { inDatabase, type LeaderLogin } from '../parts/leader-access.ts'
+import type { ReconcileScope } from '../parts/reconcile-scope.ts'
+import { TemporaryError } from './not-yet.ts'
+
+type Scope = Pick<ReconcileScope, 'api' | 'manifest' | 'settings' | 'budget'>
+
+/** The most sessions that the database has on any member. */
+export type SessionCount = (database: string) => Promise<number>
+
+interface ShareOrder {
+  readonly database: string
+  readonly logins: readonly string[]
+  readonly chosen: number | null
+}
 
 /** The values of the parameter for the role `l`, as a JSON map by database. */
 const VALUES = `(SELECT coalesce(json_object_agg(datname, substr(setting, ${PRELOAD.length + 2})), '{}')
@@ -69,6 +86,7 @@ export async function keepBounds(
   { databaseObjects }: ClusterSpec,
   facts: ServerFacts,
   [name, logins]: readonly [string, readonly string[]],
+  mostSessions: SessionCount,
 ): Promise<number> {
   const { rows } = await client.query<LoginFacts>(LOGINS, [logins])
   let changes = 0
@@ -77,10 +95,39 @@ export async function keepBounds(
   const database = databaseNameOf(name)
   if (!holderOfDatabase(facts, database)) return changes
   const members = logins.filter((login) => login !== ownerRoleOf(name))
-  const [share] = (await client.query<ShareFacts>(SHARE, [database, members])).rows
-  return (
-    changes + (await inOneTransaction(client, share ? connectionShare(share, databaseObjects.connectionLimit) : []))
-  )
+  const order = { database, logins: members, chosen: databaseObjects.connectionLimit }
+  return changes + (await applyShare(client, order, mostSessions))
+}
+
+/** A connection limit applies on each member, so a database's first share has room for its sessions on the busiest. */
+export async function applyShare(
+  client: Client,
+  { database, logins, chosen }: ShareOrder,
+  mostSessions: SessionCount,
+): Promise<number> {
+  const [share] = (await client.query<ShareFacts>(SHARE, [database, logins])).rows
+  if (!share) return 0
+  const sessions = Math.max(share.sessions, share.owner.limit === NO_LIMIT ? await mostSessions(database) : 0)
+  return inOneTransaction(client, connectionShare({ ...share, sessions }, chosen))
+}
+
+/** Asks each of the cluster's pods, with the leader's login. One that does not answer has no sessions. */
+export function sessionsOnMembers({ api, manifest, settings, budget }: Scope, access: LeaderLogin): SessionCount {
+  return async (database) => {
+    const pods = await api.list(
+      { apiVersion: 'v1', kind: 'Pod' },
+      manifest.namespace,
+      labelsOf(manifest, settings),
+      budget,
+    )
+    if (typeof pods === 'string') throw new TemporaryError(`the members cannot be listed: ${pods}`)
+    const count = (host: string): Promise<number> =>
+      inDatabase({ ...access, login: { ...access.login, host } }, 'postgres', async (client) => {
+        return (await client.query('SELECT FROM pg_stat_activity WHERE datname = $1', [database])).rows.length
+      }).catch(() => 0)
+    const hosts = pods.items.flatMap((pod) => textAt(pod, 'status', 'podIP') || [])
+    return Math.max(0, ...(await Promise.all(hosts.map(count))))
+  }
 }
 
 /** Ends the confinement of the logins that an administrator has taken over from their Database. */

@@ -18,6 +18,7 @@ import { readData, readObject } from '../origin/variables.ts'
 import { hasOwnCertificate, withLeader } from '../parts/leader-access.ts'
 import { shadowReaders } from '../parts/pooler-lookup.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
+import { sessionsOnMembers } from './bounds.ts'
 import { TemporaryError } from './not-yet.ts'
 import { readClusterCa, readSecrets, reconcileDatabaseSecret } from './secrets.ts'
 import { provideDatabase } from './server.ts'
@@ -110,6 +111,7 @@ async function provideOnPrimary(
       request,
       spec: manifest.spec,
       shadowReaders: readers,
+      mostSessions: sessionsOnMembers(scope, access),
       keepSecrets: ensureSecrets,
       onCreation,
       wasReady: isReady(object),

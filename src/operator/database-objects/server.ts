@@ -17,7 +17,7 @@ import { extensionProvisions, preparedProvisions } from '../core/databases/prepa
 import type { ClusterSpec, PoolerSpec } from '../core/manifest/manifest.ts'
 import { applyProvisions, Provisioning, readRoles, serverFacts, setPassword } from '../databases.ts'
 import { inDatabase, type LeaderLogin } from '../parts/leader-access.ts'
-import { keepBounds, loginsByDatabase } from './bounds.ts'
+import { keepBounds, loginsByDatabase, type SessionCount } from './bounds.ts'
 import { TemporaryError } from './not-yet.ts'
 
 /** A team's open transaction can hold a lock for days, and must not occupy a worker that other teams need. */
@@ -32,6 +32,7 @@ export interface DatabaseOrder {
   readonly spec: ClusterSpec
   /** The users of the poolers that still read pg_shadow. */
   readonly shadowReaders: readonly string[]
+  readonly mostSessions: SessionCount
   /** Creates the Secrets, and returns each user's password. It is called only once the roles are known to be this Database's. */
   readonly keepSecrets: () => Promise<ReadonlyMap<string, string>>
   /** It is called when the database has just been created, and is empty. */
@@ -58,7 +59,8 @@ export async function provideDatabase(access: LeaderLogin, order: DatabaseOrder)
     // A new login gets its bounds before its password. It inherits its privileges only now, with the memberships.
     const facts = await serverFacts(client, roles)
     const { name } = order.request
-    const bounded = await keepBounds(client, order.spec, facts, [name, loginsByDatabase(facts).get(name) ?? []])
+    const logins = loginsByDatabase(facts).get(name) ?? []
+    const bounded = await keepBounds(client, order.spec, facts, [name, logins], order.mostSessions)
     work.changes += bounded
     const wanted = await order.keepSecrets()
     for (const [user, password] of wanted) {

@@ -41,7 +41,7 @@ export function confinement({ name, foreign, values }: LoginFacts): readonly str
   })
 }
 
-const NO_LIMIT = -1
+export const NO_LIMIT = -1
 /** Of the image's smallest `max_connections`, this holds one user's full pools. Two such shares leave room for others. */
 const DEFAULT_PERCENT = 40
 
