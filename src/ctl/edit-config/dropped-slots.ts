@@ -24,7 +24,7 @@ export function droppedSlotWarnings(before: JsonObject, after: JsonObject): read
     [`drops these replication slots ${when}`, removedSlotEntries(before, after)],
     ['replaces these replication slots, and their unread changes are lost', redefined],
     [
-      `drops the slots that ignore_slots no longer matches, logical ones ${later}`,
+      'drops the slots that ignore_slots no longer matches, logical ones only if they are unused and fill the disk',
       unignored.map((rule) => JSON.stringify(rule)),
     ],
     [
