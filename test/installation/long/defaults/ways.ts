@@ -70,7 +70,7 @@ const membersOf = (hosts: Hosts): readonly DebianHost[] => Object.keys(MEMBERS).
 
 function primaryAmong<T>(members: readonly T[], shellOf: (member: T) => Shell): Promise<T> {
   const streams = `psql -XAtc "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"`
-  return until('a primary has all its replicas', 2 * HEAL_MS, async () => {
+  return until('a primary has all its replicas', HEAL_MS, async () => {
     await sleep(1000)
     for (const one of members) if ((await shellOf(one)(streams)) === `${members.length - 1}\n`) return one
     return null
@@ -192,6 +192,7 @@ async function adopted(t: TestContext): Promise<Running> {
   const [db1, ...others] = [hosts.get('db1'), hosts.get('db2'), hosts.get('db3')]
   await db1.do(`set -e; systemctl enable postgresql; test -d /etc/postgresql/15/main || pg_createcluster 15 main
     systemctl start postgresql@15-main; matriarch adopt --cluster orders --yes; matriarchctl restart orders --force`)
+  for (const host of others) await host.do('pg_dropcluster --stop 15 main')
   for (const host of others)
     await host.do('cat > db1.yml; matriarch adopt --join db1.yml --yes', await db1.do('cat /etc/matriarch/patroni.yml'))
   return { ...(await onHosts(membersOf(hosts), hosts.get('app1'), RAFT)), isInherited: true }
@@ -220,7 +221,8 @@ async function compose(t: TestContext): Promise<Running> {
 async function inPods({ lab }: OperatorLab, cluster: string): Promise<Running> {
   const ownerOf = (pod: string) => async (script: string) => {
     const command = `export PGHOST=/run/postgresql PGUSER=postgres; { ${script}\n} 2>&1 || true`
-    return (await lab.container(pod).run(['setpriv', '--reuid=101', 'bash', '-c', command], HEAL_MS)) ?? ''
+    const shell = ['env', '--chdir=/', 'setpriv', '--reuid=101', 'bash', '-c', command]
+    return (await lab.container(pod).run(shell, HEAL_MS)) ?? ''
   }
   const pods = [0, 1, 2].map((ordinal) => `${cluster}-${ordinal}`)
   return { owner: ownerOf(await primaryAmong(pods, ownerOf)), neighbour: null, stranger: here, raft: null }
