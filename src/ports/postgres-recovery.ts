@@ -17,9 +17,10 @@ export interface Recovery {
   /**
    * Reads `pg_wal` to its end, and changes nothing.
    * @param replayed how far a running standby is; `null`: the server is stopped
+   * @param means `lengths` needs no pg_waldump, but checks no checksum, and tells only the end and its timeline
    * @returns `null`: it cannot be measured
    */
-  measureWal(replayed: Lsn | null, signal: AbortSignal): Promise<MeasuredWal | null>
+  measureWal(replayed: Lsn | null, signal: AbortSignal, means?: 'lengths'): Promise<MeasuredWal | null>
   /** Why this data directory may lack WAL that its member has confirmed; `null`: nothing suggests it. */
   readIncompleteWalMarker(): Promise<IncompleteWalMarker | null>
   /** Stores that reason as a marker with the data, so that it survives a restart of the agent. `null` removes the marker. */

@@ -89,6 +89,8 @@ export interface UnmeasuredWalFacts {
   /** The control file shows that the WAL reaches this position. After a clean shutdown the last record begins there. */
   readonly known: WalOnDisk
   readonly hasCrashed: boolean
+  /** Where the lengths of the records lead. It spares an intact primary the start as a standby, which may never open. */
+  readonly chainEnd: WalOnDisk | null
   readonly answers: readonly PeerStatus[]
 }
 
@@ -97,12 +99,13 @@ export interface UnmeasuredWalFacts {
  * without adding to it, and the positions are compared before a promotion. A silent member is no reason for that,
  * because a standby may never accept connections (`opensAsStandby`), and then no other member could take over.
  */
-export function objectionToUnmeasuredWal({ known, hasCrashed, answers }: UnmeasuredWalFacts): string | null {
-  const end = known.lsn + (hasCrashed ? 0 : CHECKPOINT_MAX_BYTES)
+export function objectionToUnmeasuredWal({ known, hasCrashed, chainEnd, answers }: UnmeasuredWalFacts): string | null {
+  const reached = chainEnd?.timeline === known.timeline && chainEnd.lsn > known.lsn ? chainEnd.lsn : known.lsn
+  const end = Math.max(reached, known.lsn + (hasCrashed ? 0 : CHECKPOINT_MAX_BYTES))
   for (const peer of answers) {
     const theirs = walOf(peer)
     if (theirs && theirs.timeline === known.timeline && theirs.lsn > end)
-      return `its WAL could not be measured beyond ${printLsn(known.lsn)}, and ${peer.name} has ${printLsn(theirs.lsn)}`
+      return `its WAL could not be measured beyond ${printLsn(reached)}, and ${peer.name} has ${printLsn(theirs.lsn)}`
   }
   return null
 }

@@ -74,7 +74,10 @@ function mayHaveRebooted({ memory }: Pick<Cycle, 'memory'>, start: PlannedStart)
 function askOthers(c: WalCheckScope, signal: AbortSignal): Promise<readonly PeerStatus[]> {
   const { view, settings, name, memory } = c
   const others = otherMembers({ view, settings, name, lockedView: memory.store.lockedView })
-  return askMembers({ ...c, signal }, others.flatMap(({ address }) => address ?? []))
+  return askMembers(
+    { ...c, signal },
+    others.flatMap(({ address }) => address ?? []),
+  )
 }
 
 /** Whether a former primary may recover as one although pg_waldump is missing, has failed or has taken too long. */
@@ -86,7 +89,11 @@ async function mayRecoverUnmeasured(c: WalCheckScope, start: PlannedStart, signa
   const control = await dataDirectory.controlData(signal)
   const known = control && endOfWal(control)
   const answers = mayHaveRebooted(c, start) || isCountedBySyncKey(c, name) ? await askOthers(c, signal) : []
-  const objection = known && objectionToUnmeasuredWal({ known, hasCrashed: hasCrashed(control), answers })
+  const chainEnd =
+    answers.length === 0
+      ? null
+      : await withBudget(c.clock, MEASURE_LIMIT_MS, signal, (one) => c.recovery.measureWal(null, one.signal, 'lengths'))
+  const objection = known && objectionToUnmeasuredWal({ known, hasCrashed: hasCrashed(control), chainEnd, answers })
   log.warning(
     objection === null
       ? 'The WAL could not be measured with pg_waldump. PostgreSQL recovers unchecked, because no member is known to have more'

@@ -41,7 +41,7 @@ import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { BEYOND_REPAIR, dataFingerprint, rewindState, rewindWork } from '../unfinished-work.ts'
 import { readIncompleteWalFile, writeIncompleteWalFile } from '../wal/doubt-note.ts'
-import { measureWal } from '../wal/measure-wal.ts'
+import { measureByLengths, measureWal } from '../wal/measure-wal.ts'
 import { startingPosition } from '../wal/starting-position.ts'
 import { archiveCommand, archiveSegment, readySegments } from './archive.ts'
 import { ARCHIVE_FILE_MS, type ArchiveBacklog } from './backlog.ts'
@@ -135,8 +135,8 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
     return timeline && { timeline, lsn: seen.observation.replayedLsn, inRecovery: true }
   }
 
-  measureWal(replayed: Lsn | null, signal: AbortSignal): Promise<MeasuredWal | null> {
-    return measureWal(this.#parts, replayed, signal)
+  measureWal(replayed: Lsn | null, signal: AbortSignal, means?: 'lengths'): Promise<MeasuredWal | null> {
+    return means === 'lengths' ? measureByLengths(this.#parts, signal) : measureWal(this.#parts, replayed, signal)
   }
 
   /** Reads the marker `matriarch.incomplete`, which says that this member may lack WAL that it has confirmed. */

@@ -9,6 +9,7 @@ import type { LastChange, MeasuredWal } from '../../ports/postgres-recovery.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { endOfWrittenPages, type LocalWal, readLocalWal, runsFrom } from '../diverged/local-wal.ts'
 import type { Commands, RunResult } from '../tools/command-runner.ts'
+import { endOfRecords } from './record-chain.ts'
 import type { SegmentRun } from './waldump.ts'
 import { readWal, readWalRecord, type WalQuery } from './waldump.ts'
 
@@ -51,6 +52,15 @@ export async function measureWal(
     pagesEnd: damage === null ? await endOfWrittenPages(wal, end) : end,
     opensAsStandby: hasCompleteSnapshot ?? true,
   }
+}
+
+/** Finds the end of a stopped server's WAL without pg_waldump. @returns `null`: the files cannot be read in time */
+export async function measureByLengths({ dataDirectory }: WalParts, signal: AbortSignal): Promise<MeasuredWal | null> {
+  const control = await dataDirectory.controlData(signal)
+  const wal = control && (await readLocalWal(dataDirectory, control).catch(() => null))
+  const end = wal && (await endOfRecords(wal, signal).catch(() => null))
+  if (!wal || end === null) return null
+  return { lsn: walEnd(end), timeline: wal.timeline, damage: null, pagesEnd: end, opensAsStandby: false }
 }
 
 /**
