@@ -175,7 +175,8 @@ test('by default a new database has checksums and no trust, and admits the accou
     assert.ok(await member.bootstrap.create(never), member.log.lines.join('\n'))
     assert.ok(await member.bootstrap.finish(never), member.log.lines.join('\n'))
     assert.equal(await member.ask('SHOW data_checksums'), 'on')
-    const methods = "SELECT string_agg(DISTINCT auth_method, ' ') FROM pg_hba_file_rules, (SELECT count(*) FROM made) m"
+    const methods =
+      "SELECT string_agg(DISTINCT auth_method, ' ') FROM pg_hba_file_rules, (SELECT count(*) FROM public.made) m"
     assert.equal(await member.ask(methods), 'peer scram-sha-256')
   }
 })
