@@ -9,6 +9,7 @@ import { budgetOf } from '../ports/clock.ts'
 import type { Reference } from './api.ts'
 import { whyBackupSpecUnusable } from './backups/needs.ts'
 import { ensureCertificates } from './certificates/certificates.ts'
+import { BOUNDS_RECHECK_MS } from './core/database-objects/bounds.ts'
 import type { AppliedPasswords, SystemPasswords } from './core/databases/applied-passwords.ts'
 import { chooseImage, type ImageChoice, ImageTurns } from './core/default-image.ts'
 import { unmetDeletionConditions } from './core/deletion-guard.ts'
@@ -44,7 +45,7 @@ import { drainStep, nextStep, type RolloutStep, type Wait } from './core/steps/r
 import { volumesOf } from './core/storage/spec.ts'
 import { writesRecheckMs } from './core/writable.ts'
 import { ensureUsersAndDatabases } from './databases.ts'
-import { announceKeptData, readStoreOfClaims } from './kept-data.ts'
+import { announceKeptData, readStoreOfClaims, whyKeptDataDoNotFit } from './kept-data.ts'
 import { type Observation, observe } from './observation.ts'
 import { prepareOrigin } from './origin/origin.ts'
 import { Predecessors } from './origin/predecessors.ts'
@@ -308,9 +309,10 @@ async function followManifest(
   const read = await readStoreOfClaims(firstScope)
   if (read.kind !== 'done') return read
   const store = read.value
-  // A new manifest with `spec.clone` asks for other data than the kept ones, and `prepareOrigin` refuses their claims.
+  // A standby cluster whose Secrets were deleted with the manifest needs those of its source again.
   const ofOrigin = store.keptClaims === null ? store : { ...store, system: '' }
   const obstacle =
+    whyKeptDataDoNotFit(given.manifest.spec, store) ??
     (await whyBackupSpecUnusable(firstScope)) ??
     (await prepareOrigin(given, ofOrigin, predecessors.ended(`${given.manifest.namespace}/${given.manifest.name}`))) ??
     (await planBootstrapSql(given, store.system !== '', report))
@@ -425,6 +427,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
     problemsRecheckMs(report.status),
     state.image.delay?.againMs,
     parts.againMs,
+    manifest.spec.databaseObjects.namespaces.length > 0 ? BOUNDS_RECHECK_MS : null,
   ].filter((ms) => typeof ms === 'number')
   return done(times.length === 0 ? null : Math.min(...times))
 }

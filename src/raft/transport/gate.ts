@@ -4,6 +4,7 @@
  *
  * Invariant: neither DNS nor address translation can split the group. A member whose source address is not the listed
  * one is recognized by a random value that no refused peer learns: its node ID, or after a wiped disk its token.
+ * A member without a leader may have missed who has joined, so it also admits a member that knows its node ID.
  */
 import { createHash, randomBytes } from 'node:crypto'
 import { BlockList, isIP, isIPv6, type Socket } from 'node:net'
@@ -11,18 +12,20 @@ import { networkInterfaces } from 'node:os'
 import { splitHostPort } from '../../cluster/text/host-port.ts'
 import type { NodeId } from '../core/types.ts'
 import { addressOf } from '../replica/identity.ts'
-import type { Hello } from './hello.ts'
+import type { Hello, Replacement } from './hello.ts'
 
 export interface Listing {
   readonly members: () => readonly NodeId[]
   readonly partners: readonly string[]
+  readonly hasLeader: () => boolean
+  readonly replacement: () => Replacement | undefined
 }
 
-/** Callers tell a refusal from the silence of a lost host by this text in the reason. */
-export const NOT_ADMITTED = "its Raft group has no raft.password, so it admits only its members' hosts"
+/** A greeting has room for this many group IDs. */
+const REPLACED_MAX = 32
 
 export function refusalText(source: string): string {
-  return `${NOT_ADMITTED}, and not ${source}. Set the same raft.password on every member and here. To let a new member in without one, run on a member: matriarchctl raft add HOST:PORT`
+  return `its Raft group has no raft.password, so it admits only its members' hosts, and not ${source}. Set the same raft.password on every member and here. To let a new member in without one, run on a member: matriarchctl raft add HOST:PORT`
 }
 
 export class Gate {
@@ -46,6 +49,16 @@ export class Gate {
     return [...this.#listing.members().map(addressOf), ...this.#listing.partners]
   }
 
+  /** What a refusal tells of a recovery. Group IDs open no gate. */
+  get replacement(): Replacement | undefined {
+    const known = this.#listing.replacement()
+    return known && { ...known, replaces: known.replaces.slice(0, REPLACED_MAX) }
+  }
+
+  memberAt(address: string): NodeId | undefined {
+    return this.#listing.members().find((id) => addressOf(id) === address)
+  }
+
   /** Takes the IP addresses of a host name from an outgoing connection, so that no admission waits for DNS. */
   learnFrom(socket: Socket, address: string): void {
     const found: string[] = []
@@ -63,9 +76,10 @@ export class Gate {
     return Boolean(member) || this.#admittedHosts().check(source, familyOf(source))
   }
 
-  #recognizedAddress({ peer, token }: Hello): string | undefined {
+  #recognizedAddress({ peer, token, callee }: Hello): string | undefined {
     if (peer.kind !== 'member') return undefined
-    if (this.#listing.members().includes(peer.id)) return addressOf(peer.id)
+    const proves = (id: NodeId): boolean => id === peer.id || (id === callee && !this.#listing.hasLeader())
+    if (this.#listing.members().some(proves)) return addressOf(peer.id)
     return this.listed.find((address) => {
       const answer = this.#greetingAt(address)
       if (answer?.peer.kind === 'member' && answer.peer.id === peer.id) return true
@@ -74,7 +88,6 @@ export class Gate {
   }
 
   #admittedHosts(): BlockList {
-    const own = Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address))
     const listed = this.listed.flatMap((address) => [
       splitHostPort(address, null).host,
       ...(this.#resolved.get(address) ?? []),
@@ -82,8 +95,17 @@ export class Gate {
     ])
     const hosts = new BlockList()
     hosts.addSubnet('127.0.0.0', 8)
-    for (const ip of [...own, ...listed]) if (isIP(ip) !== 0) hosts.addAddress(ip, familyOf(ip))
+    for (const ip of [...ownAddresses(), ...listed]) if (isIP(ip) !== 0) hosts.addAddress(ip, familyOf(ip))
     return hosts
+  }
+}
+
+/** A service without netlink sockets (`RestrictAddressFamilies`) cannot list them. Its listed address still counts. */
+function ownAddresses(): readonly string[] {
+  try {
+    return Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address))
+  } catch {
+    return []
   }
 }
 

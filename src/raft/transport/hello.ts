@@ -1,11 +1,25 @@
 import { isIP } from 'node:net'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { isObject, isTexts, type Json, parseJson } from '../../cluster/text/json.ts'
 import { type NodeId, nodeId } from '../core/types.ts'
 
-/** The other end of a connection. A client only sends requests, and is not part of the group. A witness has no `cluster`. */
+/**
+ * The other end of a connection. A client only sends requests, and is not part of the group. A witness has no `cluster`.
+ * `ranBefore`: the member's host had the files of an existing cluster when it started.
+ */
 export type Peer =
-  | { readonly kind: 'member'; readonly id: NodeId; readonly cluster?: string | undefined }
+  | {
+      readonly kind: 'member'
+      readonly id: NodeId
+      readonly cluster?: string | undefined
+      readonly ranBefore?: boolean
+    }
   | { readonly kind: 'client' }
+
+/** The ID of a group that `matriarchctl recover` has founded, and the IDs of the groups that it replaces. */
+export interface Replacement {
+  readonly group: string
+  readonly replaces: readonly string[]
+}
 
 /** Both sides send this greeting first, unencrypted. */
 export interface Hello {
@@ -18,8 +32,12 @@ export interface Hello {
   /** In a group without a password or TLS, the initiator sends its token and the acceptor the hash of its own (`Gate`). */
   readonly token?: string | undefined
   readonly tokenHash?: string | undefined
+  /** In such a group, the initiator also sends the node ID that its membership has for the address that it calls. */
+  readonly callee?: string | undefined
   /** The acceptor does not admit the initiator, which it sees at this IP address. */
   readonly refused?: string | undefined
+  /** Comes with a refusal, so that a member of a replaced group stops although it cannot ask. */
+  readonly replacement?: Replacement | undefined
 }
 
 export const VERSION = 1
@@ -32,9 +50,9 @@ const TLS_HANDSHAKE = 0x16
 const TLS_ALERT = 0x15
 
 export function printHello({ peer, secured, nonce, publicKey, ...rest }: Hello): Buffer {
-  const id = peer.kind === 'member' ? peer.id : null
-  const cluster = peer.kind === 'member' ? peer.cluster : undefined
-  const json = { id, cluster, secured, nonce: nonce.toString('base64'), key: publicKey.toString('base64'), ...rest }
+  const member =
+    peer.kind === 'member' ? { id: peer.id, cluster: peer.cluster, ranBefore: peer.ranBefore } : { id: null }
+  const json = { ...member, secured, nonce: nonce.toString('base64'), key: publicKey.toString('base64'), ...rest }
   const body = Buffer.from(JSON.stringify(json), 'utf8')
   const header = Buffer.alloc(HEADER)
   MAGIC.copy(header)
@@ -76,13 +94,18 @@ export function parseHello(received: Buffer): HelloOutcome {
 function readHello(text: string): Hello | null {
   const json = parseJson(text)
   if (!isObject(json)) return null
-  const { id, secured, nonce, key, cluster, token, tokenHash, refused } = json
+  const { id, secured, nonce, key, cluster, ranBefore, token, tokenHash, callee, refused, replacement } = json
   if ((id !== null && typeof id !== 'string') || typeof secured !== 'boolean') return null
   if (typeof nonce !== 'string' || typeof key !== 'string') return null
   const peer: Peer =
     id === null
       ? { kind: 'client' }
-      : { kind: 'member', id: nodeId(id), ...(typeof cluster === 'string' && { cluster }) }
+      : {
+          kind: 'member',
+          id: nodeId(id),
+          ...(typeof cluster === 'string' && { cluster }),
+          ...(ranBefore === true && { ranBefore }),
+        }
   return {
     peer,
     secured,
@@ -90,6 +113,14 @@ function readHello(text: string): Hello | null {
     publicKey: Buffer.from(key, 'base64'),
     ...(typeof token === 'string' && { token }),
     ...(typeof tokenHash === 'string' && { tokenHash }),
+    ...(typeof callee === 'string' && { callee }),
     ...(typeof refused === 'string' && isIP(refused) !== 0 && { refused }),
+    ...readReplacement(replacement),
   }
+}
+
+function readReplacement(value: Json | undefined): Pick<Hello, 'replacement'> {
+  if (!isObject(value)) return {}
+  const { group, replaces } = value
+  return typeof group === 'string' && isTexts(replaces) ? { replacement: { group, replaces } } : {}
 }
