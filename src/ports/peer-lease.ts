@@ -12,6 +12,7 @@ import type {
   PeerLeaseRequest,
 } from '../cluster/keys/peer-lease.ts'
 import type { Version } from '../cluster/keys/stored.ts'
+import type { ClusterView } from '../cluster/keys/view.ts'
 import type { SilenceReport } from '../cluster/silences.ts'
 import type { Instant } from '../cluster/time.ts'
 import type { Budget } from './clock.ts'
@@ -26,6 +27,8 @@ export interface RevocableLock {
   ownLockVersion(): Version | null
   /** A read that changes nothing. `done`: the DCS has answered it. */
   ping(budget: Budget): Promise<StoreOutcome>
+  /** Asks the DCS itself, never only a cache, so `done` shows that it works. The members may come from the cache. It changes nothing. */
+  latestView(budget: Budget): Promise<StoreOutcome<ClusterView>>
   /**
    * Gives our leader key a new version; never creates it. `refused`: it is gone or another member's.
    * @param replaces the version of the leader key that this member last announced to the voters
@@ -42,7 +45,7 @@ export interface RevocableLock {
 export interface PeerGuard {
   /**
    * Takes over the server that an earlier agent process left bound to the guard.
-   * @returns `null` if there is no such server. `terms` is `null` if an agent before 5.1 bound it.
+   * @returns `null` if there is no such server. `terms` is `null` if they cannot be read.
    */
   inherit(): Promise<{ readonly terms: LeaseTerms | null } | null>
   /**
@@ -135,8 +138,8 @@ export interface FastFailoverHooks {
    */
   allowsLaunch(): Promise<boolean>
   /**
-   * A suspended primary resumes only once the other members have answered that none of them was promoted meanwhile. This names those whose answer is
-   * missing; `null`: the primary does not wait.
+   * If the DCS may have been restored, a suspended primary resumes only once the other members have answered that none of them was promoted. This
+   * names those whose answer is missing; `null`: the primary does not wait.
    */
   awaitedBeforeResuming(): string | null
   /**

@@ -47,10 +47,13 @@
 #define LOOKS_TOO_EARLY 32
 #define ECHOES_OUTLAST_GRACE 33
 #define ECHOES_UNWATCHED 34
+#define CONSENTS_IN_VAIN 35
 
 /* The parameters of a search come from the environment, so that one build serves all of them. */
 byte members, mistake;
 bool hasWitness, hasEchoes, hasLease, hasElection, changesSyncKey;
+/* No failover would help, as with a member off. In the other searches a voter may judge either way at any time, or not judge at all. */
+bool isFutile;
 /* In ticks of real time: the shortest promise, and the longest time from sending a heartbeat until the guard has acted. */
 byte promiseTicks, leaseTicks, driftTicks, guardTicks;
 /* Each epoch has that timeout, or one that is longer by so many ticks. In the latter, each heartbeat may name either. */
@@ -94,6 +97,8 @@ end:
 
 #define TWO_WRITERS (hasLease && isPromoted && server == UP)
 #define LOST_COMMIT (isAcknowledged && isPromoted && !IN(hasCommit, holder))
+/* Only a crash ends the server, and the primary can still be released, however long it was away. */
+#define IN_VAIN (isFutile && (COUNT(HAS_CONSENTED) > 0 || (rewrite == REFUSED && server == SUSPENDED)))
 #define GOAL_REACHED (hasResumed || (goal == GOAL_FAILOVER && isPromoted && isAcknowledged && server != DEAD))
 
 proctype Properties() {
@@ -101,6 +106,7 @@ end:
   do
   :: d_step { TWO_WRITERS -> bool oneWriter = false; assert(oneWriter) }
   :: d_step { LOST_COMMIT -> bool noLostCommit = false; assert(noLostCommit) }
+  :: d_step { IN_VAIN -> bool nothingInVain = false; assert(nothingInVain) }
   :: d_step { GOAL_REACHED -> bool goalUnreached = false; assert(goalUnreached) }
   od
 }
@@ -116,7 +122,7 @@ init {
       now.changesSyncKey = parameter("changesSyncKey"); now.mistake = parameter("mistake"); now.goal = parameter("goal");
       now.promiseTicks = parameter("promiseTicks"); now.leaseTicks = parameter("leaseTicks");
       now.driftTicks = parameter("driftTicks"); now.guardTicks = parameter("guardTicks");
-      now.longerTicks = parameter("changesTimeout"); now.hasEchoes = parameter("echoes");
+      now.longerTicks = parameter("changesTimeout"); now.hasEchoes = parameter("echoes"); now.isFutile = parameter("futile");
     };
     run Properties();
     run OldPrimary();

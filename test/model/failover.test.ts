@@ -29,6 +29,7 @@ for (const bounds of SMALL)
 const LEASE: Bounds = { part: 'lease', members: 3 }
 const TWO_TIMEOUTS: Bounds = { ...LEASE, changesTimeout: true }
 const LEASE_OF_FOUR: Bounds = { part: 'lease', members: 4 }
+const FUTILE: Bounds = { ...LEASE, futile: true }
 const ELECTION: Bounds = { part: 'election', members: 3 }
 const CHANGES: Bounds = { ...ELECTION, changesSyncKey: true }
 
@@ -68,6 +69,12 @@ const MISTAKES: Readonly<Record<string, Bounds>> = {
   LOOKS_TOO_EARLY: ECHOES,
   ECHOES_OUTLAST_GRACE: ECHOES,
   ECHOES_UNWATCHED: ECHOES,
+  CONSENTS_IN_VAIN: FUTILE,
+}
+
+function propertyOf({ futile, part }: Bounds): string {
+  if (futile) return 'nothingInVain'
+  return part === 'lease' ? 'oneWriter' : 'noLostCommit'
 }
 
 test('every bug that can be switched on in the model has a test in this file', () =>
@@ -75,7 +82,12 @@ test('every bug that can be switched on in the model has a test in this file', (
 
 for (const [mistake, bounds] of Object.entries(MISTAKES))
   test(`the model checker finds a violation when the bug ${mistake} is switched on in the model`, () =>
-    assert.equal(search({ ...bounds, mistake }).violated, bounds.part === 'lease' ? 'oneWriter' : 'noLostCommit'))
+    assert.equal(search({ ...bounds, mistake }).violated, propertyOf(bounds)))
+
+test('while no failover would help, a suspended primary is never killed for a revocation, and can resume', () => {
+  assert.equal(search(FUTILE).violated, null)
+  assert.equal(search({ ...FUTILE, goal: 'GOAL_RESUME' }).violated, 'goalUnreached')
+})
 
 test("the model checker finds two writers if the clock drift or the guard's delay exceeds the safety margin", () => {
   for (const beyond of [{ driftTicks: 2 }, { guardTicks: 2 }])

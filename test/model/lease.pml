@@ -151,7 +151,7 @@ end:
      }
   /* Announce */
   :: d_step { phase == BOUND -> phase = ARMED; hasSentHeartbeat = true }
-  /* Only by mistake does the primary count with more than the enrolled timeout, which an older voter promises. */
+  /* Only by mistake does the primary count with more than the enrolled timeout, which is all that a voter has promised. */
   :: d_step { phase == ARMED && mistake == TIMEOUT_EXCEEDS_ENROLLED -> leaseExtra = longerTicks }
   /* Disarm, for any reason, such as a change of voters */
   :: d_step { phase == BOUND || phase == ARMED -> phase = DISARMING }
@@ -248,8 +248,9 @@ end:
        fi;
        normalize()
      }
-  /* Consent */
+  /* Consent, after this voter or the one that asks has judged that a failover would help */
   :: d_step {
+       (!isFutile || mistake == CONSENTS_IN_VAIN) &&
        hasSentHeartbeat && v < voters && (vote[v].grace == 0 || vote[v].isQuiet || mistake == CONSENTS_WITHOUT_LOOK) &&
        ((vote[v].state == PROMISED && vote[v].promise <= (mistake == CONSENTS_EARLY)) ||
            (vote[v].state == NO_TICKET && mistake == RESTART_FORGETS_PROMISE) ||

@@ -23,6 +23,8 @@ export interface Bounds {
   readonly changesTimeout?: boolean
   /** The guard may renew the lease against the voters' PostgreSQL servers. */
   readonly echoes?: boolean
+  /** No failover would help, so the primary must be able to resume whenever it returns. */
+  readonly futile?: boolean
   readonly ticks?: Ticks
   /** `mistake` and `goal` name constants in failover.pml: a bug to plant, and a state that the search must be able to reach. */
   readonly mistake?: string
@@ -80,6 +82,7 @@ export function buildVerifier(optimization: '-O1' | '-O2'): (bounds: Bounds) => 
     changesSyncKey,
     changesTimeout,
     echoes,
+    futile,
     ticks = COARSE,
     mistake,
     goal,
@@ -93,6 +96,7 @@ export function buildVerifier(optimization: '-O1' | '-O2'): (bounds: Bounds) => 
       changesSyncKey,
       changesTimeout,
       echoes,
+      futile,
       mistake: constant(mistake),
       goal: constant(goal),
       ...ticks,

@@ -53,14 +53,11 @@ export type Heartbeat = {
   /** The version of the leader key that the voters may delete if enough of them consent. */
   readonly lock: Version
   readonly voters: readonly Voter[]
-  /** A revocation needs this many consents. A primary of an earlier release sends no number, and relies on all voters having to consent. */
-  readonly consents?: number
-  /**
-   * A timeout that is shorter than the one in the `enroll` request. A voter of a release before 5.3 ignores it, and so waits longer before it
-   * consents.
-   */
+  /** A revocation needs this many consents. */
+  readonly consents: number
+  /** A timeout that is shorter than the one in the `enroll` request. */
   readonly timeout_ms?: number
-  /** The session that the voter is asked to watch. The guard no longer uses any other. A voter of a release before 5.5 ignores it. */
+  /** The session that the voter is asked to watch. The guard no longer uses any other. */
   readonly echo?: EchoSession & { readonly grace_ms: number }
 }
 
@@ -127,14 +124,14 @@ export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | stri
   if (!voters?.some((voter) => voter.ticket === ticket))
     return wrong('voters', `up to ${VOTERS_MAX} objects with name, url and ticket, the receiver among them`)
   const { consents } = body
-  if (consents !== undefined && !(isCount(consents) && consents >= 1 && consents <= voters.length))
+  if (!(isCount(consents) && consents >= 1 && consents <= voters.length))
     return wrong('consents', 'a number from 1 to that of the voters')
   if (timeoutMs !== undefined && !isTimeout) return wrongTimeout()
-  const optional = { ...(consents !== undefined && { consents }), ...(isTimeout && { timeout_ms: timeoutMs }) }
+  const optional = isTimeout && { timeout_ms: timeoutMs }
   const echo = parseEcho(body['echo'])
   if (!echo && body['echo'] !== undefined)
     return wrong('echo', `an object with pid, name, and a grace_ms of at most ${AGENT_GRACE_MS.max}`)
-  return { kind, ticket, sequence, lock: version(lock), voters, ...optional, ...(echo && { echo }) }
+  return { kind, ticket, sequence, lock: version(lock), voters, consents, ...optional, ...(echo && { echo }) }
 }
 
 function parseEcho(value: Json | undefined): Heartbeat['echo'] {
@@ -180,15 +177,8 @@ function parseVoters(value: Json | undefined): readonly Voter[] | null {
   return voters
 }
 
-/**
- * Each member with fast failover publishes this as `fast_failover` in its member key. Only the leader is ever armed.
- * - `short_timeout`: the member has read a timeout below 1 s. A release before 5.2 uses the default instead.
- * - `heartbeat_timeout`: the member also obeys the timeout in a heartbeat, as releases from 5.3 do.
- */
-export type FastFailoverState = (ArmedState | { readonly armed: false; readonly reason: string }) & {
-  readonly short_timeout?: true
-  readonly heartbeat_timeout?: true
-}
+/** Each member with fast failover publishes this as `fast_failover` in its member key. Only the leader is ever armed. */
+export type FastFailoverState = ArmedState | { readonly armed: false; readonly reason: string }
 
 /** A longer timeout, in seconds, that is in force while the agent still tests the configured `fast_failover_timeout`, or has found it too short. */
 type Fallback = { readonly timeout: number; readonly reason: string }
@@ -236,17 +226,14 @@ export function votersText({ voters, witness, no_grace: noGrace }: ArmedState): 
   return `voters: ${voters.join(', ')}${witness === undefined ? '' : ` and the witness at ${witness}`}${grace}`
 }
 
-/** Reads `fast_failover` of a member key. The result omits `heartbeat_timeout`, which the primary reads from the raw key. */
+/** Reads `fast_failover` of a member key. */
 export function parseFastFailoverState(value: Json | undefined): FastFailoverState | null {
   if (!isObject(value)) return null
   const { armed, voters, witness, reason, no_grace: noGrace } = value
-  const short = value['short_timeout'] === true && { short_timeout: true as const }
-  if (armed !== true)
-    return { ...short, armed: false, reason: typeof reason === 'string' ? inOneLine(reason, TEXT_MAX) : '' }
+  if (armed !== true) return { armed: false, reason: typeof reason === 'string' ? inOneLine(reason, TEXT_MAX) : '' }
   const names = Array.isArray(voters) ? textItems(voters).slice(0, VOTERS_MAX) : []
   const shown = names.map((name) => inOneLine(name, TEXT_MAX))
   return {
-    ...short,
     armed,
     voters: shown,
     ...(typeof witness === 'string' && { witness: inOneLine(witness, TEXT_MAX) }),

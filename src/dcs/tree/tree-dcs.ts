@@ -156,6 +156,15 @@ export class TreeDcs implements Store {
     return read.kind === 'done' ? DONE : read
   }
 
+  async latestView(budget: Budget): Promise<StoreOutcome<ClusterView>> {
+    const read = await this.#tree.readAll(budget, [KEYS.leader, KEYS.status, KEYS.sync])
+    if (read.kind !== 'done') return read
+    // Where a listing is slow, the answer has only the keys that were named.
+    const hasMembers = [...read.value.keys()].some((key) => key.startsWith(KEYS.members))
+    const keys = hasMembers ? read.value : new Map([...(this.#tree.copy ?? []), ...read.value])
+    return { kind: 'done', value: viewFromKeys(keys) }
+  }
+
   async rewriteLock(replaces: Version | null, budget: Budget): Promise<StoreOutcome<Version>> {
     return this.#refusalIfDisplaced() ?? this.#lock?.rewrite(replaces, budget) ?? NO_LOCK
   }

@@ -269,7 +269,7 @@ describe('the verdict on whether clients can write', () => {
   })
 
   test("the expected failover time uses the fast failover state from the leader's answer, not the older state in its member key or the configuration", () => {
-    const armed = { armed: true, voters: ['n2', 'n3'], short_timeout: true }
+    const armed = { armed: true, voters: ['n2', 'n3'] }
     const delay = (own: JsonObject, key: JsonObject = armed): string | undefined => {
       const config = { synchronous_mode: true, fast_failover: true, fast_failover_timeout: 0.5 }
       const facts = factsOf({

@@ -1,11 +1,10 @@
 /**
  * To arm fast failover, the primary takes a short peer lease from its replicas, which may then revoke its leader key when its heartbeats end. That is
- * safe only if every member knows the protocol, and useful only if one can be promoted. These pure rules name what stands in the way.
+ * safe only if every member knows the protocol. These pure rules name what stands in the way.
  */
-import { type Member, mayBePromoted } from '../../cluster/keys/member.ts'
+import type { Member } from '../../cluster/keys/member.ts'
 import { VOTERS_MAX } from '../../cluster/keys/peer-lease.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
-import { isObject } from '../../cluster/text/json.ts'
 
 export interface ArmingFacts {
   readonly settings: Pick<ClusterSettings, 'peerLeaseMs' | 'paused' | 'standbyCluster' | 'ttlMs'>
@@ -31,18 +30,7 @@ export function armingObstacle(facts: ArmingFacts): string | null {
   if (facts.action !== null) return `${facts.action} in progress`
   if (!facts.isRunningPrimary) return 'PostgreSQL is not running as a primary'
   const unaware = others.find(({ data }) => data.raw['fast_failover'] === undefined)
-  if (unaware)
-    return `${unaware.name} runs Patroni or an older Matriarch, or has not read the setting yet; if this lasts, upgrade it`
+  if (unaware) return `${unaware.name} runs Patroni, or has not read the setting yet; if this lasts, migrate it`
   if (others.length > VOTERS_MAX) return `the cluster has more than ${VOTERS_MAX} replicas`
-  return others.some(mayBePromoted)
-    ? null
-    : 'no running replica may be promoted; start or add one without the tag nofailover'
-}
-
-/** Names a member whose release may not support a timeout below 1 s; `null`: all support it. */
-export function subsecondTimeoutObstacle(others: readonly Member[]): string | null {
-  const older = others.find(
-    ({ data: { raw } }) => !isObject(raw['fast_failover']) || raw['fast_failover']['heartbeat_timeout'] !== true,
-  )
-  return older ? `${older.name} runs a release before 5.3, or has not read the setting yet` : null
+  return others.length > 0 ? null : 'there is no replica; start or add one'
 }

@@ -19,7 +19,7 @@ const RETRY_MS = 1000
 /** A refused login must neither flood a log nor lock an account. */
 const RETRY_MAX_MS = 600_000
 const UNWATCHED =
-  "its agent does not see the guard's session, which needs release 5.5, track_activities, and no pooler at connect_address"
+  "its agent does not see the guard's session, which needs track_activities, and no pooler at connect_address"
 
 type Scope = Pick<PeerLeaseContext, 'clock' | 'memory' | 'echoes'>
 

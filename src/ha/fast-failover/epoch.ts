@@ -10,6 +10,7 @@
 import type { Member } from '../../cluster/keys/member.ts'
 import { type LeaseTerms, leaseQuorums, type NonVoter, type Voter } from '../../cluster/keys/peer-lease.ts'
 import type { Version } from '../../cluster/keys/stored.ts'
+import type { ClusterView } from '../../cluster/keys/view.ts'
 import { later } from '../../cluster/time.ts'
 import { budgetOf, withBudget } from '../../ports/clock.ts'
 import { withDcsBudget } from '../world.ts'
@@ -29,8 +30,7 @@ export type EpochEnd = 'disarmed' | 'lost'
 
 /**
  * One peer lease with fixed voters, as the primary holds it.
- * Invariant: no heartbeat counts for more than the timeout with which the voters enrolled. A voter of an older release promises that timeout
- * for every heartbeat.
+ * Invariant: no heartbeat counts for more than the timeout with which the voters enrolled.
  */
 export class Epoch {
   readonly voters: readonly Voter[]
@@ -38,6 +38,8 @@ export class Epoch {
   readonly enrolledMs: number
   /** An earlier agent began this epoch, so it can only be disarmed. */
   readonly isInherited: boolean
+  /** The last view of the DCS while the lease held. A DCS with older keys than these has been restored since. */
+  lastView: ClusterView | null = null
   readonly #c: Scope
   readonly #ended: Wakeup
   /** Records a *silence*, a time in which too few voters were heard, for the statistics that show which timeout is safe. */
@@ -53,7 +55,7 @@ export class Epoch {
   readonly #releases = new Set<string>()
   /** The other members that are no voters. The guard saves them with the voters and the timeout, as the `terms` of the lease. */
   #nonVoters: readonly NonVoter[]
-  /** The last argument of `updateMembers`, so that an unchanged list costs no work. */
+  /** The last argument of `recordCluster`, so that an unchanged list costs no work. */
   #others: readonly Member[] | null = null
   /** The version of the leader key that the heartbeats name. */
   #lockVersion: Version | null
@@ -102,10 +104,11 @@ export class Epoch {
   }
 
   /**
-   * Updates the list of members that are no voters. Call this only while the lease holds: afterwards the DCS may have been restored from a snapshot,
-   * and may not list this primary's successor.
+   * Records the view, and the members that are no voters. Call this only while the lease holds: afterwards the DCS may have been restored from a
+   * snapshot, and may not list this primary's successor.
    */
-  updateMembers(others: readonly Member[]): void {
+  recordCluster(others: readonly Member[], view: ClusterView | null): void {
+    this.lastView = view
     if (others === this.#others) return
     this.#others = others
     const members = nonVotersAmong(others, this.voters)

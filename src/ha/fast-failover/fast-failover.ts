@@ -6,12 +6,7 @@
  *
  * Invariant: a primary never creates the leader key while the guard is bound to its peer lease.
  */
-import {
-  type FastFailoverState,
-  isShortTimeout,
-  type PeerLeaseAnswer,
-  type PeerLeaseRequest,
-} from '../../cluster/keys/peer-lease.ts'
+import type { FastFailoverState, PeerLeaseAnswer, PeerLeaseRequest } from '../../cluster/keys/peer-lease.ts'
 import { type SilenceReport, silenceReport } from '../../cluster/silences.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { Budget } from '../../ports/clock.ts'
@@ -93,11 +88,8 @@ export class FastFailover implements FastFailoverHooks {
 
   /** Returns the state for the member key, and notes for `afterCycle` whether it has changed. */
   state(): FastFailoverState | null {
-    const { peerLeaseMs } = this.#c.memory.settings
-    if (peerLeaseMs === null) return null
-    // The two flags tell the other members that this one knows a timeout below 1 s, and obeys the timeout in a heartbeat. Older releases do not.
-    const short = isShortTimeout(peerLeaseMs) && ({ short_timeout: true, heartbeat_timeout: true } as const)
-    const state = { ...this.#primary.state, ...short }
+    if (this.#c.memory.settings.peerLeaseMs === null) return null
+    const { state } = this.#primary
     const text = JSON.stringify(state)
     if (text !== this.#published.text) this.#published = { text, isNew: true }
     return state

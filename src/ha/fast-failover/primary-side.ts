@@ -6,10 +6,12 @@
  * lease expires. A primary that has only lost its voters should go on, and therefore disarms: it makes a revocation impossible, and then unbinds the
  * guard.
  *
+ * The primary arms whether or not a failover would help. Only the voters can know that, when the time comes (outlook.ts).
+ *
  * Invariant: the guard is bound before an epoch's first heartbeat, and is unbound only after that epoch was disarmed. If the leader key may have been
  * revoked, the server is killed instead.
  */
-import { type Member, mayBePromoted } from '../../cluster/keys/member.ts'
+import type { Member } from '../../cluster/keys/member.ts'
 import {
   armedState,
   type FastFailoverState,
@@ -22,7 +24,7 @@ import type { SilenceSummary } from '../../cluster/silences.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { forgetLease, isLeader } from '../lease/lease.ts'
 import { journalSeen, withDcsBudget } from '../world.ts'
-import { armingObstacle, subsecondTimeoutObstacle } from './arming.ts'
+import { armingObstacle } from './arming.ts'
 import { type PeerLeaseContext, Wakeup, wakeToPublish } from './context.ts'
 import {
   type Candidate,
@@ -37,18 +39,12 @@ import {
 } from './enrollment.ts'
 import { Epoch } from './epoch.ts'
 import { TimeoutEvidence } from './evidence.ts'
-import { askReplicas, whyFailoverCannotHelp } from './prospect.ts'
 import { mayHaveSuccessor } from './successor.ts'
 import { AGENT_RESTART_MS, enrolledTimeoutMs, peerTiming } from './timing.ts'
 
 /** The pause between two attempts to arm, or to add a voter. */
 const RETRY_MS = 1000
 const RETRY_MAX_MS = 8000
-/**
- * The pause between attempts to arm while a failover would not help, as when another member is down. It has no backoff, because until the primary
- * notices that member's return and arms, a failover takes `ttl`. These attempts send fewer requests than the heartbeats would.
- */
-const FUTILE_RETRY_MS = 500
 /**
  * A heartbeat checks only the guard and the voters. The other conditions are checked at this interval and after each cycle, in which they
  * mostly change.
@@ -90,11 +86,6 @@ export class PrimarySide {
   readonly #invited = new Set<string>()
   /** The last epoch ended because too few voters were heard, as happens when this agent is starved. */
   #hadTooFewAcks = false
-  /** A cycle has ended since the last check whether a failover would help (prospect.ts). */
-  #isUsefulnessCheckDue = false
-  /** The last attempt to arm was given up because a failover would not help. */
-  #isFailoverFutile = false
-  #isCheckingUsefulness = false
   /** The members whose answers the suspended server waits for before it resumes. */
   #awaitedMembers: string | null = null
   /** The main loop, `#run`, is running. */
@@ -147,11 +138,12 @@ export class PrimarySide {
 
   /**
    * The voters that have just stopped acknowledging heartbeats. Their silence wakes a cycle, which checks the synchronous standbys and remembers
-   * the result itself, so this list expires after `retry_timeout`.
+   * the result itself, so this list expires once a cycle must have run.
    */
   get lostVoters(): readonly string[] {
     const lost = this.#lostVoters
-    return lost && elapsedMs(lost.at, this.#c.clock.now()) < this.#c.memory.settings.retryTimeoutMs ? lost.names : []
+    const { retryTimeoutMs, loopWaitMs } = this.#c.memory.settings
+    return lost && elapsedMs(lost.at, this.#c.clock.now()) < retryTimeoutMs + loopWaitMs ? lost.names : []
   }
 
   /**
@@ -161,7 +153,7 @@ export class PrimarySide {
   async adoptEarlierLease(): Promise<void> {
     const left = await this.#c.guard.inherit()
     if (!left) return
-    // This epoch exists only to be disarmed, so it needs no version of the leader key and no measurements. An agent before 5.1 has left no terms.
+    // This epoch exists only to be disarmed, so it needs no version of the leader key and no measurements.
     this.#epoch = new Epoch(this.#c, left.terms ?? { voters: [], nonVoters: [], timeoutMs: RETRY_MS }, null, () => {})
     this.#endsBecause = 'the agent was restarted'
     void this.#run()
@@ -169,8 +161,6 @@ export class PrimarySide {
 
   /** Runs after each cycle, because settings, members or the version of the leader key may have changed. */
   afterCycle(): void {
-    this.#isUsefulnessCheckDue = true
-    if (this.#isFailoverFutile) this.#retry.wake()
     if (this.#isRunning) this.#checkNow()
     else this.begin()
   }
@@ -237,9 +227,8 @@ export class PrimarySide {
       // After a failed attempt to arm, or an epoch that ended within seconds, the next attempt waits, and each time longer. A sleep of 1 ms only
       // yields.
       const hasLasted = elapsedMs(begunAt, clock.now()) > 2 * RETRY_MS
-      if (this.#isFailoverFutile) await this.#retry.sleep(this.#isUsefulnessCheckDue ? 1 : FUTILE_RETRY_MS)
-      else await this.#retry.sleep(hasLasted ? 1 : pauseMs)
-      pauseMs = hasLasted || this.#isFailoverFutile ? RETRY_MS : Math.min(2 * pauseMs, RETRY_MAX_MS)
+      await this.#retry.sleep(hasLasted ? 1 : pauseMs)
+      pauseMs = hasLasted ? RETRY_MS : Math.min(2 * pauseMs, RETRY_MAX_MS)
     }
     this.#isRunning = false
   }
@@ -252,7 +241,6 @@ export class PrimarySide {
     const { signal, memory } = this.#c
     if (memory.settings.peerLeaseMs === null) return
     this.#endsBecause = null
-    this.#isFailoverFutile = false
     const epoch = await this.#arm(enrolledTimeoutMs(memory.settings.peerLeaseMs))
     if (typeof epoch === 'string') return this.#publish({ armed: false, reason: epoch })
     // The guard's start took a moment, in which the cycle may have asked for a disarm.
@@ -279,17 +267,17 @@ export class PrimarySide {
    * 1. checks whether the epoch has to end,
    * 2. chooses between the short and the default timeout, and sends the heartbeat,
    * 3. publishes the state, and
-   * 4. starts the side work that is due: the guard's echo sessions, the check whether a failover would help, invitations, and timing the guard.
+   * 4. starts the side work that is due: the guard's echo sessions, invitations, and timing the guard.
    */
   async #renew(epoch: Epoch, wantedMs: number): Promise<void> {
-    const { clock, signal, memory, log } = this.#c
+    const { clock, signal, memory } = this.#c
     const { intervalMs } = peerTiming(wantedMs)
     const begunAt = clock.now()
     this.#evidence.setHeartbeatInterval(intervalMs, begunAt)
     // If this host leads Raft and is lost, a revocation would wait longer for Raft's election than for the short timeout. So Raft's leadership
     // is handed on to another voter as soon as the primary begins to measure the silences.
     if (isShortTimeout(wantedMs)) void this.#c.transferRaftLeadership?.()
-    let [invitedAt, sentAt, missedHeartbeatAt] = [begunAt, begunAt, LONG_AGO]
+    let [inviteAt, sentAt, missedHeartbeatAt] = [later(begunAt, 2 * RETRY_MS), begunAt, LONG_AGO]
     this.#fullCheckAt = LONG_AGO
     while (!signal.aborted && memory.settings.peerLeaseMs === wantedMs) {
       const now = clock.now()
@@ -304,7 +292,9 @@ export class PrimarySide {
       this.#endsBecause ??=
         (isFullCheck ? this.#whyNotArm() : null) ?? this.#whyEpochMustEnd(epoch, isFullCheck, isSilenceExcused)
       if (this.#endsBecause !== null) return
-      const shortTimeoutObstacle = this.#whyNoShortTimeout(wantedMs, epoch, elapsedMs(begunAt, now))
+      const shortTimeoutObstacle = isShortTimeout(wantedMs)
+        ? this.#evidence.obstacle(wantedMs, epoch, elapsedMs(begunAt, now), now)
+        : null
       const timeoutMs = shortTimeoutObstacle === null ? wantedMs : epoch.enrolledMs
       const isChange = timeoutMs !== epoch.announcedTimeoutMs
       epoch.sendHeartbeat(timeoutMs)
@@ -312,48 +302,15 @@ export class PrimarySide {
       if (isFullCheck) this.#fullCheckAt = now
       if (isFullCheck || isChange) this.#publish(armedState(epoch.terms, shortTimeoutObstacle, epoch.echoFailure))
       epoch.keepEchoSessionsOpen(this.#others())
-      epoch.updateMembers(this.#others())
-      if (this.#isUsefulnessCheckDue && !this.#isCheckingUsefulness)
-        this.#endIfFailoverCannotHelp(epoch).catch((error: unknown) => log.error('Unexpected exception', error))
-      if (elapsedMs(invitedAt, now) >= 2 * RETRY_MS) {
-        invitedAt = now
+      epoch.recordCluster(this.#others(), memory.store.lockedView)
+      // A returning member should vote before it streams, because a host that is lost between two epochs costs `ttl`.
+      if (now >= inviteAt) {
+        inviteAt = later(now, RETRY_MS)
         void this.#inviteOthers(epoch)
       }
       if (isShortTimeout(wantedMs) && elapsedMs(this.#guardTimedAt, now) >= TIME_GUARD_MS) void this.#timeGuard()
       await this.#tick.sleep(Math.min(intervalMs, epoch.timing.intervalMs))
     }
-  }
-
-  /**
-   * Ends the epoch if a failover would no longer help. One such verdict is not enough, because under load a replica may be behind the position
-   * that the cycle has just published, and pass it a moment later.
-   */
-  async #endIfFailoverCannotHelp(epoch: Epoch): Promise<void> {
-    const c = this.#c
-    const ask = async (): Promise<string | null> =>
-      whyFailoverCannotHelp(
-        c,
-        epoch.voters,
-        await askReplicas(c, this.#candidatesToEnroll(this.#others()), peerTiming(epoch.enrolledMs).silenceMs),
-      )
-    this.#isUsefulnessCheckDue = false
-    this.#isCheckingUsefulness = true
-    try {
-      if ((await ask()) === null) return
-      await c.clock.sleep(RETRY_MS, c.signal)
-      const because = this.#epoch === epoch ? await ask() : null
-      if (this.#epoch === epoch) this.#endsBecause ??= because
-    } finally {
-      this.#isCheckingUsefulness = false
-    }
-  }
-
-  /** Why a configured timeout below 1 s cannot be used now. It is `null` if it can, or if the configured timeout is not that short. */
-  #whyNoShortTimeout(wantedMs: number, epoch: Epoch, armedMs: number): string | null {
-    if (!isShortTimeout(wantedMs)) return null
-    return (
-      subsecondTimeoutObstacle(this.#others()) ?? this.#evidence.obstacle(wantedMs, epoch, armedMs, this.#c.clock.now())
-    )
   }
 
   /**
@@ -363,27 +320,14 @@ export class PrimarySide {
   async #arm(timeoutMs: number): Promise<Epoch | string> {
     const c = this.#c
     const others = this.#others()
-    const candidates = this.#candidatesToEnroll(others)
-    this.#isUsefulnessCheckDue = false
-    const [{ voters: enrolled, refusals }, heard] = await Promise.all([
-      this.#enroll(candidates, timeoutMs),
-      askReplicas(c, candidates, peerTiming(timeoutMs).roundTripMs),
-    ])
+    // A former leader is left out until it has answered an invitation. From then on it must be included, because its answer ends the running epoch.
+    const uninvited = others.filter(({ name }) => !this.#invited.has(name))
+    const candidates = withoutFormerLeader(this.#candidates(), uninvited)
+    const { voters: enrolled, refusals } = await this.#enroll(candidates, timeoutMs)
     const voters = votersAmong(enrolled)
     this.#forgetLostVoters(voters)
     if (this.#isStillStarved()) return STARVED
-    if (!others.some((member) => mayBePromoted(member) && voters.some(({ name }) => name === member.name)))
-      return `no replica that may be promoted is a voter (${refusals.join('; ')})`
-    const futile = whyFailoverCannotHelp(c, enrolled, heard)
-    this.#isFailoverFutile = futile !== null
-    // The members that were left out are invited meanwhile, so that the next attempt can enroll one that has returned.
-    if (futile !== null) {
-      void this.#invite(
-        this.#candidates().filter((one) => !candidates.some(({ name }) => name === one.name)),
-        timeoutMs,
-      )
-      return futile
-    }
+    if (voters.length === 0) return `no replica is a voter${refusals.length > 0 ? ` (${refusals.join('; ')})` : ''}`
     // The leader key is rewritten first. Some DCSs let the voters delete it by its version only after such a rewrite. It also shows that a later
     // disarm, which may need a rewrite, is possible.
     const lock = await withDcsBudget(c, (budget) => c.lock.rewriteLock(c.lock.ownLockVersion(), budget))
@@ -401,17 +345,6 @@ export class PrimarySide {
     if (failure === null) return epoch
     this.#forgetEpoch()
     return `the lease guard does not start: ${failure}`
-  }
-
-  /**
-   * The members to enroll in a new epoch. A former leader is left out until it has answered an invitation to vote. From then on it must be included,
-   * because a member that answers an invitation ends the running epoch in order to join the next one.
-   */
-  #candidatesToEnroll(others: readonly Member[]): readonly Candidate[] {
-    return withoutFormerLeader(
-      this.#candidates(),
-      others.filter(({ name }) => !this.#invited.has(name)),
-    )
   }
 
   #enroll(candidates: readonly Candidate[], timeoutMs: number): Promise<Enrollment> {
@@ -459,15 +392,9 @@ export class PrimarySide {
     const missing = this.#candidates()
       .filter(({ name }) => !epoch.voters.some((voter) => voter.name === name))
       .filter((one) => !isWitness(one) || hasRoomForWitness(epoch.voters))
-    const joined = await this.#invite(missing, epoch.enrolledMs)
-    if (joined && this.#epoch === epoch) this.#endsBecause ??= `${joined.name} is being added to the voters`
-  }
-
-  /** @returns a member that has answered */
-  async #invite(missing: readonly Candidate[], timeoutMs: number): Promise<Voter | undefined> {
-    const [joined] = (await this.#enroll(missing, timeoutMs)).voters
+    const [joined] = (await this.#enroll(missing, epoch.enrolledMs)).voters
     if (joined) this.#invited.add(joined.name)
-    return joined
+    if (joined && this.#epoch === epoch) this.#endsBecause ??= `${joined.name} is being added to the voters`
   }
 
   /** Disarms the epoch and releases the server from the guard. If the leader key is lost or a successor may exist, it kills the server instead. */
@@ -475,10 +402,13 @@ export class PrimarySide {
     const c = this.#c
     const because = this.#endsBecause ?? 'the agent is stopping'
     this.#publish({ armed: false, reason: because })
+    const { lostVoters } = this
     // `end` is `null` if the agent is exiting, and `lost` if the voters may have revoked the leader key.
     const end = await epoch.disarm()
     if (end === null) return
     const hasExpired = c.guard.hasExpired()
+    // The cycle can act on a lost standby only from now on, however long the DCS was away.
+    if (lostVoters.length > 0) this.#lostVoters = { names: lostVoters, at: c.clock.now() }
     const reportAwaited = (who: string | null): void => {
       this.#awaitedMembers = who
       // A cycle that waits for the disarm is let go on, because it has to renew the leader key meanwhile.

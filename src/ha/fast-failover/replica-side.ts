@@ -6,6 +6,7 @@
  * start beside the first. So each acknowledged heartbeat is a promise to wait, and a revocation needs the consent of so many voters that the rest
  * cannot renew the peer lease. Each such lease is an epoch, and a voter recognizes it by the ticket that it gave the primary when it enrolled.
  * To give the lease up (disarm), the primary asks its voters to release it, or rewrites the leader key.
+ * A voter asks for consents, and gives its own, only while a failover would help (outlook.ts). Until then a primary that returns can resume.
  *
  * Invariant: a voter consents only after its promise has ended, and deletes only the version of the leader key that a heartbeat has named.
  */
@@ -20,8 +21,8 @@ import { cappedCycleWaitMs } from '../waiting.ts'
 import { journalAction, journalSeen } from '../world.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
 import { EchoWatch } from './echo-watch.ts'
-import { isWitness } from './enrollment.ts'
 import { FenceCheck } from './fence-check.ts'
+import { Outlook } from './outlook.ts'
 import { fencedLeader, type Revocation, revocationOf } from './revocation.ts'
 import { AGENT_RESTART_MS, DCS_REPEAT_MS, DCS_RESTORE_MIN_MS, echoesEndMs, GUARD_SHARE, peerTiming } from './timing.ts'
 import { judgeRequest, mayBeOutvoted, newVote, type Vote, voteAfterEcho } from './vote.ts'
@@ -35,10 +36,9 @@ const NOTICE_MS = 250
 const LEAVING_REPEAT_MS = 50
 /** While an echo of the primary's guard may still hold the lease, the voter checks at this interval whether that has been ruled out. */
 const ECHO_POLL_MS = 25
-/** The voter prepares for the leader race this long before its promise ends, if the other voters are near. */
-const PREPARE_RACE_MS = 150
 /** After this share of the timeout without a heartbeat, two heartbeats in a row are missing. */
 const SILENT_SHARE = 0.45
+const NOT_FOLLOWED = 'the sender is not the leader that this member follows'
 
 /** A replica's part: it votes, and revokes the leader key when too few voters hear the primary to renew its lease. */
 export class ReplicaSide {
@@ -57,10 +57,7 @@ export class ReplicaSide {
   /** Watches the queries (echoes) by which the primary's lease guard can renew the lease while its agent is silent. */
   #echoWatch: EchoWatch | null = null
   #consentedAt: Instant = LONG_AGO
-  /**
-   * When `#extendRevokeWindow` last restarted the time in which this voter may revoke the leader key. It is set only with a DCS that cannot be
-   * restored.
-   */
+  /** When `#extendRevokeWindow` last restarted the time in which this voter may revoke the leader key. */
   #revokeWindowRenewedAt: Instant = LONG_AGO
   #noEnrollmentUntil: Instant = LONG_AGO
   /** The ticket of the last epoch whose primary has asked for its release. */
@@ -117,6 +114,10 @@ export class ReplicaSide {
     // `vote` is this voter's state after the request, or the reason for a refusal.
     const vote = request.kind === 'enroll' ? this.#enroll(request) : judgeRequest(this.#vote, request, clock.now())
     if (typeof vote === 'string') return { kind: 'refused', reason: vote }
+    // A vote that was never needed outlives the leader key's expiry, and must not then let a primary go on whose machine was paused.
+    const { owner } = this.#c.memory.store
+    if ((request.kind === 'heartbeat' || request.kind === 'release') && owner && owner !== vote.leader)
+      return { kind: 'refused', reason: NOT_FOLLOWED }
     if (request.kind === 'consent' && this.#fenceCheck?.showsLife)
       return { kind: 'refused', reason: "the primary's PostgreSQL still answers this member, or sends it WAL" }
     if (request.kind === 'consent' && this.#echoWatch?.mayHoldLease(vote))
@@ -198,7 +199,6 @@ export class ReplicaSide {
     const url = memory.store.lockedView && memberNamed(memory.store.lockedView, leader)?.data.apiUrl
     const deadline = later(promisedUntil, silenceMs)
     if (clock.now() >= deadline) return
-    // A primary of an earlier version does not know the message `leaving`. It asks to be released when it misses the acknowledgements.
     while (!signal.aborted && this.#releaseAskedTicket !== ticket) {
       if (clock.now() >= deadline) return log.warning(`Fast failover: ${leader} has not taken the release of this vote`)
       const answer = url
@@ -214,47 +214,61 @@ export class ReplicaSide {
     const { memory, clock, newTicket, name } = this.#c
     if (memory.settings.peerLeaseMs === null) return 'fast_failover is off'
     if (clock.now() < this.#noEnrollmentUntil) return 'its agent is about to stop'
-    if (leader === name || leader !== memory.store.owner) return 'the sender is not the leader that this member follows'
+    if (leader === name || leader !== memory.store.owner) return NOT_FOLLOWED
     return newVote(newTicket(), leader, timeoutMs, clock.now())
   }
 
   /**
    * Watches one epoch until it is released, revoked or replaced. Each heartbeat moves the end of the promise, and each turn of the loop acts by the
    * time to that end:
-   * - Long before it, the voter sleeps. Once two heartbeats are missing, it begins the check of the primary's PostgreSQL.
-   * - Shortly before it, the voter prepares the leader race and probes that server.
+   * - Long before it, the voter sleeps. Once two heartbeats are missing, it begins to check the primary's PostgreSQL, and to judge a failover.
+   * - Shortly before it, the voter probes that server.
    * - After it, the voter only waits if its time to revoke has run out, the cluster is paused, or an echo may still hold the lease.
-   * - Otherwise it tries to revoke the leader key, again and again.
+   * - Otherwise it tries to revoke the leader key whenever a failover would help.
    */
   async #watchHeartbeats(ticket: string): Promise<void> {
-    const { clock, signal, memory } = this.#c
+    const { clock, signal, memory, log } = this.#c
     this.#watchedTicket = ticket
-    while (!signal.aborted && this.#watchedTicket === ticket && this.#revokedTicket !== ticket) {
-      const vote = this.#vote
-      if (vote?.ticket !== ticket || vote.state === 'released' || !vote.heartbeat) return
-      // `overdueMs`, `silentAtMs` and `nextMs` count from the end of the promise, so they are negative before it.
+    let outlook: Outlook | undefined
+    let logged: string | null = null
+    for (let vote = this.#watchedVote(ticket); vote?.heartbeat; vote = this.#watchedVote(ticket)) {
+      // These three count from the end of the promise, so they are negative before it. The probe begins as soon as the guard should have acted, so
+      // that it does not delay the revocation.
       const overdueMs = elapsedMs(vote.promisedUntil, clock.now())
-      if (this.#echoWatch?.mayHoldLease(vote)) this.#extendRevokeWindow(vote)
       const silentAtMs = -vote.timeoutMs * (1 - SILENT_SHARE)
-      if (overdueMs >= silentAtMs && !this.#fenceCheck) this.#beginCheck(vote)
-      const nextMs = overdueMs < silentAtMs ? silentAtMs : -this.#prepareRaceMs(vote)
-      if (overdueMs < nextMs) await clock.sleep(Math.ceil(nextMs - overdueMs), signal)
-      else if (overdueMs < 0) {
-        this.#prepareRace(vote, vote.heartbeat)
-        // The probe begins as soon as the guard should have acted, so that it does not delay the revocation.
-        const probeMs = Math.min(-overdueMs, vote.timeoutMs / GUARD_SHARE)
-        await clock.sleep(Math.ceil(-overdueMs - probeMs), signal)
-        await this.#probe(Math.max(1, Math.ceil(elapsedMs(clock.now(), vote.promisedUntil))))
-      } else if (this.#leftToRevokeMs(vote) <= 0 || memory.settings.paused)
+      const probeAtMs = -vote.timeoutMs / GUARD_SHARE
+      if (this.#echoWatch?.mayHoldLease(vote)) this.#extendRevokeWindow(vote)
+      if (overdueMs < silentAtMs) {
+        await clock.sleep(Math.ceil(silentAtMs - overdueMs), signal)
+        continue
+      }
+      if (outlook === undefined || outlook.dueAt !== vote.promisedUntil) outlook = this.#beginGap(vote)
+      // Heartbeats may return and stop again during a sleep, and that new gap needs attention after `SILENT_SHARE` of the timeout.
+      if (overdueMs < probeAtMs)
+        await clock.sleep(Math.ceil(Math.min(probeAtMs - overdueMs, vote.timeoutMs * SILENT_SHARE)), signal)
+      else if (overdueMs < 0) await this.#probe(Math.ceil(-overdueMs))
+      else if (this.#leftToRevokeMs(vote) <= 0 || memory.settings.paused)
         await this.#waitWithoutRevoking(vote, overdueMs)
       else if (this.#echoWatch?.mayHoldLease(vote)) await clock.sleep(ECHO_POLL_MS, signal)
-      else {
-        if (!this.#fenceCheck?.hasProbed) await this.#probe(PROBE_MS)
-        await this.#tryToRevoke(vote, vote.heartbeat)
-        if (this.#fenceCheck?.showsLife) await this.#probe(DCS_REPEAT_MS)
-        else await clock.sleep(DCS_REPEAT_MS, signal)
+      else if (this.#fenceCheck?.hasProbed === false) await this.#probe(PROBE_MS)
+      else if (this.#fenceCheck?.showsLife) {
+        log.info(`Fast failover: no heartbeat from ${vote.leader}, but its PostgreSQL answers`)
+        await this.#probe(DCS_REPEAT_MS)
+      } else {
+        this.#extendRevokeWindow(vote)
+        const { obstacle } = outlook
+        if (obstacle !== null && obstacle !== logged)
+          log.info(`Fast failover: no heartbeat from ${vote.leader}, but a failover would not help now: ${obstacle}`)
+        logged = obstacle
+        await (obstacle === null ? this.#tryToRevoke(vote, vote.heartbeat) : outlook.awaitHelpful(DCS_REPEAT_MS))
       }
     }
+  }
+
+  /** The vote of this epoch, until the epoch is released, revoked or replaced. */
+  #watchedVote(ticket: string): Vote | null {
+    const isWatched = !this.#c.signal.aborted && this.#watchedTicket === ticket && this.#revokedTicket !== ticket
+    return isWatched && this.#vote?.ticket === ticket && this.#vote.state !== 'released' ? this.#vote : null
   }
 
   /**
@@ -268,34 +282,24 @@ export class ReplicaSide {
     return mayBeAsked && this.#fenceCheck?.showsLife ? this.#probe(DCS_REPEAT_MS) : clock.sleep(DCS_REPEAT_MS, signal)
   }
 
-  /** Begins the check of the silent primary's PostgreSQL. A first query measures how long an answer takes while the lease still runs. */
-  #beginCheck({ leader, promisedUntil }: Vote): void {
+  /** Begins to check the silent primary's PostgreSQL, and to judge a failover. A first query measures an answer while the lease still runs. */
+  #beginGap(vote: Vote): Outlook {
+    const { leader, promisedUntil, ticket } = vote
     const { lockedView } = this.#c.memory.store
     const primary = lockedView && memberNamed(lockedView, leader)
     this.#lastFenceCheck = primary && new FenceCheck(this.#c, primary, promisedUntil)
     void this.#lastFenceCheck?.measure()
+    const outlook = new Outlook(this.#c, vote)
+    void outlook.watch(
+      () => this.#watchedVote(ticket)?.promisedUntil === promisedUntil && this.#leftToRevokeMs(vote) > 0,
+      (sentAt) => this.#extendRevokeWindow(vote, sentAt),
+    )
+    return outlook
   }
 
   /** Probes the old primary's PostgreSQL for this long, or only waits if there is no check. */
   #probe(forMs: number): Promise<void> {
     return this.#fenceCheck?.probe(forMs) ?? this.#c.clock.sleep(forMs, this.#c.signal)
-  }
-
-  /** Opens the connections that the consents and the leader race use. A TLS handshake costs more than their questions. */
-  #prepareRace(vote: Vote, { voters }: Heartbeat): void {
-    const { clock, signal, peers } = this.#c
-    const others = voters
-      .filter((voter) => voter.ticket !== vote.ticket && !isWitness(voter))
-      .map(({ name, url }) => ({ name, apiUrl: url }))
-    void withBudget(clock, this.#prepareRaceMs(vote), signal, (budget) => peers.statuses(others, budget))
-  }
-
-  /**
-   * How long before the end of the promise the race is prepared. `#watchHeartbeats` sleeps from then until that end, and heartbeats may return and
-   * stop again meanwhile. So the time is capped at `SILENT_SHARE` of the timeout, after which such a new gap needs attention.
-   */
-  #prepareRaceMs({ timeoutMs }: Vote): number {
-    return Math.min(withDistance(PREPARE_RACE_MS, 'request', this.#c.peers), timeoutMs * SILENT_SHARE)
   }
 
   /** How much longer this voter may delete the leader key. `revocableFrom` is normally the end of its promise. */
@@ -306,30 +310,29 @@ export class ReplicaSide {
   }
 
   /**
-   * Extends the time in which this voter may revoke the leader key, so that it can outlast a slow election within the DCS. That is safe only with a
-   * DCS that cannot be restored, which never shows an old version of the key again. A voter whose time has already run out, as after a stall, gets
-   * no extension.
+   * Extends the time in which this voter may revoke the leader key, so that it can wait for a member's return or an election within the DCS. That is
+   * safe only if the DCS has not been restored, which could bring back an old version of the key. So either the DCS cannot be restored, or it has
+   * answered before the time ran out, which leaves no room for a restore. A voter whose time has run out, as after a stall, gets no extension.
+   * @param readSentAt when a read was sent that the DCS has just answered
    */
-  #extendRevokeWindow(vote: Vote): void {
+  #extendRevokeWindow(vote: Vote, readSentAt: Instant = LONG_AGO): void {
     const { clock, memory, isDcsRestorable } = this.#c
     const mayKeyLive = elapsedMs(vote.promisedUntil, clock.now()) < memory.settings.ttlMs
-    if (!isDcsRestorable && mayKeyLive && this.#leftToRevokeMs(vote) > 0) this.#revokeWindowRenewedAt = clock.now()
+    const at = isDcsRestorable ? readSentAt : clock.now()
+    if (mayKeyLive && this.#leftToRevokeMs(vote) > 0 && at > this.#revokeWindowRenewedAt)
+      this.#revokeWindowRenewedAt = at
   }
 
-  /**
-   * Asks the other voters for their consent, and revokes the leader key if enough give it. The heartbeat says how many consents are needed, including
-   * this voter's own. A primary of an earlier release sends no number, and all voters must then consent.
-   */
+  /** Asks the other voters for their consent, and revokes the leader key if enough give it. Returns when the next attempt is due. */
   async #tryToRevoke(vote: Vote, heartbeat: Heartbeat): Promise<void> {
-    if (this.#fenceCheck?.showsLife)
-      return this.#c.log.info(`Fast failover: no heartbeat from ${vote.leader}, but its PostgreSQL answers`)
-    this.#extendRevokeWindow(vote)
-    const needed = (heartbeat.consents ?? heartbeat.voters.length) - 1
+    const needed = heartbeat.consents - 1
     const others = await this.#askOthers(vote, heartbeat, 'consent', needed)
-    if (others.length < needed) return
     // This voter consents last, because a consent is final. If it alone has lost the primary for a moment, it can go on acknowledging.
-    if (this.receive({ kind: 'consent', ticket: vote.ticket }).kind === 'granted')
+    if (others.length >= needed && this.receive({ kind: 'consent', ticket: vote.ticket }).kind === 'granted')
       void this.#revoke(vote, heartbeat, [this.#c.name, ...others])
+    await (this.#fenceCheck?.showsLife
+      ? this.#probe(DCS_REPEAT_MS)
+      : this.#c.clock.sleep(DCS_REPEAT_MS, this.#c.signal))
   }
 
   /**

@@ -25,6 +25,7 @@ const beat = (sequence: number): Heartbeat => ({
   sequence,
   lock: version('7'),
   voters: [VOTER],
+  consents: 1,
 })
 const granted = (result: Vote | string): Vote => (typeof result === 'string' ? assert.fail(result) : result)
 const refusal = (result: object | string): string => (typeof result === 'string' ? result : 'granted')
@@ -113,11 +114,8 @@ test('each reason why fast failover cannot be armed gets its own message, some w
     [{ isRunningPrimary: false }, /not running as a primary/],
     [{ action: 'restart' }, /restart in progress/],
     [{ localObstacle: 'no lease guard' }, /no lease guard/],
-    [{ others: [...others, member('c', { version: '4.1.0' })] }, /^c runs Patroni or an older Matriarch.*upgrade it$/],
-    [
-      { others: [member('b', { fast_failover: {}, tags: { nofailover: true } })] },
-      /no running replica may be promoted; start or add one/,
-    ],
+    [{ others: [...others, member('c', { version: '4.1.0' })] }, /^c runs Patroni, .*migrate it$/],
+    [{ others: [] }, /no replica; start or add one/],
   ]
   for (const [changes, reason] of cases) assert.match(armingObstacle({ ...facts, ...changes }) ?? '', reason)
 })

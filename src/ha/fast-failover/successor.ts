@@ -11,23 +11,22 @@ import { elapsedMs } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
+import { isOlder } from '../leadership/facts/dcs-trust.ts'
 import { addressesOf } from '../leadership/facts/known-members.ts'
+import { isLeader } from '../lease/lease.ts'
 import { recordMemberTimelines } from '../view-loading.ts'
+import { withDcsBudget } from '../world.ts'
 import type { PeerLeaseContext } from './context.ts'
 import { isWitness } from './enrollment.ts'
 import type { Epoch } from './epoch.ts'
 import { DCS_REPEAT_MS, DCS_RESTORE_MIN_MS } from './timing.ts'
 
-type Scope = Pick<
-  PeerLeaseContext,
-  'name' | 'clock' | 'signal' | 'memory' | 'dcs' | 'peers' | 'guard' | 'postgres' | 'log' | 'isDcsRestorable'
->
-
 /**
  * Whether another member may have been promoted during the suspension. Usually the members are asked once, and silence counts as no.
  *
- * If the suspension was long enough for a failover and a restore of the DCS, every known member must answer that it was not promoted. A successful
- * disarm does not prove that, because the leader key may have been deleted by hand rather than revoked by the voters.
+ * If the suspension was long enough for a failover and a restore of the DCS, and `isUnrestored` does not speak against one, every known
+ * member must answer that it was not promoted. A successful disarm does not prove that,
+ * because the leader key may have been deleted by hand rather than revoked by the voters.
  *
  * Without all answers this member keeps asking for `ttl`, and then assumes a successor. Any restore came before this wait, and a successor cannot
  * have renewed its lease since, so that lease has expired when the wait ends. The wait therefore goes on even if the guard kills the server
@@ -35,20 +34,22 @@ type Scope = Pick<
  * @param reportAwaited is called in each round with the members whose answer is missing, or with `null`
  */
 export async function mayHaveSuccessor(
-  c: Scope,
+  c: PeerLeaseContext,
   epoch: Epoch,
   reportAwaited: (who: string | null) => void,
 ): Promise<boolean> {
   const { guard, postgres, clock, signal, log } = c
   // An inherited epoch is that of an earlier agent on this host. While no agent ran, any kind of DCS may have been restored.
   const mayBeRestored = c.isDcsRestorable || epoch.isInherited
-  const needsProof = mayBeRestored && guard.expiredForMs() > DCS_RESTORE_MIN_MS && postgres.isAlive()
+  const wasLong = mayBeRestored && guard.expiredForMs() > DCS_RESTORE_MIN_MS && postgres.isAlive()
   const askingSince = clock.now()
+  let needsNoProof = wasLong ? null : true
   for (let round = 0; ; round++) {
+    needsNoProof ??= await isUnrestored(c, epoch)
     const { hasSuccessor, silent, areAllKnown } = await askMembers(c, epoch)
     reportAwaited(null)
     if (hasSuccessor) return true
-    if (!needsProof) return false
+    if (needsNoProof) return false
     // No member was promoted. But the leader key of an inherited epoch may have been lost during the wait, so its disarm must succeed once more.
     if (areAllKnown && silent.length === 0) return epoch.isInherited && (await epoch.disarmAgain()) !== 'disarmed'
     if (signal.aborted || elapsedMs(askingSince, clock.now()) > c.memory.settings.ttlMs) return true
@@ -60,6 +61,21 @@ export async function mayHaveSuccessor(
     reportAwaited(who)
     await clock.sleep(DCS_REPEAT_MS, signal)
   }
+}
+
+/**
+ * Whether the DCS is as recent as this agent last saw it before the suspension, and the primary's own lease in it still runs. A silent member is then
+ * no reason to wait: its loss is what usually causes a suspension while the DCS stalls. This misses only the restore, within that lease, of a snapshot
+ * from after the last change that this agent saw.
+ * @returns `null` if the DCS does not answer
+ */
+async function isUnrestored(c: PeerLeaseContext, { lastView: last }: Epoch): Promise<boolean | null> {
+  if (!last?.status.version || !isLeader(c)) return false
+  const read = await withDcsBudget(c, (budget) => c.lock.latestView(budget))
+  if (read.kind !== 'done') return null
+  const { status, sync } = read.value
+  const isRolledBack = isOlder(status.version, last.status.version) || isOlder(sync.version, last.sync.version)
+  return status.version !== null && status.lastLsn >= last.status.lastLsn && !isRolledBack && isLeader(c)
 }
 
 interface Answers {
@@ -74,7 +90,7 @@ interface Answers {
   readonly areAllKnown: boolean
 }
 
-async function askMembers(c: Scope, { terms: { voters, nonVoters }, timing }: Epoch): Promise<Answers> {
+async function askMembers(c: PeerLeaseContext, { terms: { voters, nonVoters }, timing }: Epoch): Promise<Answers> {
   const { name, clock, signal } = c
   // `lockedView` is the last view of the DCS that had a leader. An agent that has just started has none, so it reads the DCS here.
   const freshRead = c.memory.store.lockedView

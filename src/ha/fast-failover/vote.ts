@@ -70,12 +70,9 @@ export function voteAfterEcho(vote: Vote, since: Instant | null, now: Instant): 
   return { ...vote, timeoutMs: enrolledMs, promisedUntil: later(now, enrolledMs), revocableFrom }
 }
 
-/**
- * Whether the other voters are enough to revoke the leader key without this one. `consents` is the number that a revocation needs. A primary of an
- * earlier release sends none, and then all voters must consent.
- */
+/** Whether the other voters are enough to revoke the leader key without this one. `consents` is the number that a revocation needs. */
 export function mayBeOutvoted({ heartbeat }: Vote): boolean {
-  return heartbeat?.consents !== undefined && heartbeat.consents < heartbeat.voters.length
+  return heartbeat !== null && heartbeat.consents < heartbeat.voters.length
 }
 
 const CONSENTED = 'this member has consented to revoke the lease'

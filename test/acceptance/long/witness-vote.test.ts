@@ -52,9 +52,13 @@ told(
     const [first = assert.fail(), second = assert.fail()] = replicasOf(primary)
     await cluster.store.leadFrom?.(first.config)
     for (const lost of [first, second]) lost.freezeHost()
-    // Three of five are left, so the Raft group could not elect anyone without the primary.
-    await until('fast failover is disarmed', LIMIT_MS, () =>
-      /not armed: .*the Raft group would lose its quorum/.test(primary.logSince()),
+    await until('it is armed with the last replica', LIMIT_MS, () =>
+      /Fast failover is armed, voters: n\d and the witness/.test(
+        primary
+          .logSince()
+          .match(/Fast failover is .*/g)
+          ?.at(-1) ?? '',
+      ),
     )
     await sleep(TIMEOUT_MS)
     await primary.sql('CREATE TABLE goes_on ()')

@@ -89,12 +89,10 @@ const RECOVERS: Readonly<Record<string, Crash>> = {
   'in strict mode with one standby': {
     members: ['a', 'b'],
     config: { synchronous_mode_strict: true },
-    staysUnarmed: true,
   },
   'without pg_rewind': { options: { rewind: false } },
   'without a synchronous standby': {
     tags: { a: { nosync: true }, b: { nosync: true }, c: { nosync: true } },
-    staysUnarmed: true,
   },
   'while a member is being rewound': { before: withMember({ state: 'stopped', role: 'demoted' }) },
   'while a member waits for its rewind': { before: withMember({ state: 'running', role: 'replica' }) },

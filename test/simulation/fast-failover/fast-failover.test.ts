@@ -363,6 +363,7 @@ test('after a fast failover, restoring an older DCS snapshot does not resume the
       await stage.run(20_000)
       const { leader: old, world } = stage
       const snapshot = new Map(world.store.tree.keys)
+      await stage.run(21_000)
       const healReplicas = cutFrom(stage, old, replicaNames(stage))
       const healDcs = cutFrom(stage, old, [STORE])
       await replaced(stage, old)
@@ -375,17 +376,14 @@ test('after a fast failover, restoring an older DCS snapshot does not resume the
     },
   }))
 
-test('a primary that was suspended during an 8 s outage does not resume when only the DCS is back, but does once it reaches the replicas', () =>
+test('a primary that was suspended during an 8 s outage resumes when the DCS is back, although it still reaches no replica', () =>
   assertClean({
     async play(stage) {
       await stage.run(20_000)
       const { leader, standbys, world } = stage
       const { postmaster } = leader.server
-      const ends = standbys.map(({ name }) => isolate(world, name))
+      for (const { name } of standbys) isolate(world, name)
       await during(stage, 8000, cutFrom(stage, leader, [STORE]))
-      await stage.run(2000)
-      stage.expect(world.singleWriter.writers().length === 0, 'the DCS alone does not resume it')
-      for (const end of ends) end()
       await stage.until('it resumes', () => world.singleWriter.writers()[0]?.postmaster === postmaster, 2500)
     },
   }))
@@ -427,7 +425,7 @@ test('an unreachable synchronous standby for which there is no replacement block
     { members: ['a', 'b'], config: { synchronous_mode: true } },
     { members: ['a', 'b'], config: { synchronous_mode: 'quorum' } },
     { members: ['a', 'b', 'c'], config: { synchronous_mode: true, synchronous_node_count: 2 } },
-    { members: ['a', 'b'], config: { synchronous_mode: true, synchronous_mode_strict: true }, staysUnarmed: true },
+    { members: ['a', 'b'], config: { synchronous_mode: true, synchronous_mode_strict: true } },
   ]
   for (const cluster of clusters) {
     const play: Incident['play'] = async (stage) => {
@@ -472,7 +470,7 @@ const OBSTACLES: Readonly<Record<string, (stage: Stage) => void>> = {
     for (const name of replicaNames(stage))
       stage.world.network.degrade(name, stage.leader.name, { delayMs: 510, loss: 0 })
   },
-  'runs Patroni or an older Matriarch': ({ standbys }) => {
+  'runs Patroni': ({ standbys }) => {
     for (const { agent } of standbys) if (agent) agent.fastFailover.state = () => null
   },
   'the lease guard does not start: it is of an older release': (stage) => {

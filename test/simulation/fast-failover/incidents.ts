@@ -5,10 +5,7 @@ import { STORE } from '../store/service.ts'
 import type { Host } from '../world/host.ts'
 import { WITNESS } from '../world/witness.ts'
 
-export interface Incident extends Pick<Scenario, 'members' | 'config' | 'options' | 'tags' | 'filters' | 'play'> {
-  /** Commits would not resume without the primary, so it must not arm. */
-  readonly staysUnarmed?: boolean
-}
+export type Incident = Pick<Scenario, 'members' | 'config' | 'options' | 'tags' | 'filters' | 'play'>
 
 /** The voters of the primary; none where it is not armed. */
 export function votersOf({ primary }: Stage): readonly string[] {
@@ -38,9 +35,7 @@ export async function playArmed(incident: Incident, seed = 'fast failover'): Pro
     guard: { name: 'the peer lease', out: {} },
     config: { ttl: 30, loop_wait: 10, retry_timeout: 10, fast_failover: true, ...incident.config },
     async play(stage) {
-      if (incident.staysUnarmed)
-        stage.expect(!(await stage.world.until(() => votersOf(stage).length > 0, 20_000)), 'it is not armed')
-      else await stage.until('it is armed', () => hasConfiguredTimeout(stage))
+      await stage.until('it is armed', () => hasConfiguredTimeout(stage))
       if (incident.options?.witness) await stage.until('the witness votes', () => doesWitnessVote(stage))
       await stage.run(3000)
       await incident.play(stage)

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Heartbeat } from '../../../src/cluster/keys/peer-lease.ts'
 import { Rng } from '../engine/random.ts'
 import { crashHost } from '../faults/processes.ts'
 import { isolate } from '../faults/wires.ts'
@@ -52,25 +51,6 @@ test('the loss of two voters of four neither suspends nor replaces the primary',
       endOutage()
       await stage.until('it is armed with the other two', () => votersOf(stage).length === 2)
       stage.expect(stage.primary === leader && leader.peerGuard.suspensions === 0, 'it was never suspended')
-    },
-  }))
-
-test('if the primary runs an earlier release, which renews its peer lease with a single voter, three of four voters cannot revoke its leader key', () =>
-  assertClean({
-    async play(stage) {
-      const { leader: old, standbys, world } = stage
-      for (const { agent } of standbys) {
-        const { fastFailover } = agent ?? assert.fail()
-        const receive = fastFailover.receive.bind(fastFailover)
-        fastFailover.receive = (request) => {
-          const { consents: _, ...earlier } = request as Heartbeat
-          return receive(earlier)
-        }
-      }
-      await stage.run(1000)
-      for (const host of [old, ...standbys.slice(3)]) crashHost(world, host)
-      await stage.run(15_000)
-      stage.expect(stage.holder === old.name, 'the leader key is not revoked')
     },
   }))
 

@@ -57,8 +57,8 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
     'isolatedInFallback',
     [
       `${HERE}/primary-side.js`,
-      '#enroll(candidates, timeoutMs),',
-      '#enroll(candidates, c.memory.settings.peerLeaseMs),',
+      'await this.#enroll(candidates, timeoutMs)',
+      'await this.#enroll(candidates, c.memory.settings.peerLeaseMs)',
     ],
   ],
   [
@@ -79,7 +79,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
   [
     'the consent of a single voter is enough to revoke the leader key',
     'oneVoterLeft',
-    [`${HERE}/replica-side.js`, 'others.length < needed', 'false'],
+    [`${HERE}/replica-side.js`, 'others.length >= needed', 'true'],
   ],
   [
     'the acknowledgement of one voter of four renews the peer lease',
@@ -127,7 +127,7 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
 
 /** These edits remove the extra checks in which members probe each other's servers, because the protocol has to be safe without them. */
 const NO_PROBES: readonly Edit[] = [
-  [`${HERE}/primary-side.js`, 'await mayHaveSuccessor(', 'false && mayHaveSuccessor('],
+  [`${HERE}/primary-side.js`, 'await hasSuccessor(', 'false && hasSuccessor('],
   [`${HERE}/replica-side.js`, 'this.#fenceCheck?.probe(forMs)', 'null'],
   ['src/ha/leadership/rules/race-rules.js', 'if (!witness)', 'if (true)'],
 ]

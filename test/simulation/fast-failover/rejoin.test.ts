@@ -6,7 +6,7 @@ import { LAYOUTS } from '../ordinary/table.ts'
 import { cutFrom, playArmed, votersOf } from './incidents.ts'
 
 for (const isStrict of [false, true])
-  test(`three members on Raft, synchronous_mode_strict ${isStrict}: fast failover is off while a lost primary is away, and on within a second of its return`, async () => {
+  test(`three members on Raft, synchronous_mode_strict ${isStrict}: fast failover stays armed while a lost primary is away, which votes again within a second of its return`, async () => {
     for (const awayMs of [5000, 8000, 45_000, 48_000]) {
       const violations = await playArmed({
         config: { synchronous_mode: 'quorum', synchronous_mode_strict: isStrict },
@@ -17,7 +17,7 @@ for (const isStrict of [false, true])
           crashHost(world, old)
           await stage.until('a replica takes writes', () => stage.primary !== null, 5000)
           await stage.run(awayMs)
-          stage.expect(votersOf(stage).length === 0, 'it is not armed')
+          stage.expect(votersOf(stage).length === 1, 'it is armed')
           bootHost(world, old)
           await stage.settled()
           await stage.until('it is armed', () => votersOf(stage).length === 2, 1000)
@@ -27,7 +27,7 @@ for (const isStrict of [false, true])
     }
   })
 
-test('an unarmed primary that is lost while a member is off or out of its reach is replaced within ttl, if that member is there for the election', async () => {
+test('a primary that is lost while a member is off or out of its reach is replaced long before ttl, if that member is there for the election', async () => {
   for (const isOff of [true, false]) {
     const violations = await playArmed({
       config: { synchronous_mode: 'quorum', synchronous_mode_strict: true },
@@ -39,10 +39,10 @@ test('an unarmed primary that is lost while a member is off or out of its reach 
         if (isOff) crashHost(world, absent)
         else cutFrom(stage, leader, [absent.name])
         await stage.run(45_000)
-        stage.expect(votersOf(stage).length === 0, 'it is not armed')
+        stage.expect(votersOf(stage).length === 1, 'it is armed')
         crashHost(world, leader)
         bootHost(world, absent)
-        stage.expect(await commitsWithin(stage, 32_000), 'commits resume')
+        stage.expect(await commitsWithin(stage, 9000), 'commits resume')
       },
     })
     assert.deepEqual(violations, [], isOff ? 'off' : 'out of reach')

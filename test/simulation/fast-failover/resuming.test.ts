@@ -6,13 +6,11 @@ import { KEYS, memberNamed, viewFromKeys } from '../../../src/cluster/keys/view.
 import { checkPossibility } from '../../../src/cluster/switchover-check.ts'
 import { LONG_AGO } from '../../../src/cluster/time.ts'
 import { printLsn } from '../../../src/cluster/wal/lsn.ts'
-import type { Peers } from '../../../src/ports/peers.ts'
 import { requestSwitchover, setPause } from '../faults/operator.ts'
 import { bootHost, crashHost, killAgent, release } from '../faults/processes.ts'
 import type { Stage } from '../scenario.ts'
 import { STORE } from '../store/service.ts'
 import { REAL_STORES } from '../store/styles.ts'
-import { overriding } from '../world/filters.ts'
 import type { Host } from '../world/host.ts'
 import { WITNESS } from '../world/witness.ts'
 import { cutFrom, FIVE, type Incident, playArmed, replicaNames, restartAgent, votersOf } from './incidents.ts'
@@ -30,19 +28,6 @@ function replaced(stage: Stage, old: Host, limitMs: number): Promise<void> {
   return stage.until('a replica takes writes', () => singleWriter.writers().some((one) => one !== old.server), limitMs)
 }
 
-/** The primary's questions before it arms get answers without a vote. */
-const asOfRelease50 = (peers: Peers): Peers =>
-  overriding(peers, {
-    async statuses(members, budget, log) {
-      const answers = await peers.statuses(members, budget)
-      return answers.map((one) => {
-        if (log !== 'quiet' || one.kind !== 'reachable') return one
-        const { follows: _, ...older } = one
-        return older
-      })
-    },
-  })
-
 /** Requests a manual failover. Unlike after `orderFailover`, the simulator still counts a lost row as a violation. */
 function order({ world }: Stage, { name }: Host): void {
   world.store.tree.put(KEYS.failover, JSON.stringify({ member: name }), null, null)
@@ -58,6 +43,13 @@ async function orderNewcomer(stage: Stage, host: Host): Promise<void> {
   await stage.until('it has read its new key', () => (memory.store.trust.listedSince ?? LONG_AGO) >= returnedAt)
   memory.store = { ...memory.store, trust: { ...memory.store.trust, listedSince: LONG_AGO } }
   order(stage, host)
+}
+
+/** A snapshot that is two cycles old. An agent that has run throughout cannot tell the restore of a newer one from a stall of the DCS. */
+async function olderSnapshot(stage: Stage): Promise<Stage['world']['store']['tree']['keys']> {
+  const snapshot = new Map(stage.world.store.tree.keys)
+  await stage.run(21_000)
+  return snapshot
 }
 
 async function healAfter(stage: Stage, ms: number, ends: readonly (() => void)[]): Promise<void> {
@@ -93,7 +85,7 @@ async function returnToRestoredDcs(
 test("after a failover and a restore of the DCS, the old primary's restarted agent does not resume it if it reaches only one of four replicas", () =>
   assertClean({ members: FIVE, play: (stage) => returnToRestoredDcs(stage, new Map(stage.world.store.tree.keys)) }))
 
-test("after a failover and a restore of the DCS, the old primary's restarted agent does not resume it if the previous agent, of an earlier release, recorded no voters", () =>
+test("after a failover and a restore of the DCS, the old primary's restarted agent does not resume it if the voters that the previous agent recorded cannot be read", () =>
   assertClean({
     members: FIVE,
     play(stage) {
@@ -161,7 +153,7 @@ test('after a restore of the DCS, a suspended primary does not resume without an
       const ends = [cutFrom(stage, other, [old.name])]
       await stage.until('one voter is left', () => votersOf(stage).length === 1)
       await stage.run(3000)
-      const snapshot = new Map(world.store.tree.keys)
+      const snapshot = await olderSnapshot(stage)
       ends.push(cutFrom(stage, other, [voter.name]))
       const heal = cutFrom(stage, old, [voter.name, STORE])
       await stage.until('the key is revoked', () => stage.holder !== old.name)
@@ -287,7 +279,7 @@ test("if the replica's agent has restarted and forgotten the peer lease, its ans
   }))
 
 for (const mode of [false, 'quorum']) {
-  test(`if a network outage suspends the primary and one voter stays down afterwards, a member accepts writes again within 40 s: synchronous_mode ${mode}`, () =>
+  test(`if a network outage suspends the primary and one voter stays down afterwards, it accepts writes again within 3 s: synchronous_mode ${mode}`, () =>
     assertClean({
       config: { synchronous_mode: mode },
       async play(stage) {
@@ -297,7 +289,7 @@ for (const mode of [false, 'quorum']) {
         crashHost(world, lost)
         await stage.run(8000)
         heal()
-        await stage.until('a server takes writes', () => world.singleWriter.writers().length > 0, 40_000)
+        await stage.until('a server takes writes', () => world.singleWriter.writers().includes(leader.server), 3000)
         bootHost(world, lost)
         await stage.settled()
       },
@@ -463,8 +455,6 @@ for (const mode of [true, 'quorum'])
     assertClean({
       members: ['a', 'b', 'c', 'd'],
       config: { ttl: 60, synchronous_mode: mode, synchronous_mode_strict: true },
-      // No failover is in sight in this state, so the primary is armed only because the answers of an older release leave that in doubt.
-      filters: { peers: asOfRelease50 },
       async play(stage) {
         const { leader: old, standbys, world } = stage
         const [voter = assert.fail(), other = assert.fail(), spare = assert.fail()] = standbys
@@ -506,7 +496,7 @@ for (const mode of [false, true, 'quorum']) {
         const [near = assert.fail(), far = assert.fail()] = standbys
         near.tags = { nosync: true, nofailover: true }
         await stage.run(25_000)
-        const snapshot = new Map(world.store.tree.keys)
+        const snapshot = await olderSnapshot(stage)
         const ends = [cutFrom(stage, far, [near.name]), cutFrom(stage, near, [STORE])]
         old.agent?.process.freeze()
         await stage.run(2000)

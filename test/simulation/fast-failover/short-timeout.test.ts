@@ -2,7 +2,7 @@
 // gaps between answered heartbeats ("silences") are short enough. Otherwise the default timeout of 1.5 s is armed.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { KEYS } from '../../../src/cluster/keys/view.ts'
+import { KEYS, viewFromKeys } from '../../../src/cluster/keys/view.ts'
 import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { aborted } from '../../../src/ports/clock.ts'
 import { crashHost } from '../faults/processes.ts'
@@ -22,7 +22,15 @@ import {
 const SHORT = { synchronous_mode: 'quorum', fast_failover_timeout: 0.5 }
 
 async function assertClean(incident: Incident): Promise<void> {
-  const [violation] = await playArmed({ ...incident, config: { ...SHORT, ...incident.config } })
+  const play: Incident['play'] = async (stage) => {
+    // Until then no standby could take over, so no voter would consent.
+    await stage.until(
+      'a standby is synchronous',
+      () => viewFromKeys(stage.world.store.tree.keys).sync.voters.length > 0,
+    )
+    await incident.play(stage)
+  }
+  const [violation] = await playArmed({ ...incident, config: { ...SHORT, ...incident.config }, play })
   if (violation !== undefined) assert.fail(violation)
 }
 
@@ -191,21 +199,12 @@ async function beginTrial(stage: Stage): Promise<void> {
   stage.expect(await stage.world.until(() => fallbackOf(stage) !== null, 15_000, 1), 'the trial begins')
 }
 
-function hideRelease({ standbys: [host] }: Stage): void {
-  const { fastFailover } = host?.agent ?? assert.fail()
-  fastFailover.state = () => ({ armed: false, reason: 'this member is not the leader', short_timeout: true })
-}
-
 const leavesShortTimeout = async (stage: Stage): Promise<void> =>
   stage.expect(await stage.world.until(() => !hasConfiguredTimeout(stage), 30_000, 1), 'the change begins')
 
 /** Ways to change the armed timeout. Each function returns when the change begins, or up to 0.1 s before. */
 const CHANGES: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
   'to the default after a stall of the agent': (stage) => pauseAgent(stage, 280),
-  'to the default because a member runs an older release': (stage) => {
-    hideRelease(stage)
-    return leavesShortTimeout(stage)
-  },
   'to the default because the setting has changed': (stage) => {
     configure(stage, { fast_failover_timeout: 0.6 })
     return leavesShortTimeout(stage)
@@ -371,15 +370,6 @@ test('with a long round trip to the voters, the default timeout is armed, and th
       stage.expect(fallbackOf(stage) === 1.5 && votersOf(stage).length === 2, 'both replicas vote')
       configure(stage, { fast_failover_timeout: advised(stage) })
       await arms(stage, 30_000)
-    },
-  }))
-
-test('if a member runs a release before 5.3, the leader reports that, and the default timeout is armed instead of the short one', () =>
-  assertClean({
-    async play(stage) {
-      hideRelease(stage)
-      await says(stage, new RegExp(`${replicaNames(stage)[0]} runs a release before 5.3,`), 30_000)
-      await failsOverByDefault(stage)
     },
   }))
 

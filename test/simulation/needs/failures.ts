@@ -87,7 +87,7 @@ export const FAILURES: Failures<Ports> = {
     deleteCluster: WRITE,
     close: gives(undefined, 'never'),
   },
-  lock: { ping: READ, rewriteLock: WRITE, revokeLock: WRITE },
+  lock: { ping: READ, latestView: READ, rewriteLock: WRITE, revokeLock: WRITE },
   transferRaftLeadership: gives(undefined, 'never'),
   peers: {
     statuses: { result: (members) => members.map(({ name }) => ({ kind: 'unreachable', name })), hang: 'signal' },

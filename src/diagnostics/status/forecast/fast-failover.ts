@@ -1,10 +1,4 @@
-import {
-  type FastFailoverState,
-  isShortTimeout,
-  PEER_LEASE_MS,
-  parseFastFailoverState,
-  votersText,
-} from '../../../cluster/keys/peer-lease.ts'
+import { type FastFailoverState, parseFastFailoverState, votersText } from '../../../cluster/keys/peer-lease.ts'
 import { memberNamed } from '../../../cluster/keys/view.ts'
 import { spanText } from '../../../cluster/text/quantities.ts'
 import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
@@ -33,7 +27,7 @@ function stateOfLeader(facts: ClusterFacts): FastFailoverState | null {
   if (reported?.state) return reported.state
   const leader = memberNamed(facts.view, leaderOf(facts)?.name ?? null)
   if (facts.settings.peerLeaseMs === null || !leader) return null
-  const reason = `${leader.name} runs Patroni or an older Matriarch, or has not read the setting yet; if this lasts, upgrade it`
+  const reason = `${leader.name} runs Patroni, or has not read the setting yet; if this lasts, migrate it`
   // The leader reports on fast failover but has no state for it, so the setting is off there.
   if (reported) return { armed: false, reason: `the setting is off on ${leader.name}` }
   return parseFastFailoverState(leader.data.raw['fast_failover']) ?? { armed: false, reason }
@@ -76,9 +70,7 @@ export function suspensionAdvice({ settings }: ClusterFacts): string | null {
 function armedTimeoutMs(facts: ClusterFacts, state: FastFailoverState | null): number | null {
   const peerLeaseMs = leaderOf(facts)?.report.fastFailover?.configuredMs ?? facts.settings.peerLeaseMs
   if (!state?.armed || peerLeaseMs === null) return null
-  if (state.fallback) return Math.round(state.fallback.timeout * 1000)
-  // A leader of a release before 5.2 does not support a short `fast_failover_timeout`. It uses the default instead, and does not report that.
-  return isShortTimeout(peerLeaseMs) && !state.short_timeout ? PEER_LEASE_MS.default : peerLeaseMs
+  return state.fallback ? Math.round(state.fallback.timeout * 1000) : peerLeaseMs
 }
 
 /**

@@ -10,7 +10,7 @@
  * | a primary that is down, stalled or cannot be promoted | there are `winners`, even if commits must then wait | it keeps the lock, and asks again |
  * | a crashed primary that could also recover in place | there is no `obstacle` | it recovers in place |
  * | a switchover | there are `writers` | it is refused before the primary stops |
- * | fast failover | there are `writers` | it stays armed while there is a `doubt` |
+ * | a voter of fast failover | there are `writers` | it consents if there is a `doubt` |
  */
 import { actionName, type FailoverRequest } from '../../../cluster/keys/failover-request.ts'
 import { clusterTimeline } from '../../../cluster/keys/history.ts'
