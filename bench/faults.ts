@@ -34,7 +34,7 @@ export const FAULTS: readonly Scenario[] = [
 ]
 
 export const FURTHER_EVENTS: readonly Scenario[] = [
-  { name: 'hosts-in-a-row', runs: 20, run: loseNextHost },
+  { name: 'hosts-in-a-row', runs: 40, isChained: true, run: loseNextHost },
   { name: 'host-reboots', run: (bench) => loseHosts(bench, (old) => [old], { returnsAfterMs: REBOOT_MS }) },
   { name: 'new-copy', run: copyAnew },
   { name: 'second-loss', members: 5, run: loseSuccessor },
@@ -76,7 +76,7 @@ async function forgetFailover({ cluster }: Bench, record: 'crash_failover_at' | 
 function loseHosts(
   bench: Bench,
   victims: (primary: Member) => readonly Member[],
-  more: Pick<Probe, 'inPlace' | 'watchMs' | 'returnsAfterMs'> = {},
+  more: Pick<Probe, 'inPlace' | 'watchMs' | 'returnsAfterMs' | 'load' | 'staysOff'> = {},
 ): Promise<Figures> {
   return probe(bench, {
     waitsForLease: !more.inPlace,
@@ -87,11 +87,19 @@ function loseHosts(
   })
 }
 
-/** Each run begins 0 to 10 s after the cluster has healed, so that the losses meet the work that follows a rejoin. All agents get the same pauses. */
+/**
+ * Each run boots the host that the last one lost, and loses the primary 0 to 10 s after that member streams. It waits for nothing else, such as the
+ * `sync` key or arming, because a real loss does not either. All agents get the same pauses.
+ */
 async function loseNextHost(bench: Bench): Promise<Figures> {
   const pauseMs = new Rng(`loss ${bench.runs}`).int(0, 10_000)
-  await sleep(pauseMs)
-  return { ...(await loseHosts(bench, (old) => [old])), pauseMs }
+  let rejoin = {}
+  const load = async (primary: Member): Promise<void> => {
+    const lost = bench.cluster.members.find((member) => !member.isRunning)
+    if (lost) rejoin = { rejoinMs: await rejoinMs(lost, primary) }
+    await sleep(pauseMs)
+  }
+  return { ...(await loseHosts(bench, (old) => [old], { load, staysOff: true })), ...rejoin, pauseMs }
 }
 
 /** The lost standby is the synchronous one, or the first of the quorum. */

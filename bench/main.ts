@@ -191,8 +191,8 @@ async function compare(
   const runOn = async (bench: Bench, scenario: Scenario): Promise<void> => {
     if (givenUp.has(bench)) return
     const logged = watchLogs(bench.cluster.members)
-    const outcome = await bench
-      .ready()
+    const goesOn = scenario.isChained && bench.cluster.members.some((member) => !member.isRunning)
+    const outcome = await (goesOn ? Promise.resolve() : bench.ready())
       .catch((error: unknown) => {
         givenUp.add(bench)
         throw new Error(`the cluster did not heal, and is given up: ${messageOf(error)}`)

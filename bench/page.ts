@@ -83,7 +83,7 @@ Every run is in [failover.jsonl](failover.jsonl). A cell counts the runs of the 
 | --- | --- |
 | \`crash\` | The postmaster gets SIGKILL. |
 | \`host-silent\`, \`standby-silent\` | The host is unplugged and its processes are killed, so it sends neither an answer nor a reset. Its agent starts again when commits have resumed, and "streams again" counts from then. |
-| \`hosts-in-a-row\` | The primary's host goes silent again and again, each time 0 to 10 s after the cluster has healed. |
+| \`hosts-in-a-row\` | The primary's host goes silent again and again, each time 0 to 10 s after all members stream. |
 | \`host-reboots\` | As \`host-silent\`, but the agent starts ${REBOOT_MS / 1000} s after the loss, however long the failover took. A busy cluster has its load again from then on. |
 | \`new-copy\` | A standby is reinitialized, and "streams again" counts from the request. |
 | \`agent-killed\` | The agent gets SIGKILL, and is not started again until another member commits. |

@@ -36,6 +36,8 @@ export interface Probe {
   readonly returnsAfterMs?: number
   /** How long to go on writing after writes were possible again. */
   readonly watchMs?: number
+  /** The former primary stays off when the run ends, so that the next run can time its event from that member's return. */
+  readonly staysOff?: boolean
   readonly after?: (old: Member) => Promise<void>
 }
 
@@ -88,9 +90,9 @@ export async function probe(bench: Bench, steps: Probe): Promise<Figures> {
       await sleep(Math.max(0, since + steps.returnsAfterMs - performance.now()))
       if (options.conditions.load === 'busy') repairs.push(startWrites(next).stop)
     }
-    const rejoin = !old.isRunning && next !== old ? { rejoinMs: await rejoinMs(old, next) } : {}
+    const rejoin = !old.isRunning && next !== old && !steps.staysOff ? { rejoinMs: await rejoinMs(old, next) } : {}
     await repairAll()
-    await cluster.revive()
+    if (!steps.staysOff) await cluster.revive()
     await bench.healthy()
     const { acknowledged, lost, twoWriters } = await clients.findings(since)
     const gapMs = (commits: readonly Commit[]): number => {

@@ -12,6 +12,8 @@ export interface Scenario {
   readonly runs?: number
   /** Runs on all agents' clusters at once, so that they have the same age and share the machine's load. */
   readonly isSimultaneous?: boolean
+  /** A run leaves a member off, which the next one starts. So the cluster is not healed between them. */
+  readonly isChained?: boolean
   /** Default: 3. */
   readonly members?: number
   /** A lost row is a failure, even with asynchronous replication. */
