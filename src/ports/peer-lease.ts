@@ -129,7 +129,7 @@ export interface FastFailoverHooks {
   silences(): SilenceReport | null
   /**
    * The voters that have not answered heartbeats for a whole timeout. Half of the timeout suffices if too few other voters are left to renew the
-   * lease.
+   * lease. A synchronous standby whose WAL receiver hangs counts as lost too.
    */
   lostVoters(): readonly string[]
   /**

@@ -366,6 +366,12 @@ export const PROBLEMS = {
     remedy:
       'Install the program, which on Red Hat and Fedora is in `postgresql-contrib`. Then run `matriarchctl doctor` to check again.',
   },
+  standby_slow: {
+    meaning:
+      'A synchronous standby of this primary takes WAL, but is seconds behind, and commits wait for it. Only a primary with fast failover reports this.',
+    remedy:
+      "Check that standby's network and disk, or write less at once. With `maximum_lag_on_syncnode` the primary stops waiting for a standby that lags.",
+  },
   checksum_failures: {
     meaning: 'PostgreSQL has read pages with a wrong checksum on this member (PostgreSQL 15 and later).',
     remedy:

@@ -51,6 +51,7 @@ export type PeerLeaseContext = PeerLeasePorts &
     | 'peers'
     | 'log'
     | 'journal'
+    | 'problems'
     | 'wake'
   > & {
     readonly signal: AbortSignal

@@ -17,6 +17,7 @@ import type { Ha } from '../world.ts'
 import { type PeerLeaseContext, type PeerLeasePorts, wakeToPublish } from './context.ts'
 import { PrimarySide } from './primary-side.ts'
 import { ReplicaSide } from './replica-side.ts'
+import { StandbyWatch } from './standby-watch.ts'
 
 const NOT_DISARMED = { kind: 'unknown', reason: 'fast failover could not be disarmed in time' } as const
 const REVOKED = { kind: 'refused', reason: 'the peer lease expired and the leader key is lost' } as const
@@ -27,6 +28,7 @@ export class FastFailover implements FastFailoverHooks {
   readonly #c: PeerLeaseContext
   readonly #primary: PrimarySide
   readonly #replica: ReplicaSide
+  readonly #standbys: StandbyWatch
   readonly #closing = new AbortController()
   /**
    * Set if the peer lease has expired and the leader key was lost with it, until the DCS confirms the key as this member's again.
@@ -47,6 +49,7 @@ export class FastFailover implements FastFailoverHooks {
       this.#keyLost = 'in this cycle'
     })
     this.#replica = new ReplicaSide(this.#c)
+    this.#standbys = new StandbyWatch(this.#c)
     this.ha = { ...ha, fastFailover: this }
     ports.onSessionLost?.(() => this.#suspectCrash())
   }
@@ -71,6 +74,7 @@ export class FastFailover implements FastFailoverHooks {
     this.#silences = isOn && isLeader(this.#c) ? silenceReport(this.#primary.silences) : null
     if (!isOn) return
     this.#primary.afterCycle()
+    this.#standbys.run().catch((error: unknown) => this.#c.log.error('Unexpected exception', error))
     const { role, state, stateSince } = this.#c.postgres
     if (state === 'starting' && stateSince !== this.#stateSince) this.#suspectCrash()
     this.#stateSince = stateSince
@@ -100,7 +104,7 @@ export class FastFailover implements FastFailoverHooks {
   }
 
   lostVoters(): readonly string[] {
-    return this.#primary.lostVoters
+    return [...this.#primary.lostVoters, ...this.#standbys.hung]
   }
 
   /**

@@ -86,6 +86,8 @@ export class PrimarySide {
   readonly #invited = new Set<string>()
   /** The last epoch ended because too few voters were heard, as happens when this agent is starved. */
   #hadTooFewAcks = false
+  /** Some replica has enrolled in the last attempt to arm. */
+  #hasVoters = false
   /** The members whose answers the suspended server waits for before it resumes. */
   #awaitedMembers: string | null = null
   /** The main loop, `#run`, is running. */
@@ -225,10 +227,10 @@ export class PrimarySide {
         log.error('Unexpected exception', error)
       }
       // After a failed attempt to arm, or an epoch that ended within seconds, the next attempt waits, and each time longer. A sleep of 1 ms only
-      // yields.
+      // yields. An attempt without voters costs no write to the DCS, so its pause does not grow, and a returning standby soon votes.
       const hasLasted = elapsedMs(begunAt, clock.now()) > 2 * RETRY_MS
       await this.#retry.sleep(hasLasted ? 1 : pauseMs)
-      pauseMs = hasLasted ? RETRY_MS : Math.min(2 * pauseMs, RETRY_MAX_MS)
+      pauseMs = hasLasted || !this.#hasVoters ? RETRY_MS : Math.min(2 * pauseMs, RETRY_MAX_MS)
     }
     this.#isRunning = false
   }
@@ -325,6 +327,7 @@ export class PrimarySide {
     const candidates = withoutFormerLeader(this.#candidates(), uninvited)
     const { voters: enrolled, refusals } = await this.#enroll(candidates, timeoutMs)
     const voters = votersAmong(enrolled)
+    this.#hasVoters = voters.length > 0
     this.#forgetLostVoters(voters)
     if (this.#isStillStarved()) return STARVED
     if (voters.length === 0) return `no replica is a voter${refusals.length > 0 ? ` (${refusals.join('; ')})` : ''}`

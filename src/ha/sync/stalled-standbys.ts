@@ -57,8 +57,8 @@ export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm' | 'fastFa
 }
 
 /**
- * Logs each standby that has become stalled, or has recovered, since the last sample. A stall after at most one sample can only come from missed
- * heartbeats.
+ * Logs each standby that has become stalled, or has recovered, since the last sample. A stall after at most one sample can only come from
+ * `lostVoters`.
  */
 function reportChanges(
   c: Pick<Cycle, 'clock' | 'journal' | 'log'>,
@@ -68,7 +68,9 @@ function reportChanges(
   for (const [member, { condition, waiting, lsn }] of progress.standbys) {
     if (isStalled(condition) === isStalled(conditionOf(before, member))) continue
     if (isStalled(condition) && (waiting?.samples ?? 0) <= 1) {
-      c.log.warning(`Synchronous standby ${member} does not answer the heartbeats of fast failover`)
+      c.log.warning(
+        `Synchronous standby ${member} does not answer the heartbeats of fast failover, or its WAL receiver hangs`,
+      )
     } else if (isStalled(condition) && waiting) {
       const stalledMs = Math.round(elapsedMs(waiting.since, c.clock.now()))
       const lagBytes = progress.primaryLsn - lsn

@@ -47,7 +47,7 @@ export interface ProgressFacts {
   /** Streaming members that may be synchronous. */
   readonly standbys: readonly StandbySample[]
   readonly members: readonly string[]
-  /** Members that have stopped answering the heartbeats of fast failover. */
+  /** Members that have stopped answering the heartbeats of fast failover, or whose WAL receiver it has found hung. */
   readonly lostVoters?: readonly string[]
   /** After a stall of this length a standby is replaced, if another one is ahead of it and makes progress. */
   readonly replaceAfterMs: number

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { Cluster, type ClusterOptions } from '../../harness/cluster.ts'
+import { ctl } from '../../harness/ctl.ts'
 import { armedPrimary } from '../../harness/fast-failover.ts'
 import type { Member } from '../../harness/member.ts'
 import { isStopped, processTree, signalAll } from '../../harness/processes.ts'
@@ -124,4 +125,29 @@ test('with two members, commits go on at once after the loss of the standby, and
       cluster.store.thaw()
     })
     assert.equal(primary.postmasterPid(), postmaster)
+  }))
+
+test('a WAL receiver that hangs holds commits for seconds, its standby is taken back at once, and a slow one is named in status', (t) =>
+  play(t, { members: ['n1', 'n2'], dcs: QUORUM }, async ({ cluster, primary, spare, measure }) => {
+    const pid = Number((await spare.sql('SELECT pid FROM pg_stat_wal_receiver'))[0]?.['pid'])
+    await measure('the WAL receiver hangs', async () => signalAll([pid], 'SIGSTOP'))
+    const since = performance.now()
+    signalAll([pid], 'SIGCONT')
+    await inQuorum(cluster, 1)
+    t.diagnostic(`it was back in the sync key after ${Math.round(performance.now() - since)} ms`)
+
+    const named = new AbortController()
+    const throttle = async (): Promise<void> => {
+      for (; !named.signal.aborted; await sleep(10)) {
+        signalAll([pid], 'SIGSTOP')
+        await sleep(500)
+        signalAll([pid], 'SIGCONT')
+      }
+    }
+    const bulk = "SELECT pg_logical_emit_message(true, 'bulk', repeat('x', 200 * 1024 * 1024))"
+    const work = Promise.all([throttle(), primary.sql(bulk, [], 2 * LIMIT_MS)])
+    await until('status names it', LIMIT_MS, async () =>
+      /standby n\d takes WAL too slowly/.test((await ctl(cluster, ['status'])).stdout.replace(/\s+/g, ' ')),
+    ).finally(() => named.abort())
+    await work
   }))
