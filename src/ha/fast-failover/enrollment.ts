@@ -30,8 +30,8 @@ export interface Enrollment {
 }
 
 /**
- * The possible voters: the replicas, and the Raft voters that may be witnesses (members of the built-in Raft without PostgreSQL). A replica of a
- * release before 5.1 publishes no Raft address and could not ask a witness for its consent, so no witness votes in a cluster with such a replica.
+ * The possible voters: the replicas, and the Raft voters that may be witnesses (members of the built-in Raft without PostgreSQL). A replica that
+ * publishes no Raft address could be mistaken for a witness, so no witness votes in a cluster with such a replica.
  */
 export function candidatesOf(replicas: readonly Member[], group: RaftGroup | null): readonly Candidate[] {
   const memberAddresses = [group?.self, ...replicas.map(({ data }) => raftAddressOf(data))]

@@ -161,7 +161,7 @@ test('a malformed peer lease request is refused with the name of the wrong field
     assert.match(refusal(parsePeerLeaseRequest(body)), new RegExp(`^${field}: .*expected: `))
 })
 
-test('a connected Raft voter that belongs to no member is enrolled as a witness, unless a replica is too old to publish its Raft address', () => {
+test('a connected Raft voter that belongs to no member is enrolled as a witness, unless a replica publishes no Raft address', () => {
   const replica = (data: object): Member => parseMember('b', JSON.stringify(data), version('1'), null)
   const seat = (address: string, isVoter = true, isConnected = true) => ({ address, isVoter, isConnected })
   const members = [seat('a:1'), seat('b:1'), seat('w:1'), seat('learner:1', false), seat('gone:1', true, false)]

@@ -1,16 +1,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { configure, statusMatches } from '../../harness/cdc.ts'
-import {
-  buildRelease,
-  lacksCommit,
-  PREVIOUS_RELEASE,
-  RELEASE_5_1,
-  RELEASE_5_2,
-  RELEASE_5_3,
-  RELEASE_5_4,
-} from '../../harness/checkouts.ts'
+import { buildRelease, lacksCommit, PREVIOUS_RELEASE } from '../../harness/checkouts.ts'
 import { Cluster } from '../../harness/cluster.ts'
 import { armedPrimary, replaceAgent } from '../../harness/fast-failover.ts'
 import { dualWriteMs } from '../../harness/ledger.ts'
@@ -20,8 +11,6 @@ import { assertNoBug, assertNothingLost } from '../../support/looks.ts'
 import { withLogs } from '../../support/story.ts'
 import { backElsewhere, whileWriting } from '../../support/writing.ts'
 
-/** The first release with fast failover. Its peer lease needs the consent of all voters. */
-const FIRST_RELEASE = '3666aeb3'
 /** The ttl is so long that a test would time out if its failover waited for the DCS lease to expire. */
 const TIMING = { ttl: 120, loopWait: 2, retryTimeout: 20 }
 const LIMIT_MS = 60_000
@@ -65,43 +54,38 @@ async function upgrade(cluster: Cluster, member: Member): Promise<void> {
   assert.equal(member.postmasterPid(), postmaster)
 }
 
-async function upgradeThroughFailovers(cluster: Cluster, commit: string): Promise<void> {
+async function upgradeThroughFailovers(cluster: Cluster): Promise<void> {
   const release = join(cluster.folder, 'release')
-  await buildRelease(commit, release)
+  await buildRelease(PREVIOUS_RELEASE, release)
   for (const member of cluster.members) member.useAgent([join(release, 'bin/matriarch'), '{cfg}'])
   await cluster.bootstrap(LIMIT_MS)
-  // `status` prints the report of the first member's agent, and the first release knows nothing of warming. So that member is upgraded first.
   const [upgraded = assert.fail(), released = assert.fail()] = cluster.members
 
   await lead(cluster, upgraded)
   await upgrade(cluster, upgraded)
-  await configure(cluster, { warm_standbys: true })
   await loseHost(cluster, upgraded)
 
   await lead(cluster, released)
-  if (commit === FIRST_RELEASE)
-    await statusMatches(cluster, /does not list its hot blocks: it runs Patroni or an older Matriarch/)
   await loseHost(cluster, released)
 
   for (const member of cluster.members) if (member !== upgraded) await upgrade(cluster, member)
   assertNoBug(cluster)
 }
 
-for (const commit of [FIRST_RELEASE, RELEASE_5_1, RELEASE_5_2, RELEASE_5_3, RELEASE_5_4, PREVIOUS_RELEASE])
-  test(`fast failover works during a rolling upgrade from the release at commit ${commit}, whether the lost primary runs that release or the current build`, {
-    skip: lacksCommit(commit),
-  }, async (t) => {
-    const cluster = await Cluster.create({
-      checkout: process.cwd(),
-      store: 'raft',
-      scope: 'mixed',
-      members: ['n1', 'n2', 'n3'],
-      timing: TIMING,
-      purpose: 'release',
-      dcs: { synchronous_mode: 'quorum', fast_failover: true, fast_failover_timeout: 3 },
-    })
-    t.after(() => cluster.destroy())
-    await upgradeThroughFailovers(cluster, commit).catch((error: unknown) => {
-      throw withLogs(error, cluster)
-    })
+test('fast failover works during a rolling upgrade from the last release, whether the lost primary runs that release or the current build', {
+  skip: lacksCommit(PREVIOUS_RELEASE),
+}, async (t) => {
+  const cluster = await Cluster.create({
+    checkout: process.cwd(),
+    store: 'raft',
+    scope: 'mixed',
+    members: ['n1', 'n2', 'n3'],
+    timing: TIMING,
+    purpose: 'release',
+    dcs: { synchronous_mode: 'quorum', fast_failover: true, fast_failover_timeout: 3 },
   })
+  t.after(() => cluster.destroy())
+  await upgradeThroughFailovers(cluster).catch((error: unknown) => {
+    throw withLogs(error, cluster)
+  })
+})

@@ -80,11 +80,6 @@ test('in strict mode, a winner whose only standby is stopped or delayed takes no
   assert.equal(judge({ synchronous_mode: 'quorum' }, 'b', [B, STOPPED]), 'b / commits resume')
 })
 
-test('without a majority of the DCS no member wins, whatever the silent members would answer', () => {
-  assert.equal(judge({}, '', [B], { voters: { present: ['a', 'b'], total: 3 } }), 'none / no quorum')
-  assert.equal(judge({}, '', [B], { voters: { present: ['a', 'b', 'witness'], total: 3 } }), 'b / commits resume')
-})
-
 test('an answer that is missing makes the verdict unknown only if it could change it, and never names a winner', () => {
   const unknown = 'unknown: the WAL position of c is not known'
   assert.equal(judge(STRICT, 'b,c', [B]), `none / no successor / ${unknown}`)

@@ -3,7 +3,7 @@
  * one that keeps it for lack of a successor that exists prolongs an outage.
  *
  * Invariant: no rule of the election is written down a second time here. preview.ts runs the election's own rules for each member, and outcome.ts
- * adds the majority of the DCS and the standby of strict mode. Callers differ only in their facts, and in what they do with the answer:
+ * adds the standby of strict mode. Callers differ only in their facts, and in what they do with the answer:
  *
  * | Caller | Acts if | If an answer is missing |
  * |---|---|---|
@@ -34,7 +34,7 @@ import {
   whyCannotTakeOver,
 } from '../rules/member-rules.ts'
 import { type Considered, info, type LogLine, warning } from '../rules/rule.ts'
-import { type Layout, type Obstacle, obstacleText, outcomeOfHostLoss } from './outcome.ts'
+import { OBSTACLES, type Obstacle, outcomeOfHostLoss } from './outcome.ts'
 import { previewStandbys, previewSuccession, standbyAt } from './preview.ts'
 
 /** What a leader asks before it gives up, or lets others decide that: what would follow without it? */
@@ -45,8 +45,6 @@ export interface SuccessionQuestion extends ClusterFacts {
   readonly request: FailoverRequest | null
   /** What the asking member is during the election. As a standby it can vote for its successor, and confirm that one's commits. */
   readonly becomes: 'lost' | 'stopped' | 'standby'
-  /** The voters of a DCS that runs on the members' hosts. They matter only if the asking member's host is lost. */
-  readonly voters?: Layout['voters']
   /** What a successor must have received; without it `maximum_lag_on_failover` is the limit. */
   readonly requiredLsn?: Lsn
   /** The timeline of `requiredLsn`. The `history` key cannot tell it if the leader crashed before it had published its promotion. */
@@ -108,10 +106,10 @@ function silentMembers(
  * Narrows the members down in three stages:
  * 1. `prospects` is the election's own verdict on each member. A fit member `yields` if another would win with the present WAL positions.
  * 2. `successors` are the fit candidates that also have the WAL which the asking member demands.
- * 3. Of those, `leaders` can get the lock from the DCS, and are the result's `winners`. Under `writers` commits would resume too.
+ * 3. These are the result's `winners`. Under `writers` commits would resume too.
  */
 function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus[]): Succession {
-  const { view, settings, name, request, becomes, voters = null } = question
+  const { view, settings, name, request, becomes } = question
   const prospects = previewSuccession({ view, settings, request }, name, answers, ownAnswer(question, answers))
   const candidates = successorCandidates(question)
   const judged = answers
@@ -133,7 +131,7 @@ function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus
       (one) => one === name || followers.includes(one),
     )
   const { leaders, writers, obstacle } = outcomeOfHostLoss(
-    { settings, leader: name, servers: [name], voters, successors, standbysOf },
+    { settings, leader: name, servers: [name], voters: null, successors, standbysOf },
     name,
   )
   const notes = judged.flatMap(logLineFor)
@@ -141,10 +139,10 @@ function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus
   if (leaders.length === 0 && request?.site !== undefined)
     notes.push(info(`No member in site ${request.site} can take over`))
   const unfit = obstacle === 'no successor' ? judged.flatMap(logLineFor).map(({ text }) => text) : []
-  const because = obstacle && `${obstacleText({ voters }, obstacle)}${unfit.length > 0 ? ` (${unfit.join('; ')})` : ''}`
+  const because = obstacle && `${OBSTACLES[obstacle]}${unfit.length > 0 ? ` (${unfit.join('; ')})` : ''}`
   // A prospect's `unknown` says why its verdict is only an estimate.
   const uncertain = prospects.find(({ unknown }) => unknown !== undefined)
-  const doubt = uncertain && obstacle !== 'no quorum' ? `${uncertain.member} ${uncertain.unknown}` : null
+  const doubt = uncertain ? `${uncertain.member} ${uncertain.unknown}` : null
   return { winners: leaders, writers, obstacle, because, doubt, notes, considered: judged }
 }
 
