@@ -4,12 +4,14 @@ import { type TestContext, test } from 'node:test'
 import { Cluster, type ClusterOptions } from '../../harness/cluster.ts'
 import { ctl } from '../../harness/ctl.ts'
 import { armedPrimary } from '../../harness/fast-failover.ts'
+import { longestGap } from '../../harness/ledger.ts'
 import type { Member } from '../../harness/member.ts'
 import { isStopped, processTree, signalAll } from '../../harness/processes.ts'
 import { sleep, until } from '../../harness/wait.ts'
+import { Writer } from '../../harness/writer.ts'
 import { assertNoBug, assertNothingLost } from '../../support/looks.ts'
 import { withLogs } from '../../support/story.ts'
-import { whileWriting, writesGoOn } from '../../support/writing.ts'
+import { writesGoOn } from '../../support/writing.ts'
 
 /** The ttl is so long that a test would time out if it had to wait for the DCS lease to expire. */
 const TIMING = { ttl: 120, loopWait: 10, retryTimeout: 10 }
@@ -35,11 +37,6 @@ async function play(t: TestContext, options: Partial<ClusterOptions>, story: (sc
   const base = { checkout: process.cwd(), scope: 'away', purpose: 'member-off', members: NAMES, timing: TIMING }
   const cluster = await Cluster.create({ ...base, storeOutages: true, ...options })
   t.after(() => cluster.destroy())
-  const measure: Scene['measure'] = async (what, event) => {
-    const { writer, gap } = await whileWriting(cluster, event, (one) => writesGoOn(one, LIMIT_MS))
-    t.diagnostic(`${what}: commits stopped for ${Math.round(gap.ms)} ms`)
-    assertNothingLost(await writer.account())
-  }
   try {
     for (const member of cluster.members) {
       // A connection to any loopback address comes from 127.0.0.1.
@@ -48,20 +45,31 @@ async function play(t: TestContext, options: Partial<ClusterOptions>, story: (sc
       member.writeConfig()
     }
     await cluster.bootstrap(LIMIT_MS)
-    await inQuorum(cluster, cluster.members.length - 1)
+    await inQuorum(await cluster.healthy(LIMIT_MS), cluster.members.length - 1)
     const primary = await armedPrimary(cluster, LIMIT_MS)
     const spare = cluster.members.findLast((one) => one !== primary) ?? assert.fail()
-    await story({ cluster, primary, spare, measure })
+    const writer = await Writer.start(cluster)
+    const measure: Scene['measure'] = async (what, event) => {
+      await writesGoOn(writer, LIMIT_MS)
+      const since = performance.now()
+      await event()
+      await sleep(100)
+      await writesGoOn(writer, LIMIT_MS)
+      await sleep(1500)
+      t.diagnostic(`${what}: commits stopped for ${Math.round(longestGap(writer.acknowledged, since).ms)} ms`)
+    }
+    await story({ cluster, primary, spare, measure }).finally(() => writer.stop())
+    assertNothingLost(await writer.account())
     assertNoBug(cluster)
   } catch (error) {
     throw withLogs(error, cluster)
   }
 }
 
-function inQuorum(cluster: Cluster, standbys: number): Promise<unknown> {
+function inQuorum(primary: Member, standbys: number): Promise<unknown> {
   return until(`the sync key names ${standbys} standbys`, LIMIT_MS, async () => {
-    const key = JSON.parse((await cluster.store.get(cluster.key('sync'))) ?? '{}') as { sync_standby?: string }
-    return key.sync_standby?.split(',').length === standbys
+    const answer = await primary.rest('GET', '/cluster')
+    return (answer?.text.match(/quorum_standby/g) ?? []).length === standbys
   })
 }
 
@@ -79,7 +87,7 @@ for (const [layout, options] of [
       const postmaster = primary.postmasterPid()
       spare.freezeHost()
       etcdOf(cluster, spare)?.freeze()
-      await inQuorum(cluster, 1)
+      await inQuorum(primary, 1)
       const other = cluster.members.find((one) => one !== primary && one !== spare) ?? assert.fail()
       const isArmed = (): boolean =>
         primary
@@ -108,6 +116,7 @@ for (const [layout, options] of [
         await spare.start()
       })
       assert.match(other.logSince(), /revoked the leader key/)
+      await primary.killHost()
     }))
 
 test('with two members, commits go on at once after the loss of the standby, and after a stall of etcd at the same time', (t) =>
@@ -116,7 +125,7 @@ test('with two members, commits go on at once after the loss of the standby, and
     await measure('the standby is lost', async () => spare.freezeHost())
     await spare.killHost()
     await spare.start()
-    await inQuorum(cluster, 1)
+    await inQuorum(primary, 1)
     await armedPrimary(cluster, LIMIT_MS)
     await measure('the standby is lost, and etcd stalls for 8000 ms', async () => {
       spare.freezeHost()
@@ -125,6 +134,7 @@ test('with two members, commits go on at once after the loss of the standby, and
       cluster.store.thaw()
     })
     assert.equal(primary.postmasterPid(), postmaster)
+    await spare.killHost()
   }))
 
 test('a WAL receiver that hangs holds commits for seconds, its standby is taken back at once, and a slow one is named in status', (t) =>
@@ -133,7 +143,7 @@ test('a WAL receiver that hangs holds commits for seconds, its standby is taken 
     await measure('the WAL receiver hangs', async () => signalAll([pid], 'SIGSTOP'))
     const since = performance.now()
     signalAll([pid], 'SIGCONT')
-    await inQuorum(cluster, 1)
+    await inQuorum(primary, 1)
     t.diagnostic(`it was back in the sync key after ${Math.round(performance.now() - since)} ms`)
 
     const named = new AbortController()

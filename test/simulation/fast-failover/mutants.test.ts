@@ -125,10 +125,12 @@ const MUTANTS: readonly (readonly [string, keyof typeof Incidents.INCIDENTS, Edi
   ],
 ]
 
-/** These edits remove the extra checks in which members probe each other's servers, because the protocol has to be safe without them. */
+/** These edits remove the extra checks in which members probe each other's servers or look at the new leader, because the protocol has to be safe without them. */
 const NO_PROBES: readonly Edit[] = [
-  [`${HERE}/primary-side.js`, 'await hasSuccessor(', 'false && hasSuccessor('],
+  [`${HERE}/primary-side.js`, 'await mayHaveSuccessor(', 'false && mayHaveSuccessor('],
   [`${HERE}/replica-side.js`, 'this.#fenceCheck?.probe(forMs)', 'null'],
+  [`${HERE}/replica-side.js`, 'this.#fenceCheck?.hasProbed === false', 'false'],
+  [`${HERE}/replica-side.js`, 'owner !== vote.leader', 'false'],
   ['src/ha/leadership/rules/race-rules.js', 'if (!witness)', 'if (true)'],
 ]
 

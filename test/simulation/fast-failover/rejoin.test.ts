@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Rng } from '../engine/random.ts'
 import { bootHost, crashHost } from '../faults/processes.ts'
 import { commitsWithin } from '../ordinary/events.ts'
 import { LAYOUTS } from '../ordinary/table.ts'
@@ -47,4 +48,26 @@ test('a primary that is lost while a member is off or out of its reach is replac
     })
     assert.deepEqual(violations, [], isOff ? 'off' : 'out of reach')
   }
+})
+
+test('each of forty hosts in a row is replaced within 3 s, although it is lost only 0 to 10 s after all members stream', async () => {
+  const rng = new Rng('hosts in a row')
+  const violations = await playArmed({
+    config: { synchronous_mode: 'quorum', synchronous_mode_strict: true, fast_failover_agent_grace: 10 },
+    options: LAYOUTS['three members, Raft'],
+    async play(stage) {
+      const { world } = stage
+      await stage.run(12_000)
+      for (let loss = 1; loss <= 40; loss++) {
+        const old = stage.leader
+        crashHost(world, old)
+        stage.expect(await commitsWithin(stage, 3000), `commits resume after loss ${loss}`)
+        await stage.run(1000)
+        bootHost(world, old)
+        await stage.until('it streams', () => old.server.postmaster?.receiver.link != null)
+        await stage.run(rng.int(0, 10_000))
+      }
+    },
+  })
+  assert.deepEqual(violations, [])
 })
