@@ -566,6 +566,8 @@ async function revocationWins(world: World): Promise<void> {
   value(await a.acquire(budget()))
   const armed = value(await a.rewriteLock(a.ownLockVersion(), budget()))
   assert.equal(a.ownLockVersion(), armed)
+  // A voter reads before it revokes, and must not be answered from a cache that lags.
+  assert.equal(value(await b.latestView(budget())).leader?.name, 'a')
   value(await b.revokeLock('a', armed, budget()))
   assert.equal((await a.rewriteLock(armed, budget())).kind, 'refused')
   assert.equal((await b.revokeLock('a', armed, budget())).kind, 'refused')
