@@ -14,7 +14,7 @@ export type PeerStatus = ServerStatus & {
    * What the member knew of the partner site (the other cluster of a pair) when it lost the DCS as the primary. Patroni and older releases leave it
    * out.
    */
-  readonly partnerRecord?: PartnerRecord | 'damaged'
+  readonly partnerRecord?: PartnerRecord
   /** A timeline that the member knows to exist and the DCS lacks, as after a restore of the DCS. Before 5.6 only a running standby reports it. */
   readonly heardTimeline?: Timeline
 }

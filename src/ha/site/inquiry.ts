@@ -183,8 +183,7 @@ async function askOwnSite(c: Scope): Promise<boolean> {
   const { memory, view } = c
   // A record does not count if it is from an earlier timeline than the site's.
   const isCurrent = (one: Partner['record']): boolean => (one?.timeline ?? 0) >= siteTimeline(view)
-  const recordOf = (peer: PeerStatus): Partner['record'] =>
-    typeof peer.partnerRecord === 'object' ? peer.partnerRecord : null
+  const recordOf = (peer: PeerStatus): Partner['record'] => peer.partnerRecord ?? null
   const isSitePrimary = (peer: PeerStatus): boolean =>
     peer.kind === 'reachable' && !peer.inRecovery && view.members.some(({ name }) => name === peer.name)
   // A member with a clearance may be in an election, which must not wait for lost members in each cycle. So it asks

@@ -46,7 +46,7 @@ const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: s
     'a returning site takes writes if its partner refuses the login',
     1,
     'one writable primary',
-    [FINDING, 'isHarmless ?', 'true ?'],
+    [FINDING, 'kind: isHarmless ?', 'kind: true ?'],
   ],
   [
     'a returning site ignores a standby of its partner site that is on a later timeline',
