@@ -4875,6 +4875,9 @@ components:
         member:
           type: [string, 'null']
           description: Alias of candidate
+        old_primary_is_down:
+          type: boolean
+          description: In failsafe mode, a candidate that the `failsafe` key leaves out is refused with 412 unless this is `true`
       anyOf:
       - required: [candidate]
       - required: [member]

@@ -867,4 +867,6 @@ export interface FailoverRequest {
   readonly candidate?: string
   /** Alias of candidate */
   readonly member?: string | null
+  /** In failsafe mode, a candidate that the `failsafe` key leaves out is refused with 412 unless this is `true` */
+  readonly old_primary_is_down?: boolean
 }

@@ -28,6 +28,8 @@ export interface ManualRequest {
   readonly allowSlotLoss?: true
   /** The switchover goes ahead even if the candidate is unfit (reports/fitness.ts). */
   readonly allowUnfit?: true
+  /** The caller has made sure that no primary runs in failsafe mode (second-primary.ts). */
+  readonly oldPrimaryIsDown?: true
 }
 
 export interface Refusal {
@@ -47,6 +49,7 @@ export interface RawRequest {
   readonly site?: Json
   readonly allowSlotLoss?: Json
   readonly allowUnfit?: Json
+  readonly oldPrimaryIsDown?: Json
 }
 
 /** Reads the body of `POST /switchover` and `/failover`; `member` is the old name of `candidate`. */
@@ -60,6 +63,7 @@ export function rawRequest(body: JsonObject): RawRequest {
     site,
     allow_slot_loss: allowSlotLoss,
     allow_unfit: allowUnfit,
+    old_primary_is_down: oldPrimaryIsDown,
   } = body
   return {
     leader,
@@ -69,6 +73,7 @@ export function rawRequest(body: JsonObject): RawRequest {
     ...(site === undefined ? {} : { site }),
     ...(allowSlotLoss === undefined ? {} : { allowSlotLoss }),
     ...(allowUnfit === undefined ? {} : { allowUnfit }),
+    ...(oldPrimaryIsDown === undefined ? {} : { oldPrimaryIsDown }),
   }
 }
 
@@ -90,6 +95,8 @@ export function checkRequest(
     return refused(400, 'allow_slot_loss: expected true or false')
   if (!['undefined', 'boolean'].includes(typeof raw.allowUnfit))
     return refused(400, 'allow_unfit: expected true or false')
+  if (!['undefined', 'boolean'].includes(typeof raw.oldPrimaryIsDown))
+    return refused(400, 'old_primary_is_down: expected true or false')
   if (raw.gentle === true && leader === null) return refused(400, 'Only a switchover can be gentle')
   // A named candidate overrides `site`, which is then ignored.
   const site = candidate === null && isTruthy(raw.site) ? raw.site : undefined
@@ -110,6 +117,7 @@ export function checkRequest(
     ...(raw.gentle === true ? { gentle: true } : {}),
     ...(raw.allowSlotLoss === true ? { allowSlotLoss: true } : {}),
     ...(raw.allowUnfit === true ? { allowUnfit: true } : {}),
+    ...(raw.oldPrimaryIsDown === true ? { oldPrimaryIsDown: true } : {}),
   }
   return { kind: 'valid', request }
 }

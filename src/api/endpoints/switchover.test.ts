@@ -337,3 +337,17 @@ describe('13.4 DELETE /switchover', () => {
     }
   })
 })
+
+test('in failsafe mode, a failover to a member that the failsafe key leaves out needs the word that the old primary is down', async () => {
+  const answerTo = async (failsafe: JsonObject, more: JsonObject = {}): Promise<string> => {
+    const { agent } = cluster({ config: { failsafe_mode: true }, failsafe })
+    agent.store.writeFailover = async () => ({ kind: 'unknown', reason: 'enough' })
+    return shown(await ask('POST /failover', { candidate: 'n2', ...more }, { agent }))
+  }
+  const [without, written] = [{ n1: 'http://n1' }, /^503 failed to write failover key/]
+  for (const more of [{}, { old_primary_is_down: false }] as JsonObject[])
+    assert.match(await answerTo(without, more), /^412 .*n1 may still be a primary.*"old_primary_is_down": true/)
+  assert.match(await answerTo(without, { old_primary_is_down: 'yes' }), /^400 old_primary_is_down: expected true/)
+  assert.match(await answerTo(without, { old_primary_is_down: true }), written)
+  assert.match(await answerTo({ ...without, n2: 'http://n2' }), written)
+})

@@ -3,6 +3,7 @@ import type { FailoverRequest } from '../../cluster/keys/failover-request.ts'
 import { type ClusterView, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import { checkFitness } from '../../cluster/reports/fitness.ts'
 import { writeObstacle } from '../../cluster/reports/write-obstacle.ts'
+import { secondPrimaryRisk } from '../../cluster/second-primary.ts'
 import { type ClusterSettings, requiresStandby, syncMode } from '../../cluster/settings/settings.ts'
 import {
   checkPossibility,
@@ -127,6 +128,9 @@ async function whyImpossibleNow(
 ): Promise<string | null> {
   const possible = checkPossibility(view, settings, request)
   if (possible.kind === 'refused') return possible.text
+  const isUnstated = request.action === 'failover' && !request.oldPrimaryIsDown
+  const risk = isUnstated ? secondPrimaryRisk({ view, settings }, request.candidate ?? '') : null
+  if (risk !== null) return `failover is not possible: ${risk}`
   return withRequestBudget(call, PROBE_LIMIT_MS, (budget) =>
     call.control.switchoverObstacle(view, { ...failoverKeyOf(request), scheduledAt: null }, budget),
   )

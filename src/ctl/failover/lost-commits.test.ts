@@ -82,20 +82,22 @@ test('remove gives no warning about lost commits if a running member has every c
   assert.equal(await remove({ initialize: '', 'members/db2': EMPTY }), '')
 })
 
-/** Forces a failover to db2 in failsafe mode, without a leader, and returns the warnings. */
-async function failover(failsafe: JsonObject, keys: Keys = {}): Promise<string> {
+/** Forces a failover to db2 in failsafe mode, without a leader, and returns the refusal. */
+async function failover(failsafe: JsonObject, keys: Keys = {}, ...flags: string[]): Promise<string> {
   const { 'members/db2': db2 = '', 'members/db3': db3 = '' } = ORDERS
   const config = { failsafe_mode: true }
   const world = testWorld({ orders: { config, failsafe, 'members/db2': db2, 'members/db3': db3, ...keys } })
   world.answer = () => answered(200, 'Successfully failed over to "db2"')
-  const { code, err } = await world.run('failover', 'orders', '--candidate', 'db2', '--force')
-  assert.equal(code, 0)
+  const { code, err } = await world.run('failover', 'orders', '--candidate', 'db2', '--force', ...flags)
+  assert.deepEqual([code, world.sent.length], err === '' ? [0, 1] : [1, 0])
+  assert.equal(world.sent[0]?.body?.['old_primary_is_down'], flags.length > 0 || undefined)
   return err
 }
 
-test('failover says beforehand that a silent primary may take commits, if the failsafe key leaves the candidate out', async () => {
+test('failover to a member that the failsafe key leaves out is refused until the user states that the old primary is down', async () => {
   assert.match(await failover({ db1: 'http://db1' }), /db1 may still be a primary in failsafe mode.*split-brain/)
   assert.equal(await failover({ db1: 'http://db1', db2: 'http://db2' }), '')
+  assert.equal(await failover({ db1: 'http://db1' }, {}, '--old-primary-is-down'), '')
   assert.equal(await failover({ db3: 'http://db3' }), '')
   assert.equal(await failover({ db1: 'http://db1' }, { config: {} }), '')
 })

@@ -5,6 +5,7 @@
 import { isSyncMember } from '../../cluster/keys/sync-state.ts'
 import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { withOtherAccessRules } from '../../cluster/reports/rehearsal.ts'
+import { secondPrimaryRisk } from '../../cluster/second-primary.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { isStatusUnknown, type ManualAction } from '../../cluster/switchover-check.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -22,7 +23,6 @@ import { askInteger, askText, confirm } from '../term/prompts.ts'
 import { exampleTime, parseScheduled, printMoment } from '../term/time-text.ts'
 import { fitCandidate } from './fit-candidate.ts'
 import { failoverLoss } from './lost-commits.ts'
-import { secondPrimaryRisk } from './second-primary.ts'
 
 const FOLLOW_LIMIT_MS = 600_000
 
@@ -44,6 +44,8 @@ export interface ManualOptions {
   readonly allowSlotLoss?: boolean
   /** The switchover may go to a member that is unfit to lead, for example because it lacks a library. */
   readonly allowUnfit?: boolean
+  /** The user has made sure that no primary runs in failsafe mode. */
+  readonly oldPrimaryIsDown?: boolean
 }
 
 /** The request to the cluster, after all prompts have been answered. */
@@ -58,6 +60,7 @@ interface FailoverOrder {
   readonly isGentle: boolean
   readonly allowsSlotLoss: boolean
   readonly allowsUnfit: boolean
+  readonly isOldPrimaryDown: boolean
 }
 
 /** Runs a manual switchover or failover (spec ctl.md 8.13). */
@@ -109,12 +112,13 @@ async function decideOrder(session: Session, group: Group, options: ManualOption
   // `withOtherAccessRules` lists the members whose pg_hba.conf differs from the leader's. Without a named candidate, each of them gets a warning.
   for (const name of withOtherAccessRules(group.view).filter((one) => one === (candidate || one)))
     session.log.warning(`pg_hba.conf on ${name} differs from that on ${leader}, so clients may be locked out there`)
-  // A manual failover may give up the last leader's commits, or leave that leader running in failsafe mode. Each function returns a warning or
+  // A manual failover may give up the last leader's commits, or leave that leader running in failsafe mode. Each function returns a text or
   // `null`.
   const loss = action === 'failover' ? failoverLoss(group.view, candidate) : null
   if (loss !== null && !group.settings.standbyCluster) session.log.warning(loss)
   const risk = action === 'failover' ? secondPrimaryRisk(group, candidate ?? '') : null
-  if (risk !== null) session.log.warning(risk)
+  // The member refuses this too, but the request may go straight into the DCS, or to an agent of 5.6.
+  if (risk !== null && !options.oldPrimaryIsDown) throw new CtlError(`Nothing was changed: ${risk}`)
   if (action === 'failover' && !force) await acceptAsynchronous(session, group, candidate ?? '')
   const at = action === 'switchover' ? await schedule(session, group, options) : null
   const site = candidate ? null : (options.site ?? null)
@@ -127,6 +131,7 @@ async function decideOrder(session: Session, group: Group, options: ManualOption
     isGentle: options.gentle === true,
     allowsSlotLoss: options.allowSlotLoss === true,
     allowsUnfit: options.allowUnfit === true,
+    isOldPrimaryDown: options.oldPrimaryIsDown === true,
   }
   if (!force) await confirmOrder(session, order, options.cluster, siteChange(group, order))
   return order
@@ -218,6 +223,7 @@ async function send(session: Session, group: Group, order: FailoverOrder): Promi
     ...(order.isGentle ? { gentle: true } : {}),
     ...(order.allowsSlotLoss ? { allow_slot_loss: true } : {}),
     ...(order.allowsUnfit ? { allow_unfit: true } : {}),
+    ...(order.isOldPrimaryDown ? { old_primary_is_down: true } : {}),
   }
   return callMember(session, { name, member }, { method: 'POST', endpoint: order.action, body, limitMs })
 }

@@ -82,7 +82,7 @@ test('after a restart of their agents, the candidate and the other standby keep 
     for (const name of standbys) assert.equal(dualWriteMs(writer.acknowledged, 'n1', name, since), 0, name)
   }))
 
-test('a failover to a member that the failsafe key leaves out warns of two primaries, and is still carried out', () =>
+test('a failover to a member that the failsafe key leaves out is refused until the caller states that the old primary is down', () =>
   onCluster(['n1', 'n2'], async (cluster, cut) => {
     const standby = cluster.member('n2')
     await standby.stop(LIMIT_MS)
@@ -96,5 +96,11 @@ test('a failover to a member that the failsafe key leaves out warns of two prima
     const command = ['-c', standby.configFile, 'failover', '--candidate', 'n2', '--force']
     const { code, stdout, stderr } = await ctl(cluster, command)
     assert.match(`${stdout}${stderr}`.replace(/\s+/g, ' '), /n1 may still be a primary in failsafe mode/)
-    assert.equal(code, 0)
+    assert.equal(code, 1)
+    const answer = await standby.rest('POST', '/failover', { candidate: 'n2' })
+    assert.match(`${answer?.status} ${answer?.text}`, /^412 .*"old_primary_is_down": true/)
+    assert.deepEqual(await standby.sql('SELECT pg_is_in_recovery() AS standby'), [{ standby: true }])
+    await cluster.member('n1').killHost()
+    await ctl(cluster, [...command, '--old-primary-is-down'])
+    await until('it takes writes', LIMIT_MS, () => standby.sql('SELECT txid_current()'))
   }))

@@ -4,18 +4,12 @@
  * agent has forgotten its promise. These pure rules find from the other members' answers whether such a primary may run.
  */
 import { failsafeMembers } from '../../../cluster/keys/view.ts'
+import { isLeftOutOfFailsafe } from '../../../cluster/second-primary.ts'
 import { later } from '../../../cluster/time.ts'
 import type { PeerStatus } from '../../../ports/peers.ts'
 import type { ClusterFacts, OwnFacts } from './facts.ts'
 
-/**
- * Whether the failsafe record of the last leader leaves this member out, so that this leader would not ask it for consent in a DCS outage.
- * The record does not matter in a standby cluster, in which no member takes writes.
- */
-export function isLeftOutOfFailsafe({ view, settings }: ClusterFacts, name: string): boolean {
-  const record = settings.failsafeMode && !settings.standbyCluster ? failsafeMembers(view) : null
-  return record !== null && !(name in record)
-}
+export { isLeftOutOfFailsafe }
 
 /**
  * Whether a member must ask the members of the failsafe record: either it was left out, or its agent started less than `ttl` ago and may have

@@ -197,7 +197,7 @@ export const noSecondPrimary: RaceRule = {
 /**
  * A candidate that the `failsafe` key does not name was never asked for its consent. So a member in that key that does
  * not answer may stay a primary however long the candidate waits. A manual failover is then the only way to a new
- * leader, so this only warns. `matriarchctl failover` names the risk beforehand.
+ * leader, so this only warns. The REST API and `matriarchctl failover` have made the caller state that the old primary is down.
  */
 function warnOfSilentPrimaries(facts: RaceFacts): Ruling | null {
   if (!isLeftOutOfFailsafe(facts, facts.name)) return null
