@@ -37,6 +37,11 @@ export function withoutPromotionKind(document: JsonObject): JsonObject {
   return kind === null ? document : { ...document, site_promotion: { number } }
 }
 
+export function isStandbySite(document: JsonObject): boolean {
+  const { host, port, restore_command: restoreCommand } = sectionOf(document, 'standby_cluster')
+  return Boolean(host || port || restoreCommand)
+}
+
 /** What a server or an agent of the other site says about that site. */
 export interface SiteStatement extends SitePromotion {
   readonly systemIdentifier: string
@@ -47,8 +52,7 @@ export interface SiteStatement extends SitePromotion {
 /** @param document the speaker's dynamic configuration */
 export function siteStatement(document: JsonObject, systemIdentifier: string, isPrimary: boolean): SiteStatement {
   const { number, kind } = sitePromotion(document)
-  const { host, port, restore_command: restoreCommand } = sectionOf(document, 'standby_cluster')
-  const follows = Boolean(host || port || restoreCommand)
+  const follows = isStandbySite(document)
   return { systemIdentifier, number, kind: follows ? null : kind, isStandby: follows && !isPrimary }
 }
 

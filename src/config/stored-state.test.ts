@@ -71,3 +71,10 @@ test('the patch that promotes a site may store its record, but a saved copy does
   assert.deepEqual(patchedConfig(STORED, { standby_cluster: null, site_promotion })['site_promotion'], site_promotion)
   assert.deepEqual(patchedConfig(STORED, { ttl: 30, site_promotion }), STORED)
 })
+
+test('the purpose of an earlier promotion is not taken for that of the next', () => {
+  const standby = { standby_cluster: { host: 'east1' }, site_promotion: { number: 9, kind: 'drill' } }
+  const promoted = { site_promotion: { number: 9 } }
+  assert.deepEqual(patchedConfig(standby, { standby_cluster: null }), promoted)
+  assert.deepEqual(editedConfig(standby, { site_promotion: standby.site_promotion }), promoted)
+})

@@ -2,6 +2,7 @@
  * The agents, `matriarchctl` and the operator keep some of their state among the dynamic settings, where members and
  * routers read it. A user's document neither erases that state nor brings an old one back.
  */
+import { isStandbySite, withoutPromotionKind } from '../cluster/site-promotion.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { at } from './document-path.ts'
 import { mergePatch, sameDocument } from './merge.ts'
@@ -38,8 +39,10 @@ export function isState(path: readonly string[]): boolean {
 
 /** Returns the settings of `proposed` with the state of `stored`. */
 export function withStoredState(stored: JsonObject, proposed: JsonObject): JsonObject {
+  // The purpose of a standby cluster's last promotion must not pass for that of its next. Its leader drops it only with `partner_site`.
+  const state = isStandbySite(stored) ? withoutPromotionKind(stored) : stored
   return STATE.filter(({ path, returnsWithSection }) => !returnsWithSection || isObject(stored[path[0]])).reduce(
-    (document, { path }) => withValue(document, path, at(stored, path)),
+    (document, { path }) => withValue(document, path, at(state, path)),
     proposed,
   )
 }
