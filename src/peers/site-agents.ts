@@ -1,5 +1,6 @@
 import { parseRole } from '../cluster/instance.ts'
-import { type SiteStatement, siteStatement } from '../cluster/site-promotion.ts'
+import { parseProblems } from '../cluster/reports/member-problem.ts'
+import { type SiteStatement, siteStatement, withoutPromotionKind } from '../cluster/site-promotion.ts'
 import { isObject, parseJson } from '../cluster/text/json.ts'
 import type { Budget } from '../ports/clock.ts'
 import type { Insight } from '../ports/insight.ts'
@@ -15,5 +16,8 @@ export async function askSiteAgent(ask: Insight['ask'], apiUrl: string, budget: 
   const [member, document] = [parseJson(status.body), parseJson(config.body)]
   if (!isObject(member) || !isObject(document)) return null
   const { database_system_identifier: system, role } = member
-  return typeof system === 'string' ? siteStatement(document, system, parseRole(role) === 'primary') : null
+  if (typeof system !== 'string') return null
+  // A site that knows that it was replaced is not production, whatever its number. Otherwise two sites could keep each other closed.
+  const isReplaced = parseProblems(member['problems']).some(({ code }) => code === 'site_replaced')
+  return siteStatement(isReplaced ? withoutPromotionKind(document) : document, system, parseRole(role) === 'primary')
 }

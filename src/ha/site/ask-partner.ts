@@ -73,8 +73,14 @@ export function askPartner(
     const isSettled =
       fromPrimary.length > 0 || (findings.length > 0 && findings.every(({ kind }) => kind === 'standby'))
     const statements = isSettled ? fromPrimary : (await ofAgents).flat()
-    const word = wordOf(statements, sitePromotion(c.view.config?.document ?? {}).number)
     const number = Math.max(0, ...statements.map((one) => one.number))
+    const record = sitePromotion(c.view.config?.document ?? {})
+    // This site was promoted without a record, as by 5.6, and the partner has not taken over since. So the partner's record is the older one.
+    const isOlder =
+      record.kind === null &&
+      c.view.status.followedTimeline !== undefined &&
+      findings.some(({ kind }) => kind === 'primary')
+    const word = wordOf(statements, isOlder ? number : record.number)
     return { findings, word, number, isFromPrimary: fromPrimary.length > 0 }
   })
 }

@@ -11,13 +11,13 @@ import type { PartnerState, SiteNote, SiteStatement } from '../../cluster/site-p
 import type { Finding, Word } from '../state/partner.ts'
 import { isAnswer } from './partner-finding.ts'
 
-/** @param own this site's promotion number. A site with a lower one has been replaced by this site, so its word says nothing. */
+/** @param own this site's promotion number. The purpose of a promotion counts only with a higher one. */
 export function wordOf(statements: readonly SiteStatement[], own: number): Word | null {
-  const promoted = statements.filter(({ isStandby, number }) => !isStandby && number >= own)
+  const promoted = statements.filter(({ isStandby }) => !isStandby)
   if (promoted.some(({ kind, number }) => kind === 'production' && number > own)) return 'production'
   if (promoted.length > 0)
     return promoted.every(({ kind, number }) => kind === 'drill' && number > own) ? 'drill' : 'promoted'
-  return statements.some(({ isStandby }) => isStandby) ? 'standby' : null
+  return statements.length > 0 ? 'standby' : null
 }
 
 /** In rising order. A partner that was in one of these states is excused for it, and for those before it. */
