@@ -233,3 +233,15 @@ export type SuccessorCheck =
   /** The election might choose a member that cannot commit or is unfit, so the request has to name this one. */
   | { readonly kind: 'name'; readonly candidate: string; readonly because: string }
   | { readonly kind: 'refused'; readonly because: string }
+
+/**
+ * Keeps a switchover away from the members against which there is an objection.
+ * @param targets the members on which it may end, the best first
+ * @param objections one for each target; `null`: there is none
+ */
+export function avoidObjections(targets: readonly string[], objections: readonly (string | null)[]): SuccessorCheck {
+  const because = objections.filter((objection) => objection !== null).join('; ')
+  if (because === '') return { kind: 'go' }
+  const candidate = targets.find((_, at) => objections[at] === null)
+  return candidate === undefined ? { kind: 'refused', because } : { kind: 'name', candidate, because }
+}

@@ -30,7 +30,11 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'src/system': { rooms: [...PURE, 'config'], packages: ['node:'] },
   'src/ha': { rooms: PURE, packages: [] },
   'src/citus': { rooms: PURE, packages: [] },
-  'src/diagnostics': { rooms: [...PURE, 'raft/core'], files: ['ha/leadership/succession/outcome.ts'], packages: [] },
+  'src/diagnostics': {
+    rooms: [...PURE, 'raft/core'],
+    files: ['ha/leadership/succession/outcome.ts', 'ha/leadership/succession/caught-up.ts'],
+    packages: [],
+  },
   'src/dashboard': { rooms: [...PURE, 'diagnostics'], packages: ['preact', 'preact/hooks'] },
   'src/raft/core': { rooms: PURE, packages: [] },
   'src/raft/kv': { rooms: PURE, packages: [] },
@@ -60,7 +64,11 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'src/peers': { rooms: BORDER, packages: ['node:'] },
   'src/fence': { rooms: BORDER, files: ['system/priority.ts'], packages: ['node:', 'koffi'] },
   'src/client': { rooms: [], packages: ['node:'] },
-  'src/api': { rooms: [...BORDER, 'diagnostics'], packages: ['node:'] },
+  'src/api': {
+    rooms: [...BORDER, 'diagnostics'],
+    files: ['ha/leadership/succession/caught-up.ts'],
+    packages: ['node:'],
+  },
   // `observe` may import no adapter and no built-in module, so it reaches only what `ports/observer.ts` offers. From `api` it uses only the handlers
   // that change nothing.
   'src/observe': {
@@ -68,7 +76,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     files: ['ha/leadership/succession/preview.ts', 'ha/fast-failover/timing.ts', 'peers/status.ts'],
     packages: [],
   },
-  // From `ha`, matriarchctl uses only the preview of an election, for the forecast of `matriarchctl member`.
+  // From `ha`, matriarchctl uses only the pure rules that foretell an election.
   'src/ctl': {
     rooms: [
       ...BORDER,

@@ -21,6 +21,7 @@ import { textForm } from '../../cluster/text/values.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import { Fields } from '../../diagnostics/status/reading/fields.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
+import { switchoverTargets } from '../../ha/leadership/succession/caught-up.ts'
 import { parseBody } from '../body.ts'
 import { type Call, freshView, type Handler, settingsOf, withDetachedBudget, withRequestBudget } from '../call.ts'
 import { type ApiResponse, errorPage, storeUnavailable, text } from '../response.ts'
@@ -78,7 +79,10 @@ async function checkAndWrite(
   if (request.action !== calledAs && !isWarm)
     call.log.warning('The failover request names a leader, so it is handled as a switchover')
 
-  const fitness = request.action === 'switchover' ? checkFitness({ view, settings }, request) : null
+  const fitness =
+    request.action === 'switchover' && !request.allowUnfit
+      ? checkFitness(view, switchoverTargets({ view, settings }, request))
+      : null
   if (fitness?.kind === 'refused' && !(await isLeaderUnchecked(view, fitness.because, call)))
     return text(412, `switchover is not possible: ${fitness.because}`)
   // For a scheduled switchover, the leader names the fit member when it is due.

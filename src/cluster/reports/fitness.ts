@@ -1,13 +1,9 @@
 // A member is unfit to lead if it has a defect that the leader does not have. A defect is a problem that only shows
 // once clients query that member as their primary.
 
-import type { FailoverRequest } from '../keys/failover-request.ts'
-import { isVersionBelow, type Member } from '../keys/member.ts'
-import { isVoter } from '../keys/sync-state.ts'
-import { failoverPriority, isNofailover } from '../keys/tags.ts'
-import { type ClusterView, leaderMember, lockOwner, memberNamed } from '../keys/view.ts'
-import { type ClusterSettings, syncMode } from '../settings/settings.ts'
-import type { SuccessorCheck } from '../switchover-check.ts'
+import { isVersionBelow } from '../keys/member.ts'
+import { type ClusterView, leaderMember, memberNamed } from '../keys/view.ts'
+import { avoidObjections, type SuccessorCheck } from '../switchover-check.ts'
 import type { MemberProblem, ProblemCode } from './member-problem.ts'
 
 /** These problems do not stop a standby, but they break queries once it is the primary. */
@@ -46,31 +42,20 @@ export function defectsBeyond(
   return own.filter((problem) => isDefect(problem) && !leaders.some((other) => covers(other, problem)))
 }
 
-/** Keeps a switchover away from an unfit member. If the election might choose one, a fit member has to be named. */
-export function checkFitness(
-  { view, settings }: { readonly view: ClusterView; readonly settings: ClusterSettings },
-  { candidate, site, allowUnfit }: Pick<FailoverRequest, 'candidate' | 'site' | 'allowUnfit'>,
-): SuccessorCheck {
-  const mayWin = ({ name, data }: Member): boolean =>
-    name !== lockOwner(view) &&
-    !isNofailover(data.tags) &&
-    data.state === 'running' &&
-    (!site || data.site === site) &&
-    (syncMode(settings) === 'off' || view.sync.leader === null || isVoter(view.sync, name))
-  const possible = view.members.filter((member) => (candidate ? member.name === candidate : mayWin(member)))
-  const because = possible
-    .flatMap(({ name }) => defectsAsLeader(view, name).map(({ text }) => `${name} is unfit: ${text}`))
-    .join('; ')
-  if (allowUnfit || because === '') return { kind: 'go' }
-  const isLocal = ({ data }: Member): number => Number(data.site === view.status.currentSite)
-  const [best] = possible
-    .filter(({ name }) => defectsAsLeader(view, name).length === 0)
-    .sort((a, b) => isLocal(b) - isLocal(a) || failoverPriority(b.data.tags) - failoverPriority(a.data.tags))
+/** Keeps a switchover away from an unfit member. @param targets the members on which it may end, the best first */
+export function checkFitness(view: ClusterView, targets: readonly string[]): SuccessorCheck {
+  const objections = targets.map(
+    (name) =>
+      defectsAsLeader(view, name)
+        .map(({ text }) => `${name} is unfit: ${text}`)
+        .join('; ') || null,
+  )
+  const check = avoidObjections(targets, objections)
   const remedy =
     'Repair that and run matriarchctl doctor, which checks again, or use matriarchctl switchover --allow-unfit'
-  return best
-    ? { kind: 'name', candidate: best.name, because }
-    : { kind: 'refused', because: `${because}. ${remedy} (REST: "allow_unfit": true)` }
+  return check.kind === 'refused'
+    ? { ...check, because: `${check.because}. ${remedy} (REST: "allow_unfit": true)` }
+    : check
 }
 
 /**

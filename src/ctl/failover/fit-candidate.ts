@@ -7,6 +7,7 @@ import { leaderMember } from '../../cluster/keys/view.ts'
 import { checkFitness, takeoverDefectsText } from '../../cluster/reports/fitness.ts'
 import { parseJson } from '../../cluster/text/json.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
+import { switchoverTargets } from '../../ha/leadership/succession/caught-up.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { callAt, QUICK_MS } from '../members/calls.ts'
@@ -25,10 +26,11 @@ export async function fitCandidate(
   named: string | null,
   site: string | null,
 ): Promise<string | null> {
-  const fitness = checkFitness(group, { candidate: named, ...(site ? { site } : {}) })
+  const targets = switchoverTargets(group, { candidate: named, ...(site ? { site } : {}) })
+  const fitness = checkFitness(group.view, targets)
   if (fitness.kind !== 'refused') return fitness.kind === 'name' ? fitness.candidate : named
   if (!(await isLeaderUnchecked(session, group))) throw new CtlError(fitness.because)
-  for (const { name } of group.view.members.filter((one) => one.name === (named || one.name))) {
+  for (const name of targets) {
     const defects = takeoverDefectsText(group.view, name)
     if (defects) session.log.warning(`${name} ${defects}, and the leader has not checked yet whether it does too`)
   }

@@ -11,7 +11,8 @@ import { parseInteger } from '../../cluster/text/values.ts'
 import { at, textAt } from '../../config/document-path.ts'
 import { mergePatch } from '../../config/merge.ts'
 import { singlePointsOfFailure } from '../../diagnostics/status/forecast/forecast.ts'
-import { previewHealthyCluster, previewStandbys } from '../../ha/leadership/succession/preview.ts'
+import { winnersAmong } from '../../ha/leadership/succession/caught-up.ts'
+import { previewStandbys } from '../../ha/leadership/succession/preview.ts'
 import { type Host, suitsStrictMode, synchronousCount, witnessFile } from '../../system/host-files.ts'
 import type { RaftMember } from '../session.ts'
 
@@ -156,13 +157,15 @@ function forecastNotes(
   const planned = [...members.filter(({ name }) => up.includes(name)), ...(isWitness ? [] : added)]
   const cluster = { view: { ...EMPTY_VIEW, members: planned }, settings }
   const leader = currentLeader ?? own.name
+  const sync = { ...EMPTY_VIEW.sync, leader, voters: previewStandbys(cluster, leader, null) }
   return singlePointsOfFailure({
     settings,
     leader,
     servers: planned.map(({ name }) => name),
     voters: { present: [...up, ...added.map(({ name }) => name)], total: staying.length + added.length },
-    successors: previewHealthyCluster(cluster, leader).flatMap(({ member, verdict }) =>
-      verdict === 'fit' ? [member] : [],
+    successors: winnersAmong(
+      { view: { ...cluster.view, sync }, settings, name: leader, request: null, becomes: 'lost' },
+      planned,
     ),
     standbysOf: (primary, lost) => previewStandbys(cluster, primary, lost),
   }).map(({ text, todo }) => `Afterwards ${text}. ${todo}`)

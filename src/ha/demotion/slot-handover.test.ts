@@ -36,5 +36,5 @@ test('a switchover goes ahead if the candidate has the logical slot or runs Patr
 
 test('for a switchover without a candidate, the leader chooses a member that has the logical slot', async () => {
   const s = await asked({}, { b: {}, c: { cdc: 'ready' } })
-  assert.ok(!stops(s) && s.said('choosing c, which has the logical slots'))
+  assert.ok(!stops(s) && s.said('Switching over to c: it has the logical slots'))
 })

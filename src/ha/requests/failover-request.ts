@@ -14,8 +14,9 @@ import type { Observation } from '../../ports/postgres-sql.ts'
 import { type DemotionTerms, demote, endLongAction } from '../demotion/demotion.ts'
 import { objectionToStop } from '../demotion/gentle-stop.ts'
 import { objectionBeforeStop } from '../demotion/handover.ts'
-import { handOverSlots } from '../demotion/slot-handover.ts'
+import { checkSlots } from '../demotion/slot-handover.ts'
 import { clearFailoverRequest } from '../leadership/gathering/operator-request.ts'
+import { switchoverTargets } from '../leadership/succession/caught-up.ts'
 import { handoverObstacle } from '../leadership/succession/successors.ts'
 import { isLeader } from '../lease/lease.ts'
 import { isPrimary, observeServer, type ServerScope } from '../local-server.ts'
@@ -128,23 +129,15 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
   // A gentle switchover is refused if it would end a client's transaction.
   const { gentle } = request
   // A leader that is still in recovery may be ahead of every replica, and its stop would write no shutdown checkpoint to prove otherwise.
-  if (seen?.inRecovery && !c.settings.standbyCluster) {
-    await stayLeader(c, 'its promotion has not finished; try again, or use a manual failover')
-    return true
-  }
+  if (seen?.inRecovery && !c.settings.standbyCluster)
+    return stayLeader(c, 'its promotion has not finished; try again, or use a manual failover')
   // In strict mode, the successor can commit only if a standby can log in to it. For an immediate request, the member that received it has just
   // tested those logins, and the candidates' fitness, so only a scheduled one is checked here.
-  const successors = request.scheduledAt === null ? null : await checkDueRequest(c, request)
-  // `name`: the election might choose a member that cannot commit, so the request is rewritten to name one that can.
-  if (successors?.kind === 'name') return nameCandidate(c, request, successors)
-  if (successors?.kind === 'refused') {
-    await stayLeader(c, successors.because)
-    return true
-  }
-  const slots = await handOverSlots(c, request, seen)
-  if (slots.kind === 'refused') await stayLeader(c, slots.because)
-  // Besides a refusal, this covers `reassigned`: the request now names a candidate that has the slots, and the next cycle runs it.
-  if (slots.kind !== 'ready') return true
+  const due = request.scheduledAt === null ? null : await checkDueRequest(c, request)
+  const successors = due && due.kind !== 'go' ? due : await checkSlots(c, request, seen)
+  // `name`: the election might choose a member that fails a check, so the request is rewritten to name one that passes.
+  if (successors.kind === 'name') return nameCandidate(c, request, successors)
+  if (successors.kind === 'refused') return stayLeader(c, successors.because)
   // While clients can still write, the leader waits for a successor to receive the WAL flushed so far, and then for its replay. Then
   // `objectionToStop` has the routers hold their clients, if a gentle switchover or `routing.required` demands that.
   const flushed = seen && !seen.inRecovery ? seen.primaryLsn : null
@@ -152,10 +145,7 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
   if (lagObjection === null && seen && !seen.inRecovery) await awaitReplay(c, seen)
   const objection =
     lagObjection ?? (await objectionToStop(c, { because: 'switchover', isGentle: gentle === true }, signal))
-  if (objection !== null) {
-    await stayLeader(c, objection)
-    return true
-  }
+  if (objection !== null) return stayLeader(c, objection)
   // A standby cluster loses no commit, because its remote primary keeps all WAL. Any other leader passes `resume`, which `demote` calls instead of
   // releasing the lock if no successor has all WAL after the stop.
   if (c.settings.standbyCluster && flushed === null) return demote(c, 'graceful', signal)
@@ -163,7 +153,7 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
 }
 
 async function checkDueRequest(c: Cycle, request: FailoverRequest): Promise<SuccessorCheck> {
-  const fitness = checkFitness(c, request)
+  const fitness = checkFitness(c.view, request.allowUnfit ? [] : switchoverTargets(c, request))
   if (fitness.kind === 'refused') return fitness
   const logins = await checkSuccessors(c, fitness.kind === 'name' ? fitness : request)
   return logins.kind === 'go' ? fitness : logins
@@ -190,11 +180,12 @@ async function nameCandidate(
 
 type DismissScope = Pick<Cycle, 'name' | 'mutex' | 'view' | 'memory' | 'clock' | 'signal' | 'dcs' | 'journal' | 'log'>
 
-/** Refuses the switchover from within the long action. That runs beside the cycles, so it takes their mutex to remove the request. */
-async function stayLeader(c: DismissScope, because: string): Promise<void> {
+/** Refuses the switchover from within the long action. That runs beside the cycles, so it takes their mutex to remove the request, which then counts as handled. */
+async function stayLeader(c: DismissScope, because: string): Promise<true> {
   await c.mutex.runUnlessAborted(async () => {
     await dismissRequest(c, `switchover: I stay the leader: ${because}`, `${c.name} stays the leader: ${because}`)
   }, c.signal)
+  return true
 }
 
 /** Starts the stopped primary again on its timeline. A server that was not promoted yet is left to the next cycle. */

@@ -4,16 +4,14 @@
  */
 import { withDistance } from '../../cluster/distance.ts'
 import type { FailoverRequest } from '../../cluster/keys/failover-request.ts'
-import { type Member, mayBePromoted } from '../../cluster/keys/member.ts'
-import { isVoter } from '../../cluster/keys/sync-state.ts'
-import { failoverPriority } from '../../cluster/keys/tags.ts'
-import { lockOwner } from '../../cluster/keys/view.ts'
+import type { Member } from '../../cluster/keys/member.ts'
 import { preventsStreaming, type RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
 import { requiresStandby } from '../../cluster/settings/settings.ts'
-import type { SuccessorCheck } from '../../cluster/switchover-check.ts'
+import { avoidObjections, type SuccessorCheck } from '../../cluster/switchover-check.ts'
 import { namesText } from '../../cluster/text/quantities.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Peers } from '../../ports/peers.ts'
+import { switchoverTargets } from '../leadership/succession/caught-up.ts'
 import { previewStandbys } from '../leadership/succession/preview.ts'
 import type { Cycle } from '../world.ts'
 
@@ -30,27 +28,10 @@ type CheckScope = Pick<Cycle, 'name' | 'view' | 'settings' | 'clock' | 'signal'>
  */
 export async function checkSuccessors(
   c: CheckScope,
-  { candidate, site }: Pick<FailoverRequest, 'candidate' | 'site'>,
+  request: Pick<FailoverRequest, 'candidate' | 'site'>,
 ): Promise<SuccessorCheck> {
-  const { view } = c
-  if (!requiresStandby(c.settings)) return { kind: 'go' }
-  const mayWin = (one: Member): boolean =>
-    one.name !== lockOwner(view) &&
-    one.data.state === 'running' &&
-    mayBePromoted(one) &&
-    isVoter(view.sync, one.name) &&
-    (!site || one.data.site === site)
-  const possible = view.members.filter((one) => (candidate === null ? mayWin(one) : one.name === candidate))
-  const reasons = await Promise.all(possible.map(({ name }) => whyNoStandby(c, name)))
-  if (reasons.every((reason) => reason === null)) return { kind: 'go' }
-  // `currentSite` is the site of the present primary. A successor there is preferred, and then the higher `failover_priority`.
-  const isLocal = ({ data }: Member): number => Number(data.site === view.status.currentSite)
-  const [best] = possible
-    .filter((_, at) => reasons[at] === null)
-    .sort((a, b) => isLocal(b) - isLocal(a) || failoverPriority(b.data.tags) - failoverPriority(a.data.tags))
-  const because = reasons.filter((reason) => reason !== null).join('; ')
-  // `name`: only some successors could commit, so the switchover has to name the best of those as its candidate.
-  return best ? { kind: 'name', candidate: best.name, because } : { kind: 'refused', because }
+  const targets = requiresStandby(c.settings) ? switchoverTargets(c, request) : []
+  return avoidObjections(targets, await Promise.all(targets.map((name) => whyNoStandby(c, name))))
 }
 
 /**

@@ -1,8 +1,8 @@
-import { isVoter, votesNeeded } from '../../../cluster/keys/sync-state.ts'
-import { memberNamed } from '../../../cluster/keys/view.ts'
+import type { Member } from '../../../cluster/keys/member.ts'
+import { lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
 import { takeoverDefectsText } from '../../../cluster/reports/fitness.ts'
-import { syncMode } from '../../../cluster/settings/settings.ts'
 import { namesText } from '../../../cluster/text/quantities.ts'
+import { winnersAmong } from '../../../ha/leadership/succession/caught-up.ts'
 import { obstacleText, outcomeOfHostLoss } from '../../../ha/leadership/succession/outcome.ts'
 import type { ElectionProspect } from '../../../ports/insight.ts'
 import { candidateVerdictText } from '../../incidents/step-words.ts'
@@ -87,17 +87,25 @@ function whyUnknown(facts: ClusterFacts, { member, verdict }: ElectionProspect):
 }
 
 /**
- * Says whether a takeover would fail because a member cannot reach the DCS. The preview of the election does not check that. The winner needs the DCS
- * for the lock, and in quorum mode the voters need it to follow the winner.
+ * Says whether a takeover would fail because a member cannot reach the DCS. The winner needs the DCS for the lock. In quorum mode the
+ * voters need it to follow the winner, so the judge is asked again without those that are cut off.
  */
 function whyDcsBlocksTakeover(facts: ClusterFacts, member: string): string | null {
   if (!hasRecentDcsContact(facts, member)) return 'it does not reach the DCS'
-  if (!hasRecentDcsContact(facts) || syncMode(facts.settings) !== 'quorum') return null
-  const { sync } = facts.view
-  const voters = answeringMembers(facts).filter(({ name }) => name !== member && isVoter(sync, name))
-  const cutOff = voters.map(({ name }) => name).filter((name) => !hasRecentDcsContact(facts, name))
-  if (cutOff.length === 0 || voters.length - cutOff.length >= votesNeeded(sync, member)) return null
-  return `its election needs ${namesText(cutOff, 'or')} to reach the DCS`
+  if (!hasRecentDcsContact(facts)) return null
+  const { view, settings } = facts
+  const name = leaderOf(facts)?.name ?? lockOwner(view) ?? ''
+  const heard = view.members.filter(
+    (one) => one.name !== name && answeringMembers(facts).some((seen) => seen.name === one.name),
+  )
+  const cutOff = heard.filter((one) => !hasRecentDcsContact(facts, one.name))
+  const winsAmong = (members: readonly Member[]): boolean =>
+    winnersAmong({ view, settings, name, request: null, becomes: 'lost' }, members).includes(member)
+  if (cutOff.length === 0 || winsAmong(heard.filter((one) => !cutOff.includes(one))) || !winsAmong(heard)) return null
+  return `its election needs ${namesText(
+    cutOff.map((one) => one.name),
+    'or',
+  )} to reach the DCS`
 }
 
 /** Returns a fault that the election ignores, so that the member could win and then fail to take writes. */

@@ -5,9 +5,8 @@
  */
 
 import type { FailoverRequest } from '../../../cluster/keys/failover-request.ts'
-import { clusterTimeline } from '../../../cluster/keys/history.ts'
 import { isNostream, replicatefrom, type Tags } from '../../../cluster/keys/tags.ts'
-import { EMPTY_VIEW, memberNamed } from '../../../cluster/keys/view.ts'
+import { memberNamed } from '../../../cluster/keys/view.ts'
 import type { Verdict as MemberVerdict } from '../../../cluster/reports/journal-event.ts'
 import { type Instant, LONG_AGO } from '../../../cluster/time.ts'
 import type { Timeline } from '../../../cluster/wal/timeline.ts'
@@ -73,13 +72,6 @@ export function previewSuccession(
     // A member that is not allowed to lead is certain to lose, whichever agent it runs.
     return prospect.verdict === 'not-allowed' ? prospect : { ...prospect, ...uncertainty }
   })
-}
-
-/** The forecast for a planned cluster, in which all members run, have the same WAL, and are synchronous if they may be. */
-export function previewHealthyCluster({ view, settings }: ClusterFacts, leader: string): readonly ElectionProspect[] {
-  const sync = { ...EMPTY_VIEW.sync, leader, voters: previewStandbys({ view, settings }, leader, null) }
-  const peerAnswers = view.members.map((member) => standbyAt(member, walEnd(1), clusterTimeline(EMPTY_VIEW.history)))
-  return previewSuccession({ view: { ...EMPTY_VIEW, members: view.members, sync }, settings }, leader, peerAnswers)
 }
 
 /** The answer of a healthy standby at this position. */
