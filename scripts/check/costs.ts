@@ -34,6 +34,7 @@ const COSTS: readonly (readonly [patterns: readonly string[], Partial<Cost>])[] 
       'debian-13:**',
       '*:test/kubernetes/**',
       'operator:**',
+      '**/broken-links',
       '**/hung-disk',
       '**/full-disk*',
       '**/lab-power-loss',

@@ -8,7 +8,8 @@ import { hostOf } from './text/host-port.ts'
 export interface StoreServer {
   /** If the server is on a member's host, this is spelled as in that member's URLs. */
   readonly host: string
-  readonly isUp: boolean
+  /** `null`: unknown. */
+  readonly isUp: boolean | null
 }
 
 export interface AskedServer extends StoreServer {
@@ -33,16 +34,16 @@ export function memberAt(host: string, members: readonly Pick<Member, 'name' | '
 }
 
 /**
- * Turns the servers into the `voters` that the forecast takes (`Layout` in ha/leadership/succession/outcome.ts). A server that answers is listed
+ * Turns the servers into the `voters` that the forecast takes (`Layout` in ha/leadership/succession/outcome.ts). A server that is up is listed
  * under the name of the member on its host, or else under a name that no member has.
- * @returns `null` if the servers are unknown. That includes a list in which no majority answers: either the DCS is down, which the cycle finds out by
- * itself, or a firewall lets this member reach only some servers, and then the list says nothing about the others.
+ * @returns `null` if the servers, or the state of one, are unknown. That includes a list in which no majority is up: the cycle finds out by itself
+ * whether the DCS is down.
  */
 export function storeVoters(
   servers: readonly StoreServer[] | null | undefined,
   members: readonly Pick<Member, 'name' | 'data'>[],
 ): { readonly present: readonly string[]; readonly total: number; readonly isExternal: true } | null {
   const up = servers?.filter(({ isUp }) => isUp) ?? []
-  if (!servers || up.length <= servers.length / 2) return null
+  if (!servers || servers.some(({ isUp }) => isUp === null) || up.length <= servers.length / 2) return null
   return { present: up.map(({ host }) => memberAt(host, members) ?? ''), total: servers.length, isExternal: true }
 }

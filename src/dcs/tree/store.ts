@@ -58,7 +58,8 @@ export interface Voter {
   readonly address: string
   /** The names and addresses by which clients and the other servers reach it. */
   readonly hosts: readonly string[]
-  readonly isUp: boolean
+  /** Whether it takes part in the DCS; `null`: nothing shows that or the opposite. */
+  readonly isUp: boolean | null
 }
 
 export interface StoreIdentity {

@@ -40,7 +40,7 @@ for (const store of ['etcd3', 'etcd'] as const) {
       })
     const healthy = /Nothing to do.* takes over.* If n2 or n3 were lost now: writes continue\./
     const fatal = new RegExp(
-      `no answer from the DCS server at 127.0.0.4:${third.port}: .*If n1 were lost now: no failover, because the DCS would lose its quorum. If n2 were lost now: writes stop, because the DCS would lose its quorum`,
+      `DCS server at 127.0.0.4:${third.port} is down.*If n1 were lost now: no failover, because the DCS would lose its quorum. If n2 were lost now: writes stop, because the DCS would lose its quorum`,
     )
     await statusSays(0, healthy)
 
@@ -57,7 +57,7 @@ for (const store of ['etcd3', 'etcd'] as const) {
     }
     const finding = findings.find(({ code }) => code === 'dcs_server_absent')
     assert.equal(finding?.severity, 'warning')
-    assert.match(finding.text, /2 of 3 answer.* without n1 or n2, the DCS would lose its quorum/)
+    assert.match(finding.text, /2 of 3 are up.* without n1 or n2, the DCS would lose its quorum/)
 
     await n2.stop(LIMIT_MS)
     await second.stop()

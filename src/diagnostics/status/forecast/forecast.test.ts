@@ -17,7 +17,7 @@ interface Scene {
   readonly servers?: readonly string[]
   readonly voters?: readonly string[]
   /** The DCS is external, and has these servers. Each member's host has the member's name. */
-  readonly dcs?: Readonly<Record<string, boolean>> | null
+  readonly dcs?: Readonly<Record<string, boolean | null>> | null
   readonly configured?: readonly string[]
   /** These members do not answer, but their keys have not expired. */
   readonly silent?: readonly string[]
@@ -308,7 +308,7 @@ test('if an external DCS has no spare server, the loss of a host that has one st
   assert.deepEqual(items(state), ['warning dcs_server_absent'])
   assert.match(
     state.problems[0]?.text ?? '',
-    /server at n3:2379: 2 of 3 answer, and its quorum is 2, .* without n1 or n2/,
+    /server at n3:2379 is down or cut off from the others: 2 of 3 are up, and its quorum is 2, .* without n1 or n2/,
   )
   assert.deepEqual(state.members.map(takeoverCell), ['', 'no: the DCS would lose its quorum'])
 })
@@ -324,6 +324,13 @@ test('a silent server of the DCS is only a note while another is spare, or while
       screen(state),
       /now: provided that the DCS keeps its quorum, n2 or n3 takes over.* writes continue, provided that/,
     )
+})
+
+test('a server of the DCS whose state is unknown rules out no failover, and is named in a note', () => {
+  const state = seen({ dcs: { n1: true, n2: true, witness: null } })
+  assert.match(screen(state), /now: provided that the DCS keeps its quorum, n2 takes over/)
+  assert.deepEqual(items(state), ['note dcs_server_absent'])
+  assert.match(state.problems[0]?.text ?? '', /server at witness:2379 is unknown/)
 })
 
 test('a DCS that never had a spare server counts in the forecast, and changes the exit code only with expect_redundancy', () => {

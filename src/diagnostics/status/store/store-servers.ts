@@ -35,11 +35,15 @@ export function storeProblems(
   layout: Layout | null,
 ): readonly FoundProblem[] {
   if (!storeServers) return []
-  const down = storeServers.flatMap(({ address, isUp }) => (isUp ? [] : [address])).sort()
+  const those = (state: boolean | null): readonly string[] =>
+    storeServers.flatMap(({ address, isUp }) => (isUp === state ? [address] : [])).sort()
+  const [down, unknown] = [those(false), those(null)]
+  const named = (addresses: readonly string[]): string =>
+    `the DCS ${addresses.length === 1 ? 'server' : 'servers'} at ${namesText(addresses)}`
   const quorumRisk = layout && singlePointsOfFailure(layout).find(({ obstacle }) => obstacle === 'no quorum')
   if (down.length > 0) {
-    const silent = `${teller} gets no answer from the DCS ${down.length === 1 ? 'server' : 'servers'} at ${namesText(down)}`
-    const count = `${storeServers.length - down.length} of ${storeServers.length} answer, and its quorum is ${Math.floor(storeServers.length / 2) + 1}`
+    const silent = `${named(down)} ${down.length === 1 ? 'is' : 'are'} down or cut off from the others`
+    const count = `${those(true).length} of ${storeServers.length} are up, and its quorum is ${Math.floor(storeServers.length / 2) + 1}`
     const todo = `Start the DCS there, or repair the network.${quorumRisk ? ' Until then, shut down no other host.' : ''}`
     const text = `${silent}: ${count}${quorumRisk ? `, so ${quorumRisk.text}` : ''}`
     return [
@@ -50,6 +54,11 @@ export function storeProblems(
         ways: [proposeRemedy('repair_dcs', todo)],
       },
     ]
+  }
+  if (unknown.length > 0) {
+    const text = `the state of ${named(unknown)} is unknown: ${teller} gets no answer there, and no other server tells`
+    const ways = [proposeRemedy('repair_dcs', 'Check it with etcdctl endpoint health --cluster.')]
+    return [{ code: 'dcs_server_absent', severity: 'note', text, ways }]
   }
   if (!quorumRisk || !(settings.expectsRedundancy ?? layout.servers.length > 1)) return []
   const ways = [
