@@ -6,16 +6,15 @@
  * An epoch is one peer lease, with a fixed set of voters. To disarm it is to end it safely, so that the voters can no longer revoke the leader key.
  */
 import { clusterTimeline } from '../../cluster/keys/history.ts'
-import { memberNamed } from '../../cluster/keys/view.ts'
+import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Timeline } from '../../cluster/wal/timeline.ts'
-import { withBudget } from '../../ports/clock.ts'
+import { budgetOf, withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
 import { isOlder } from '../leadership/facts/dcs-trust.ts'
 import { addressesOf } from '../leadership/facts/known-members.ts'
 import { isLeader } from '../lease/lease.ts'
 import { recordMemberTimelines } from '../view-loading.ts'
-import { withDcsBudget } from '../world.ts'
 import type { PeerLeaseContext } from './context.ts'
 import { isWitness } from './enrollment.ts'
 import type { Epoch } from './epoch.ts'
@@ -64,15 +63,19 @@ export async function mayHaveSuccessor(
 }
 
 /**
- * Whether the DCS is as recent as this agent last saw it before the suspension, and the primary's own lease in it still runs. A silent member is then
- * no reason to wait: its loss is what usually causes a suspension while the DCS stalls. This misses only the restore, within that lease, of a snapshot
- * from after the last change that this agent saw.
+ * Whether the DCS is as recent as this agent last saw it before the suspension, and the primary still has its leader key and its lease there. A
+ * silent member is then no reason to wait: its loss is what usually causes a suspension while the DCS stalls. This misses only the restore, within
+ * that lease, of a snapshot from after the last change that this agent saw.
  * @returns `null` if the DCS does not answer
  */
 async function isUnrestored(c: PeerLeaseContext, { lastView: last }: Epoch): Promise<boolean | null> {
   if (!last?.status.version || !isLeader(c)) return false
-  const read = await withDcsBudget(c, (budget) => c.lock.latestView(budget))
+  // The members' answers may suffice, so a DCS that is down must not hold them up. An adapter needs the usual deadline to send the read at all.
+  const read = await withBudget(c.clock, 2 * DCS_REPEAT_MS, c.signal, ({ signal }) =>
+    c.lock.latestView(budgetOf(c.clock, c.memory.settings.retryTimeoutMs, signal)),
+  )
   if (read.kind !== 'done') return null
+  if (lockOwner(read.value) !== c.name) return false
   const { status, sync } = read.value
   const isRolledBack = isOlder(status.version, last.status.version) || isOlder(sync.version, last.sync.version)
   return status.version !== null && status.lastLsn >= last.status.lastLsn && !isRolledBack && isLeader(c)

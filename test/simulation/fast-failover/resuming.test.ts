@@ -512,6 +512,43 @@ for (const mode of [false, true, 'quorum']) {
     }))
 }
 
+test("a voter's permission to disarm does not resume a suspended primary if the DCS shows that another member has the leader key", () =>
+  assertClean({
+    config: { ttl: 90, retry_timeout: 40 },
+    async play(stage) {
+      const { leader: old, standbys, world } = stage
+      const [near = assert.fail(), far = assert.fail()] = standbys
+      near.tags = { nofailover: true }
+      await stage.run(90_000)
+      const ends = [cutFrom(stage, far, [near.name, old.name]), cutFrom(stage, near, [STORE])]
+      const heal = cutFrom(stage, old, [near.name, STORE])
+      // This cycle waits for a request that the cut has swallowed, and so does not see the successor.
+      old.agent?.wake()
+      await stage.run(2000)
+      world.store.tree.delete(KEYS.leader, null)
+      await replaced(stage, old, 25_000)
+      await stage.run(7000)
+      // The release is answered before the rewrite of the key is refused.
+      world.network.degrade(old.name, STORE, { delayMs: 50, loss: 0 })
+      heal()
+      await assertNeverResumed(stage, old, ends)
+    },
+  }))
+
+test('in failsafe mode, a suspended primary that all members answer resumes although the DCS is down', () =>
+  assertClean({
+    config: { failsafe_mode: true },
+    async play(stage) {
+      const { leader, standbys, world } = stage
+      for (const host of [leader, ...standbys]) cutFrom(stage, host, [STORE])
+      cutFrom(stage, standbys[0] ?? assert.fail(), replicaNames(stage))
+      const heal = cutFrom(stage, leader, replicaNames(stage))
+      await stage.run(7000)
+      heal()
+      await stage.until('it resumes', () => world.singleWriter.writers().includes(leader.server), 2500)
+    },
+  }))
+
 /**
  * Kills the primary's agent. At the moment at which the leader key is revoked, cuts `voter` off from the DCS and from the `unknown` members.
  * @returns the functions that end that cut
