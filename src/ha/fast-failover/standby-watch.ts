@@ -4,7 +4,7 @@
  * WAL senders between the cycles. This only wakes the cycle and names standbys: sync/ decides, and changes the `sync` key safely.
  */
 import type { Member } from '../../cluster/keys/member.ts'
-import { syncMode, wantedSync } from '../../cluster/settings/settings.ts'
+import { type ClusterSettings, requiresStandby, syncMode, wantedSync } from '../../cluster/settings/settings.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
 import { addressesOf } from '../leadership/facts/known-members.ts'
 import { isLeader } from '../lease/lease.ts'
@@ -38,7 +38,7 @@ export class StandbyWatch {
       for (; this.#isNeeded(); await c.clock.sleep(SAMPLE_MS, c.signal)) {
         const look = c.guard.hasExpired() ? null : await c.sql.observeNow(c.signal)
         samples = look?.kind === 'observed' ? [...samples, look.observation].slice(-SAMPLES) : []
-        const { stuck, slow, isOffered } = judgeSenders(samples, this.#standbys(), wantedSync(c.memory.settings))
+        const { stuck, slow, isOffered } = judgeSenders(samples, this.#standbys(), c.memory.settings)
         offers = isOffered ? offers + 1 : 0
         const text = `Commits wait for seconds, because the synchronous standby ${slow.join(', ')} takes WAL too slowly`
         const isNewlySlow = c.problems.report('standby_slow', slow.length > 0 ? text : null)
@@ -79,9 +79,11 @@ export class StandbyWatch {
 
 /**
  * Commits are held if too few synchronous standbys have now the WAL of the oldest sample. Of those that lack it, the `stuck` ones have not moved.
+ * None is `stuck` if commits would then wait for another standby that lacks that WAL too: the change would only empty the `sync` key.
  * `isOffered`: there are too few synchronous standbys, and another one streams.
  */
-function judgeSenders(samples: readonly Observation[], standbys: readonly Member[], wanted: number) {
+function judgeSenders(samples: readonly Observation[], standbys: readonly Member[], settings: ClusterSettings) {
+  const wanted = wantedSync(settings)
   const [first, last] = [samples[0], samples.at(-1)]
   const senders = standbys.flatMap((member) => {
     const now = last?.walSenders.findLast((one) => one.applicationName.toLowerCase() === member.name.toLowerCase())
@@ -95,8 +97,13 @@ function judgeSenders(samples: readonly Observation[], standbys: readonly Member
   const behind = listed.filter(({ isBehind }) => isBehind)
   const doCommitsWait = samples.length === SAMPLES && last?.commitsWaitFor === 'standby'
   const holding = doCommitsWait && listed.length - behind.length < wanted ? behind : []
+  const spares = senders.filter(({ isListed }) => !isListed)
+  const wouldHelp =
+    spares.length > 0
+      ? spares.some(({ isBehind }) => !isBehind)
+      : !requiresStandby(settings) || behind.length < listed.length
   return {
-    stuck: holding.filter(({ hasMoved }) => !hasMoved).map(({ member }) => member),
+    stuck: holding.filter(({ hasMoved }) => wouldHelp && !hasMoved).map(({ member }) => member),
     slow: holding.filter(({ hasMoved }) => hasMoved).map(({ member }) => member.name),
     isOffered: listed.length < wanted && senders.some((one) => !one.isListed && (one.hasMoved || !one.isBehind)),
   }

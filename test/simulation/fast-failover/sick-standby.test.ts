@@ -40,6 +40,17 @@ test('in strict mode, the only standby stays in the sync key while it hangs', ()
     stage.expect(stage.world.writer.lastAckAt === lastAckAt && syncKey(stage).length === 1, 'commits wait for it')
   }))
 
+for (const isStrict of [true, false])
+  test(`a synchronous standby is not given up for one that hangs too, so it can still take over: strict ${isStrict}`, () =>
+    always({ config: { synchronous_mode: true, synchronous_mode_strict: isStrict } }, async (stage) => {
+      const { world, leader, standbys } = stage
+      for (const { server } of standbys) server.disk.hang()
+      await stage.run(8000)
+      crashHost(world, leader)
+      for (const { server } of standbys) server.disk.recover()
+      await stage.until('it takes over', () => stage.primary !== null && stage.primary !== leader, 5000)
+    }))
+
 test('a standby that stalls for 3 s stays synchronous', () =>
   always(TWO, async (stage) => {
     const [{ server } = assert.fail()] = stage.standbys
