@@ -789,8 +789,9 @@ paths:
         required: true
         description: >-
           leader: this member connects to the PostgreSQL of the leader. candidate: it makes a test write to its own disk, at most
-          one in 5 seconds. dcs: it reads the DCS, and passes if its last write there has succeeded too
-        schema: {type: string, enum: [leader, candidate, dcs]}
+          one in 5 seconds. dcs: it reads the DCS, and passes if its last write there has succeeded too.
+          port:NAME: it connects to the PostgreSQL of that member
+        schema: {type: string, pattern: '^(leader|candidate|dcs|port:.+)$'}
       security:
       - {}
       responses:
