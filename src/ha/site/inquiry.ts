@@ -34,6 +34,7 @@ import {
   judgeSiteStart,
   ordinaryFailoverMs,
   type SiteStartVerdict,
+  whyClosedBy,
 } from './partner-verdict.ts'
 import { endPartnerWatch, offeredPartnerRecord, siteTimeline, watchPartner } from './watch.ts'
 
@@ -80,7 +81,8 @@ function updateInquiry(memory: PartnerMemory, inquiry: Partial<Inquiry>, rest: P
  * promoted in the meantime.
  */
 export function endPartnerQuestions({ memory }: { readonly memory: PartnerMemory }): void {
-  if (memory.partner.inquiry.round) updateInquiry(memory, { round: null })
+  const permitsStart = whyClosedBy(memory.partner.inquiry, 'absent') === null
+  updateInquiry(memory, { round: null, ...(permitsStart && { findings: [], word: null }) })
 }
 
 /**
@@ -228,7 +230,8 @@ async function beginRound(c: Scope, servers: readonly ServerAddress[]): Promise<
   if (inquiry.round !== round || c.signal.aborted) return
   const before = ({ address }: Finding): Finding | undefined => inquiry.findings.find((one) => one.address === address)
   const findings = found.findings.map((one) => mergeFindings(before(one), one))
-  updateInquiry(memory, { round: { ...round, isDone: true }, findings, word: found.word ?? inquiry.word })
+  const word = found.word ?? (inquiry.word === 'standby' ? null : inquiry.word)
+  updateInquiry(memory, { round: { ...round, isDone: true }, findings, word })
 }
 
 /**

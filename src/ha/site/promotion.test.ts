@@ -64,3 +64,38 @@ test('a partner that refused logins before a DCS outage, and has no record, keep
   assert.equal(await closesBeside({ standby_cluster: { host: 'a' } }), false)
   assert.equal(await closesBeside({}), true)
 })
+
+test('an answer of the partner from before a DCS outage opens nothing afterwards', async () => {
+  const standby = { standby_cluster: { host: 'a' } }
+  for (const [before, after] of [
+    [REFUSED, REFUSED],
+    [{ kind: 'in-recovery' }, SILENT],
+  ] as const) {
+    const s = partnerAnswers(new Scene().config(PARTNER).leader('a').stopped('in production'), before, standby)
+    s.keys.set('status', printJson({ optime: 1000, partner: { was: 'sound' } }))
+    // The answer arrives between two cycles, and the DCS falls silent before the second.
+    let answer = (_server: RewindSource): void => {}
+    s.ha.recovery.rewindSource = () => new Promise((resolve) => (answer = resolve))
+    const deadline = s.ha.clock.deadline.bind(s.ha.clock)
+    s.ha.clock.deadline = (at, parent) =>
+      at - s.nowMs < 1000 ? { signal: AbortSignal.abort(), done: () => {} } : deadline(at, parent)
+    await s.cycle()
+    answer(before)
+    await new Promise(setImmediate)
+    const load = s.ha.dcs.load.bind(s.ha.dcs)
+    s.ha.dcs.load = async () => ({ kind: 'unknown', reason: 'timeout' })
+    await s.cycle()
+    s.ha.dcs.load = load
+    assert.equal(await closes(partnerAnswers(s, after, null)), true)
+    assert.equal(s.did('start'), false)
+  }
+})
+
+test('the word that the partner is a standby cluster excuses a refused login only while its agents repeat it', async () => {
+  const s = new Scene().config(PARTNER).leader('a').stopped('in production')
+  const history = parseTimelineHistory('1\t0/100\tpromoted')
+  s.ha.recovery.historyOf = async () => ({ systemIdentifier: SYSTEM_ID, timeline: timeline(2), history })
+  assert.equal(await closes(partnerAnswers(s, { kind: 'in-recovery' }, { standby_cluster: { host: 'a' } })), true)
+  s.ha.recovery.historyOf = async () => 'no answer'
+  assert.equal((await partnerAnswers(s, REFUSED, null).cycle()).rule, 'site-closed')
+})

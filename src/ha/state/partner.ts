@@ -55,7 +55,7 @@ export interface Inquiry {
   readonly reportedPromotion: string | null
   /** The last finding about each server. Silence does not replace an answer, because the partner is also silent during its own failovers. */
   readonly findings: readonly Finding[]
-  /** The partner's last word. Silence does not replace it either. */
+  /** The partner's last word. Silence ends only `standby`, because a promotion may have followed. */
   readonly word: Word | null
   /** The round of questions to the partner's servers that runs beside the cycle, or whose answers no cycle has judged yet. */
   readonly round: { readonly isDone: boolean; readonly outdatedAt: Instant } | null
