@@ -8,6 +8,7 @@
 import { type ClusterView, memberNamed } from '../../cluster/keys/view.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
+import type { PeerStatus } from '../../ports/peers.ts'
 import { addressesOf } from '../leadership/facts/known-members.ts'
 import { judgeSuccession } from '../leadership/succession/succession.ts'
 import { type PeerLeaseContext, Wakeup } from './context.ts'
@@ -16,6 +17,8 @@ import type { Vote } from './vote.ts'
 
 /** A verdict counts until the next one, which is overdue after this time. */
 const VALID_MS = 3 * DCS_REPEAT_MS
+
+const hasAnswered = (peer: PeerStatus): boolean => peer.kind === 'reachable' || peer.stopped === true
 
 /** Whether a failover would help, during one gap in the heartbeats. */
 export class Outlook {
@@ -52,12 +55,15 @@ export class Outlook {
    */
   async watch(isWanted: () => boolean, onRead: (sentAt: Instant) => void): Promise<void> {
     const { clock, signal, lock, log } = this.#c
+    const needsNoPrimary = this.#hearsRaftMajority()
     const round = async (sentAt: Instant): Promise<void> => {
       const read = await withBudget(clock, DCS_RESTORE_MIN_MS, signal, (budget) => lock.latestView(budget))
       if (read.kind !== 'done' || !isWanted()) return
       onRead(sentAt)
       this.#firstReadAt ??= clock.now()
-      const obstacle = await this.#judge(read.value, this.#firstReadAt > this.dueAt)
+      // A DCS that was away may be back only because the primary's host or the network is.
+      const mayBeBack = this.#firstReadAt > this.dueAt && !(await needsNoPrimary)
+      const obstacle = await this.#judge(read.value, mayBeBack)
       this.#verdict = { obstacle, until: later(clock.now(), VALID_MS) }
       if (obstacle === null) this.#helpful.wake()
     }
@@ -65,24 +71,32 @@ export class Outlook {
       round(clock.now()).catch((error: unknown) => log.error('Unexpected exception', error))
   }
 
-  /** The questions to the members also open the connections for the consents and the leader race. */
-  async #judge(view: ClusterView, wasDcsAway: boolean): Promise<string | null> {
-    const { clock, signal, peers, memory, raftGroup } = this.#c
-    const { leader, heartbeat, timeoutMs } = this.#vote
-    const others = view.members.filter(({ name }) => name !== leader)
-    const answers = await withBudget(clock, peerTiming(timeoutMs).silenceMs, signal, (budget) =>
-      peers.statuses(addressesOf(others), budget, 'quiet'),
-    )
-    const heard = answers.filter((peer) => peer.kind === 'reachable' || peer.stopped).map(({ name }) => name)
+  /** Whether the members that answer as the gap begins are a majority of the embedded Raft, which is then away only for its election. */
+  async #hearsRaftMajority(): Promise<boolean> {
+    const voters = this.#c.raftGroup?.()?.members.filter(({ isVoter }) => isVoter)
+    const { lockedView } = this.#c.memory.store
+    if (!voters || !lockedView) return false
+    return (await this.#askMembers(lockedView)).filter(hasAnswered).length > voters.length / 2
+  }
+
+  /** These questions also open the connections for the consents and the leader race. */
+  #askMembers({ members }: ClusterView): Promise<readonly PeerStatus[]> {
+    const { clock, signal, peers } = this.#c
+    const others = addressesOf(members.filter(({ name }) => name !== this.#vote.leader))
+    const { silenceMs } = peerTiming(this.#vote.timeoutMs)
+    return withBudget(clock, silenceMs, signal, (budget) => peers.statuses(others, budget, 'quiet'))
+  }
+
+  async #judge(view: ClusterView, mayBeBack: boolean): Promise<string | null> {
+    const { settings } = this.#c.memory
+    const { leader, heartbeat } = this.#vote
+    const answers = await this.#askMembers(view)
     // A voter may only be slow. If it is gone, it gives no consent either.
-    const present = [...heard, ...(heartbeat?.voters ?? []).map(({ name }) => name)]
-    const absent = others.map(({ name }) => name).filter((name) => !present.includes(name))
-    const question = { view, settings: memory.settings, name: leader, request: null, becomes: 'lost', absent } as const
+    const present = [leader, ...[...answers.filter(hasAnswered), ...(heartbeat?.voters ?? [])].map(({ name }) => name)]
+    const absent = view.members.map(({ name }) => name).filter((name) => !present.includes(name))
+    const question = { view, settings, name: leader, request: null, becomes: 'lost', absent } as const
     const { writers, doubt, because } = judgeSuccession(question, answers)
     if (writers.length === 0 && doubt === null) return because
-    // A DCS that was away may be back only because the primary's host is. That is ruled out if the members that answer are a majority of Raft.
-    const raftVoters = raftGroup?.()?.members.filter(({ isVoter }) => isVoter).length ?? Number.POSITIVE_INFINITY
-    const mayBeBack = wasDcsAway && heard.length <= raftVoters / 2
     return mayBeBack && (await this.#primaryAnswers(view)) ? 'its agent answers again' : null
   }
 

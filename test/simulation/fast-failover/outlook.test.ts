@@ -80,6 +80,21 @@ for (const [layout, mode] of ONE_OFF) {
   })
 }
 
+for (const layout of ['three members, Raft', 'three members, etcd on their hosts'] as const)
+  test(`after an outage of the whole network, the primary resumes without a restart: ${layout}`, async () => {
+    for (const ms of [2000, 2400, 3000, 3700, 9000])
+      await play(layout, MODES['strict quorum'], async (stage) => {
+        const { leader, standbys, world } = stage
+        const { postmaster } = leader.server
+        const ends = [leader, ...standbys].map(({ name }) => isolate(world, name))
+        await stage.run(ms)
+        for (const end of ends) end()
+        await commits(stage, 2500)
+        await stage.run(15_000)
+        stage.expect(stage.primary === leader && leader.server.postmaster === postmaster, `no restart after ${ms} ms`)
+      })
+  })
+
 test('a primary that has long been unable to reach one standby is replaced at once when it is lost', () =>
   play('three members, etcd elsewhere', MODES['strict quorum'], async (stage) => {
     const { leader, world } = stage
