@@ -48,6 +48,7 @@ import { networkTools } from './routing/network-tools.ts'
 import { isGoodForReaders } from './routing/readers.ts'
 import { Routing, type RoutingFacts } from './routing/routing.ts'
 import { VirtualAddress } from './routing/virtual-address.ts'
+import { type OwnPlace, ScopeCheck } from './scope-check.ts'
 import { StoreProbe } from './store-probe.ts'
 import { StoreServers } from './store-servers.ts'
 import { BackendCrashes } from './tasks/backend-crashes.ts'
@@ -97,6 +98,7 @@ export class Agent {
   readonly #checkups: Checkups
   readonly #warming: Warming
   readonly #otherSite: OtherSite
+  readonly #scopeCheck: ScopeCheck
   /** This cluster's part in an upgrade by logical replication. `#inPlace` is for an upgrade with pg_upgrade. */
   readonly #upgrade: UpgradeKeeper
   readonly #inPlace: InPlaceUpgrade
@@ -198,6 +200,11 @@ export class Agent {
       signal: this.#stopping.signal,
     })
     this.#otherSite = new OtherSite(this.#ha, server.otherSite)
+    const place = (): OwnPlace => {
+      const { name, scope, namespace, postgresql } = settings.config
+      return { name, scope, namespace, dataDir: postgresql.dataDir, apiUrl: this.#identity().apiUrl }
+    }
+    this.#scopeCheck = new ScopeCheck({ place, ask: peers.ask, clock, log: log.log('agent') })
     this.#inPlace = new InPlaceUpgrade({
       ha: this.#ha,
       settings,
@@ -283,11 +290,16 @@ export class Agent {
       signal,
     })
     if (nameCheck.kind === 'stopped') return 0
-    if (nameCheck.kind === 'taken') {
-      log.log('agent').critical(nameCheck.text)
+    const refuse = (text: string): Promise<1> => {
+      log.log('agent').critical(text)
       return undoStartAndFail()
     }
+    if (nameCheck.kind === 'taken') return refuse(nameCheck.text)
     const { view } = nameCheck
+    const wrongScope = await this.#scopeCheck.objection(view, signal)
+    // A question that was broken off has shown nothing.
+    if (signal.aborted) return 0
+    if (wrongScope !== null) return refuse(wrongScope)
     await this.#fastFailover.start()
     await this.#inPlace.start(view)
     if (view.config?.valid && Object.keys(view.config.document).length > 0)
@@ -554,6 +566,10 @@ export class Agent {
     else if (roleClass(this.#parts.server.ports.postgres.role) !== this.#roleClass)
       await this.#applyConfiguration({ local: false, sighup: false })
     await this.#saveDynamic()
+    const [{ view }, server] = [memory.store, this.#parts.server.ports.postgres.current()]
+    // The cycle does not wait for this write, because the disk may hang.
+    if (server && view?.initialize === memory.bootstrap.systemIdentifier)
+      void this.#scopeCheck.remember(view, server.pid)
   }
 
   /** Makes this the dynamic configuration, and applies it if its content has changed. */

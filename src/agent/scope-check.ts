@@ -1,0 +1,135 @@
+/*
+ * A member with a wrong `scope` or `namespace` finds a DCS without keys, which looks like its own after a wipe. It would promote its data there, beside
+ * its cluster's primary. So the data directory remembers its cluster, and a starting agent whose file names another one first asks the old members.
+ *
+ * Invariant: the record binds only the directory for which it was written. A clone or a restored backup inherits the file, and may lead its own scope.
+ */
+import { readFile, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type ClusterView, lockOwner } from '../cluster/keys/view.ts'
+import { errorText } from '../cluster/text/error-text.ts'
+import { isObject, type JsonObject, parseJson, printJson, sectionOf } from '../cluster/text/json.ts'
+import { textItems } from '../cluster/text/values.ts'
+import { putFile } from '../files/put-file.ts'
+import { type Clock, withBudget } from '../ports/clock.ts'
+import type { Insight } from '../ports/insight.ts'
+import type { Log } from '../ports/log.ts'
+
+const FILE = 'matriarch.scope.json'
+const ANSWER_MS = 3000
+const MEMBERS_MAX = 32
+
+export interface OwnPlace {
+  readonly name: string
+  readonly scope: string
+  readonly namespace: string
+  readonly dataDir: string
+  /** This member's REST address. */
+  readonly apiUrl: string
+}
+
+interface Parts {
+  readonly place: () => OwnPlace
+  readonly ask: Insight['ask']
+  readonly clock: Clock
+  readonly log: Log
+}
+
+export class ScopeCheck {
+  readonly #parts: Parts
+  /** The REST addresses of the other members, the newest first. One that is down stays, because it may return and lead. */
+  #members: readonly string[] = []
+  #saved = ''
+
+  constructor(parts: Parts) {
+    this.#parts = parts
+  }
+
+  /**
+   * @param view the cluster that the configuration file names
+   * @returns why this agent must not start, or `null` if it may
+   */
+  async objection(view: ClusterView, signal: AbortSignal): Promise<string | null> {
+    const { ask, clock } = this.#parts
+    const place = this.#parts.place()
+    const record = await this.#read(place)
+    if (!record) return null
+    const members = Array.isArray(record['members']) ? textItems(record['members']).slice(0, MEMBERS_MAX) : []
+    const { scope, namespace, system } = record
+    if (scope === place.scope && namespace === place.namespace) {
+      this.#members = members
+      return null
+    }
+    // Under another leader these data only follow, as in the second half of a rename.
+    if (![null, place.name].includes(lockOwner(view))) return null
+    const stayed = members.filter((url) => !view.members.some(({ data }) => data.apiUrl === url))
+    const replies = await withBudget(clock, ANSWER_MS, signal, (budget) =>
+      Promise.all(stayed.map((url) => ask(url, { method: 'GET', endpoint: 'patroni' }, budget))),
+    )
+    const rival = replies
+      .map((reply) => (reply.kind === 'answered' ? parseJson(reply.body) : null))
+      .filter(isObject)
+      .filter(
+        (status) => sectionOf(status, 'patroni')['scope'] === scope && status['database_system_identifier'] === system,
+      )
+      // A replica that is not paused takes over within seconds.
+      .find(({ role, pause }) => role === 'primary' || role === 'standby_leader' || pause !== true)
+    if (!rival) return null
+    const [was, is] = [record, place].map(
+      (one) => `scope ${printJson(one['scope'] ?? null)} in namespace ${printJson(one['namespace'] ?? null)}`,
+    )
+    return `Can't start: the configuration names ${is}, but these data belong to ${was}, in which ${printJson(sectionOf(rival, 'patroni')['name'] ?? null)} still runs. There would be two primaries. Correct the file. To rename the cluster, stop all its agents first. To make these data a cluster of their own, delete ${join(place.dataDir, FILE)}`
+  }
+
+  /** @param postmaster the running server. A new one may have a new copy of the data, with the record of their source. */
+  async remember(view: ClusterView, postmaster: number): Promise<void> {
+    const place = this.#parts.place()
+    const listed = view.members.flatMap(({ name, data }) => (name === place.name ? [] : (data.apiUrl ?? [])))
+    this.#members = [...new Set([...listed.filter((url) => !this.#members.includes(url)), ...this.#members])].slice(
+      0,
+      MEMBERS_MAX,
+    )
+    const record = {
+      scope: place.scope,
+      namespace: place.namespace,
+      system: view.initialize,
+      members: [...this.#members],
+    }
+    const state = printJson([record, postmaster, place.apiUrl])
+    if (state === this.#saved) return
+    // A failed write is repeated only at the next change, so that a full disk does not fill the log.
+    this.#saved = state
+    const path = join(place.dataDir, FILE)
+    try {
+      const groupReads = ((await stat(place.dataDir)).mode & 0o040) !== 0
+      await putFile(path, printJson({ ...record, directory: await directoryOf(place) }), groupReads ? 0o640 : 0o600)
+    } catch (error) {
+      this.#parts.log.warning(
+        `A wrong scope would go unnoticed, because ${path} cannot be written: ${errorText(error)}`,
+      )
+    }
+  }
+
+  /** @returns `null` if there is no record of this very directory */
+  async #read(place: OwnPlace): Promise<JsonObject | null> {
+    const path = join(place.dataDir, FILE)
+    try {
+      const record = parseJson(await readFile(path, 'utf8'))
+      if (!isObject(record)) throw new Error('it holds no JSON object')
+      return record['directory'] === (await directoryOf(place)) ? record : null
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
+        this.#parts.log.warning(`The scope is not checked, because ${path} cannot be read: ${errorText(error)}`)
+      return null
+    }
+  }
+}
+
+/**
+ * Tells a data directory from its copies. A copy or a restore creates the control file anew, and a clone of the whole machine has another address.
+ * Where a file system has no time of birth, Node.js gives that of the last change, which says nothing.
+ */
+async function directoryOf({ apiUrl, dataDir }: OwnPlace): Promise<string> {
+  const { ino, birthtimeNs, ctimeNs } = await stat(join(dataDir, 'global', 'pg_control'), { bigint: true })
+  return `${apiUrl} ${ino} ${birthtimeNs === ctimeNs ? 0n : birthtimeNs}`
+}
