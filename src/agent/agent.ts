@@ -200,10 +200,13 @@ export class Agent {
       signal: this.#stopping.signal,
     })
     this.#otherSite = new OtherSite(this.#ha, server.otherSite)
-    const place = (): OwnPlace => {
-      const { name, scope, namespace, postgresql } = settings.config
-      return { name, scope, namespace, dataDir: postgresql.dataDir, apiUrl: this.#identity().apiUrl }
-    }
+    // A reload does not move the agent to another cluster, so the scope is that of its start.
+    const home = { name: config.name, scope: config.scope, namespace: config.namespace }
+    const place = (): OwnPlace => ({
+      ...home,
+      dataDir: settings.config.postgresql.dataDir,
+      apiUrl: this.#identity().apiUrl,
+    })
     this.#scopeCheck = new ScopeCheck({ place, ask: peers.ask, clock, log: log.log('agent') })
     this.#inPlace = new InPlaceUpgrade({
       ha: this.#ha,
