@@ -117,19 +117,19 @@ export const PROBLEMS = {
   },
   site_replaced: {
     meaning:
-      'The partner site was promoted while this site was away. The agent starts no PostgreSQL, which prevents split-brain.',
+      'The partner site was promoted while this site was away, or is recorded as production. The agent runs no PostgreSQL, which prevents split-brain.',
     remedy:
       '[Bring the site back](topologies.md#bring-a-lost-site-back) as a standby cluster. [Opening it](topologies.md#open-a-closed-site) instead gives up every commit that the partner has taken.',
   },
   site_held: {
     meaning:
-      'This site has restarted or has been without a primary, and cannot rule out that its partner site was promoted meanwhile. A server there refuses the login or the certificate, sends another error, or is on a timeline that has left the history of this site. The agent neither starts nor promotes PostgreSQL, which prevents split-brain.',
+      'This site has restarted or has been without a primary, and cannot rule out that its partner site was promoted meanwhile. A server there refuses the login or the certificate, sends another error, or is on a timeline that has left the history of this site. Or the partner worked before, and is silent now. The agent neither starts nor promotes PostgreSQL, which prevents split-brain.',
     remedy:
       'Remove the cause of the error, or correct the passwords, the CA or `pg_hba` and reload; the agent asks again in each cycle. If `matriarchctl list` in the partner site shows a standby leader, you can also [open this site](topologies.md#open-a-closed-site).',
   },
   partner_in_doubt: {
     meaning:
-      'In the last hour this site started while its partner site was a primary, admitted only the replication user, accepted connections without answering, or [looked as before a DCS outage](topologies.md#after-a-dcs-outage). The agent did not keep the site closed.',
+      'In the last hour this site started while its partner site was a primary, as in a drill, admitted only the replication user, accepted connections without answering, or [looked as before a DCS outage](topologies.md#after-a-dcs-outage). The agent did not keep the site closed.',
     remedy:
       'Run `matriarchctl list` in the partner site. If both sites have a primary, keep clients away from the lost one, and [bring it back](topologies.md#bring-a-lost-site-back). Otherwise correct the passwords, the CA or `pg_hba`.',
   },

@@ -49,7 +49,7 @@ export function heldSiteAdvice(site: Site): Advice {
     ways: [
       proposeRemedy(
         'repair',
-        'If the partner sends an error, remove its cause; the agents keep asking. If a login or certificate is refused, correct the passwords, the CA or pg_hba, and reload.',
+        'If the partner is silent or sends an error, remove the cause; the agents keep asking. If a login or certificate is refused, correct the passwords, the CA or pg_hba, and reload.',
       ),
       rejoinRemedy(
         site,

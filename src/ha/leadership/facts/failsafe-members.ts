@@ -9,8 +9,6 @@ import { later } from '../../../cluster/time.ts'
 import type { PeerStatus } from '../../../ports/peers.ts'
 import type { ClusterFacts, OwnFacts } from './facts.ts'
 
-export { isLeftOutOfFailsafe }
-
 /**
  * Whether a member must ask the members of the failsafe record: either it was left out, or its agent started less than `ttl` ago and may have
  * forgotten a consent that it gave.

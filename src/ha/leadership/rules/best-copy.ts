@@ -5,8 +5,8 @@
  */
 import { isSyncMember } from '../../../cluster/keys/sync-state.ts'
 import { failoverPriority } from '../../../cluster/keys/tags.ts'
+import { isLeftOutOfFailsafe } from '../../../cluster/second-primary.ts'
 import { formerLeader, type RaceFacts } from '../facts/facts.ts'
-import { isLeftOutOfFailsafe } from '../facts/failsafe-members.ts'
 import { unlikelyWinners } from '../facts/giving-way.ts'
 import { type KnownMember, otherMembers, withEveryCommit } from '../facts/known-members.ts'
 import { isQuorumActive, isSyncActive } from '../facts/sync-mode.ts'
