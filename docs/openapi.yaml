@@ -4507,8 +4507,6 @@ components:
                 witness: {type: string, description: The Raft address of a witness that votes too}
                 no_grace: {type: string, description: Why fast_failover_agent_grace is set but has no effect}
                 configured_ms: {type: [number, 'null'], description: The fast_failover_timeout that the leader has read}
-                short_timeout: {type: boolean, description: That timeout is below 1 s}
-                heartbeat_timeout: {type: boolean, description: 'With a timeout below 1 s, the member obeys the timeout that each heartbeat names'}
                 fallback:
                   type: object
                   description: The longer timeout that is in force instead, in seconds

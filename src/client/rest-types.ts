@@ -532,10 +532,6 @@ export interface MemberReport {
       readonly no_grace?: string
       /** The fast_failover_timeout that the leader has read */
       readonly configured_ms?: number | null
-      /** That timeout is below 1 s */
-      readonly short_timeout?: boolean
-      /** With a timeout below 1 s, the member obeys the timeout that each heartbeat names */
-      readonly heartbeat_timeout?: boolean
       /** The longer timeout that is in force instead, in seconds */
       readonly fallback?: {
         readonly timeout: number
