@@ -86,8 +86,8 @@ export class PrimarySide {
   readonly #invited = new Set<string>()
   /** The last epoch ended because too few voters were heard, as happens when this agent is starved. */
   #hadTooFewAcks = false
-  /** Some replica has enrolled in the last attempt to arm. */
-  #hasVoters = false
+  /** The voters that enrolled in the last attempt to arm. */
+  #voters: readonly Voter[] = []
   /** The members whose answers the suspended server waits for before it resumes. */
   #awaitedMembers: string | null = null
   /** The main loop, `#run`, is running. */
@@ -230,7 +230,7 @@ export class PrimarySide {
       // yields. An attempt without voters costs no write to the DCS, so its pause does not grow, and a returning standby soon votes.
       const hasLasted = elapsedMs(begunAt, clock.now()) > 2 * RETRY_MS
       await this.#retry.sleep(hasLasted ? 1 : pauseMs)
-      pauseMs = hasLasted || !this.#hasVoters ? RETRY_MS : Math.min(2 * pauseMs, RETRY_MAX_MS)
+      pauseMs = hasLasted || this.#voters.length === 0 ? RETRY_MS : Math.min(2 * pauseMs, RETRY_MAX_MS)
     }
     this.#isRunning = false
   }
@@ -327,8 +327,7 @@ export class PrimarySide {
     const candidates = withoutFormerLeader(this.#candidates(), uninvited)
     const { voters: enrolled, refusals } = await this.#enroll(candidates, timeoutMs)
     const voters = votersAmong(enrolled)
-    this.#hasVoters = voters.length > 0
-    this.#forgetLostVoters(voters)
+    this.#updateLostVoters(voters)
     if (this.#isStillStarved()) return STARVED
     if (voters.length === 0) return `no replica is a voter${refusals.length > 0 ? ` (${refusals.join('; ')})` : ''}`
     // The leader key is rewritten first. Some DCSs let the voters delete it by its version only after such a rewrite. It also shows that a later
@@ -359,11 +358,16 @@ export class PrimarySide {
     this.#evidence.guard = await this.#c.measureGuardMs()
   }
 
-  /** Takes the members that have enrolled again off the list of lost voters. */
-  #forgetLostVoters(voters: readonly Voter[]): void {
+  /**
+   * Takes the members that have enrolled again off the list of lost voters. A voter that fell silent just after another joins that list here,
+   * because the next epoch begins without it.
+   */
+  #updateLostVoters(voters: readonly Voter[]): void {
     const lost = this.#lostVoters
-    if (lost)
-      this.#lostVoters = { ...lost, names: lost.names.filter((one) => !voters.some(({ name }) => name === one)) }
+    const suspects = this.lostVoters.length > 0 ? [...this.lostVoters, ...this.#voters.map(({ name }) => name)] : []
+    const names = [...new Set(suspects)].filter((one) => !voters.some(({ name }) => name === one))
+    this.#lostVoters = lost && { ...lost, names }
+    this.#voters = voters
   }
 
   /**

@@ -20,7 +20,7 @@ const OFFERS_MAX = 5
 
 export class StandbyWatch {
   readonly #c: PeerLeaseContext
-  /** The synchronous standbys that hold commits and receive no WAL, although they reach this server. */
+  /** The synchronous standbys that hold commits and receive no WAL, for no fault of this server. */
   hung: readonly string[] = []
   #isRunning = false
 
@@ -64,15 +64,18 @@ export class StandbyWatch {
   }
 
   /**
-   * A standby is blamed only if it can connect to this server. Otherwise this server's port may be blocked, and dropping the standbys would leave no
-   * member that could replace it.
+   * A standby is blamed only if it can connect to this server, or its agent is silent too. Otherwise this server's port may be blocked, and dropping
+   * the standbys would leave no member that could replace it.
    * @returns whether a standby has been added
    */
   async #recordHung(stuck: readonly Member[]): Promise<boolean> {
     const known = this.hung.filter((name) => stuck.some((one) => one.name === name))
     const asked = addressesOf(stuck.filter(({ name }) => !known.includes(name)))
     const answers = asked.length > 0 ? await askMembersToProbe(this.#c, asked, 'leader') : []
-    this.hung = [...known, ...asked.filter((_, i) => answers[i] === 'passed').map(({ name }) => name)]
+    this.hung = [
+      ...known,
+      ...asked.filter((_, i) => answers[i] === 'passed' || answers[i] === 'pending').map(({ name }) => name),
+    ]
     return this.hung.length > known.length
   }
 }

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { Cluster, type ClusterOptions } from '../../harness/cluster.ts'
 import { ctl } from '../../harness/ctl.ts'
+import { EtcdStore } from '../../harness/etcd-store.ts'
 import { armedPrimary } from '../../harness/fast-failover.ts'
 import { longestGap } from '../../harness/ledger.ts'
 import type { Member } from '../../harness/member.ts'
@@ -74,7 +75,8 @@ function inQuorum(primary: Member, standbys: number): Promise<unknown> {
 }
 
 /** The etcd server on the member's host, if each host has one. */
-const etcdOf = ({ stores }: Cluster, { name }: Member) => (stores.length > 1 ? stores[NAMES.indexOf(name)] : undefined)
+const etcdOf = (cluster: Cluster, { name }: Member) =>
+  cluster.store instanceof EtcdStore && cluster.stores.length > 1 ? cluster.stores[NAMES.indexOf(name)] : undefined
 
 for (const [layout, options] of [
   ['Raft, strict', { store: 'raft', dcs: STRICT }],

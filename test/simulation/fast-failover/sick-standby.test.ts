@@ -83,3 +83,17 @@ for (const cutMs of [4000, 20_000])
       crashHost(world, leader)
       await stage.until('it takes over', () => stage.primary !== null && stage.primary !== leader, 15_000)
     }))
+
+test('two synchronous standbys that are lost shortly after each other are both dropped within seconds', async () => {
+  for (const apartMs of [0, 150, 400, 900, 1400, 1700, 2200])
+    await always(
+      { members: ['a', 'b', 'c', 'd'], config: { synchronous_mode: 'quorum', synchronous_node_count: 2 } },
+      async (stage) => {
+        const [first = assert.fail(), second = assert.fail()] = stage.standbys
+        isolate(stage.world, first.name)
+        await stage.run(apartMs)
+        isolate(stage.world, second.name)
+        await commits(stage, 5000)
+      },
+    )
+})
