@@ -6,6 +6,7 @@
  * 3. It runs HA cycles until it is told to end. A reload is carried out before a cycle, and the background tasks (`#jobs`) start after it.
  * 4. It shuts down (`#finish`).
  */
+
 import type { RestServer } from '../api/server/rest-server.ts'
 import type { BackupScheduler } from '../backup/keeper.ts'
 import { type TaskName } from '../cluster/background-tasks.ts'
@@ -14,6 +15,7 @@ import { isNostream, publishedTags } from '../cluster/keys/tags.ts'
 import type { ClusterView } from '../cluster/keys/view.ts'
 import { closesSite } from '../cluster/reports/member-problem.ts'
 import { standbyStall } from '../cluster/reports/progress.ts'
+import { isStandbySite } from '../cluster/site-promotion.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import { VERSION } from '../cluster/version.ts'
@@ -299,14 +301,14 @@ export class Agent {
     }
     if (nameCheck.kind === 'taken') return refuse(nameCheck.text)
     const { view } = nameCheck
-    const wrongScope = await this.#scopeCheck.objection(view, signal)
+    const stored = view.config?.valid && Object.keys(view.config.document).length > 0 ? view.config.document : null
+    const wrongScope = await this.#scopeCheck.objection(view, isStandbySite(stored ?? settings.config.dynamic), signal)
     // A question that was broken off has shown nothing.
     if (signal.aborted) return 0
     if (wrongScope !== null) return refuse(wrongScope)
     await this.#fastFailover.start()
     await this.#inPlace.start(view)
-    if (view.config?.valid && Object.keys(view.config.document).length > 0)
-      await this.#logIfFails(this.#useDynamic(view.config.document))
+    if (stored) await this.#logIfFails(this.#useDynamic(stored))
     await this.#certificates.load(() => server.adopt(signal))
     const postmaster = (): number | null => server.ports.postgres.current()?.pid ?? null
     // `control` is all that the REST server may ask of the agent. Its part `insight` has the facts for `status`, `doctor` and the dashboard.

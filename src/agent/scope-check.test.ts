@@ -33,8 +33,8 @@ async function member(): Promise<OwnPlace> {
   return place
 }
 
-const objection = (place: OwnPlace, answer: JsonObject | null, keys: JsonObject = {}): Promise<string | null> =>
-  checkAt(place, answer).objection(viewOf(keys), new AbortController().signal)
+const objection = (place: OwnPlace, answer: JsonObject | null, keys: JsonObject = {}, isStandbyCluster = false) =>
+  checkAt(place, answer).objection(viewOf(keys), isStandbyCluster, new AbortController().signal)
 
 test('data are refused in another scope or namespace while an old member leads or could take over', async () => {
   const own = await member()
@@ -69,4 +69,8 @@ test('a copy of the directory, or of the whole machine, is not bound by the reco
   cpSync(place.dataDir, dataDir, { recursive: true })
   for (const copy of [{ dataDir }, { apiUrl: 'http://staging/patroni' }])
     assert.equal(await objection({ ...place, ...copy }, PRIMARY), null)
+})
+
+test('a former member may begin a standby cluster beside its source', async () => {
+  assert.equal(await objection({ ...(await member()), scope: 'c2' }, PRIMARY, {}, true), null)
 })

@@ -47,9 +47,10 @@ export class ScopeCheck {
 
   /**
    * @param view the cluster that the configuration file names
+   * @param isStandbyCluster that cluster follows a source
    * @returns why this agent must not start, or `null` if it may
    */
-  async objection(view: ClusterView, signal: AbortSignal): Promise<string | null> {
+  async objection(view: ClusterView, isStandbyCluster: boolean, signal: AbortSignal): Promise<string | null> {
     const { ask, clock } = this.#parts
     const place = this.#parts.place()
     const record = await this.#read(place)
@@ -60,8 +61,8 @@ export class ScopeCheck {
       this.#members = members
       return null
     }
-    // Under another leader these data only follow, as in the second half of a rename.
-    if (![null, place.name].includes(lockOwner(view))) return null
+    // In a standby cluster these data only follow. So they do under another leader, as in the second half of a rename.
+    if (isStandbyCluster || ![null, place.name].includes(lockOwner(view))) return null
     const stayed = members.filter((url) => !view.members.some(({ data }) => data.apiUrl === url))
     const replies = await withBudget(clock, ANSWER_MS, signal, (budget) =>
       Promise.all(stayed.map((url) => ask(url, { method: 'GET', endpoint: 'patroni' }, budget))),
