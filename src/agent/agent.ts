@@ -163,8 +163,8 @@ export class Agent {
     const ha = createHa(world, config.dynamic, config.timing, this.#loop.wake)
     // Without a current view of the DCS, the last one that had a leader (`lockedView`) names the members.
     const members = () => (ha.memory.store.view ?? ha.memory.store.lockedView)?.members ?? []
-    this.#storeServers = new StoreServers({ name: config.name, clock, voters: store.voters, members })
-    this.#fastFailover = new FastFailover(ha, peerLeasePorts(parts, virtualAddress, this.#storeServers))
+    this.#storeServers = new StoreServers({ clock, voters: store.voters, members })
+    this.#fastFailover = new FastFailover(ha, peerLeasePorts(parts, virtualAddress))
     this.#ha = this.#fastFailover.ha
     const runTask: RunTask = (name) => this.#tasks.run(name)
     this.#backups = backupScheduler({

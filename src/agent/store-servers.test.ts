@@ -13,13 +13,11 @@ function scene(hosts: string[]) {
   const clock = new ManualClock()
   const rounds = { count: 0 }
   const servers = new StoreServers({
-    name: 'n1',
     clock,
     members: () => [1, 2].map((i) => parseMember(`n${i}`, `{"api_url":"http://db${i}:8008"}`, version('1'), null)),
     resolveAll: (name) =>
       name === 'hangs' ? new Promise(() => {}) : Promise.resolve([{ address: ADDRESSES[name] ?? name, family: 4 }]),
     voters: {
-      hosts: () => hosts,
       async ask() {
         rounds.count += 1
         return hosts.map((host) => ({ address: `${host}:2379`, hosts: [host], isUp: true }))
@@ -44,21 +42,4 @@ test('requests that come together share one round of questions', async () => {
   const { rounds, servers } = scene(['db1'])
   await Promise.all([servers.ask(), servers.ask()])
   assert.equal(rounds.count, 1)
-})
-
-test('a leader asks every 10 s if its own host has a server, and otherwise never', async () => {
-  for (const [host, expected] of [
-    ['etcd-a', 3],
-    ['db2', 0],
-    ['127.0.0.1', 0],
-  ] as const) {
-    const { clock, rounds, servers } = scene([host])
-    assert.equal(servers.lastKnown(), null)
-    for (let second = 1; second < 30; second += 1) {
-      await setImmediate()
-      await clock.advance(1000)
-      servers.lastKnown()
-    }
-    assert.deepEqual([rounds.count, servers.lastKnown() !== null], [expected, expected > 0], host)
-  }
 })

@@ -1,21 +1,17 @@
 import type { Member } from '../cluster/keys/member.ts'
-import { type AskedServer, hostsOfMember, isOnEveryHost, memberAt } from '../cluster/store-servers.ts'
-import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
+import { type AskedServer, hostsOfMember, isOnEveryHost } from '../cluster/store-servers.ts'
+import { elapsedMs, type Instant } from '../cluster/time.ts'
 import type { Voters } from '../dcs/tree/store.ts'
 import { NameCache, type ResolveAll } from '../http/lookup.ts'
 import { aborted, type Budget, type Clock, withBudget } from '../ports/clock.ts'
 
-/** A server that has not answered within this time counts as down. `status` waits as long for a member. */
+/** `status` waits as long for a member. */
 const ASK_LIMIT_MS = 1_500
 const LOOKUP_LIMIT_MS = 300
 /** Requests within this time share one round of questions. */
 const SHARED_FOR_MS = 3_000
-const REFRESH_MS = 10_000
-/** An older answer says nothing about the present, as when this member leads again after an hour. */
-const VALID_MS = 60_000
 
 interface Deps {
-  readonly name: string
   readonly clock: Clock
   /** It is missing for a DCS that does not list its servers. */
   readonly voters: Voters | undefined
@@ -33,8 +29,6 @@ export class StoreServers {
   readonly #deps: Deps
   readonly #names: NameCache
   #sharedRound: { readonly at: Instant; readonly servers: Promise<Servers> } | null = null
-  #last: { readonly at: Instant; readonly servers: Servers } = { at: LONG_AGO, servers: null }
-  #refreshedAt: Instant = LONG_AGO
 
   constructor(deps: Deps) {
     this.#deps = deps
@@ -47,26 +41,9 @@ export class StoreServers {
     if (this.#sharedRound && elapsedMs(this.#sharedRound.at, at) < SHARED_FOR_MS) return this.#sharedRound.servers
     const servers = withBudget(this.#deps.clock, ASK_LIMIT_MS, new AbortController().signal, (budget) =>
       this.#ask(budget),
-    ).then((found) => {
-      this.#last = { at, servers: found }
-      return found
-    })
+    )
     this.#sharedRound = { at, servers }
     return servers
-  }
-
-  /** Returns the last answer at once. It asks again in the background, but only if this member's host has a server, whose loss would matter. */
-  lastKnown(): Servers {
-    const { clock, voters, name, members } = this.#deps
-    const now = clock.now()
-    if (voters && elapsedMs(this.#refreshedAt, now) >= REFRESH_MS) {
-      this.#refreshedAt = now
-      void Promise.all(voters.hosts().map((host) => this.#matchingMemberHost([host]))).then((hosts) => {
-        const all = [...hosts, ...(this.#last.servers ?? []).map(({ host }) => host)]
-        return all.some((host) => memberAt(host, members()) === name) ? this.ask() : null
-      })
-    }
-    return elapsedMs(this.#last.at, now) < VALID_MS ? this.#last.servers : null
   }
 
   async #ask(budget: Budget): Promise<Servers> {

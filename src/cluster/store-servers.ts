@@ -28,7 +28,7 @@ export function hostsOfMember({ data }: Pick<Member, 'data'>): readonly string[]
 }
 
 /** Returns the member whose loss takes the server at `host` with it. An address that several members share, such as a NAT's, proves nothing. */
-export function memberAt(host: string, members: readonly Pick<Member, 'name' | 'data'>[]): string | null {
+function memberAt(host: string, members: readonly Pick<Member, 'name' | 'data'>[]): string | null {
   const [first, ...others] = members.filter((member) => hostsOfMember(member).includes(host))
   return first && others.length === 0 && !isOnEveryHost(host) ? first.name : null
 }

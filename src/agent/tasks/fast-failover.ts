@@ -7,7 +7,6 @@ import type { PeerGuard } from '../../ports/peer-lease.ts'
 import { hasGuard } from '../guard.ts'
 import type { AgentParts } from '../parts.ts'
 import type { VirtualAddress } from '../routing/virtual-address.ts'
-import type { StoreServers } from '../store-servers.ts'
 
 /** A ticket is the random ID that a voter returns when the primary enrolls it. The voter repeats it in its later answers. */
 const TICKET = /^[\da-f-]{36}$/
@@ -19,7 +18,6 @@ const TICKET = /^[\da-f-]{36}$/
 export function peerLeasePorts(
   parts: Pick<AgentParts, 'settings' | 'store' | 'peers' | 'peerGuard' | 'timeGuard' | 'server'>,
   virtualIp: VirtualAddress | null,
-  storeServers: Pick<StoreServers, 'lastKnown'>,
 ): PeerLeasePorts {
   const { settings, peers, store } = parts
   const { guardSessions } = parts.server
@@ -47,7 +45,6 @@ export function peerLeasePorts(
     onSessionLost: (listener) => parts.server.ports.sql.heartbeat.onLost(listener),
     transferRaftLeadership: async () => store.transferRaftLeadership?.(),
     raftGroup: () => store.raftGroup?.() ?? null,
-    storeServers: () => storeServers.lastKnown(),
     async send(apiUrl, request, budget) {
       const witness = witnessAddress(apiUrl)
       if (witness !== null)

@@ -119,7 +119,6 @@ export function etcdVoters({ http, clock, endpoints, list }: Deps): Voters {
   }
 
   return {
-    hosts: () => hostsIn(endpoints()),
     async ask(budget) {
       // The list gets a third of the time, so that the rest is left for asking the voters.
       const voters = await list(shortenBudget(clock, budget, timeLeftMs(clock, budget) / 3))

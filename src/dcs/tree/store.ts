@@ -47,8 +47,6 @@ export interface Store extends Dcs, RevocableLock {
 
 /** The voting servers of an external DCS. */
 export interface Voters {
-  /** Returns the hosts that the adapter connects to, without a request. */
-  hosts(): readonly string[]
   /** Asks each server for a sign of life. Returns `null` if the servers are unknown, as behind a proxy. */
   ask(budget: Budget): Promise<readonly Voter[] | null>
 }

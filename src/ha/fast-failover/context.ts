@@ -2,7 +2,6 @@
  * What the files of fast failover share. Its protocol is the peer lease: a short lease that the primary renews by heartbeats to its voters, mostly
  * the replicas. When it ends, a guard process suspends the primary, and the voters revoke the leader key (docs/development/peer-lease.md).
  */
-import type { StoreServer } from '../../cluster/store-servers.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { RaftGroup } from '../../ports/insight.ts'
 import type { EchoSessions, PeerGuard, RevocableLock, SendPeerLease } from '../../ports/peer-lease.ts'
@@ -27,8 +26,6 @@ export interface PeerLeasePorts {
   /** Passes the leadership of the built-in Raft to another host, so that the loss of this one needs no Raft election. */
   readonly transferRaftLeadership?: () => Promise<void>
   readonly raftGroup?: () => RaftGroup | null
-  /** Returns at once what is known of the servers of an external DCS, and refreshes that in the background. `null`: they are unknown. */
-  readonly storeServers?: () => readonly StoreServer[] | null
   /** Reports that the agent's session to its PostgreSQL has broken. */
   readonly onSessionLost?: (listener: () => void) => void
 }

@@ -133,7 +133,6 @@ export class Agent {
       raftGroup: () =>
         world.quorum?.raftGroup(host.name) ??
         (world.options.witness ? groupWithWitness(host.name, world.options.members) : null),
-      storeServers: () => world.quorum?.servers(host.name) ?? null,
       transferRaftLeadership: async () => void this.raftHandOvers++,
       isDcsRestorable: world.store.style.isEmbedded !== true,
       localObstacle: () => (world.options.fence ? null : 'there is no lease guard'),
