@@ -142,14 +142,13 @@ test('a primary of three members is replaced if it closes the port in both direc
   await assertReplaced(t, site, bothWays(site, site.primary))
 })
 
-test('the starvation of its agent does not excuse a port that the standby finds closed', { skip }, async (t) => {
+test('a primary whose port is closed is replaced although its agent is often suspended', { skip }, async (t) => {
   const site = await build(t, 2, {})
   const end = repeat(250, async () => {
     site.primary.signalAgent('SIGSTOP')
     await sleep(1000)
     site.primary.signalAgent('SIGCONT')
   })
-  // If the four fifths of the time in which the agent stands still were excused, this would take five times `ttl`.
   const ms = await assertReplaced(t, site, [inbound(site.primary)]).finally(end)
   assert.ok(ms < 3 * TTL * 1000)
 })
