@@ -79,7 +79,7 @@ export async function teamsAreApart(scene: Scene): Promise<void> {
               return error.message
             }),
           )
-          assert.match(answer, /permission denied for database|confined to its Database|does not serve template1/)
+          assert.match(answer, /permission denied for database|confined to its Database/)
         }
       }
     }

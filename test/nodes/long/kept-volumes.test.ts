@@ -1,6 +1,9 @@
 // What a cluster keeps without any setting, with real kubelets: a new one, and one that 5.6.0 made.
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { get } from 'node:https'
 import { loadavg } from 'node:os'
+import { text as bodyOf } from 'node:stream/consumers'
 import { before, describe, type TestContext, test } from 'node:test'
 import { hasCgroupV1 } from '../../../scripts/provision/node-runtime.ts'
 import { lacksCommit, sh } from '../../harness/checkouts.ts'
@@ -15,6 +18,7 @@ import { CLUSTER } from '../observer.ts'
 import { Scene } from '../scene.ts'
 
 const RELEASE_5_6 = '054196bb'
+const SECRET = 'made-up-value'
 const IMAGE = { dockerImage: imageOf() }
 
 const skip = (!hasCgroupV1() && 'this machine has no cgroup v1') || lacksCommit(RELEASE_5_6)
@@ -23,7 +27,7 @@ const folder = skip ? '' : await enclose(RELEASE_5_6)
 function apply({ namespace }: Scene, more: object = {}): Promise<string> {
   const spec = {
     numberOfInstances: 2,
-    postgresql: { version: '15' },
+    postgresql: { version: '15', parameters: { 'app.jwt_secret': SECRET } },
     volume: { size: '10Gi' },
     resources: { requests: { cpu: '200m', memory: '512Mi' }, limits: { memory: '512Mi' } },
     users: { app: [], report: [] },
@@ -94,6 +98,14 @@ function statusOf({ namespace }: Scene): Promise<string> {
   return sh('.', `kubectl exec -n ${namespace} ${CLUSTER}-0 -c postgres -- matriarchctl status || true`)
 }
 
+/** Reads the dynamic configuration as a client outside the cluster's pods, without credentials. */
+async function configurationOf(scene: Scene): Promise<string> {
+  const host = scene.pod(`${CLUSTER}-0`)?.status?.podIP ?? ''
+  const request = get({ host, port: 8008, path: '/config', rejectUnauthorized: false })
+  const [response] = (await once(request, 'response')) as [NodeJS.ReadableStream]
+  return bodyOf(response)
+}
+
 async function passwordOf(scene: Scene, user: string): Promise<unknown> {
   return (await scene.address(CLUSTER, user, CLUSTER)).password
 }
@@ -147,9 +159,10 @@ describe('a cluster keeps its data and its passwords', { skip }, () => {
     assert.deepEqual(await kept(), earlier)
   })
 
-  test('5.6.0 lets a reader drop the extension of a column, and says that /bin/true archives', async () => {
+  test('5.6.0 lets a reader drop the extension of a column, shows a secret, and says that /bin/true archives', async () => {
     await ask(old, 'report', 'BEGIN; DROP EXTENSION citext CASCADE; ROLLBACK')
     assert.match(await statusOf(old), /WAL archiving: works/)
+    assert.match(await configurationOf(old), new RegExp(SECRET))
   })
 
   test('the old cluster gets the new image, and a new cluster starts', async () => {
@@ -170,6 +183,10 @@ describe('a cluster keeps its data and its passwords', { skip }, () => {
       assert.equal((await ask(scene, 'app', "SELECT FROM kept WHERE email = 'A@EXAMPLE.COM'")).length, 1000)
       assert.equal((await ask(scene, 'app', "SELECT WHERE current_setting('log_statement') = 'none'")).length, 1)
     }
+  })
+
+  test('a client without credentials gets no value of a custom parameter', async () => {
+    for (const scene of [old, current]) assert.match(await configurationOf(scene), /"app.jwt_secret": ?"<hidden>"/)
   })
 
   test('without a repository archiving is off, and a condition of the Ready cluster says so', async () => {
