@@ -40,9 +40,11 @@ for (const [fault, job] of Object.entries(FAULTS))
       const ran: TaskName[] = []
       const jobs = Object.fromEntries(NAMES.map((name) => [name, { run: () => void ran.push(name) }]))
       const { scheduler, clock } = agent({ ...jobs, [faulty]: job })
+      // A task's delay counts from the first cycle.
+      await scheduler.afterCycle()
       for (const _ of [1, 2]) {
+        await clock.advance(3_600_000)
         ran.length = 0
-        await clock.advance(600_000)
         await scheduler.afterCycle()
         await clock.advance(0)
         assert.deepEqual(
