@@ -33,7 +33,8 @@ async function describe(running: Running): Promise<Cluster> {
   })
   const [host] = (Host ?? '').split(':')
   const port = await sql('SHOW port')
-  const { lockOwner, members } = JSON.parse(await running.owner('matriarchctl status --json'))
+  const status = await running.owner('matriarchctl status --json')
+  const { lockOwner, members = assert.fail(status) } = JSON.parse(status)
   const { apiUrl } = members.find(({ name }: { name: string }) => name === lockOwner)
   return { ...running, scope: scope ?? '', rest: new URL(apiUrl).origin, server: `-h ${host} -p ${port}`, port, sql }
 }
@@ -66,7 +67,7 @@ async function strangerIsNoVoter({ stranger, owner, scope, raft }: Cluster): Pro
   const file = JSON.stringify({ scope, raft: { partner_addrs: raft } })
   const edit = `file=$(mktemp); trap 'rm $file' EXIT; echo '${file}' > $file
     ${resolve('bin/matriarchctl')} -c $file edit-config --force --pg work_mem=77MB`
-  assert.match(await stranger(`${edit}; echo "exit code $?"`), /Can not use raft[^]*exit code 1/)
+  assert.match(await stranger(`${edit} 2>&1; echo "exit code $?"`), /Can not use raft[^]*exit code 1/)
   assert.doesNotMatch(await owner('matriarchctl show-config'), /77MB/)
 }
 

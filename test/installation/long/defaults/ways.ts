@@ -221,7 +221,7 @@ async function compose(t: TestContext): Promise<Running> {
 async function inPods({ lab }: OperatorLab, cluster: string): Promise<Running> {
   const ownerOf = (pod: string) => async (script: string) => {
     const command = `export PGHOST=/run/postgresql PGUSER=postgres; { ${script}\n} 2>&1 || true`
-    const shell = ['env', '--chdir=/', 'setpriv', '--reuid=101', 'bash', '-c', command]
+    const shell = ['env', '--chdir=/', 'setpriv', '--reuid=101', '--regid=103', '--clear-groups', 'bash', '-c', command]
     return (await lab.container(pod).run(shell, HEAL_MS)) ?? ''
   }
   const pods = [0, 1, 2].map((ordinal) => `${cluster}-${ordinal}`)
