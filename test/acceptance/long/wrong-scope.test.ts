@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Cluster } from '../../harness/cluster.ts'
 import type { Member } from '../../harness/member.ts'
 import { until } from '../../harness/wait.ts'
@@ -48,6 +49,11 @@ for (const [key, wrong] of [
     async () => {
       const [former, standby] = await synchronousPair()
       const right = String(former.config[key] ?? '/service/')
+      // A reload of the wrong file must not make it look right.
+      Object.assign(former.config, { [key]: wrong })
+      former.writeConfig()
+      await former.rest('POST', '/reload')
+      await sleep(3000)
       await former.stop(LIMIT_MS)
       const from = former.logSize()
       await startWith(former, { [key]: wrong })
