@@ -109,7 +109,9 @@ told(
   async () => {
     await duringDcsOutage()
     await eastCommits()
-    await east.healthy(LIMIT_MS)
+    // `healthy` would also count the west's stream, once that is back.
+    const standbys = "SELECT FROM pg_stat_replication WHERE application_name LIKE 'east%' AND state = 'streaming'"
+    await until('the standby streams', LIMIT_MS, async () => (await (await east.leader())?.sql(standbys))?.length === 1)
     await duringDcsOutage(promote)
     await eastStaysClosed(/promoted to production/)
   },
