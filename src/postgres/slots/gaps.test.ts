@@ -75,6 +75,13 @@ test('a slot gap is recorded if a standby is promoted without the slot, or if a 
   assert.equal(next({ ...BEFORE, failover: true }, null, { timeline: 1, dynamic: { slots: {} } }), undefined)
 })
 
+test('a change of the plugin that is undone before its slot was recorded opens a gap', () => {
+  const replaced = at(300, { plugin: 'other' })
+  assert.deepEqual(next(BEFORE, replaced, { timeline: 1 }), { ...BEFORE, gap: { cause: 'removed', at: 500 } })
+  const dynamic = { slots: { l: { database: 'd', plugin: 'other' } } }
+  assert.deepEqual(next(BEFORE, replaced, { timeline: 1, dynamic }), { ...BEFORE, plugin: 'other', lsn: 300 })
+})
+
 test('a slot that the promoted standby lacked gets a slot gap, even if its consumer has created it again since the promotion', () => {
   assert.equal(next(BEFORE, at(300), { had: {} })?.gap?.cause, 'missing')
   assert.equal(next(BEFORE, at(300), { had: { l: 'ready' } })?.gap, undefined, 'a copy that was read at once')

@@ -108,7 +108,8 @@ export function isGapAcknowledged(
 
 /**
  * The new record of one slot, from its record in the DCS (`before`) and the slot that this primary has; `null`: no record. The cases are, in order:
- * 1. The slot is gone, or was recreated without a promotion: `dropped`, `missing`, or no record if its consumer may have dropped it.
+ * 1. The slot was replaced, is gone, or was recreated without a promotion: `removed`, `dropped`, `missing`, or no record if its consumer may
+ *    have dropped it.
  * 2. PostgreSQL has invalidated the slot: `lost`.
  * 3. The slot is new, or there was no promotion since the record: the record follows the slot, unless it has a gap.
  * 4. This server was promoted since the record: `missing` if the slot was recreated, `ahead` if its consumer is past the fork, or else no gap.
@@ -127,6 +128,8 @@ function nextRecord(
   // A record keeps its first gap, unless that is only `ahead`.
   const withGap = (record: SlotRecord, cause: GapCause): SlotRecord =>
     hasSlotGap(record) ? { ...record, timeline } : { ...record, timeline, gap: { cause, at: fork } }
+  if (before && slot && !isSameDefinition(before, slot) && isStillWanted(name, before, facts.settings))
+    return withGap(before, 'removed')
   const hasVanished = before !== undefined && !wasPromotedSince && (!slot || facts.recreated?.includes(name) === true)
   if (hasVanished && isStillWanted(name, before, facts.settings)) return withGap(before, 'dropped')
   // A failover slot that disappears without a promotion opens no gap, because it belongs to its consumer, which may drop it.
