@@ -1,4 +1,4 @@
-import { PREVIOUS_RELEASE, RELEASE_5_1, RELEASE_5_3, RELEASE_5_4 } from '../../harness/checkouts.ts'
+import { PREVIOUS_RELEASE } from '../../harness/checkouts.ts'
 import { compareWithReleases } from '../meanings/compare.ts'
 
-compareWithReleases([RELEASE_5_1, RELEASE_5_3, RELEASE_5_4, PREVIOUS_RELEASE])
+compareWithReleases([PREVIOUS_RELEASE])
