@@ -99,11 +99,15 @@ async function assertReplaced(
   const writer = await Writer.start(cluster)
   await network.drop(drops)
   const began = performance.now()
-  const write = await until('another member takes writes', LIMIT_MS, () =>
-    writer.acknowledged.find(({ node }) => node !== primary.name),
-  ).finally(() => writer.stop())
-  t.diagnostic(`replaced after ${Math.round(write.at - began)} ms`)
-  return write.at - began
+  try {
+    const write = await until('another member takes writes', LIMIT_MS, () =>
+      writer.acknowledged.find(({ node }) => node !== primary.name),
+    )
+    t.diagnostic(`replaced after ${Math.round(write.at - began)} ms`)
+    return write.at - began
+  } finally {
+    await writer.stop()
+  }
 }
 
 test('the primary stays if its only standby closes the port in both directions', { skip }, async (t) => {
@@ -149,8 +153,11 @@ test('a primary whose port is closed is replaced although its agent is often sus
     await sleep(1000)
     site.primary.signalAgent('SIGCONT')
   })
-  const ms = await assertReplaced(t, site, [inbound(site.primary)]).finally(end)
-  assert.ok(ms < 3 * TTL * 1000)
+  try {
+    assert.ok((await assertReplaced(t, site, [inbound(site.primary)])) < 3 * TTL * 1000)
+  } finally {
+    await end()
+  }
 })
 
 test('a server of etcd that admits only its peers is up, until they lose it', { skip }, async (t) => {

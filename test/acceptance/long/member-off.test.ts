@@ -59,7 +59,11 @@ async function play(t: TestContext, options: Partial<ClusterOptions>, story: (sc
       await sleep(1500)
       t.diagnostic(`${what}: commits stopped for ${Math.round(longestGap(writer.acknowledged, since).ms)} ms`)
     }
-    await story({ cluster, primary, spare, measure }).finally(() => writer.stop())
+    try {
+      await story({ cluster, primary, spare, measure })
+    } finally {
+      await writer.stop()
+    }
     assertNothingLost(await writer.account())
     assertNoBug(cluster)
   } catch (error) {

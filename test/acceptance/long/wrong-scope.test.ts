@@ -48,7 +48,7 @@ for (const [key, wrong] of [
     `a former primary with a wrong ${key} does not start, names both, and rejoins once its file is corrected`,
     async () => {
       const [former, standby] = await synchronousPair()
-      const right = String(former.config[key] ?? '/service/')
+      const right = (former.config[key] as string | undefined) ?? '/service/'
       // A reload of the wrong file must not make it look right.
       Object.assign(former.config, { [key]: wrong })
       former.writeConfig()
