@@ -37,7 +37,7 @@ const MUTANTS: readonly (readonly [name: string, firstSeed: number, invariant: R
     'a crashed member runs crash recovery, which writes WAL, before its WAL has been compared with that of the other members',
     5,
     /no acknowledged row lost|no mixed histories|fails over/,
-    ['src/ha/recovery/wal-check.js', 'wal === null', 'true'],
+    ['src/ha/recovery/wal-check.js', 'if (wal === null)', 'return { mayRecover: true, wal }; if (false)'],
   ],
 ]
 
