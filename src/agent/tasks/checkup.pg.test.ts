@@ -28,7 +28,7 @@ after(() => {
 function checkups(dynamic: JsonObject = {}): Pick<Checkups, 'checkup'> & Pick<Scheduler, 'afterCycle'> {
   const memory = { settings: clusterSettings(dynamic, DEFAULT_TIMING), store: { view: null } }
   const off = { fence: { mode: 'off' }, watchdog: { mode: 'off' }, divergedWal: { maxBytes: 0 } }
-  const config = { ...agent.config(), ...off }
+  const config = { ...agent.config(), ...off, store: { kind: 'etcd3', section: {} }, local: {} }
   const runTask: Scheduler['run'] = (name) => tasks.run(name)
   const parts = { ha: { ...agent, memory }, config: () => config, server: { ports: agent }, wake() {}, runTask, signal }
   const made = new Checkups(parts as unknown as ConstructorParameters<typeof Checkups>[0])

@@ -13,7 +13,7 @@ const DEPENDENT_OBJECTS = '2BP01'
 
 /** The image's extension is older than every database but the three of initdb. An administrator's is not. */
 const OF_THE_IMAGE = `SELECT oid FROM pg_extension WHERE extname = '${EXTENSION}'
-  AND extnamespace = to_regnamespace('public') AND current_setting('shared_preload_libraries') ~ '${EXTENSION}'
+  AND extnamespace = to_regnamespace('public') AND strpos(current_setting('shared_preload_libraries'), '${EXTENSION}') > 0
   AND oid < (SELECT min(oid::int8) FROM pg_database WHERE oid >= 16384)`
 
 const NOT_QUERIED_IN = `SELECT datname FROM pg_database WHERE oid >= 16384 AND datallowconn AND datconnlimit <> -2
