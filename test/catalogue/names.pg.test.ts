@@ -46,6 +46,7 @@ const ONLY_IN: Partial<Record<KindName, Readonly<Record<string, readonly [first:
     archive_library: [15],
     hosts_file: [19],
     idle_session_timeout: [14],
+    log_statement_sample_rate: [13],
     reserved_connections: [16],
     synchronized_standby_slots: [17],
     transaction_timeout: [17],
