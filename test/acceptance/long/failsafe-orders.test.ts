@@ -101,6 +101,7 @@ test('a failover to a member that the failsafe key leaves out is refused until t
     assert.match(`${answer?.status} ${answer?.text}`, /^412 .*"old_primary_is_down": true/)
     assert.deepEqual(await standby.sql('SELECT pg_is_in_recovery() AS standby'), [{ standby: true }])
     await cluster.member('n1').killHost()
-    await ctl(cluster, [...command, '--old-primary-is-down'])
+    const permitted = await ctl(cluster, [...command, '--old-primary-is-down'])
+    assert.equal(permitted.code, 0, permitted.stdout + permitted.stderr)
     await until('it takes writes', LIMIT_MS, () => standby.sql('SELECT txid_current()'))
   }))
