@@ -5,7 +5,7 @@
 import { joinHostPort } from './text/host-port.ts'
 import { isObject, type Json, type JsonObject, sectionOf } from './text/json.ts'
 
-/** `unstated`: `standby_cluster` was removed while the other site may have had a primary, and nobody has said why. */
+/** `unstated`: `standby_cluster` was removed while the other site may have had a primary, and no command has stated the purpose. */
 const KINDS = ['production', 'drill', 'unstated'] as const
 export type PromotionKind = (typeof KINDS)[number]
 
@@ -58,7 +58,7 @@ export function siteStatement(document: JsonObject, systemIdentifier: string, is
 
 /**
  * What a leader tells the other site, in the `application_name` of its sessions there. Unlike an answer of the REST API it needs a login, and it
- * arrives even if the leader's own servers admit nobody from that site.
+ * arrives even if the leader's own servers admit no login from that site.
  */
 export interface SiteNote {
   /** The scheme and the port of the leader's REST API, as in `https:8008`. */

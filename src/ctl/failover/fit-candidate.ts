@@ -14,7 +14,7 @@ import { callAt, QUICK_MS } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 
 /**
- * Keeps a switchover away from an unfit member, as the REST API does. A leader of an earlier release would accept it, and
+ * Keeps a switchover away from an unfit member, as the REST API does. A leader that runs Patroni or 5.6 would accept it, and
  * so would a request through the DCS.
  * @param named the requested candidate, which is empty or `null` if any member will do
  * @returns the candidate to send, which is `named`, or a fit one if the cluster might choose an unfit one
