@@ -30,13 +30,20 @@ test('every dependency is named with its exact version', () => {
   }
 })
 
-test('the runtime dependencies are exactly saslprep, commander, croner, diff, pg and yaml, and koffi is the only optional one', () => {
+test('the runtime dependencies are exactly the chosen ones, and koffi is the only optional one', () => {
   assert.deepEqual(Object.keys(manifest.dependencies).sort(), [
     '@mongodb-js/saslprep',
+    '@peculiar/x509',
     'commander',
     'croner',
     'diff',
+    'fastest-levenshtein',
+    'nanotar',
     'pg',
+    'reflect-metadata',
+    'strftime',
+    'string-width',
+    'valibot',
     'yaml',
   ])
   assert.deepEqual(

@@ -10,6 +10,8 @@ export interface RoomRule {
   readonly packages: readonly string[]
 }
 
+/** Schemas do no I/O, so even the pure rooms declare their documents with them. */
+const PACKAGES_OF_ALL = ['valibot']
 const PURE = ['cluster', 'ports']
 /** The parts of raft that do no I/O. */
 const RAFT = ['raft/core', 'raft/kv', 'raft/replica']
@@ -239,7 +241,7 @@ export function importCycles(sources: ReadonlyMap<string, string>): readonly str
 
 function refusal(file: string, room: string, rule: RoomRule, specifier: string): string | null {
   if (!specifier.startsWith('.')) {
-    const allowed = file.endsWith('.test.ts') ? [...rule.packages, ...TEST_PACKAGES] : rule.packages
+    const allowed = [...rule.packages, ...PACKAGES_OF_ALL, ...(file.endsWith('.test.ts') ? TEST_PACKAGES : [])]
     const named = allowed.some((name) => specifier === name || (name === 'node:' && specifier.startsWith(name)))
     return named ? null : `${room}/ may not import ${specifier}`
   }
