@@ -130,10 +130,12 @@ export async function permissionToLaunch(
   // This cluster has been demoted to a standby cluster by `swap-clusters`, so no member may take writes.
   if (isDemotedBySwap(memory.settings) && (await comesUpAsPrimary(c))) return null
   // The fence is not armed for a standby, during a bootstrap or in a pause. `{}` permits the launch without conditions.
-  if (memory.settings.paused || !(await comesUpAsPrimary(c))) return {}
-  if (!isLeader(c) || !(await fence.activate(memory.lease.until, memory.lease.termMs))) return null
+  if (!(await comesUpAsPrimary(c))) return {}
+  const { paused } = memory.settings
+  if (!paused && !(isLeader(c) && (await fence.activate(memory.lease.until, memory.lease.termMs)))) return null
   // This begins the time in which the primary makes commits wait for synchronous standbys that have not connected yet.
   setAwaitingStandbysSince(memory, c.clock.now())
+  if (paused) return {}
   const wasFenceRunning = fence.isRunning
   return {
     mayLaunch: () => isLeader(c) && (!wasFenceRunning || fence.isRunning),

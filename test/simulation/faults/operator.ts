@@ -75,17 +75,20 @@ export function orderFailover(world: World, to: Host, more: { oldPrimaryIsDown?:
 }
 
 export const restart: Fault = (scene) => {
-  const host = victim(scene)
+  requestRestart(scene.world, victim(scene))
+  return undefined
+}
+
+export function requestRestart(world: World, host: Host): void {
   const { agent } = host
-  if (!agent) return undefined
-  scene.world.trace.add(host.name, '!!! restart requested')
+  if (!agent) return
+  world.trace.add(host.name, '!!! restart requested')
   inAgent(host, () =>
     agent.ha.mutex.run(() => {
       beginRestart(agent.ha, null)
       return Promise.resolve()
     }),
   )
-  return undefined
 }
 
 export const reinitialized: Fault = (scene) => {

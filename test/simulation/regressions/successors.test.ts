@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { cutReplication, requestSwitchover } from '../faults/operator.ts'
+import { cutReplication, requestRestart, requestSwitchover, writePause } from '../faults/operator.ts'
 import { crashHost, killAgent } from '../faults/processes.ts'
 import { commitsWithin } from '../ordinary/events.ts'
 import { perform, type Stage } from '../scenario.ts'
 
-async function assertClean(name: string, members: readonly string[], play: (stage: Stage) => Promise<void>) {
-  const config = { synchronous_mode: 'quorum', synchronous_mode_strict: true }
+async function assertClean(
+  name: string,
+  members: readonly string[],
+  play: (stage: Stage) => Promise<void>,
+  isStrict = true,
+) {
+  const config = { synchronous_mode: 'quorum', synchronous_mode_strict: isStrict }
   const scenario = { name, members, config, guard: { name: 'none', out: {} }, play }
   assert.deepEqual((await perform(scenario, { guarded: true })).violations, [], name)
 }
@@ -73,3 +78,74 @@ test('in strict mode a primary with the tag nosync can switch over to its only s
     await stage.run(60_000)
     stage.expect(await commitsWithin(stage, 1000), 'commits go on')
   }))
+
+test('a restart of the primary in a pause keeps its synchronous standby, so that a switchover can follow at once', () =>
+  assertClean(
+    'restart in a pause',
+    ['a', 'b'],
+    async (stage) => {
+      await stage.run(12_000)
+      const { leader, standbys, world } = stage
+      const [candidate = assert.fail()] = standbys
+      writePause(world, true)
+      await stage.run(6000)
+      const { postmaster } = leader.server
+      const mend = cutReplication(world, [candidate])
+      requestRestart(world, leader)
+      await stage.until(
+        'the primary is back',
+        () => leader.server.postmaster !== postmaster && leader.server.isWritable,
+      )
+      await stage.run(1000)
+      stage.expect(!(await commitsWithin(stage, 500)), 'commits wait for the standby')
+      requestSwitchover(world, leader, candidate)
+      await stage.run(500)
+      mend()
+      await stage.until('the candidate takes writes', () => candidate.server.isWritable, 15_000)
+    },
+    false,
+  ))
+
+for (const members of [
+  ['a', 'b'],
+  ['a', 'b', 'c'],
+  ['a', 'b', 'c', 'd'],
+])
+  test(`in quorum mode a switchover reaches a named standby outside the sync key, among ${members.length} members`, () =>
+    assertClean(
+      `outsider of ${members.length}`,
+      members,
+      async (stage) => {
+        const { leader, standbys, world } = stage
+        const [candidate = assert.fail()] = standbys
+        candidate.tags = { nosync: true }
+        await stage.run(20_000)
+        requestSwitchover(world, leader, candidate)
+        await stage.until('the candidate takes writes', () => candidate.server.isWritable, 10_000)
+        await stage.run(20_000)
+        stage.expect(await commitsWithin(stage, 1000), 'commits go on')
+      },
+      false,
+    ))
+
+test('a candidate outside the sync key loses no commit if the old leader is lost at any moment of the switchover', async () => {
+  for (const lostAfterMs of [0, 20, 50, 100, 200, 400, 800, 1600])
+    await assertClean(
+      `outsider, ${lostAfterMs} ms`,
+      ['a', 'b', 'c'],
+      async (stage) => {
+        const { leader, standbys, world } = stage
+        const [candidate = assert.fail()] = standbys
+        candidate.tags = { nosync: true }
+        await stage.run(20_000)
+        requestSwitchover(world, leader, candidate)
+        await stage.run(lostAfterMs / 2)
+        const mend = cutReplication(world, [candidate])
+        await stage.run(lostAfterMs / 2)
+        crashHost(world, leader)
+        mend()
+        await stage.until('another member takes writes', () => standbys.some(({ server }) => server.isWritable), 60_000)
+      },
+      false,
+    )
+})

@@ -71,8 +71,9 @@ export function successorCandidates(
 ): readonly Member[] {
   const { view, name, request } = question
   // In synchronous mode a successor must be in the `sync` key, with two exceptions. A manual failover (a request that names no leader) accepts the
-  // loss of commits. And without a request, quorum mode can elect a member that the key leaves out, by comparing positions.
-  const needsSyncKey = isSyncActive(question) && (request ? request.leader !== null : !isQuorumActive(question))
+  // loss of commits. And quorum mode can elect a member that the key leaves out, by its votes; a switchover does so only for a named candidate.
+  const isByVotes = isQuorumActive(question) && request?.candidate !== null
+  const needsSyncKey = isSyncActive(question) && request?.leader !== null && !isByVotes
   return view.members
     .filter((member) => member.name !== name && mayBePromoted(member))
     .filter((member) => member.name === (request?.candidate ?? member.name))

@@ -90,7 +90,7 @@ export const RACE_RULES: Readonly<Record<Contest, readonly RaceRule[]>> = {
     outdatedRequest,
     awaitFailsafeConsentEnd,
     ...OLD_PRIMARY_RULES,
-    orWithdrawsRequest(synchronousStandby),
+    orWithdrawsRequest(synchronousStandbyOrVotes),
     orWithdrawsRequest(failsafeRecord),
     candidateHasLastWal,
     candidateHasVotes,
