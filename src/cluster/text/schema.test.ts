@@ -2,7 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { toJsonSchema } from '@valibot/to-json-schema'
 import * as v from 'valibot'
-import { goodItems, lazy, listOf, mapOf, object, or, orAbsent, orNull, own, read } from './schema.ts'
+import * as s from './schema.ts'
+
+const { goodItems, lazy, listOf, mapOf, object, or, orAbsent, orNull, own, read } = s
 
 const Member = lazy(() =>
   object({
@@ -53,4 +55,32 @@ test('the schemas convert to JSON Schema', () => {
   const { properties, required } = toJsonSchema(Member.getter(undefined))
   assert.deepEqual(required, ['name', 'lag', 'paused', 'slots', 'positions'])
   assert.deepEqual(properties?.['slots'], { type: 'array', items: { type: 'string' } })
+})
+
+const Leader = s.snakeCase({
+  connUrl: s.text,
+  isPaused: s.named('pause', s.sparse(s.flag)),
+  renewal: s.orAbsent(s.count),
+  stalls: s.listOf(s.snakeCase({ forMs: s.orNull(s.number) })),
+})
+
+test('one declaration reads a document and prints it again, with its own keys in its own order', () => {
+  const value = { stalls: [{ forMs: null }], renewal: 0, isPaused: true, connUrl: 'u' }
+  const printed = s.print(Leader, value)
+  assert.equal(JSON.stringify(printed), '{"conn_url":"u","pause":true,"renewal":0,"stalls":[{"for_ms":null}]}')
+  assert.deepEqual(read(Leader, printed), value)
+  assert.deepEqual(s.print(Leader, { connUrl: '', isPaused: false, stalls: [] }), { conn_url: '', stalls: [] })
+})
+
+test('a tagged object has the fields of its kind, and an unknown kind is unreadable', () => {
+  const Message = s.tagged('kind', { stop: {}, read: { index: s.count } })
+  assert.deepEqual(read(Message, { index: 1, kind: 'stop' }), { kind: 'stop' })
+  assert.deepEqual(read(Message, { index: 1, kind: 'read' }), { kind: 'read', index: 1 })
+  for (const json of [{ kind: 'read' }, { kind: 'constructor' }, {}, [], null]) assert.equal(read(Message, json), null)
+})
+
+test('a refusal names the first bad field', () => {
+  const expected = { conn_url: 'a URL' }
+  assert.equal(s.readOrRefuse(Leader, {}, expected), 'conn_url: expected a URL')
+  assert.equal(s.readOrRefuse(Leader, [], expected), 'expected a JSON object')
 })

@@ -1,4 +1,5 @@
 import type { Brand } from '../brand.ts'
+import * as s from '../text/schema.ts'
 
 /**
  * A position in the write-ahead log, in bytes from its beginning (PostgreSQL's pg_lsn as a number).
@@ -25,6 +26,8 @@ export function parseLsn(value: unknown): Lsn | null {
       : Number.NaN
   return Number.isSafeInteger(bytes) ? (bytes as Lsn) : null
 }
+
+export const Lsn = s.parsed(s.count, parseLsn)
 
 /** PostgreSQL's own form, `16/B374D848`. */
 export function printLsn(position: Lsn): string {

@@ -1,4 +1,5 @@
 import type { Brand } from '../brand.ts'
+import * as s from '../text/schema.ts'
 import { type Lsn, parseLsn, printLsn } from './lsn.ts'
 
 /** A timeline number: 1 for a new cluster, one more after each promotion. 0 stands for "unknown". */
@@ -16,6 +17,8 @@ export function parseTimeline(value: unknown): Timeline | null {
   const n = typeof value === 'string' && /^\d+$/.test(value) ? Number(value) : value
   return typeof n === 'number' && Number.isInteger(n) && n >= 1 && n <= 0xffffffff ? (n as Timeline) : null
 }
+
+export const Timeline = s.parsed(s.integer, parseTimeline)
 
 /**
  * A promotion skips timeline numbers that may be in use elsewhere, but begins a timeline at most this far above the server's own. A reported
