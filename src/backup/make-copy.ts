@@ -22,6 +22,7 @@ export interface CopyRequest {
   /** Where the recovery stops. */
   readonly until: RecoveryEnd
   readonly timeline: RestoreRequest['timeline']
+  readonly databases?: RestoreRequest['databases']
   /** The directories, programs and address of the copy's server. */
   readonly place: CopyServer
   readonly onProgress: ReportProgress
@@ -93,7 +94,7 @@ export async function makeCopy(request: CopyRequest, clock: Clock, signal: Abort
 
 /** @returns the reason why the copy does not run, or `null` if it runs */
 async function recover(
-  { tool, backup, until, timeline, place, member, onProgress, beforeStart }: CopyRequest,
+  { tool, backup, until, timeline, databases, place, member, onProgress, beforeStart }: CopyRequest,
   clock: Clock,
   signal: AbortSignal,
 ): Promise<string | null> {
@@ -101,7 +102,7 @@ async function recover(
   // PostgreSQL refuses a data directory that other users may enter, and an existing empty directory often has such a mode.
   await chmod(place.dataDir, 0o700)
   const watched = { clock, signal, onProgress }
-  const restored = await restoreWithProgress(tool, { into: place.dataDir, backup, until, timeline }, watched)
+  const restored = await restoreWithProgress(tool, { into: place.dataDir, backup, until, timeline, databases }, watched)
   if (restored.kind !== 'done') return restored.reason
   await beforeStart?.()
   // The copy is not started if replaying a CREATE TABLESPACE could write into a tablespace of the member on this host.

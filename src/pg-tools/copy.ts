@@ -158,12 +158,18 @@ export async function queryCopy(
   sql: string,
   signal: AbortSignal,
   password: string | null = null,
+  database = 'template1',
 ): Promise<{ readonly rows: readonly string[] } | { readonly problem: string }> {
-  const argv = [join(binDir, 'psql'), '-XAtw', '-h', socketDir, '-p', port, '-U', user, '-d', 'template1', '-c', sql]
+  const argv = [join(binDir, 'psql'), '-XAtw', '-h', socketDir, '-p', port, '-U', user, '-c', sql]
   const outcome = await runTool(argv, {
     limitMs: TOOL_LIMIT_MS,
     signal,
-    env: { ...(await sessionEnvironmentOf(dataDir)), ...(password === null ? {} : { PGPASSWORD: password }) },
+    env: {
+      ...(await sessionEnvironmentOf(dataDir)),
+      ...(password === null ? {} : { PGPASSWORD: password }),
+      // As an argument, a name could be taken for a connection string.
+      PGDATABASE: database,
+    },
   })
   if (outcome.kind === 'failed') return { problem: outcome.reason }
   return { rows: outcome.output.split('\n').filter((line) => line !== '') }

@@ -27,6 +27,9 @@ import { pgBackRestWriters } from './writer-files.ts'
  * nothing about the other repositories. The timeout is as short as 5 s because version 2.55 keeps retrying S3 for nine times the timeout.
  */
 const INFO_IO_TIMEOUT = '--io-timeout=5'
+const BUILT_IN_DATABASES = ['postgres', 'template0', 'template1']
+/** Matches a database in the JSON of `info --set`. Tablespaces have a `destination` before their name. */
+const DATABASE_REFERENCE = /\{"name":"((?:[^"\\]|\\.)*)","oid":(\d+)\}/g
 const DONE: ToolOutcome = { kind: 'done', output: '' }
 
 /**
@@ -128,13 +131,18 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
     },
     fetch: (backup, into, signal) =>
       run([...quiet, `--pg1-path=${into}`, ...setOptions(backup), 'restore'], { limitMs: TRANSFER_LIMIT_MS, signal }),
-    restore: ({ into, backup, until, timeline }, signal) =>
-      run(
+    async restore({ into, backup, until, timeline, databases = [] }, signal) {
+      const selection = await selectDatabases(databases, () =>
+        run([...quiet, ...setOptions(backup), '--output=json', 'info'], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal }),
+      )
+      if (typeof selection === 'string') return { kind: 'failed', reason: selection }
+      const outcome = await run(
         [
           ...quiet,
           `--pg1-path=${into}`,
           `--tablespace-map-all=${into}.tablespaces`,
           ...setOptions(backup),
+          ...selection,
           ...recoveryOptions(until),
           ...(timeline === undefined ? [] : [`--target-timeline=${timeline}`]),
           // This restore_command makes recovery fail if the repository fails, instead of ending early. It ends the archive at `gapAt`, a known gap.
@@ -144,7 +152,9 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
           'restore',
         ],
         { limitMs: TRANSFER_LIMIT_MS, signal, inBackground: true },
-      ).then(lockAsRefusal),
+      )
+      return refusalIn(outcome, backup)
+    },
     recordTest: (backup, test, signal) =>
       run([...quiet, ...setOptions(backup), `--annotation=${TEST_ANNOTATION}=${printTest(test)}`, 'annotate'], {
         limitMs: REPOSITORY_QUERY_LIMIT_MS,
@@ -161,9 +171,33 @@ function setOptions({ label, onlyRepository }: WhichBackup): readonly string[] {
   return [...repoOption(onlyRepository), `--set=${label}`]
 }
 
-/** Turns pgBackRest's lock error (050) into `refused`. Newer versions allow only one restore at a time on a host, so the backup is not at fault. */
-function lockAsRefusal(outcome: ToolOutcome): RestoreOutcome {
-  return outcome.kind === 'failed' && outcome.reason.includes('[050]') ? { ...outcome, kind: 'refused' } : outcome
+/** Turns the errors for which the backup is not at fault into `refused`. */
+function refusalIn(outcome: ToolOutcome, { label }: WhichBackup): RestoreOutcome {
+  if (outcome.kind === 'done') return outcome
+  if (outcome.reason.includes('[080]'))
+    return {
+      kind: 'refused',
+      reason: `${outcome.reason} in the backup ${label}. If it was created or renamed after that backup, leave out --database`,
+    }
+  // Newer versions allow only one restore at a time on a host, and fail to get their lock.
+  return outcome.reason.includes('[050]') ? { ...outcome, kind: 'refused' } : outcome
+}
+
+/**
+ * pgBackRest always restores the built-in databases, and refuses their names. If only those are wanted, each other one has to be excluded.
+ * @returns the options, or the reason for a failure
+ */
+async function selectDatabases(
+  wanted: readonly string[],
+  describeBackup: () => Promise<ToolOutcome>,
+): Promise<readonly string[] | string> {
+  const own = wanted.filter((name) => !BUILT_IN_DATABASES.includes(name))
+  if (own.length > 0 || wanted.length === 0) return [...new Set(own)].map((name) => `--db-include=${name}`)
+  const described = await describeBackup()
+  if (described.kind === 'failed') return described.reason
+  return Array.from(described.output.matchAll(DATABASE_REFERENCE))
+    .filter(([, name = '']) => !BUILT_IN_DATABASES.includes(name))
+    .map(([, , oid]) => `--db-exclude=${oid}`)
 }
 
 function serverOptions({ dataDir, port, socketDir, user }: BackupSource): readonly string[] {

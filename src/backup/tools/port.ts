@@ -37,6 +37,8 @@ export interface RestoreRequest {
   readonly until: RecoveryEnd
   /** PostgreSQL's `recovery_target_timeline`. The default is the latest timeline. */
   readonly timeline?: Timeline | 'current' | undefined
+  /** Only these databases and the built-in ones are fetched. The others cannot be opened in the copy. Without any, all are fetched. */
+  readonly databases?: readonly string[] | undefined
 }
 
 /** `elsewhere` means that the repository has its own host, and that only that host makes backups. */

@@ -129,7 +129,9 @@ export class WalG implements BackupTool {
     return outcome
   }
 
-  async restore({ into, backup, until, timeline }: RestoreRequest, signal: AbortSignal): Promise<RestoreOutcome> {
+  async restore(request: RestoreRequest, signal: AbortSignal): Promise<RestoreOutcome> {
+    const { into, backup, until, timeline, databases = [] } = request
+    if (databases.length > 0) return { kind: 'refused', reason: '--database needs pgBackRest: leave it out' }
     // The sentinel is WAL-G's description of a finished backup.
     const sentinel = await this.#ask(['st', 'cat', `basebackups_005/${backup.label}_backup_stop_sentinel.json`], signal)
     if (sentinel.kind === 'failed') return sentinel

@@ -3,8 +3,9 @@ import { userInfo } from 'node:os'
 import { isAbsolute, join, resolve } from 'node:path'
 import { copyPlaceObstacle, makeCopy } from '../../backup/make-copy.ts'
 import { BACKUP_TOOLS } from '../../cluster/settings/backup-plan.ts'
+import { quoteIdentifier } from '../../cluster/text/sql.ts'
 import { appendFile } from '../../files/write.ts'
-import type { CopyServer } from '../../pg-tools/copy.ts'
+import { type CopyServer, queryCopy } from '../../pg-tools/copy.ts'
 import { markAsCopy } from '../../pg-tools/copy-mark.ts'
 import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
 import {
@@ -24,7 +25,7 @@ import {
 } from '../backups/storage-options.ts'
 import { POINT_OPTIONS } from '../backups/target-options.ts'
 import { defineCommand } from '../cli/command.ts'
-import { choice, integer, optional, text, withDefault } from '../cli/options.ts'
+import { choice, integer, optional, text, texts, withDefault } from '../cli/options.ts'
 import { requireSecrets } from '../configuration/unread-secrets.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
@@ -46,6 +47,11 @@ export default defineCommand({
       'TIME',
     ),
     ...POINT_OPTIONS,
+    databases: texts(
+      '--database',
+      'Fetch only this database, with pgBackRest; can be repeated. The others cannot be opened in the copy',
+      'NAME',
+    ),
     timeline: TIMELINE_OPTION,
     outsideWindow: OUTSIDE_WINDOW_OPTION,
     port: withDefault(integer('--port', 'Port of the copy, on 127.0.0.1 (default 5499)'), 5499),
@@ -56,11 +62,12 @@ export default defineCommand({
     binDir: text('--bin-dir', 'Where pg_ctl is', 'PATH'),
   },
   async run(session, args, { at, lsn, restorePoint, backup, timeline, outsideWindow, ...more }) {
-    const { into, port, stanza, tool, binDir, repository, ...choices } = more
+    const { into, port, databases, stanza, tool, binDir, repository, ...choices } = more
     const { config } = session
     if (into === null) throw new UsageError("Missing option '--into'.")
     if (!isAbsolute(into) || resolve(into) === '/')
       throw new CtlError(`--into ${into}: expected a path that begins with /`)
+    if (databases.includes('')) throw new UsageError('--database: expected the name of a database.')
     if (tool === 'wal-g' && stanza !== null) throw new UsageError('WAL-G has no stanzas: leave out --stanza.')
     if (tool === 'wal-g' && repository !== null) throw new UsageError('--repository is for pgBackRest.')
     if (config.member && `${resolve(into)}/`.startsWith(`${resolve(config.member.dataDir)}/`))
@@ -89,15 +96,22 @@ export default defineCommand({
         binDir,
         isClone: true,
       })
-      await cloneFrom(session, plan, { cluster, into, port })
+      await cloneFrom(session, plan, { cluster, into, port, databases })
     })
   },
 })
 
+interface CloneOrder {
+  readonly cluster: string
+  readonly into: string
+  readonly port: number
+  readonly databases: readonly string[]
+}
+
 async function cloneFrom(
   session: Session,
   plan: RestorePlan,
-  { cluster, into, port }: { readonly cluster: string; readonly into: string; readonly port: number },
+  { cluster, into, port, databases }: CloneOrder,
 ): Promise<void> {
   const { terminal, clock, signal, config } = session
   const dataDir = resolve(into)
@@ -123,15 +137,23 @@ async function cloneFrom(
   }
   const display = new ProgressDisplay(session)
   const made = await display.during(() =>
-    makeCopy({ ...plan, place, member: config.member, beforeStart, onProgress: display.report }, clock, signal),
+    makeCopy(
+      { ...plan, databases, place, member: config.member, beforeStart, onProgress: display.report },
+      clock,
+      signal,
+    ),
   )
   if (made.kind === 'failed') throw new CtlError(`No copy was made: ${made.reason}`)
   if (made.lastCommit !== null) terminal.write(`The last transaction in it: ${made.lastCommit}\n`)
-  // `shortfall` says why the copy lacks commits that the cluster has made.
-  const verdict = plan.shortfall === null ? 'Success: it runs' : 'It runs, but is INCOMPLETE'
+  const unopened = await whyNotOpened(session, place, user, databases)
+  const verdict = plan.shortfall === null && unopened === null ? 'Success: it runs' : 'It runs, but is INCOMPLETE'
   // The printed commands use sudo, because the reader may be root, who can neither log in by peer authentication nor run pg_ctl.
   const asOwner = `sudo -u ${ownUser()}`
   terminal.write(`${verdict}. ${asOwner} psql -h ${dataDir} -p ${port} -U ${user} -d postgres\n`)
+  if (databases.length > 0)
+    terminal.write(
+      `Only ${databases.map(quoteIdentifier).join(', ')} and the built-in databases were restored. The others are unusable, and can only be dropped\n`,
+    )
   // The copy runs without TLS, so the `hostssl` rules that came with the backup admit no client.
   const rules = join(dataDir, 'pg_hba.conf')
   if (/^\s*hostssl\s/m.test(await readFile(rules, 'utf8').catch(() => '')))
@@ -141,7 +163,26 @@ async function cloneFrom(
   terminal.write(
     `When it is not needed any more: ${asOwner} ${plan.binDir}/pg_ctl -D ${dataDir} stop, then delete ${dataDir}\n`,
   )
+  if (unopened !== null) throw new CtlError(unopened)
   if (plan.shortfall !== null) throw new CtlError(`The copy lacks later commits: ${plan.shortfall}`)
+}
+
+/** The databases are chosen by the names that they had in the backup. At the recovery target, a name may belong to one that was left out. */
+async function whyNotOpened(
+  { config, signal }: Session,
+  place: CopyServer,
+  user: string,
+  databases: readonly string[],
+): Promise<string | null> {
+  const open = (database?: string): ReturnType<typeof queryCopy> =>
+    queryCopy(place, user, 'SELECT 1', signal, config.member?.password, database)
+  for (const database of databases) {
+    const answer = await open(database)
+    // On a host that is no member, the login itself may fail, which says nothing about the database.
+    if ('problem' in answer && 'rows' in (await open()))
+      return `The database ${quoteIdentifier(database)} cannot be opened: ${answer.problem}. If it got this name after the backup, clone without --database`
+  }
+  return null
 }
 
 /** Returns the current user for `sudo -u`: the name, or the numeric ID if the user has no name, as in a container. */

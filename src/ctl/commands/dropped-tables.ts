@@ -56,9 +56,10 @@ export default defineCommand({
       },
     }).finally(() => production?.close())
     progress.clear()
+    const selection = plan.tool.name === 'pgbackrest' ? '--database DATABASE ' : ''
     if (drops.length > 0)
       terminal.write(
-        `For a copy from just before one of them: matriarchctl clone ${cluster} --timeline ${wal.timeline} --lsn LSN --into DIRECTORY\n`,
+        `For a copy from just before one of them: matriarchctl clone ${cluster} --timeline ${wal.timeline} --lsn LSN ${selection}--into DIRECTORY\n`,
       )
     if (failure !== null) throw new CtlError(`The list is incomplete before ${reached}: ${failure}`)
     if (plan.shortfall !== null) throw new CtlError(`The list lacks the latest commits: ${plan.shortfall}`)

@@ -38,7 +38,11 @@ export default defineCommand({
     )
     const copy = new LeaderServer(session, { ...production.login, host, port, security: {} })
     try {
-      const [[copyId, major] = []] = await copy.rows(database, IDENTITY)
+      const [[copyId, major] = []] = await copy.rows(database, IDENTITY).catch((error: unknown) => {
+        throw new CtlError(
+          `The copy's database cannot be read: ${messageOf(error)}. If clone had --database, that has to name this one`,
+        )
+      })
       const [[productionId] = []] = await production.rows(database, IDENTITY)
       if (copyId !== productionId)
         throw new CtlError(`${from} is a copy of another cluster, or from before a major upgrade`)
