@@ -135,7 +135,7 @@ export class Launch {
     const isReported = (): boolean => problems.list.some(({ code }) => code === 'cannot_start')
     this.#crashLoop.isSuspected = true
     if (!isReported()) problems.report('cannot_start', failureText(null))
-    const fatal = await this.log?.failure(clock, server.watchSignal).catch(() => null)
+    const fatal = await this.log?.failure(clock, server.watchSignal, { hadClients: true }).catch(() => null)
     if (fatal && isReported()) problems.report('cannot_start', failureText(fatal))
   }
 }
