@@ -6,11 +6,12 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { lookup } from 'node:dns/promises'
 import { setMaxListeners } from 'node:events'
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
-import { availableParallelism, hostname, networkInterfaces } from 'node:os'
+import { availableParallelism, hostname } from 'node:os'
 import { dirname } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
 import { systemClock } from '../system/clock.ts'
 import { usableMemoryBytes } from '../system/memory.ts'
+import { ownAddresses } from '../system/own-addresses.ts'
 import { imageConfiguration } from './configuration.ts'
 import { runJob, runSchedules } from './cron/runner.ts'
 import { type CronJob, parseCrontab } from './cron/table.ts'
@@ -129,8 +130,7 @@ function hasOutputPluginSetting(major: string): boolean {
 async function ownAddress(): Promise<string> {
   const found = await lookup(hostname()).catch(() => null)
   if (found && !/^(127\.|::1$)/.test(found.address)) return found.address
-  const others = Object.values(networkInterfaces()).flatMap((one) => one ?? [])
-  return others.find(({ internal }) => !internal)?.address ?? '127.0.0.1'
+  return ownAddresses('without loopback')[0] ?? '127.0.0.1'
 }
 
 /** The files hold passwords, so only this user may read them. The rename keeps a reader from seeing half of one. */

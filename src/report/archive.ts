@@ -3,7 +3,7 @@ import { gzipSync } from 'node:zlib'
 const BLOCK = 512
 
 /**
- * Builds a .tar.gz in the ustar format.
+ * Builds a .tar.gz in the ustar format. The small tar library nanotar cuts a path at 100 bytes, which long names of a cluster and a pod exceed.
  * @param files by path, with directories of up to 155 bytes and a name of up to 100
  */
 export function tarGz(files: ReadonlyMap<string, string>, nowMs: number): Buffer {

@@ -1,9 +1,10 @@
 import { networkInterfaces } from 'node:os'
 
 /** The IP addresses of this host. A service without netlink sockets (`RestrictAddressFamilies`) cannot list them, and gets none. */
-export function ownAddresses(): readonly string[] {
+export function ownAddresses(which: 'all' | 'without loopback' = 'all'): readonly string[] {
   try {
-    return Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address))
+    const all = Object.values(networkInterfaces()).flatMap((list = []) => list)
+    return all.filter(({ internal }) => which === 'all' || !internal).map(({ address }) => address)
   } catch {
     return []
   }

@@ -38,11 +38,11 @@ test('the runtime dependencies are exactly the chosen ones, and koffi is the onl
     'croner',
     'diff',
     'fastest-levenshtein',
-    'nanotar',
+    'get-east-asian-width',
     'pg',
+    'postgres-array',
     'reflect-metadata',
     'strftime',
-    'string-width',
     'valibot',
     'yaml',
   ])

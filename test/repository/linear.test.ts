@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm'
 import { parseBody } from '../../src/api/body.ts'
 import { printYaml } from '../../src/config/yaml/yaml-print.ts'
 import { messageOf } from '../../src/ctl/errors.ts'
-import { parseArray } from '../../src/ctl/sql/array-text.ts'
+import { jsonValue } from '../../src/ctl/sql/values.ts'
 import { clientUrls } from '../../src/dcs/etcd/bootstrap.ts'
 
 const LENGTH = 2 ** 22
@@ -15,7 +15,7 @@ const many = (piece: string): string => piece.repeat(LENGTH / piece.length)
 const CASES: Readonly<Record<string, () => unknown>> = {
   'a request body with a very long unterminated JSON string': () =>
     parseBody({ kind: 'bytes', bytes: Buffer.from(`{"a": "${many('\\"')}`) }, 'required'),
-  'a PostgreSQL array without its closing brace': () => parseArray(`{"${many('\\"')}`),
+  'a PostgreSQL array of very many arrays': () => jsonValue(`{${many('{"\\""},')}{a}}`, 1009),
   'an error message with a very long run of spaces': () => messageOf(new Error(`a${many(' ')}b`)),
   'a YAML value with a very long run of spaces': () => printYaml({ a: `a:${many(' ')}b` }),
   'a URL with a very long run of slashes': () => clientUrls([`http://x${many('/')}b`]),

@@ -22,14 +22,18 @@ const BORDER = ['cluster', 'ports', 'files', 'config', 'http', 'log']
  * simulator. Adapters never import each other, and only agent/ imports them all.
  */
 export const ROOMS: Readonly<Record<string, RoomRule>> = {
-  // This room uses only the parser of croner, which reads no clock.
+  // This room gives croner each time, and starts none of its timers.
   'src/cluster': { rooms: [], packages: ['croner'] },
   'src/ports': { rooms: ['cluster'], packages: [] },
   'src/files': { rooms: [], packages: ['node:'] },
-  'src/config': { rooms: [...PURE, 'files'], packages: ['node:', 'yaml'] },
+  'src/config': {
+    rooms: [...PURE, 'files'],
+    files: ['system/own-addresses.ts'],
+    packages: ['node:', 'yaml', 'fastest-levenshtein'],
+  },
   'src/http': { rooms: PURE, packages: ['node:'] },
-  'src/log': { rooms: [...PURE, 'files', 'config'], packages: ['node:'] },
-  'src/system': { rooms: [...PURE, 'config'], packages: ['node:'] },
+  'src/log': { rooms: [...PURE, 'files', 'config'], packages: ['node:', 'strftime'] },
+  'src/system': { rooms: [...PURE, 'config'], packages: ['node:', '@peculiar/x509', 'reflect-metadata'] },
   'src/ha': { rooms: PURE, packages: [] },
   'src/citus': { rooms: PURE, packages: [] },
   'src/diagnostics': {
@@ -45,7 +49,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'src/kubernetes': { rooms: BORDER, packages: ['node:'] },
   'src/pg-tools': { rooms: [...PURE, 'files', 'system'], packages: ['node:'] },
   'src/report': { rooms: ['cluster'], packages: ['node:'] },
-  'src/terminal': { rooms: PURE, packages: [] },
+  'src/terminal': { rooms: PURE, packages: ['get-east-asian-width'] },
   'src/dcs/tree': { rooms: PURE, packages: [] },
   'src/dcs/zookeeper/wire': { rooms: [...PURE, 'http'], packages: ['node:'] },
   'src/dcs': {
@@ -100,7 +104,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
       'raft',
       ...RAFT,
     ],
-    packages: ['node:', 'commander', 'diff', 'pg'],
+    packages: ['node:', 'commander', 'diff', 'pg', 'postgres-array'],
   },
   'src/agent': {
     rooms: [

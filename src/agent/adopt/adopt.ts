@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
-import { hostname, networkInterfaces } from 'node:os'
+import { isIPv4 } from 'node:net'
+import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline/promises'
 import { errorText } from '../../cluster/text/error-text.ts'
@@ -14,6 +15,7 @@ import { parseYaml } from '../../config/yaml/yaml.ts'
 import { readTextIfExists } from '../../files/read.ts'
 import type { SqlConnection } from '../../postgres/connection/sql.ts'
 import { inspectDataDirectory } from '../../postgres/files.ts'
+import { ownAddresses } from '../../system/own-addresses.ts'
 import { findPostgres, whyDataVersionIsTooOld, whyServerIsTooOld } from '../installed-postgres.ts'
 import { firstConfiguration, joiningConfiguration, sectionAt } from './document.ts'
 import type { Facts, FoundCluster, FoundServer } from './facts.ts'
@@ -232,8 +234,7 @@ function newDocument(options: AdoptOptions, { server, dataDir, other, cluster }:
 
 /** Returns the host's only IPv4 address apart from loopback. Throws if it has none or several. */
 function onlyAddress(): string {
-  const all = Object.values(networkInterfaces()).flatMap((those) => those ?? [])
-  const outward = all.filter(({ internal, family }) => !internal && family === 'IPv4').map(({ address }) => address)
+  const outward = ownAddresses('without loopback').filter((address) => isIPv4(address))
   if (outward.length === 1 && outward[0] !== undefined) return outward[0]
   throw new Error(
     `at which address do the other hosts reach this one? Add --address (${outward.join(', ') || 'none was found'})`,

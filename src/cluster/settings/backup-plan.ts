@@ -80,13 +80,13 @@ export function parseSchedule(value: Json | undefined): Schedule | null {
 
 /** The last moment of the schedule, not after `nowMs`. */
 export function lastDueMs(schedule: Schedule, nowMs: number): number {
-  if ('timesMs' in schedule) return nearestMs(schedule, nowMs, -1)
+  if (!('everyMs' in schedule)) return nearestMs(schedule, nowMs, -1)
   const { everyMs, offsetMs } = schedule
   return Math.floor((nowMs - offsetMs) / everyMs) * everyMs + offsetMs
 }
 
 export function nextDueMs(schedule: Schedule, nowMs: number): number {
-  return 'timesMs' in schedule ? nearestMs(schedule, nowMs, 1) : lastDueMs(schedule, nowMs) + schedule.everyMs
+  return 'everyMs' in schedule ? lastDueMs(schedule, nowMs) + schedule.everyMs : nearestMs(schedule, nowMs, 1)
 }
 
 export function isStanza(value: Json): boolean {

@@ -4,9 +4,9 @@ import { access, readdir, stat } from 'node:fs/promises'
 import http from 'node:http'
 import https from 'node:https'
 import { connect } from 'node:net'
-import { networkInterfaces } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { readText } from '../../files/read.ts'
+import { ownAddresses } from '../../system/own-addresses.ts'
 
 /** The outcome of an attempt to connect. `refused` covers a timeout and every error other than a failed name lookup. */
 export type Connection =
@@ -52,11 +52,8 @@ export const realHostProbes: HostProbes = {
       })
     })
   },
-  localAddresses: () =>
-    Object.values(networkInterfaces()).flatMap((addresses) =>
-      // Link-local IPv6 addresses mean nothing without their interface.
-      (addresses ?? []).map((one) => one.address).filter((address) => !address.startsWith('fe80:')),
-    ),
+  // Link-local IPv6 addresses mean nothing without their interface.
+  localAddresses: () => ownAddresses().filter((address) => !address.startsWith('fe80:')),
   agentStatus: (url) =>
     new Promise((resolve) => {
       // The certificate is not verified, because no secret is sent, and the answer is only compared with the configured `name` and `scope`.

@@ -2,9 +2,11 @@
  * Formats the values that `matriarchctl query` prints. Scripts parse that output, so tables show each type as patronictl does, in Python's notation.
  */
 
+import { parse as parseArray } from 'postgres-array'
 import { type Json, parseJson } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
-import { parseArray, type SqlArray } from './array-text.ts'
+
+type SqlArray = readonly (string | null | SqlArray)[]
 
 /** These constants are type OIDs from `pg_type`. */
 const BOOLEAN = 16
@@ -45,10 +47,7 @@ const ELEMENTS: Readonly<Record<number, number>> = {
 export function printValue(text: string | null, typeOid: number): string {
   if (text === null) return 'None'
   const element = ELEMENTS[typeOid]
-  if (element !== undefined) {
-    const array = parseArray(text)
-    return array ? printArray(array, element) : text
-  }
+  if (element !== undefined && text.endsWith('}')) return printArray(parseArray(text), element)
   if (typeOid === BOOLEAN) return text === 't' ? 'True' : 'False'
   if (FLOATS.includes(typeOid)) return printFloat(text)
   if (TIMES.includes(typeOid)) return printTime(text)
@@ -124,10 +123,7 @@ function printInterval(text: string): string {
 export function jsonValue(text: string | null, typeOid: number): Json {
   if (text === null) return null
   const element = ELEMENTS[typeOid]
-  if (element !== undefined) {
-    const array = parseArray(text)
-    return array ? jsonArray(array, element) : text
-  }
+  if (element !== undefined && text.endsWith('}')) return jsonArray(parseArray(text), element)
   if (typeOid === BOOLEAN) return text === 't'
   if (INTEGERS.includes(typeOid)) return Number.isSafeInteger(Number(text)) ? Number(text) : text
   if (FLOATS.includes(typeOid)) return Number.isFinite(Number(text)) ? Number(text) : text
