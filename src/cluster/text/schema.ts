@@ -3,15 +3,14 @@
 
 import * as v from 'valibot'
 import { isObject, type Json, type JsonObject } from './json.ts'
-import { inOneLine, isTruthy } from './values.ts'
+import { inOneLine, isTruthy, textForm } from './values.ts'
 
 export type Schema<T = unknown> = v.GenericSchema<unknown, T>
 
 /** The type of what a schema reads. */
 export type Output<S extends Schema> = Frozen<v.InferOutput<S>>
-type Frozen<T> = T extends string | number | bigint | boolean | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
-  ? T
-  : { readonly [K in keyof T]: Frozen<T[K]> }
+type Frozen<T> = JsonObject extends T ? T : T extends Whole ? T : { readonly [K in keyof T]: Frozen<T[K]> }
+type Whole = string | number | bigint | boolean | Uint8Array | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
 
 /** @returns the document, or null if a part of it that has no fallback is missing or damaged */
 export function read<S extends Schema>(schema: S, json: unknown): Output<S> | null {
@@ -184,7 +183,7 @@ const NEVER = v.never()
 interface Layout extends Schema {
   readonly documentKey?: string
   readonly isSparse?: true
-  readonly printer?: (value: never) => Json
+  readonly printValue?: (value: never) => Json
   /** For each key of the document, the name of its field in the code. */
   readonly names?: ReadonlyMap<string, string>
   readonly entries?: Readonly<Record<string, Layout>>
@@ -220,13 +219,14 @@ export function named<S extends Schema>(documentKey: string, field: S): S {
 }
 
 /** A field that `print` leaves out while it is false, null, 0 or empty. */
+/* @__NO_SIDE_EFFECTS__ */
 export function sparse<S extends Schema>(field: S): S {
   return { ...field, isSparse: true }
 }
 
-/** A value that `print` passes to `printer`. */
-export function printedBy<S extends Schema>(printer: (value: Output<S>) => Json, schema: S): S {
-  return { ...schema, printer }
+/** A value that `print` passes to `printValue`. */
+export function printedBy<S extends Schema>(printValue: (value: Output<S>) => Json, schema: S): S {
+  return { ...schema, printValue }
 }
 
 /** The document that `read` turns into this value. Its keys are in the order of the schema, and it has no others. */
@@ -234,10 +234,15 @@ export function print<S extends Schema>(schema: S, value: Output<S> & object): J
   return printed(schema, value) as JsonObject
 }
 
+/* @__NO_SIDE_EFFECTS__ */
+export function printer<S extends Schema>(schema: S): (value: Output<S> & object) => JsonObject {
+  return (value) => print(schema, value)
+}
+
 function printed(schema: Layout, value: unknown): Json {
-  const { printer, getter, wrapped, item, entries, names } = schema
+  const { printValue, getter, wrapped, item, entries, names } = schema
   if (value === null) return null
-  if (printer) return printer(value as never)
+  if (printValue) return printValue(value as never)
   const inner = getter?.() ?? wrapped
   if (inner) return printed(inner, value)
   if (item) return (value as readonly unknown[]).map((one) => printed(item, one))
@@ -261,7 +266,11 @@ export const positiveCount = v.pipe(integer, v.minValue(1))
 /** A boolean that is false when it is missing or damaged. */
 export const flag = or(boolean, false)
 /** A field that is either true or left out. */
-export const mark = orAbsent(v.literal(true))
+export const mark = sparse(orAbsent(v.literal(true)))
+/** A `mark` that the code may also set to false. */
+export const optionalFlag = mark as v.ExactOptionalSchema<Schema<boolean>, undefined>
+/** Any value but null as a text, since YAML turns a name such as `1` into a number. */
+export const anyText = parsed(text, (value) => (value === null ? null : textForm(value)))
 /** Any value, as it came. */
 export const json = v.any() as Schema<Json>
 /** Any object, as it came. */

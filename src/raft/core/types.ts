@@ -2,30 +2,39 @@
  * The types of the pure core of the built-in Raft: log entries, messages, and what the core exchanges with its disk and its state machine. The core
  * has no clock, and counts time in ticks.
  */
+
+import * as v from 'valibot'
 import type { Brand } from '../../cluster/brand.ts'
+import * as s from '../../cluster/text/schema.ts'
 
 /** Identifies a member. The core treats it as opaque, and compares it only for equality. */
 export type NodeId = Brand<string, 'NodeId'>
+export const NodeId = s.text as s.Schema as s.Schema<NodeId>
 
 /** Voters form majorities, while learners only receive the log. No member is in both lists. */
-export interface Membership {
-  readonly voters: readonly NodeId[]
-  readonly learners: readonly NodeId[]
-}
+export type Membership = s.Output<typeof Membership>
+export const Membership = s.lazy(() => s.object({ voters: v.array(NodeId), learners: v.array(NodeId) }))
 
 /** What an entry of the log holds. A new leader begins its term with `nothing`. */
-export type EntryBody =
-  | { readonly kind: 'nothing' }
-  | { readonly kind: 'command'; readonly command: string }
-  /** A membership takes effect as soon as it is in the log, even before it is committed. */
-  | { readonly kind: 'membership'; readonly membership: Membership }
+export type EntryBody = s.Output<typeof EntryBody>
+const EntryBody = s.lazy(() =>
+  s.tagged('kind', {
+    nothing: {},
+    command: { command: s.text },
+    /** A membership takes effect as soon as it is in the log, even before it is committed. */
+    membership: { membership: Membership },
+  }),
+)
 
-export interface Entry {
-  /** Counted from 1 without gaps. */
-  readonly index: number
-  readonly term: number
-  readonly body: EntryBody
-}
+export type Entry = s.Output<typeof Entry>
+export const Entry = s.lazy(() =>
+  s.object({
+    /** Counted from 1 without gaps. */
+    index: s.count,
+    term: s.count,
+    body: EntryBody,
+  }),
+)
 
 /** A member must have this on its disk before it answers, so that it never votes twice in a term. */
 export interface HardState {
@@ -34,45 +43,46 @@ export interface HardState {
 }
 
 /** The state machine after the entry `index`, in place of the log up to there. */
-export interface Snapshot {
-  readonly index: number
-  readonly term: number
-  readonly membership: Membership
-  readonly data: string
-}
+export type Snapshot = s.Output<typeof Snapshot>
+export const Snapshot = s.lazy(() =>
+  s.object({
+    index: s.count,
+    term: s.count,
+    membership: Membership,
+    data: s.text,
+  }),
+)
 
 /** What one member says to another. */
-export type Body =
-  /** A trial election that changes no member's term. The `term` of this message is the one that the sender would campaign for. */
-  | { readonly kind: 'pre-vote'; readonly lastIndex: number; readonly lastTerm: number }
-  | { readonly kind: 'pre-vote-answer'; readonly granted: boolean }
-  /** With `transfer`, the leader has asked for this election, so voters need not wait for it to fall silent. */
-  | { readonly kind: 'vote'; readonly lastIndex: number; readonly lastTerm: number; readonly transfer: boolean }
-  | { readonly kind: 'vote-answer'; readonly granted: boolean }
-  | {
-      readonly kind: 'append'
-      readonly prevIndex: number
-      readonly prevTerm: number
-      readonly entries: readonly Entry[]
-      readonly commit: number
-    }
-  /** The sender has every entry up to `index` on its disk, and they match the leader's. */
-  | { readonly kind: 'append-accepted'; readonly index: number }
-  /**
-   * `index` is the `prevIndex` that did not match. `hint` is the last index at which the logs might agree, and `hintTerm` the term of the sender's
-   * entry there.
-   */
-  | { readonly kind: 'append-rejected'; readonly index: number; readonly hint: number; readonly hintTerm: number }
-  /** `round` numbers the heartbeats of a term, so that an answer proves leadership at that moment. */
-  | { readonly kind: 'heartbeat'; readonly commit: number; readonly round: number }
-  | { readonly kind: 'heartbeat-answer'; readonly round: number }
-  | { readonly kind: 'snapshot'; readonly snapshot: Snapshot }
-  /** The leader transfers its leadership: the receiver is to start an election at once. */
-  | { readonly kind: 'campaign-now' }
-  /** A follower asks the leader up to which index it must apply the log before it may serve the read with this number. */
-  | { readonly kind: 'read-index'; readonly read: number }
-  /** `index` is `null` if the sender is not the leader, or no longer is. */
-  | { readonly kind: 'read-index-answer'; readonly read: number; readonly index: number | null }
+export type Body = s.Output<typeof Body>
+export const Body = s.lazy(() =>
+  s.tagged('kind', {
+    /** A trial election that changes no member's term. The `term` of this message is the one that the sender would campaign for. */
+    'pre-vote': { lastIndex: s.count, lastTerm: s.count },
+    'pre-vote-answer': { granted: s.boolean },
+    /** With `transfer`, the leader has asked for this election, so voters need not wait for it to fall silent. */
+    vote: { lastIndex: s.count, lastTerm: s.count, transfer: s.boolean },
+    'vote-answer': { granted: s.boolean },
+    append: { prevIndex: s.count, prevTerm: s.count, entries: v.array(Entry), commit: s.count },
+    /** The sender has every entry up to `index` on its disk, and they match the leader's. */
+    'append-accepted': { index: s.count },
+    /**
+     * `index` is the `prevIndex` that did not match. `hint` is the last index at which the logs might agree, and `hintTerm` the term of the sender's
+     * entry there.
+     */
+    'append-rejected': { index: s.count, hint: s.count, hintTerm: s.count },
+    /** `round` numbers the heartbeats of a term, so that an answer proves leadership at that moment. */
+    heartbeat: { commit: s.count, round: s.count },
+    'heartbeat-answer': { round: s.count },
+    snapshot: { snapshot: Snapshot },
+    /** The leader transfers its leadership: the receiver is to start an election at once. */
+    'campaign-now': {},
+    /** A follower asks the leader up to which index it must apply the log before it may serve the read with this number. */
+    'read-index': { read: s.count },
+    /** `index` is `null` if the sender is not the leader, or no longer is. */
+    'read-index-answer': { read: s.count, index: v.nullable(s.count) },
+  }),
+)
 
 export type MessageKind = Body['kind']
 

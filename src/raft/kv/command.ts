@@ -3,46 +3,61 @@
  * key may be bound to a lease with which it expires.
  */
 
+import * as v from 'valibot'
+import * as s from '../../cluster/text/schema.ts'
+
 /**
  * The log stores these commands as JSON. A client first opens a session and then numbers its requests, so that a request which it repeats
  * after a lost answer is not carried out twice.
  */
 export type Command =
-  | { readonly kind: 'open' }
-  | {
-      readonly kind: 'transaction'
-      readonly session: number
-      readonly request: number
-      /** The client has the answers to all its requests below this number, so their results need not be kept. */
-      readonly answeredBelow: number
-      readonly transaction: Transaction
-    }
+  | ClientCommand
   /** Only the leader proposes this, for a lease that has run out since the entry `renewal` renewed it. */
   | { readonly kind: 'expire'; readonly lease: string; readonly renewal: number }
 
+/** A command from the network is checked whole, because a malformed one would stay in the log of every member forever. */
+type ClientCommand = s.Output<typeof ClientCommand>
+export const ClientCommand = s.lazy(() =>
+  s.tagged('kind', {
+    open: {},
+    transaction: {
+      session: s.count,
+      request: s.count,
+      /** The client has the answers to all its requests below this number, so their results need not be kept. */
+      answeredBelow: s.count,
+      transaction: Transaction,
+    },
+  }),
+)
+
 /** The first branch whose conditions hold is carried out atomically. If no branch matches, nothing happens. */
-export interface Transaction {
-  readonly branches: readonly Branch[]
-}
+export type Transaction = s.Output<typeof Transaction>
+export const Transaction = s.lazy(() => s.object({ branches: v.array(Branch) }))
 
-export interface Branch {
-  readonly conditions: readonly Condition[]
-  readonly changes: readonly Change[]
-}
+export type Branch = s.Output<typeof Branch>
+export const Branch = s.lazy(() => s.object({ conditions: v.array(Condition), changes: v.array(Change) }))
 
-export type Condition =
-  | { readonly kind: 'absent'; readonly key: string }
-  | { readonly kind: 'version'; readonly key: string; readonly version: number }
-  | { readonly kind: 'value'; readonly key: string; readonly value: string }
+export type Condition = s.Output<typeof Condition>
+const Condition = s.lazy(() =>
+  s.tagged('kind', {
+    absent: { key: s.text },
+    version: { key: s.text, version: s.count },
+    value: { key: s.text, value: s.text },
+  }),
+)
 
-export type Change =
-  | { readonly kind: 'put'; readonly key: string; readonly value: string; readonly lease: string | null }
-  /** Moves the key to another lease; its value and version stay. */
-  | { readonly kind: 'bind'; readonly key: string; readonly lease: string }
-  | { readonly kind: 'delete'; readonly key: string }
-  | { readonly kind: 'delete-prefix'; readonly prefix: string }
-  /** Grants the lease, or prolongs it to `ttlMs` from now. */
-  | { readonly kind: 'lease'; readonly lease: string; readonly ttlMs: number }
+export type Change = s.Output<typeof Change>
+const Change = s.lazy(() =>
+  s.tagged('kind', {
+    put: { key: s.text, value: s.text, lease: v.nullable(s.text) },
+    /** Moves the key to another lease; its value and version stay. */
+    bind: { key: s.text, lease: s.text },
+    delete: { key: s.text },
+    'delete-prefix': { prefix: s.text },
+    /** Grants the lease, or prolongs it to `ttlMs` from now. */
+    lease: { lease: s.text, ttlMs: s.positiveCount },
+  }),
+)
 
 export type Result =
   | { readonly kind: 'opened'; readonly session: number }

@@ -1,10 +1,16 @@
+import * as v from 'valibot'
+import * as s from '../../cluster/text/schema.ts'
+
 /** The current state of a key. `version` is the index of the entry that last wrote its value. */
-export interface KeyValue {
-  readonly key: string
-  readonly value: string
-  readonly version: number
-  readonly lease: string | null
-}
+export type KeyValue = s.Output<typeof KeyValue>
+export const KeyValue = s.lazy(() =>
+  s.object({
+    key: s.text,
+    value: s.text,
+    version: s.number,
+    lease: v.nullable(s.text),
+  }),
+)
 
 /** What an entry of the log did to one key. */
 export interface KeyChange {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import * as s from '../../cluster/text/schema.ts'
 import type { Instant } from '../../cluster/time.ts'
-import { parseCommand } from './check-command.ts'
-import { type Branch, type Command, printCommand, type Result } from './command.ts'
+import { type Branch, ClientCommand, type Command, printCommand, type Result } from './command.ts'
 import { KeyValues } from './key-values.ts'
 import { LeaseClock } from './lease-clock.ts'
 
@@ -180,14 +180,14 @@ test('commands from the network are read back as they were, and anything else is
   fc.assert(
     fc.property(fc.array(branch, { maxLength: 3 }), fc.nat(), (branches, request) => {
       const command = new Machine().transaction(branches, request)
-      assert.deepEqual(parseCommand(JSON.parse(printCommand(command))), command)
+      assert.deepEqual(s.read(ClientCommand, JSON.parse(printCommand(command))), command)
     }),
   )
   fc.assert(
     fc.property(fc.jsonValue(), (json) => {
-      const parsed = parseCommand(json as never)
+      const parsed = s.read(ClientCommand, json)
       assert.ok(parsed === null || parsed.kind === 'open')
     }),
   )
-  assert.equal(parseCommand({ kind: 'expire', lease: 'l', renewal: 1 }), null, 'only the leader ends leases')
+  assert.equal(s.read(ClientCommand, { kind: 'expire', lease: 'l', renewal: 1 }), null, 'only the leader ends leases')
 })

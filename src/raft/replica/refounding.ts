@@ -5,8 +5,11 @@
  * Invariant: the snapshot's index lies beyond every index that a replaced group can reach. So no entry of an old log ever matches one of the new
  * log, and a member that moves to the new group gets the whole snapshot.
  */
-import { parseJson } from '../../cluster/text/json.ts'
-import type { NodeId, Snapshot } from '../core/types.ts'
+
+import * as v from 'valibot'
+import { isObject, isTexts, parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
+import { NodeId, type Snapshot } from '../core/types.ts'
 import { KeyValues } from '../kv/key-values.ts'
 import { GROUP_KEY } from './group.ts'
 import type { Replica } from './replica.ts'
@@ -18,15 +21,18 @@ const REPLACES_KEY = 'raft-replaces'
  */
 const INDEX_STEP = 1e9
 
-export interface Refounding {
-  readonly group: string
-  readonly replaces: readonly string[]
-  /** The other surviving members. They become voters once they have the snapshot. */
-  readonly learners: readonly NodeId[]
-  /** The highest index known of any replaced group. */
-  readonly lastIndex: number
-  readonly keys: Readonly<Record<string, string>>
-}
+export type Refounding = s.Output<typeof Refounding>
+export const Refounding = s.lazy(() =>
+  s.object({
+    group: s.text,
+    replaces: v.array(s.text),
+    /** The other surviving members. They become voters once they have the snapshot. */
+    learners: v.array(NodeId),
+    /** The highest index known of any replaced group. */
+    lastIndex: s.count,
+    keys: v.custom<Readonly<Record<string, string>>>((keys) => isObject(keys) && isTexts(Object.values(keys))),
+  }),
+)
 
 /** @param term must already be on the disk of `self`, because a crash may keep the snapshot and lose the hard state written with it */
 export function refoundingSnapshot(self: NodeId, term: number, refounding: Refounding): Snapshot {
@@ -41,8 +47,7 @@ export function refoundingSnapshot(self: NodeId, term: number, refounding: Refou
 
 /** The IDs of the groups that `matriarchctl recover` has replaced with this one; `null`: this group was founded in the ordinary way. */
 export function replacedGroups({ kvs }: Pick<Replica, 'kvs'>): readonly string[] | null {
-  const listed = parseJson(kvs.get(REPLACES_KEY)?.value ?? '')
-  return Array.isArray(listed) ? listed.filter((one) => typeof one === 'string') : null
+  return s.read(s.goodItems(s.text), parseJson(kvs.get(REPLACES_KEY)?.value ?? ''))
 }
 
 /**
