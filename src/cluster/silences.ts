@@ -3,7 +3,7 @@
  * on this network without causing a needless failover.
  */
 import { PEER_LEASE_MS } from './keys/peer-lease.ts'
-import { isObject, type Json } from './text/json.ts'
+import * as s from './text/schema.ts'
 import { elapsedMs, type Instant } from './time.ts'
 
 /** The time between two heartbeats that arrived. It includes the interval at which they are sent. */
@@ -90,12 +90,15 @@ export function smallestSafeTimeoutMs(silenceMs: number): number | null {
 }
 
 /** `heartbeat_silences` in the REST API, in seconds. */
-export type SilenceReport = {
-  readonly observed_seconds: number
-  readonly longest_seconds: readonly number[]
-  /** `null`: no permitted timeout is long enough. */
-  readonly smallest_safe_timeout: number | null
-}
+export type SilenceReport = s.Output<typeof SilenceReport>
+export const SilenceReport = s.lazy(() =>
+  s.object({
+    observed_seconds: s.number,
+    longest_seconds: s.atMost(KEPT, s.goodItems(s.number)),
+    /** `null`: no permitted timeout is long enough. */
+    smallest_safe_timeout: s.orNull(s.number),
+  }),
+)
 
 /** @returns `null`: nothing was observed */
 export function silenceReport({ observedMs, longest }: SilenceSummary): SilenceReport | null {
@@ -108,13 +111,4 @@ export function silenceReport({ observedMs, longest }: SilenceSummary): SilenceR
   }
 }
 
-export function parseSilenceReport(value: Json | undefined): SilenceReport | null {
-  if (!isObject(value)) return null
-  const { observed_seconds: observed, longest_seconds: longest, smallest_safe_timeout: timeout } = value
-  if (typeof observed !== 'number' || !Array.isArray(longest)) return null
-  return {
-    observed_seconds: observed,
-    longest_seconds: longest.filter((one) => typeof one === 'number').slice(0, KEPT),
-    smallest_safe_timeout: typeof timeout === 'number' ? timeout : null,
-  }
-}
+export const parseSilenceReport = s.reader(SilenceReport)

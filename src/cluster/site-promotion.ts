@@ -2,8 +2,11 @@
  * Two sites share no lock, and nothing in PostgreSQL tells a drill from a disaster. So the decision to promote a site is stored in its dynamic
  * configuration, as `site_promotion`, where the other site reads it.
  */
+
+import * as v from 'valibot'
 import { joinHostPort } from './text/host-port.ts'
-import { isObject, type Json, type JsonObject, sectionOf } from './text/json.ts'
+import { type JsonObject, sectionOf } from './text/json.ts'
+import * as s from './text/schema.ts'
 
 /** `unstated`: `standby_cluster` was removed while the other site may have had a primary, and no command has stated the purpose. */
 const KINDS = ['production', 'drill', 'unstated'] as const
@@ -105,15 +108,12 @@ export const PARTNER_STATES = ['sound', 'absent', 'failing', 'forked', 'primary'
 export type PartnerState = (typeof PARTNER_STATES)[number]
 
 /** The field `partner` of the `status` key. */
-export interface SeenPartner {
-  readonly was: PartnerState
-  /** The last `SiteNote.api` of the partner's leader. */
-  readonly api?: string
-}
-
-/** A damaged field counts as `sound`, which excuses least. */
-export function parseSeenPartner(value: Json): SeenPartner {
-  const { was, api } = isObject(value) ? value : ({} as JsonObject)
-  const state = PARTNER_STATES.find((known) => known === was) ?? 'sound'
-  return { was: state, ...(typeof api === 'string' && API.test(api) && { api }) }
-}
+export type SeenPartner = s.Output<typeof SeenPartner>
+export const SeenPartner = s.lazy(() =>
+  s.object({
+    /** A damaged field counts as `sound`, which excuses least. */
+    was: s.or(v.picklist(PARTNER_STATES), 'sound'),
+    /** The last `SiteNote.api` of the partner's leader. */
+    api: s.orAbsent(v.pipe(s.text, v.regex(API))),
+  }),
+)

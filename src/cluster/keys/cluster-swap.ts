@@ -1,6 +1,8 @@
-import { isObject, type Json, type JsonObject } from '../text/json.ts'
-import { type Lsn, parseLsn } from '../wal/lsn.ts'
-import { parseTimeline, type Timeline } from '../wal/timeline.ts'
+import * as v from 'valibot'
+import type { Json, JsonObject } from '../text/json.ts'
+import * as s from '../text/schema.ts'
+import { Lsn } from '../wal/lsn.ts'
+import { Timeline } from '../wal/timeline.ts'
 
 /**
  * The section `cluster_swap` of the dynamic configuration, which a primary cluster and its standby cluster both have while they exchange their roles
@@ -10,56 +12,40 @@ import { parseTimeline, type Timeline } from '../wal/timeline.ts'
  * compare-and-set in its own DCS. That write decides the swap: the target is promoted only after the source's primary has published its shutdown
  * checkpoint, and the source is promoted again only after `aborted`.
  */
-export interface ClusterSwap {
-  readonly id: string
-  readonly role: 'source' | 'target'
-  readonly phase: (typeof PHASES)[number]
-  /** The scope of the other cluster. */
-  readonly peer: string
-  /** Only the source sets this, to the name of its last primary. */
-  readonly leader: string | null
-  /**
-   * The name of a permanent slot. In the target, it is the slot that the swap has added for the source to stream from. In the source, it is the
-   * slot that the target streamed from, which is no longer needed after the swap.
-   */
-  readonly slot: string | null
+export interface ClusterSwap extends Omit<s.Output<typeof SwapSection>, 'shutdownLsn' | 'timeline'> {
   /** Where the shutdown checkpoint of the source's primary begins. */
   readonly shutdown: { readonly lsn: Lsn; readonly timeline: Timeline } | null
 }
 
-const PHASES = ['prepared', 'demoted', 'promoted', 'aborted'] as const
+export const SwapSection = s.lazy(() =>
+  s.snakeCase({
+    id: s.text,
+    role: v.picklist(['source', 'target']),
+    phase: v.picklist(['prepared', 'demoted', 'promoted', 'aborted']),
+    /** The scope of the other cluster. */
+    peer: s.text,
+    /** Only the source sets this, to the name of its last primary. */
+    leader: s.sparse(s.orNull(s.text)),
+    /**
+     * The name of a permanent slot. In the target, it is the slot that the swap has added for the source to stream from. In the source, it is the
+     * slot that the target streamed from, which is no longer needed after the swap.
+     */
+    slot: s.sparse(s.orNull(s.text)),
+    shutdownLsn: s.orAbsent(Lsn),
+    timeline: s.orAbsent(Timeline),
+  }),
+)
 
 export function parseClusterSwap(value: Json | undefined): ClusterSwap | null {
-  if (!isObject(value)) return null
-  const { id, role, peer, leader, slot } = value
-  const phase = PHASES.find((one) => one === value['phase'])
-  if (typeof id !== 'string' || typeof peer !== 'string' || !phase || (role !== 'source' && role !== 'target'))
-    return null
-  const lsn = parseLsn(value['shutdown_lsn'])
-  const timeline = parseTimeline(value['timeline'])
-  return {
-    id,
-    role,
-    phase,
-    peer,
-    leader: typeof leader === 'string' ? leader : null,
-    slot: typeof slot === 'string' ? slot : null,
-    shutdown: lsn === null || timeline === null ? null : { lsn, timeline },
-  }
+  const section = s.read(SwapSection, value)
+  if (!section) return null
+  const { shutdownLsn: lsn, timeline, ...swap } = section
+  return { ...swap, shutdown: lsn === undefined || timeline === undefined ? null : { lsn, timeline } }
 }
 
-export function withClusterSwap(document: JsonObject, swap: ClusterSwap): JsonObject {
-  const { id, role, phase, peer, leader, slot, shutdown } = swap
-  const section = {
-    id,
-    role,
-    phase,
-    peer,
-    ...(leader === null ? {} : { leader }),
-    ...(slot === null ? {} : { slot }),
-    ...(shutdown === null ? {} : { shutdown_lsn: shutdown.lsn, timeline: shutdown.timeline }),
-  }
-  return { ...document, cluster_swap: section }
+export function withClusterSwap(document: JsonObject, { shutdown, ...swap }: ClusterSwap): JsonObject {
+  const checkpoint = shutdown && { shutdownLsn: shutdown.lsn, timeline: shutdown.timeline }
+  return { ...document, cluster_swap: s.print(SwapSection, { ...swap, ...checkpoint }) }
 }
 
 /** While this holds, the other cluster may be promoted at any moment, so no server of this cluster may start as a primary. */

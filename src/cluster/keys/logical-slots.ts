@@ -3,9 +3,12 @@
  * each such slot in the DCS key `status`, and each member publishes which slots it could serve. A slot has a gap when its consumer can no longer get
  * every change.
  */
-import { isObject, type Json, type JsonObject, parseJson } from '../text/json.ts'
-import { type Lsn, parseLsn } from '../wal/lsn.ts'
-import { parseTimeline, type Timeline } from '../wal/timeline.ts'
+
+import * as v from 'valibot'
+import type { Json, JsonObject } from '../text/json.ts'
+import * as s from '../text/schema.ts'
+import { Lsn } from '../wal/lsn.ts'
+import { Timeline } from '../wal/timeline.ts'
 
 /**
  * These are the reasons why a consumer cannot get every change.
@@ -107,46 +110,50 @@ export function slotShortfallText({ missing, unverified }: SlotShortfall): strin
   return unverified.length > 0 ? `has not yet verified its copy of ${named(unverified)}` : null
 }
 
-/** Parses a map by slot name, and leaves out invalid names and unreadable values. */
-function bySlot<T>(value: JsonObject, read: (one: Json) => T | null): Record<string, T> {
-  return Object.fromEntries(
-    Object.entries(value).flatMap(([name, one]) => {
-      const parsed = SLOT_NAME.test(name) ? read(one) : null
-      return parsed === null ? [] : [[name, parsed] as const]
-    }),
+/** A map by slot name, without invalid names and unreadable values. */
+function bySlot<T>(value: s.Schema<T>): s.Schema<Record<string, T>> {
+  return v.pipe(
+    s.goodValues(value),
+    v.transform((all) => Object.fromEntries(Object.entries(all).filter(([name]) => SLOT_NAME.test(name)))),
   )
 }
 
-export function parseSlotStates(value: Json | undefined): SlotStates | null {
-  return isObject(value) ? bySlot<SlotState>(value, (one) => (one === 'ready' ? one : 'unverified')) : null
-}
+export const SlotStates = s.lazy(() => bySlot(s.or(v.picklist(['ready', 'unverified']), 'unverified')))
 
-/** Parses a map from slot names to positions, such as `acknowledged_slot_gaps`. */
+/** A map from slot names to positions, such as `acknowledged_slot_gaps`. */
+export const SlotPositions = s.lazy(() => bySlot(Lsn))
+
 export function parseSlotPositions(value: Json | undefined): Readonly<Record<string, Lsn>> {
-  return isObject(value) ? bySlot(value, parseLsn) : {}
+  return s.read(SlotPositions, value) ?? {}
 }
 
-/** @param value may be JSON text, because Kubernetes stores it as a string */
-export function parseSlotRecords(value: Json | undefined): SlotRecords {
-  const records = typeof value === 'string' ? parseJson(value) : value
-  return isObject(records) ? bySlot(records, parseSlotRecord) : {}
-}
+/** A record as the key has it, where `gap` is only the cause. */
+const StoredSlotRecord = s.lazy(() =>
+  s.snakeCase({
+    lsn: Lsn,
+    timeline: Timeline,
+    database: s.text,
+    plugin: s.text,
+    failover: s.flag,
+    origin: s.orAbsent(s.text),
+    presumed: s.mark,
+    /** A cause that this release does not know still counts as a gap. */
+    gap: v.exactOptional(s.or(v.picklist(GAP_CAUSES), 'missing')),
+    gapAt: s.orNull(Lsn),
+  }),
+)
 
-function parseSlotRecord(value: Json): SlotRecord | null {
-  if (!isObject(value)) return null
-  const { database, plugin, origin } = value
-  const lsn = parseLsn(value['lsn'])
-  const timeline = parseTimeline(value['timeline'])
-  if (lsn === null || timeline === null || typeof database !== 'string' || typeof plugin !== 'string') return null
-  // A cause that this release does not know still counts as a gap.
-  const cause = value['gap'] === undefined ? null : (GAP_CAUSES.find((one) => one === value['gap']) ?? 'missing')
-  const gap = cause && { gap: { cause, at: parseLsn(value['gap_at']) ?? lsn } }
-  const more = {
-    ...(typeof origin === 'string' ? { origin } : {}),
-    ...(value['presumed'] === true ? { presumed: true as const } : {}),
-  }
-  return { lsn, timeline, database, plugin, failover: value['failover'] === true, ...more, ...gap }
-}
+export const SlotRecords = s.lazy(() =>
+  bySlot<SlotRecord>(
+    v.pipe(
+      StoredSlotRecord,
+      v.transform(({ gap, gapAt, ...plain }) => ({
+        ...plain,
+        ...(gap && { gap: { cause: gap, at: gapAt ?? plain.lsn } }),
+      })),
+    ),
+  ),
+)
 
 export function printSlotRecords(records: SlotRecords): JsonObject {
   return Object.fromEntries(

@@ -1,13 +1,14 @@
-import { INSTANCE_STATES, type InstanceState, parseRole, type Role } from '../instance.ts'
+import * as v from 'valibot'
+import { INSTANCE_STATES, parseRole } from '../instance.ts'
 import { type MemberProblem, parseProblems } from '../reports/member-problem.ts'
 import { isObject, type JsonObject, parseJson } from '../text/json.ts'
-import { textItems } from '../text/values.ts'
+import * as s from '../text/schema.ts'
 import { isBelow } from '../text/version-limit.ts'
-import { type Lsn, parseLsn } from '../wal/lsn.ts'
-import { parseTimeline, type Timeline } from '../wal/timeline.ts'
-import { parseSlotPositions, parseSlotStates, type SlotStates, type UnrecordedSlots } from './logical-slots.ts'
+import { Lsn } from '../wal/lsn.ts'
+import { Timeline } from '../wal/timeline.ts'
+import { SlotPositions, SlotStates } from './logical-slots.ts'
 import type { Version } from './stored.ts'
-import { isClonefrom, isNofailover, isNostream, type Tags } from './tags.ts'
+import { isClonefrom, isNofailover, isNostream } from './tags.ts'
 
 /** One member key in the DCS, as that member published it (spec dcs.md 2.5). Any field may be missing or wrong. */
 export interface Member {
@@ -18,36 +19,42 @@ export interface Member {
   readonly data: MemberData
 }
 
-export interface MemberData {
+export interface MemberData extends s.Output<typeof MemberKey> {
   /** The document as it was read, unknown keys included. */
   readonly raw: JsonObject
-  readonly connUrl: string | null
-  readonly apiUrl: string | null
-  readonly proxyUrl: string | null
-  readonly site: string | null
-  readonly state: InstanceState | null
-  readonly role: Role | null
-  readonly agentVersion: string | null
-  readonly tags: Tags
-  readonly xlogLocation: Lsn | null
-  readonly receiveLsn: Lsn | null
-  readonly replayLsn: Lsn | null
-  readonly replicationState: string | null
-  readonly timeline: Timeline | null
-  /** `false` while the checkpoint after a promotion is pending; `null` where the member does not say. */
-  readonly checkpointAfterPromote: boolean | null
-  readonly pendingRestart: boolean
-  readonly scheduledRestart: JsonObject | null
-  readonly paused: boolean
-  /** A leader lists the routers that send clients to it, and that hold those clients during a planned change of primary. */
-  readonly routers: readonly string[]
-  /** `null` if the member publishes no slot states. */
-  readonly logicalSlots: SlotStates | null
-  /** The positions of failover slots that this member had as a primary, and that never reached the DCS. */
-  readonly unrecordedSlots: UnrecordedSlots
   /** These faults of the member need an operator. */
   readonly problems: readonly MemberProblem[]
 }
+
+export const MemberKey = s.lazy(() => {
+  const text = s.orNull(s.nonEmptyText)
+  return s.snakeCase({
+    connUrl: text,
+    apiUrl: text,
+    proxyUrl: text,
+    site: text,
+    state: s.orNull(v.picklist(INSTANCE_STATES)),
+    role: s.orNull(s.parsed(s.text, parseRole)),
+    agentVersion: s.named('version', text),
+    tags: s.or(s.jsonObject, {}),
+    xlogLocation: s.orNull(Lsn),
+    receiveLsn: s.orNull(Lsn),
+    replayLsn: s.orNull(Lsn),
+    replicationState: text,
+    timeline: s.orNull(Timeline),
+    /** `false` while the checkpoint after a promotion is pending; `null` where the member does not say. */
+    checkpointAfterPromote: s.orNull(s.boolean),
+    pendingRestart: s.flag,
+    scheduledRestart: s.orNull(s.jsonObject),
+    paused: s.named('pause', s.flag),
+    /** A leader lists the routers that send clients to it, and that hold those clients during a planned change of primary. */
+    routers: s.atMost(ROUTERS_MAX, s.listOf(s.anyText)),
+    /** `null` if the member publishes no slot states. */
+    logicalSlots: s.orNull(SlotStates),
+    /** The positions of failover slots that this member had as a primary, and that never reached the DCS. */
+    unrecordedSlots: s.or(SlotPositions, {}),
+  })
+})
 
 export function parseMember(name: string, text: string, version: Version, session: string | null): Member {
   return { name, version, session, data: parseMemberData(text) }
@@ -63,39 +70,7 @@ export function parseMemberData(text: string): MemberData {
 const ROUTERS_MAX = 64
 
 export function memberDataFrom(raw: JsonObject): MemberData {
-  const text = (key: string): string | null => {
-    const value = raw[key]
-    return typeof value === 'string' && value !== '' ? value : null
-  }
-  const state = text('state')
-  const checkpoint = raw['checkpoint_after_promote']
-  const tags = raw['tags']
-  const restart = raw['scheduled_restart']
-  const routers = raw['routers']
-  return {
-    raw,
-    connUrl: text('conn_url'),
-    apiUrl: text('api_url'),
-    proxyUrl: text('proxy_url'),
-    site: text('site'),
-    state: (INSTANCE_STATES as readonly (string | null)[]).includes(state) ? (state as InstanceState) : null,
-    role: parseRole(raw['role']),
-    agentVersion: text('version'),
-    tags: isObject(tags) ? tags : {},
-    xlogLocation: parseLsn(raw['xlog_location']),
-    receiveLsn: parseLsn(raw['receive_lsn']),
-    replayLsn: parseLsn(raw['replay_lsn']),
-    replicationState: text('replication_state'),
-    timeline: parseTimeline(raw['timeline']),
-    checkpointAfterPromote: typeof checkpoint === 'boolean' ? checkpoint : null,
-    pendingRestart: raw['pending_restart'] === true,
-    scheduledRestart: isObject(restart) ? restart : null,
-    paused: raw['pause'] === true,
-    routers: Array.isArray(routers) ? textItems(routers).slice(0, ROUTERS_MAX) : [],
-    logicalSlots: parseSlotStates(raw['logical_slots']),
-    unrecordedSlots: parseSlotPositions(raw['unrecorded_slots']),
-    problems: parseProblems(raw['problems']),
-  }
+  return { raw, ...s.readFields(MemberKey, raw), problems: parseProblems(raw['problems']) }
 }
 
 /** In its oldest form, the key is a connection URL whose `application_name` parameter is the REST URL. */

@@ -1,5 +1,7 @@
+import * as v from 'valibot'
 import { isCount, isObject, type Json, type JsonObject } from '../text/json.ts'
-import { inOneLine, shortForm, textItems } from '../text/values.ts'
+import * as s from '../text/schema.ts'
+import { shortForm } from '../text/values.ts'
 import { type Version, version } from './stored.ts'
 
 /*
@@ -32,7 +34,11 @@ export const isShortTimeout = (ms: number): boolean => ms < 1000
  * The `ticket` is a random value that the voter gives the primary for one epoch, which is one period in which fast failover is armed with the
  * same voters. Only the agent process that chose a ticket recognizes it.
  */
-export type Voter = { readonly name: string; readonly url: string; readonly ticket: string }
+export type Voter = s.Output<typeof Voter>
+const Voter = s.lazy(() => s.object({ name: Text, url: Text, ticket: Text }))
+const Text = s.lazy(() => v.pipe(s.nonEmptyText, v.maxLength(TEXT_MAX)))
+/** One malformed voter invalidates the whole list, because a skipped voter would not be asked for its consent. */
+const Voters = s.lazy(() => v.pipe(v.array(Voter), v.maxLength(VOTERS_MAX)))
 
 const WITNESS_SCHEME = 'raft://'
 
@@ -123,7 +129,7 @@ export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | stri
   if (kind !== 'heartbeat') return { kind, ticket }
   if (typeof sequence !== 'number' || !Number.isSafeInteger(sequence)) return wrong('sequence', 'a whole number')
   if (!isText(lock)) return wrong('lock', 'the version of the leader key')
-  const voters = parseVoters(body['voters'])
+  const voters = s.read(Voters, body['voters'])
   if (!voters?.some((voter) => voter.ticket === ticket))
     return wrong('voters', `up to ${VOTERS_MAX} objects with name, url and ticket, the receiver among them`)
   const { consents } = body
@@ -131,18 +137,15 @@ export function parsePeerLeaseRequest(body: JsonObject): PeerLeaseRequest | stri
     return wrong('consents', 'a number from 1 to that of the voters')
   if (timeoutMs !== undefined && !isTimeout) return wrongTimeout()
   const optional = isTimeout && { timeout_ms: timeoutMs }
-  const echo = parseEcho(body['echo'])
+  const echo = s.read(Echo, body['echo'])
   if (!echo && body['echo'] !== undefined)
     return wrong('echo', `an object with pid, name, and a grace_ms of at most ${AGENT_GRACE_MS.max}`)
   return { kind, ticket, sequence, lock: version(lock), voters, consents, ...optional, ...(echo && { echo }) }
 }
 
-function parseEcho(value: Json | undefined): Heartbeat['echo'] {
-  if (!isObject(value)) return undefined
-  const { pid, name, grace_ms: graceMs } = value
-  const isValid = isCount(pid) && pid > 0 && isText(name) && isCount(graceMs) && graceMs <= AGENT_GRACE_MS.max
-  return isValid ? { pid, name, grace_ms: graceMs } : undefined
-}
+const Echo = s.lazy(() =>
+  s.object({ pid: s.positiveCount, name: Text, grace_ms: v.pipe(s.count, v.maxValue(AGENT_GRACE_MS.max)) }),
+)
 
 /** A member that the DCS lists, but that has no vote on the current peer lease. It can still take over. */
 export type NonVoter = Omit<Voter, 'ticket'>
@@ -151,50 +154,45 @@ export type NonVoter = Omit<Voter, 'ticket'>
  * The terms of the current peer lease. If the primary's agent restarts, the new process needs them to ask the voters to release it from the
  * lease, and to look for a successor.
  */
-export type LeaseTerms = {
-  readonly voters: readonly Voter[]
-  readonly nonVoters: readonly NonVoter[]
-  readonly timeoutMs: number
-}
+export type LeaseTerms = s.Output<typeof LeaseTerms>
+export const LeaseTerms = s.lazy(() =>
+  s.object({
+    voters: Voters,
+    nonVoters: s.listOf(s.object({ name: Text, url: Text })),
+    timeoutMs: v.pipe(s.number, v.check(isPeerLeaseMs)),
+  }),
+)
 
-export function parseLeaseTerms(value: Json | undefined): LeaseTerms | null {
-  if (!isObject(value)) return null
-  const { nonVoters, timeoutMs } = value
-  const voters = parseVoters(value['voters'])
-  if (!voters || typeof timeoutMs !== 'number' || !isPeerLeaseMs(timeoutMs)) return null
-  return { voters, nonVoters: Array.isArray(nonVoters) ? nonVoters.filter(isNonVoter) : [], timeoutMs }
-}
-
-const isNonVoter = (one: Json): one is NonVoter => isObject(one) && isText(one['name']) && isText(one['url'])
-
-/** One malformed voter invalidates the whole list, because a skipped voter would not be asked for its consent. */
-function parseVoters(value: Json | undefined): readonly Voter[] | null {
-  if (!Array.isArray(value) || value.length > VOTERS_MAX) return null
-  const voters: Voter[] = []
-  for (const one of value as readonly Json[]) {
-    if (!isObject(one)) return null
-    const { name, url, ticket } = one
-    if (!isText(name) || !isText(url) || !isText(ticket)) return null
-    voters.push({ name, url, ticket })
-  }
-  return voters
-}
+export const parseLeaseTerms = s.reader(LeaseTerms)
 
 /** Each member with fast failover publishes this as `fast_failover` in its member key. Only the leader is ever armed. */
 export type FastFailoverState = ArmedState | { readonly armed: false; readonly reason: string }
 
-/** A longer timeout, in seconds, that is in force while the agent still tests the configured `fast_failover_timeout`, or has found it too short. */
-type Fallback = { readonly timeout: number; readonly reason: string }
+/** The reason of a state that is not armed, or of a fallback. */
+const Reason = s.or(s.line(TEXT_MAX), '')
 
-/** `voters` names the replicas. `witness` is the Raft address of a witness that votes too. */
-type ArmedState = {
-  readonly armed: true
-  readonly voters: readonly string[]
-  readonly witness?: string
-  readonly fallback?: Fallback
-  /** Why `fast_failover_agent_grace` is set but has no effect. */
-  readonly no_grace?: string
-}
+type ArmedState = s.Output<typeof ArmedState>
+export const ArmedState = s.lazy(() =>
+  s.object({
+    armed: v.literal(true),
+    /** The names of the replicas that vote. */
+    voters: s.atMost(VOTERS_MAX, s.listOf(s.line(TEXT_MAX, s.anyText))),
+    /** The Raft address of a witness that votes too. */
+    witness: s.orAbsent(s.line(TEXT_MAX)),
+    /** A longer timeout, in seconds, that is in force while the agent still tests the configured `fast_failover_timeout`, or has found it too short. */
+    fallback: s.orAbsent(
+      s.object({
+        timeout: v.pipe(
+          s.number,
+          v.check((seconds) => isPeerLeaseMs(seconds * 1000)),
+        ),
+        reason: Reason,
+      }),
+    ),
+    /** Why `fast_failover_agent_grace` is set but has no effect. */
+    no_grace: s.orAbsent(s.line(TEXT_MAX)),
+  }),
+)
 
 /**
  * The state that an armed leader publishes.
@@ -232,22 +230,5 @@ export function votersText({ voters, witness, no_grace: noGrace }: ArmedState): 
 /** Reads `fast_failover` of a member key. */
 export function parseFastFailoverState(value: Json | undefined): FastFailoverState | null {
   if (!isObject(value)) return null
-  const { armed, voters, witness, reason, no_grace: noGrace } = value
-  if (armed !== true) return { armed: false, reason: typeof reason === 'string' ? inOneLine(reason, TEXT_MAX) : '' }
-  const names = Array.isArray(voters) ? textItems(voters).slice(0, VOTERS_MAX) : []
-  const shown = names.map((name) => inOneLine(name, TEXT_MAX))
-  return {
-    armed,
-    voters: shown,
-    ...(typeof witness === 'string' && { witness: inOneLine(witness, TEXT_MAX) }),
-    ...(typeof noGrace === 'string' && { no_grace: inOneLine(noGrace, TEXT_MAX) }),
-    ...parseFallback(value['fallback']),
-  }
-}
-
-function parseFallback(value: Json | undefined): Pick<ArmedState, 'fallback'> {
-  if (!isObject(value)) return {}
-  const { timeout, reason } = value
-  if (typeof timeout !== 'number' || !isPeerLeaseMs(timeout * 1000)) return {}
-  return { fallback: { timeout, reason: typeof reason === 'string' ? inOneLine(reason, TEXT_MAX) : '' } }
+  return s.read(ArmedState, value) ?? { armed: false, reason: v.parse(Reason, value['reason']) }
 }

@@ -2,8 +2,10 @@
  * A PostgreSQL server can run and still serve no client, as with a hung disk. Such a state is a stall. These are the stalls that an agent can find in
  * its own server, and the form in which it publishes them.
  */
-import { isObject, type Json, type JsonObject } from '../text/json.ts'
-import { inOneLine } from '../text/values.ts'
+
+import * as v from 'valibot'
+import type { Json, JsonObject } from '../text/json.ts'
+import * as s from '../text/schema.ts'
 
 /** Why a PostgreSQL server that is running makes no progress. The most serious cause comes first. */
 export const STALL_CAUSES = [
@@ -34,14 +36,17 @@ export const STALL_CAUSES = [
 ] as const
 export type StallCause = (typeof STALL_CAUSES)[number]
 
-export interface Stall {
-  readonly cause: StallCause
-  readonly forMs: number
-  /** A second, independent check has confirmed the stall. It is always true for a cause that needs no confirmation. */
-  readonly confirmed: boolean
-  /** The evidence in one line, starting in lower case. */
-  readonly detail: string
-}
+export type Stall = s.Output<typeof Stall>
+export const Stall = s.lazy(() =>
+  s.snakeCase({
+    cause: v.picklist(STALL_CAUSES),
+    forMs: s.or(s.nonNegative, 0),
+    /** A second, independent check has confirmed the stall. It is always true for a cause that needs no confirmation. */
+    confirmed: s.flag,
+    /** The evidence in one line, starting in lower case. */
+    detail: s.or(s.line(300), ''),
+  }),
+)
 
 /**
  * What keeps a stalled primary from failing over. `disabled`: `primary_stall_timeout` is 0. `rate_limit`: the last such failover was too recent.
@@ -50,19 +55,25 @@ export interface Stall {
 const FAILOVER_BLOCKERS = ['disabled', 'paused', 'rate_limit', 'no_candidate', 'candidate_stalled'] as const
 export type FailoverBlocker = (typeof FAILOVER_BLOCKERS)[number]
 
-export interface StallFailover {
-  /** The time until the primary gives up the leader lock, or `null` if that cannot be predicted. */
-  readonly inMs: number | null
-  readonly blockedBy: FailoverBlocker | null
-}
+export type StallFailover = s.Output<typeof StallFailover>
+export const StallFailover = s.lazy(() =>
+  s.snakeCase({
+    /** The time until the primary gives up the leader lock, or `null` if that cannot be predicted. */
+    inMs: s.orNull(s.nonNegative),
+    blockedBy: s.orNull(v.picklist(FAILOVER_BLOCKERS)),
+  }),
+)
 
 /** Whether the server of one member makes progress. Published as `progress` by `GET /patroni`. */
-export interface ProgressVerdict {
-  /** In the order of `STALL_CAUSES`; empty on a healthy member. */
-  readonly stalls: readonly Stall[]
-  /** `null`: this member is no primary, or none of its stalls leads to a failover. */
-  readonly failover: StallFailover | null
-}
+export type ProgressVerdict = s.Output<typeof ProgressVerdict>
+export const ProgressVerdict = s.lazy(() =>
+  s.object({
+    /** In the order of `STALL_CAUSES`; empty on a healthy member. */
+    stalls: s.goodItems(Stall),
+    /** `null`: this member is no primary, or none of its stalls leads to a failover. */
+    failover: s.sparse(s.orNull(StallFailover)),
+  }),
+)
 
 /** The verdict for a healthy server. */
 export const PROGRESSING: ProgressVerdict = { stalls: [], failover: null }
@@ -96,34 +107,12 @@ export function standbyStall({ stalls }: ProgressVerdict): Stall | null {
 }
 
 /** Returns the field `progress` of a status document. A healthy member has no such field. */
-export function progressJson({ stalls, failover }: ProgressVerdict): JsonObject {
-  if (stalls.length === 0) return {}
-  return {
-    progress: {
-      stalls: stalls.map(({ cause, forMs, confirmed, detail }) => ({ cause, for_ms: forMs, confirmed, detail })),
-      ...(failover ? { failover: { in_ms: failover.inMs, blocked_by: failover.blockedBy } } : {}),
-    },
-  }
+export function progressJson(verdict: ProgressVerdict): JsonObject {
+  return verdict.stalls.length === 0 ? {} : { progress: s.print(ProgressVerdict, verdict) }
 }
-
-const DETAIL_MAX = 300
 
 /** Reads `progress` of a status document. Causes that only a newer agent knows are left out. */
 export function parseProgress(value: Json | undefined): ProgressVerdict {
-  if (!isObject(value) || !Array.isArray(value['stalls'])) return PROGRESSING
-  const listed = (value['stalls'] as readonly Json[]).filter(isObject)
-  const stalls = STALL_CAUSES.flatMap((cause): Stall[] => {
-    const one = listed.find((stall) => stall['cause'] === cause)
-    if (!one) return []
-    const detail = typeof one['detail'] === 'string' ? inOneLine(one['detail'], DETAIL_MAX) : ''
-    return [{ cause, forMs: duration(one['for_ms']) ?? 0, confirmed: one['confirmed'] === true, detail }]
-  })
-  const { failover } = value
-  if (!isObject(failover)) return { stalls, failover: null }
-  const blockedBy = FAILOVER_BLOCKERS.find((known) => known === failover['blocked_by']) ?? null
-  return { stalls, failover: { inMs: duration(failover['in_ms']), blockedBy } }
-}
-
-function duration(value: Json | undefined): number | null {
-  return typeof value === 'number' && value >= 0 ? value : null
+  const { stalls, failover } = s.read(ProgressVerdict, value) ?? PROGRESSING
+  return { stalls: STALL_CAUSES.flatMap((cause) => stalls.find((one) => one.cause === cause) ?? []), failover }
 }

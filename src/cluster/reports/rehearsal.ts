@@ -3,11 +3,13 @@
  * So each member rehearses them: it regularly tries a new replication login to each possible leader. This file says which logins those are, and how
  * their results are published. No election reads them. The file also finds the members whose `pg_hba.conf` differs from the leader's.
  */
+
+import * as v from 'valibot'
 import { type Member, mayBePromoted, mayStream } from '../keys/member.ts'
 import { replicatefrom } from '../keys/tags.ts'
 import { type ClusterView, leaderMember, lockOwner, memberNamed } from '../keys/view.ts'
-import { isObject, type Json, type JsonObject } from '../text/json.ts'
-import { inOneLine } from '../text/values.ts'
+import type { JsonObject } from '../text/json.ts'
+import * as s from '../text/schema.ts'
 
 /**
  * Only `refused` proves that a WAL receiver would fail. `unanswered` means that no server answered in time. `untried` means that the login has not
@@ -17,16 +19,19 @@ const OUTCOMES = ['passed', 'refused', 'unanswered', 'untried'] as const
 export type LoginOutcome = (typeof OUTCOMES)[number]
 
 /** The last replication login of one member to the PostgreSQL of `member`. */
-export interface RehearsedLogin {
-  readonly member: string
-  readonly outcome: LoginOutcome
-  /** The error, or why the login was not tried. It is empty if the login has passed. */
-  readonly error: string
-  /** `null` if there was no attempt. */
-  readonly ageMs: number | null
-  /** A stream from `member` is open, and would go on if that member were promoted. */
-  readonly isStreaming: boolean
-}
+export type RehearsedLogin = s.Output<typeof RehearsedLogin>
+export const RehearsedLogin = s.lazy(() =>
+  s.snakeCase({
+    member: s.text,
+    outcome: s.or(v.picklist(OUTCOMES), 'untried'),
+    /** `null` if there was no attempt. */
+    ageMs: s.orNull(s.printedBy(Math.round, s.nonNegative)),
+    /** The error, or why the login was not tried. It is empty if the login has passed. */
+    error: s.sparse(s.or(s.line(ERROR_MAX), '')),
+    /** A stream from `member` is open, and would go on if that member were promoted. */
+    isStreaming: s.named('streaming', s.sparse(s.flag)),
+  }),
+)
 
 export const ERROR_MAX = 200
 const LOGINS_MAX = 200
@@ -78,29 +83,8 @@ export function withOtherAccessRules(view: ClusterView): readonly string[] {
 }
 
 export function loginsJson(logins: readonly RehearsedLogin[]): readonly JsonObject[] {
-  return logins.map(({ member, outcome, error, ageMs, isStreaming }) => ({
-    member,
-    outcome,
-    age_ms: ageMs === null ? null : Math.round(ageMs),
-    ...(error && { error }),
-    ...(isStreaming && { streaming: true }),
-  }))
+  return logins.map(s.printer(RehearsedLogin))
 }
 
-/** @returns `null` if there is no list, as in the answers of Patroni and of releases up to 5.4 */
-export function parseLogins(value: Json | undefined): readonly RehearsedLogin[] | null {
-  if (!Array.isArray(value)) return null
-  return (value as readonly Json[]).slice(0, LOGINS_MAX).flatMap((one): RehearsedLogin[] => {
-    if (!isObject(one) || typeof one['member'] !== 'string') return []
-    const { member, error, age_ms: age } = one
-    return [
-      {
-        member,
-        outcome: OUTCOMES.find((known) => known === one['outcome']) ?? 'untried',
-        error: typeof error === 'string' ? inOneLine(error, ERROR_MAX) : '',
-        ageMs: typeof age === 'number' && age >= 0 ? age : null,
-        isStreaming: one['streaming'] === true,
-      },
-    ]
-  })
-}
+/** Reads `null` if there is no list, as in Patroni's answers. */
+export const parseLogins = s.reader(s.lazy(() => s.atMost(LOGINS_MAX, s.goodItems(RehearsedLogin))))

@@ -3,35 +3,41 @@
  * standby can report less WAL than it has on disk. So each standby publishes a vote. It is no choice of a candidate, but says where the standby's WAL
  * ends for certain, and whether the standby has stopped streaming from the old primary.
  */
+
+import * as v from 'valibot'
 import type { Member } from '../keys/member.ts'
 import { isSyncLeader } from '../keys/sync-state.ts'
 import { type ClusterView, lockOwner } from '../keys/view.ts'
-import { isObject, type Json, type JsonObject } from '../text/json.ts'
-import { inOneLine } from '../text/values.ts'
-import { parseLsn } from '../wal/lsn.ts'
-import { parseTimeline, type Timeline } from '../wal/timeline.ts'
-import { provenWalEnd, type ReplayPoint, runOf, type WalEnd, type WalProof, walEnd } from '../wal/wal-end.ts'
+import * as s from '../text/schema.ts'
+import { Lsn, ZERO_LSN } from '../wal/lsn.ts'
+import { Timeline } from '../wal/timeline.ts'
+import { provenWalEnd, runOf, type WalEnd, type WalProof } from '../wal/wal-end.ts'
 import { memberAddress } from './member-rows.ts'
 
 /** What a standby tells the candidates of an election, as `vote` in `GET /patroni`. */
-export interface Vote {
-  /** Where the standby's WAL ends for certain; `null`: unknown. */
-  readonly walEnd: WalEnd | null
-  /** The standby's data directory may lack WAL that the standby has confirmed, so it is useless to wait for its position. */
-  readonly isIncomplete: boolean
-  /** This names the holder of the lock once the standby has stopped confirming the previous primary's WAL. Until then it is `null`. */
-  readonly follows: string | null
-  /** An LSN that the standby has replayed, with the timeline that it was on by then. */
-  readonly replayed?: ReplayPoint
-  /** A timeline that the standby's agent has heard of and the DCS lacks, as after a restore of the DCS. */
-  readonly heardTimeline?: Timeline
-  /** The standby's replay is delayed or paused. Until that ends, PostgreSQL connects to no new leader. */
-  readonly replayWaits?: true
-  /** The standby has given the lock up because it could not be promoted, and has seen no primary since. */
-  readonly promotionFailed?: true
-  /** A server that has shown this standby, less than `ttl` ago, that it is still a primary without the lock. */
-  readonly seesPrimary?: string
-}
+export type Vote = s.Output<typeof Vote>
+export const Vote = s.lazy(() =>
+  s.snakeCase({
+    /** Where the standby's WAL ends for certain; `null`: unknown. */
+    walEnd: s.orNull(Lsn as s.Schema<WalEnd>),
+    /** This names the holder of the lock once the standby has stopped confirming the previous primary's WAL. Until then it is `null`. */
+    follows: s.orNull(s.text),
+    /** The standby's data directory may lack WAL that the standby has confirmed, so it is useless to wait for its position. */
+    isIncomplete: s.named('incomplete', s.sparse(s.flag)),
+    /** An LSN that the standby has replayed, with the timeline that it was on by then. */
+    replayed: s.orAbsent(
+      s.snakeCase({ lsn: s.named('location', v.pipe(Lsn, v.notValue(ZERO_LSN))), timeline: Timeline }),
+    ),
+    /** A timeline that the standby's agent has heard of and the DCS lacks, as after a restore of the DCS. */
+    heardTimeline: s.orAbsent(Timeline),
+    /** The standby has given the lock up because it could not be promoted, and has seen no primary since. */
+    promotionFailed: s.mark,
+    /** A server that has shown this standby, less than `ttl` ago, that it is still a primary without the lock. */
+    seesPrimary: s.sparse(s.orAbsent(s.line(NAME_MAX))),
+    /** The standby's replay is delayed or paused. Until that ends, PostgreSQL connects to no new leader. */
+    replayWaits: s.mark,
+  }),
+)
 
 const NAME_MAX = 300
 
@@ -99,39 +105,7 @@ function followedLeader({ walReceiver, configuredSender }: Standby, view: Cluste
   return isSafeUpstream(configuredSender) && isSafeUpstream(walReceiver?.sender) ? leader : null
 }
 
-export function printVote(vote: Vote): JsonObject {
-  return {
-    wal_end: vote.walEnd,
-    follows: vote.follows,
-    ...(vote.isIncomplete ? { incomplete: true } : {}),
-    ...(vote.replayed ? { replayed: { location: vote.replayed.lsn, timeline: vote.replayed.timeline } } : {}),
-    ...(vote.heardTimeline ? { heard_timeline: vote.heardTimeline } : {}),
-    ...(vote.promotionFailed ? { promotion_failed: true } : {}),
-    ...(vote.seesPrimary ? { sees_primary: vote.seesPrimary } : {}),
-    ...(vote.replayWaits ? { replay_waits: true } : {}),
-  }
-}
+export const printVote = s.printer(Vote)
 
-/** @returns `null` for Patroni and for releases before 5.1, which send none */
-export function parseVote(value: Json | undefined): Vote | null {
-  if (!isObject(value)) return null
-  const end = parseLsn(value['wal_end'])
-  const { follows, sees_primary: seesPrimary } = value
-  const heardTimeline = parseTimeline(value['heard_timeline'])
-  return {
-    walEnd: end === null ? null : walEnd(end),
-    isIncomplete: value['incomplete'] === true,
-    follows: typeof follows === 'string' ? follows : null,
-    ...parseReplayed(value['replayed']),
-    ...(value['promotion_failed'] === true ? { promotionFailed: true } : {}),
-    ...(typeof seesPrimary === 'string' ? { seesPrimary: inOneLine(seesPrimary, NAME_MAX) } : {}),
-    ...(value['replay_waits'] === true ? { replayWaits: true } : {}),
-    ...(heardTimeline ? { heardTimeline } : {}),
-  }
-}
-
-function parseReplayed(value: Json | undefined): Pick<Vote, 'replayed'> {
-  if (!isObject(value)) return {}
-  const [lsn, timeline] = [parseLsn(value['location']), parseTimeline(value['timeline'])]
-  return lsn && timeline ? { replayed: { lsn, timeline } } : {}
-}
+/** Reads `null` for Patroni, which sends none. */
+export const parseVote = s.reader(Vote)

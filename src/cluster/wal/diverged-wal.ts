@@ -1,43 +1,49 @@
-import { isObject, type Json } from '../text/json.ts'
+import * as v from 'valibot'
+import type { Json } from '../text/json.ts'
 import { namesText } from '../text/quantities.ts'
+import * as s from '../text/schema.ts'
 import { printUtcSeconds } from '../text/timestamp.ts'
-import { inOneLine } from '../text/values.ts'
 
 /**
  * Reports the WAL that a member had beyond the fork point of its leader's timeline, when it was rewound or copied anew. The report is
  * stored in `report.json` and in the journal, and is sent to other members. So you may add fields, but must not change the meaning of old
  * ones. Times are milliseconds since 1970.
  */
-export type DivergedWal = {
-  readonly found_at: number
-  /** `pg_rewind`, `new copy`, or the setting that removed the data directory. */
-  readonly discarded_by: string
-  /** The last timeline of this member. */
-  readonly timeline: number
-  /** As PostgreSQL prints an LSN; `null`: not known. */
-  readonly fork_lsn: string | null
-  /** The number of commits after the fork point, which the leader lacks. */
-  readonly commits: number
-  /** This many transactions were prepared after the fork point, and neither committed nor rolled back. */
-  readonly prepared: number
-  readonly first_commit_at: number | null
-  readonly last_commit_at: number | null
-  /** The tables that the discarded commits changed, those with the most commits first. */
-  readonly tables: readonly DivergedTable[]
-  /** How many tables the list leaves out. */
-  readonly more_tables: number
-  /** Why there may be more commits than were counted; `null`: all WAL was read. */
-  readonly read_error: string | null
-  /** Where the diverged WAL segments were saved, so that a DBA can still examine them. */
-  readonly directory: string
-  readonly saved_bytes: number
-  /** Why WAL segments are missing from `directory`; `null`: none is. */
-  readonly save_error: string | null
-  /** The leader's timeline history shows that a PITR has undone the discarded commits. */
-  readonly undone_by_pitr?: true
-}
+export type DivergedWal = s.Output<typeof DivergedWal>
+export const DivergedWal = s.lazy(() => {
+  const count = v.pipe(s.nonNegative, v.maxValue(NUMBER_MAX))
+  const text = s.line(TEXT_MAX, s.nonEmptyText)
+  return s.object({
+    found_at: count,
+    /** `pg_rewind`, `new copy`, or the setting that removed the data directory. */
+    discarded_by: s.or(text, 'the agent'),
+    /** The last timeline of this member. */
+    timeline: s.or(count, 0),
+    /** As PostgreSQL prints an LSN; `null`: not known. */
+    fork_lsn: s.orNull(text),
+    /** The number of commits after the fork point, which the leader lacks. */
+    commits: count,
+    /** This many transactions were prepared after the fork point, and neither committed nor rolled back. */
+    prepared: s.or(count, 0),
+    first_commit_at: s.orNull(count),
+    last_commit_at: s.orNull(count),
+    /** The tables that the discarded commits changed, those with the most commits first. */
+    tables: s.atMost(TABLES_MAX, s.listOf(s.object({ name: s.or(text, '?'), commits: s.or(count, 0) }))),
+    /** How many tables the list leaves out. */
+    more_tables: s.or(count, 0),
+    /** Why there may be more commits than were counted; `null`: all WAL was read. */
+    read_error: s.orNull(text),
+    /** Where the diverged WAL segments were saved, so that a DBA can still examine them. */
+    directory: s.or(text, ''),
+    saved_bytes: s.or(count, 0),
+    /** Why WAL segments are missing from `directory`; `null`: none is. */
+    save_error: s.orNull(text),
+    /** The leader's timeline history shows that a PITR has undone the discarded commits. */
+    undone_by_pitr: s.mark,
+  })
+})
 
-export type DivergedTable = { readonly name: string; readonly commits: number }
+export type DivergedTable = DivergedWal['tables'][number]
 
 /** `TEXT_MAX` and `TABLES_MAX` bound what is parsed. The other two limit the tables in a report that is passed on, and in a message. */
 const TEXT_MAX = 500
@@ -47,45 +53,11 @@ const TABLES_SHOWN = 5
 /** A report's numbers above this are ignored. It is the latest time, in milliseconds since 1970, that JavaScript can print as a date. */
 const NUMBER_MAX = 8.64e15
 
-/** @returns `null` if the value is not a report */
-export function parseDivergedWal(value: Json | undefined): DivergedWal | null {
-  if (!isObject(value)) return null
-  const [foundAt, commits] = [count(value['found_at']), count(value['commits'])]
-  if (foundAt === null || commits === null) return null
-  const tables = Array.isArray(value['tables']) ? (value['tables'] as readonly Json[]) : []
-  return {
-    found_at: foundAt,
-    discarded_by: text(value['discarded_by']) ?? 'the agent',
-    timeline: count(value['timeline']) ?? 0,
-    fork_lsn: text(value['fork_lsn']),
-    commits,
-    prepared: count(value['prepared']) ?? 0,
-    first_commit_at: count(value['first_commit_at']),
-    last_commit_at: count(value['last_commit_at']),
-    tables: tables
-      .slice(0, TABLES_MAX)
-      .filter(isObject)
-      .map((table) => ({ name: text(table['name']) ?? '?', commits: count(table['commits']) ?? 0 })),
-    more_tables: count(value['more_tables']) ?? 0,
-    read_error: text(value['read_error']),
-    directory: text(value['directory']) ?? '',
-    saved_bytes: count(value['saved_bytes']) ?? 0,
-    save_error: text(value['save_error']),
-    ...(value['undone_by_pitr'] === true && { undone_by_pitr: true }),
-  }
-}
+export const parseDivergedWal = s.reader(DivergedWal)
 
 /** The reports in a list from another member; anything else in it is left out. */
 export function parseDivergedWalList(value: Json | undefined): readonly DivergedWal[] {
   return Array.isArray(value) ? (value as readonly Json[]).flatMap((one) => parseDivergedWal(one) ?? []) : []
-}
-
-function count(value: Json | undefined): number | null {
-  return typeof value === 'number' && value >= 0 && value <= NUMBER_MAX ? value : null
-}
-
-function text(value: Json | undefined): string | null {
-  return typeof value === 'string' && value !== '' ? inOneLine(value, TEXT_MAX) : null
 }
 
 /** Shortens the list of tables, so that the report fits into the journal and a status document. */

@@ -2,36 +2,56 @@
  * The recovery window is the set of moments to which the backups and the WAL archive can restore the cluster. This file has its types, its JSON form
  * and its text.
  */
-import { isObject, type Json, type JsonObject } from '../text/json.ts'
+
+import * as s from '../text/schema.ts'
 import { epochMs, parseTimestamp, printTimestamp, printUtcSeconds, utcTimestamp } from '../text/timestamp.ts'
-import { inOneLine, textForm } from '../text/values.ts'
+
+/** Milliseconds since 1970, which the document has in ISO 8601. */
+const Moment = s.lazy(() =>
+  s.printedBy(
+    isoMoment,
+    s.parsed(s.text, (text) => {
+      const at = typeof text === 'string' ? parseTimestamp(text) : null
+      return at && epochMs(at)
+    }),
+  ),
+)
 
 /** Moments that can be restored, in milliseconds since 1970. */
-export interface WindowInterval {
-  readonly fromMs: number
-  /** `null` if the interval is open, or if its last commit could not be read. */
-  readonly untilMs: number | null
-  /** An open interval grows with each segment that is archived. */
-  readonly isOpen: boolean
-}
+export type WindowInterval = s.Output<typeof WindowInterval>
+export const WindowInterval = s.lazy(() =>
+  s.snakeCase({
+    fromMs: s.named('from', Moment),
+    /** `null` if the interval is open, or if its last commit could not be read. */
+    untilMs: s.named('until', s.orNull(Moment)),
+    /** An open interval grows with each segment that is archived. */
+    isOpen: s.flag,
+  }),
+)
 
 /** WAL that the repository lacks or cannot deliver. */
-export interface WindowGap {
-  /** The last moment that can be restored before the gap; `null`: not known. */
-  readonly fromMs: number | null
-  /** The first moment that can be restored after the gap; `null`: no backup has been taken since. */
-  readonly untilMs: number | null
-  /** The name of the missing WAL file, or the first and the last name of a range. */
-  readonly missing: string
-}
+export type WindowGap = s.Output<typeof WindowGap>
+export const WindowGap = s.lazy(() =>
+  s.snakeCase({
+    /** The last moment that can be restored before the gap; `null`: not known. */
+    fromMs: s.named('from', s.orNull(Moment)),
+    /** The first moment that can be restored after the gap; `null`: no backup has been taken since. */
+    untilMs: s.named('until', s.orNull(Moment)),
+    /** The name of the missing WAL file, or the first and the last name of a range. */
+    missing: s.or(s.line(100, s.anyText), 'None'),
+  }),
+)
 
 /** What PITR can reach. Both lists are oldest first. */
-export interface RecoveryWindow {
-  readonly intervals: readonly WindowInterval[]
-  readonly gaps: readonly WindowGap[]
-  /** Why the recovery window is unknown. Both lists are empty in that case. */
-  readonly unknown: string | null
-}
+export type RecoveryWindow = s.Output<typeof RecoveryWindow>
+export const RecoveryWindow = s.lazy(() =>
+  s.object({
+    intervals: s.listOf(WindowInterval),
+    gaps: s.listOf(WindowGap),
+    /** Why the recovery window is unknown. Both lists are empty in that case. */
+    unknown: s.orNull(s.line(400)),
+  }),
+)
 
 export function unknownWindow(reason: string): RecoveryWindow {
   return { intervals: [], gaps: [], unknown: reason }
@@ -42,40 +62,8 @@ export function isoMoment(ms: number | null): string | null {
   return ms === null ? null : `${printTimestamp(utcTimestamp(ms)).slice(0, 19)}Z`
 }
 
-export function windowDocument({ intervals, gaps, unknown }: RecoveryWindow): JsonObject {
-  const ends = ({ fromMs, untilMs }: WindowInterval | WindowGap): JsonObject => ({
-    from: isoMoment(fromMs),
-    until: isoMoment(untilMs),
-  })
-  return {
-    intervals: intervals.map((one) => ({ ...ends(one), is_open: one.isOpen })),
-    gaps: gaps.map((one) => ({ ...ends(one), missing: one.missing })),
-    unknown,
-  }
-}
-
-export function parseWindow(document: Json | undefined): RecoveryWindow | null {
-  if (!isObject(document)) return null
-  const list = (value: Json | undefined): readonly JsonObject[] =>
-    Array.isArray(value) ? (value as readonly Json[]).filter(isObject) : []
-  const ms = (value: Json | undefined): number | null => {
-    const at = typeof value === 'string' ? parseTimestamp(value) : null
-    return at && epochMs(at)
-  }
-  const { intervals, gaps, unknown } = document
-  return {
-    intervals: list(intervals).flatMap(({ from, until, is_open }) => {
-      const fromMs = ms(from)
-      return fromMs === null ? [] : [{ fromMs, untilMs: ms(until), isOpen: is_open === true }]
-    }),
-    gaps: list(gaps).map(({ from, until, missing }) => ({
-      fromMs: ms(from),
-      untilMs: ms(until),
-      missing: inOneLine(textForm(missing), 100),
-    })),
-    unknown: typeof unknown === 'string' ? inOneLine(unknown, 400) : null,
-  }
-}
+export const windowDocument = s.printer(RecoveryWindow)
+export const parseWindow = s.reader(RecoveryWindow)
 
 /** One line for each interval and each gap, oldest first. */
 export function windowLines({ intervals, gaps, unknown }: RecoveryWindow): readonly string[] {

@@ -1,13 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  parseSlotRecords,
-  printSlotRecords,
-  type SlotRecord,
-  type SlotStates,
-} from '../../cluster/keys/logical-slots.ts'
+import { printSlotRecords, type SlotRecord, SlotRecords, type SlotStates } from '../../cluster/keys/logical-slots.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
@@ -50,7 +46,7 @@ function next(before: SlotRecord | undefined, slot: SlotFact | null, given: Give
     },
     beforePromotion: given.had ?? null,
   })
-  assert.deepEqual(parseSlotRecords(printSlotRecords(records)), records)
+  assert.deepEqual(s.readFields(SlotRecords, printSlotRecords(records)), records)
   return records['l']
 }
 
@@ -110,7 +106,7 @@ test('a gap lasts through promotions until it is acknowledged, or a standby is p
 
 test('a slot record that cannot be read hides no other record, and a gap with an unknown cause is still a gap', () => {
   const good = { lsn: 80, timeline: 1, database: 'd', plugin: 'p' }
-  const read = parseSlotRecords({ a: 5, "b'": good, c: { ...good, lsn: 'far' }, d: { ...good, gap: 'new' } })
+  const read = s.readFields(SlotRecords, { a: 5, "b'": good, c: { ...good, lsn: 'far' }, d: { ...good, gap: 'new' } })
   assert.deepEqual(read, { d: { ...BEFORE, gap: { cause: 'missing', at: 80 } } })
 })
 

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseSlotRecords, printSlotRecords, type SlotRecords } from '../../cluster/keys/logical-slots.ts'
+import { printSlotRecords, SlotRecords } from '../../cluster/keys/logical-slots.ts'
 import { memberDataFrom } from '../../cluster/keys/member.ts'
 import { parseStatus } from '../../cluster/keys/status.ts'
 import { version } from '../../cluster/keys/stored.ts'
 import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import { type JsonObject, printJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
@@ -45,9 +46,12 @@ function promoted(given: Given): SlotRecords {
   const slot = { name: 'l', type: 'logical', database: 'd', plugin: 'p', confirmedFlushLsn: 90, ...given.slot }
   const slots = given.slot ? [slot as SlotFact] : []
   const seen = { inRecovery: false, timeline: timeline(2), primaryLsn: lsn(500), replayedLsn: lsn(100), slots }
-  const known = parseSlotRecords(printSlotRecords(presumed))
+  const known = s.readFields(SlotRecords, printSlotRecords(presumed))
   const facts = { name: now.name, known, settings: now.settings, seen, beforePromotion: null }
-  return parseSlotRecords(printSlotRecords(withGapsOfReportedSlots(slotRecords(facts), now.view.members, facts)))
+  return s.readFields(
+    SlotRecords,
+    printSlotRecords(withGapsOfReportedSlots(slotRecords(facts), now.view.members, facts)),
+  )
 }
 
 const gapOf = (given: Given) => promoted(given)['l']?.gap?.cause

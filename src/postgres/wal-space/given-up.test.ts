@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseSlotRecords, printSlotRecords, type SlotRecords } from '../../cluster/keys/logical-slots.ts'
+import { printSlotRecords, SlotRecords } from '../../cluster/keys/logical-slots.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
@@ -38,7 +39,7 @@ function cycle(
     crowdingSlot: null,
     dropped: new Map(more.dropped ? [['s', lsn(950)]] : []),
   }
-  return parseSlotRecords(printSlotRecords(withGapsOfGivenUpSlots(records, givenUp, settings, seen)))
+  return s.readFields(SlotRecords, printSlotRecords(withGapsOfGivenUpSlots(records, givenUp, settings, seen)))
 }
 
 test('the gap that is recorded before an expendable logical slot is dropped is withdrawn only if the slot is not dropped after all', () => {
