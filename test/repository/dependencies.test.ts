@@ -42,7 +42,6 @@ test('the runtime dependencies are exactly the chosen ones, and koffi is the onl
     'pg',
     'postgres-array',
     'reflect-metadata',
-    'strftime',
     'valibot',
     'yaml',
   ])

@@ -32,7 +32,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     packages: ['node:', 'yaml', 'fastest-levenshtein'],
   },
   'src/http': { rooms: PURE, packages: ['node:'] },
-  'src/log': { rooms: [...PURE, 'files', 'config'], packages: ['node:', 'strftime'] },
+  'src/log': { rooms: [...PURE, 'files', 'config'], packages: ['node:'] },
   'src/system': { rooms: [...PURE, 'config'], packages: ['node:', '@peculiar/x509', 'reflect-metadata'] },
   'src/ha': { rooms: PURE, packages: [] },
   'src/citus': { rooms: PURE, packages: [] },
