@@ -9,6 +9,7 @@ const PROGRAMS = [
   'router.cjs',
   'operator.cjs',
   'kubectl-plugin.cjs',
+  'x509.cjs',
   'dashboard.html.gz',
   'kubectl-ui.html.gz',
 ]

@@ -1,10 +1,10 @@
 // Builds each program from src/ as one CommonJS file, and writes the licences of the bundled packages beside them.
-// Given names of files (dist/matriarch.cjs), it builds only those, without licences and types. That is enough to run them here.
+// Given names of files (dist/matriarch.cjs), it builds only those and dist/x509.cjs, without licences and types. That is enough to run them here.
 //
 // The format is CommonJS, because on Node 22 and 24 an ES module that imports node:http loads all of undici: 6 to 9 MB in each agent.
 import { spawnSync } from 'node:child_process'
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
 import { rolldown } from 'rolldown'
@@ -13,6 +13,9 @@ import { buildPage, PAGES } from './page.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
+/** V8 keeps a bundle's whole source in memory. So this large module is a file beside the programs, which load it only to issue a certificate. */
+const X509 = { entry: 'src/system/x509.ts', file: 'dist/x509.cjs' }
+
 /** The programs for users (dist/), and the tools for a checkout (.build/tools/). */
 const PROGRAMS = [
   { entry: 'src/agent/main.ts', file: 'dist/matriarch.cjs' },
@@ -20,11 +23,13 @@ const PROGRAMS = [
   { entry: 'src/router/main.ts', file: 'dist/router.cjs' },
   { entry: 'src/operator/main.ts', file: 'dist/operator.cjs' },
   { entry: 'src/kubectl/main.ts', file: 'dist/kubectl-plugin.cjs' },
+  X509,
   { entry: 'src/image/backups/fetch-main.ts', file: 'dist/image/fetch-backup.cjs' },
   { entry: 'src/image/main.ts', file: 'dist/image/configure.cjs' },
   { entry: 'src/image/label-pod-main.ts', file: 'dist/image/label-pod.cjs' },
   { entry: 'src/image/pooler/main.ts', file: 'dist/image/pooler.cjs' },
   { entry: 'src/client/client.ts', file: 'dist/client.mjs', format: 'es', banner: '' },
+  { entry: 'src/client/client.ts', file: 'dist/client.cjs', banner: '' },
   { entry: 'test/harness/demo/main.ts', file: '.build/tools/demo.cjs' },
   { entry: 'test/harness/pods/main.ts', file: '.build/tools/kubernetes.cjs' },
   { entry: 'bench/main.ts', file: '.build/tools/bench.cjs' },
@@ -54,11 +59,24 @@ const BANNER = "globalThis.navigator ??= { userAgent: 'Node.js' };"
 /** These are never bundled: native code, and parts of pg that we do not use. */
 const EXTERNAL = ['koffi', 'pg-native', 'pg-cloudflare', 'cloudflare:sockets']
 
+const x509Apart = {
+  name: 'x509-apart',
+  resolveId: {
+    filter: { id: /\/x509\.ts$/ },
+    handler(_, importer, { kind }) {
+      if (importer === undefined) return null
+      if (kind === 'import-statement') throw new Error(`${importer} must load ${X509.entry} with import()`)
+      return { id: './x509.cjs', external: true }
+    },
+  },
+}
+
 async function buildProgram({ entry, file, format = 'cjs', banner = BANNER }) {
   const bundle = await rolldown({
     input: join(root, entry),
     platform: 'node',
     external: EXTERNAL,
+    plugins: dirname(file) === 'dist' ? [x509Apart] : [],
     cwd: root,
     onLog(level, log, handle) {
       if (level === 'warn') throw new Error(`${entry}: ${log.message}`)
@@ -94,7 +112,7 @@ function writeAtomically(path, text) {
 }
 
 const asked = process.argv.slice(2)
-const programs = asked.length === 0 ? PROGRAMS : PROGRAMS.filter(({ file }) => asked.includes(file))
+const programs = asked.length === 0 ? PROGRAMS : PROGRAMS.filter(({ file }) => [...asked, X509.file].includes(file))
 const missing = programs.filter((program) => !existsSync(join(root, program.entry)))
 if (missing.length > 0) {
   process.stderr.write(`build: no such source file: ${missing.map((program) => program.entry).join(', ')}\n`)
@@ -149,7 +167,8 @@ function writeTypes() {
   )
   const declared = ['client', 'rest-types'].map((name) => join(root, `.build/types/src/client/${name}.d.ts`))
   if (declared.every((path) => existsSync(path)))
-    writeAtomically(join(root, 'dist/client.d.mts'), declared.map(declarations).join('\n'))
+    for (const file of ['dist/client.d.mts', 'dist/client.d.cts'])
+      writeAtomically(join(root, file), declared.map(declarations).join('\n'))
   else {
     process.stderr.write(`build: no types of the client library: ${types.stdout}${types.stderr}\n`)
     process.exitCode = 1

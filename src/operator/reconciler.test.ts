@@ -24,7 +24,7 @@ const { signal } = new AbortController()
 const { settings } = parseSettings({ docker_image: 'image' })
 const log = { debug: () => {}, info: () => {}, warning: () => {}, error: () => {}, critical: () => {} }
 
-const authority = newAuthority('shop CA', { fromMs: 0, untilMs: Date.parse('2100-01-01') })
+const authority = await newAuthority('shop CA', { fromMs: 0, untilMs: Date.parse('2100-01-01') })
 
 /** Returns the fake API server's answer to a write. For a Secret, that is its `stringData` as base64 `data`. */
 function created(key: string, body: unknown): JsonObject {

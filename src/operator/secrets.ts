@@ -59,14 +59,14 @@ export function foreignSecretLabels({
 export async function ensureSecret(
   scope: Scope,
   name: string,
-  make: () => SecretData | string,
+  make: () => SecretData | string | Promise<SecretData>,
 ): Promise<SecretData | string> {
   const { api, manifest, settings, budget } = scope
   const { namespace } = manifest
   const reference = secretReference(manifest, name)
   let outcome = await api.get(reference, budget)
   if (outcome.kind === 'absent') {
-    const stringData = make()
+    const stringData = await make()
     if (typeof stringData === 'string') return stringData
     const metadata = { name, namespace, labels: labelsOf(manifest, settings) }
     outcome = await api.create({ apiVersion: 'v1', kind: 'Secret', metadata, stringData }, budget)

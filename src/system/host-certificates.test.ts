@@ -47,7 +47,7 @@ test("a supplied host certificate is used even if the CA's key is there to sign 
   assert.deepEqual(await take(chained), taken)
 })
 
-const dated = (fromDays: number, untilDays: number): KeyPair =>
+const dated = (fromDays: number, untilDays: number): Promise<KeyPair> =>
   newServerCertificate(
     company.signer,
     [HOST.address],
@@ -60,14 +60,14 @@ const restricted = (limit: string): string => {
   return ca.directory({ ca: ca.signer })
 }
 
-const REFUSED: readonly (readonly [string, () => string, RegExp])[] = [
+const REFUSED: readonly (readonly [string, () => string | Promise<string>, RegExp])[] = [
   [
     'a certificate for another name',
     () => ready(company.server('IP:192.0.2.12,DNS:db1')),
     /db1.crt is not valid for the IP address 192.0.2.11; its names are IP Address:192.0.2.12, DNS:db1/,
   ],
-  ['an expired certificate', () => ready(dated(-9, -1)), /db1.crt: .* expired on/],
-  ['a certificate that is not valid yet', () => ready(dated(1, 9)), /db1.crt: .* is not valid before/],
+  ['an expired certificate', async () => ready(await dated(-9, -1)), /db1.crt: .* expired on/],
+  ['a certificate that is not valid yet', async () => ready(await dated(1, 9)), /db1.crt: .* is not valid before/],
   [
     'a certificate with the key of another certificate',
     () => ready({ ...good, key: other.root.key }),
@@ -122,7 +122,7 @@ const REFUSED: readonly (readonly [string, () => string, RegExp])[] = [
 ]
 
 for (const [title, directory, reason] of REFUSED)
-  test(`${title} is refused with the reason`, () => assert.rejects(take(directory()), reason))
+  test(`${title} is refused with the reason`, async () => assert.rejects(take(await directory()), reason))
 
 test('an expired CA is refused', () =>
   assert.rejects(

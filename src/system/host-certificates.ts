@@ -65,7 +65,7 @@ export async function hostCertificate(
     throw new Error(`${directory} has neither ${host.name}.crt nor ${TLS_FILES.caKey} with which to sign it`)
   const pair = isSupplied
     ? readSuppliedCertificate(directory, host, nowMs)
-    : newHostCertificate(readSigner(directory, nowMs), host, nowMs, days)
+    : await newHostCertificate(readSigner(directory, nowMs), host, nowMs, days)
   const refusal = await handshakeRefusal(pair, trusted)
   if (refusal !== null) {
     const which = isSupplied ? file : `a certificate for ${host.name} from the CA in ${directory}`
@@ -76,7 +76,7 @@ export async function hostCertificate(
 
 /** @throws where the members would refuse what this CA signs for the host */
 export async function checkSigner(signer: Signer, host: Host, nowMs: number): Promise<void> {
-  const refusal = await handshakeRefusal(newHostCertificate(signer, host, nowMs), signer.certificate)
+  const refusal = await handshakeRefusal(await newHostCertificate(signer, host, nowMs), signer.certificate)
   if (refusal !== null)
     throw new Error(`the members would refuse a certificate for ${host.name} from this CA: ${refusal}`)
 }

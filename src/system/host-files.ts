@@ -6,7 +6,7 @@ import { REPORTING_TAGS } from '../cluster/keys/tags.ts'
 import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { mergePatch } from '../config/merge.ts'
 import { certificatesIn } from '../config/tls/certificates.ts'
-import { certify, type KeyPair, newServerCertificate, type Validity } from './x509.ts'
+import type { KeyPair, Validity } from './x509.ts'
 
 /*
  * What `matriarch init` and `matriarchctl member` share when they write the files for a host: its name and address, the defaults for synchronous
@@ -78,8 +78,14 @@ function namesOf({ name, address }: Host): readonly string[] {
   return [name, address, 'localhost', '127.0.0.1', '::1']
 }
 
-export function newHostCertificate(authority: KeyPair, host: Host, nowMs: number, days = VALID_DAYS): KeyPair {
-  const { certificate, key } = newServerCertificate(
+export async function newHostCertificate(
+  authority: KeyPair,
+  host: Host,
+  nowMs: number,
+  days = VALID_DAYS,
+): Promise<KeyPair> {
+  const { newServerCertificate } = await import('./x509.ts')
+  const { certificate, key } = await newServerCertificate(
     authority,
     namesOf(host),
     validityFrom(nowMs, authority, days),
@@ -94,17 +100,19 @@ function intermediatesOf({ certificate }: KeyPair): string {
 }
 
 /** Signs a new certificate for the same key, and keeps the names that were added by hand. */
-export function renewedHostCertificate(
+export async function renewedHostCertificate(
   authority: KeyPair,
   host: Host,
   old: string,
   nowMs: number,
   days = VALID_DAYS,
-): string {
+): Promise<string> {
+  const { certify } = await import('./x509.ts')
   const listed = new X509Certificate(old).subjectAltName?.matchAll(/(?:^|, )(?:DNS|IP Address):([\w.:*-]+)/g) ?? []
   const names = new Set([...namesOf(host), ...[...listed].map(([, name = '']) => canonicalAddress(name))])
   return (
-    certify(old, authority, [...names], validityFrom(nowMs, authority, days), PURPOSES) + intermediatesOf(authority)
+    (await certify(old, authority, [...names], validityFrom(nowMs, authority, days), PURPOSES)) +
+    intermediatesOf(authority)
   )
 }
 

@@ -149,8 +149,8 @@ scenario(
   {},
   async () => {
     assert.equal(await protocols(), SECURE)
-    const authority = newAuthority('other CA', lasting(30))
-    const { certificate, key } = newServerCertificate(authority, ['bank-pooler.default.svc'], lasting(30))
+    const authority = await newAuthority('other CA', lasting(30))
+    const { certificate, key } = await newServerCertificate(authority, ['bank-pooler.default.svc'], lasting(30))
     const stringData = { 'tls.crt': certificate, 'tls.key': key, 'ca.crt': authority.certificate }
     await place.lab.apply(JSON.stringify({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'own' }, stringData }))
     // The test's clients verify the server with `ca.crt` of the Secret bank.tls, so that entry must contain the old and the new CA.
@@ -178,7 +178,7 @@ scenario(
       certificate: await bank.secret('bank.ca', 'tls.crt'),
       key: await bank.secret('bank.ca', 'tls.key'),
     }
-    const { certificate, key } = newServerCertificate(authority, ['bank-pods'], lasting(30))
+    const { certificate, key } = await newServerCertificate(authority, ['bank-pods'], lasting(30))
     const { errors } = await clients.during(async () => {
       await place.lab.api.call('PATCH', `${NAMESPACE}/secrets/bank.rest`, {
         stringData: { 'tls.crt': certificate, 'tls.key': key },

@@ -40,8 +40,8 @@ story(
     await applyCluster('orders', { numberOfInstances: 2, tls, users: { app: [] } }, BLUE)
     await statusSays('orders', 'reason', /Secret issued, which is not there/)
     const validity = { fromMs: Date.now() - 86_400_000, untilMs: Date.now() + 86_400_000 }
-    const issuer = newAuthority('issuer', validity)
-    const { certificate, key } = newServerCertificate(issuer, ['db.example'], validity)
+    const issuer = await newAuthority('issuer', validity)
+    const { certificate, key } = await newServerCertificate(issuer, ['db.example'], validity)
     const stringData = { 'tls.crt': certificate, 'tls.key': key, 'ca.crt': issuer.certificate }
     const secret = {
       apiVersion: 'v1',

@@ -25,7 +25,6 @@ import {
   writeNewDirectory,
 } from '../../system/host-files.ts'
 import { usableMemoryBytes } from '../../system/memory.ts'
-import { newAuthority } from '../../system/x509.ts'
 import { findPostgres, supportedVersionOf } from '../installed-postgres.ts'
 import { prometheusFile, routerFile } from './client-files.ts'
 import { type FirstCluster, readFirstCluster } from './first-cluster.ts'
@@ -153,9 +152,10 @@ async function tlsOf(
       certificates.set(host, await hostCertificate(ca, host, nowMs, days, authorities))
     return { authorities, caKey: null, certificates }
   }
-  const authority = newAuthority(`${cluster} CA`, validityFrom(nowMs))
+  const { newAuthority } = await import('../../system/x509.ts')
+  const authority = await newAuthority(`${cluster} CA`, validityFrom(nowMs))
   for (const host of [...hosts, ...witnesses])
-    certificates.set(host, { ...newHostCertificate(authority, host, nowMs, days), hasLocalhost: true })
+    certificates.set(host, { ...(await newHostCertificate(authority, host, nowMs, days)), hasLocalhost: true })
   return { authorities: authority.certificate, caKey: authority.key, certificates }
 }
 

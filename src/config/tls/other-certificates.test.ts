@@ -5,20 +5,20 @@ import { judgeTrustFiles, trustFiles } from './other-certificates.ts'
 
 const NOW = Date.UTC(2030, 0, 1)
 const DAY = 86_400_000
-const lasting = (days: number): string =>
-  newAuthority(`for ${days}`, { fromMs: NOW - 400 * DAY, untilMs: NOW + days * DAY }).certificate
+const lasting = async (days: number): Promise<string> =>
+  (await newAuthority(`for ${days}`, { fromMs: NOW - 400 * DAY, untilMs: NOW + days * DAY })).certificate
 
-test('client certificates and CA files are reported before they expire, but not an expired CA in a bundle that has a valid one', () => {
+test('client certificates and CA files are reported before they expire, but not an expired CA in a bundle that has a valid one', async () => {
   const files = trustFiles({
     etcd3: { cert: '/etcd.crt', cacert: '/bundle.crt' },
     ctl: { cacert: '/ca.crt', certfile: '/unreadable.crt' },
     postgresql: { authentication: { replication: { sslcert: '/replicator.crt', sslrootcert: 'system' } } },
   })
   const texts = new Map([
-    ['/etcd.crt', lasting(10) + lasting(900)],
-    ['/bundle.crt', lasting(-5) + lasting(900)],
-    ['/ca.crt', lasting(20)],
-    ['/replicator.crt', lasting(-1)],
+    ['/etcd.crt', (await lasting(10)) + (await lasting(900))],
+    ['/bundle.crt', (await lasting(-5)) + (await lasting(900))],
+    ['/ca.crt', await lasting(20)],
+    ['/replicator.crt', await lasting(-1)],
   ])
   const { findings, expiries } = judgeTrustFiles(files, texts, NOW)
   assert.deepEqual(

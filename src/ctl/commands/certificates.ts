@@ -115,7 +115,7 @@ async function sign(
   days: number,
 ): Promise<void> {
   if (certificatesIn(holder.certificate).length === 0) throw new CtlError(`${holder.name} has no certificate to renew`)
-  const pem = renewedHostCertificate(authority, holder, holder.certificate, clock.wallMs(), days)
+  const pem = await renewedHostCertificate(authority, holder, holder.certificate, clock.wallMs(), days)
   await holder.change({ part: 'certificate', pem })
   terminal.write(`${holder.name}: its certificate is valid until ${lastDay(pem)}\n`)
 }
@@ -138,7 +138,7 @@ async function rotate(
   const { terminal } = session
   if (absent.length > 0)
     throw new CtlError(`All hosts must take part, or they could not rejoin. Nothing was changed. ${absent.join('; ')}`)
-  const authority = readOrCreateAuthority(session, ca, {
+  const authority = await readOrCreateAuthority(session, ca, {
     cluster: clusterName(session, null),
     trusted: localHost.authorities,
   })

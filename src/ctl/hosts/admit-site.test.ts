@@ -14,8 +14,8 @@ after(() => rmSync(parent, { recursive: true }))
 
 const WEST = ['west1=192.0.2.21', 'west2=2001:db8:0::2']
 
-function cluster(patch: JsonObject = {}) {
-  const { world, run, folder } = hostsWorld(parent)
+async function cluster(patch: JsonObject = {}) {
+  const { world, run, folder } = await hostsWorld(parent)
   const config = () => world.clusters.get('orders')?.['config'] as JsonObject
   const change = (more: JsonObject) =>
     world.clusters.set('orders', { ...world.clusters.get('orders'), config: mergePatch(config(), more) })
@@ -29,7 +29,11 @@ test("admit-site inserts pg_hba rules for the other site's hosts after the repli
     'hostssl replication replicator 192.0.2.11/32 cert',
     'host all all all reject',
   ]
-  const { admit, config } = cluster({ ttl: 40, slots: { cdc: { type: 'physical' } }, postgresql: { pg_hba: own } })
+  const { admit, config } = await cluster({
+    ttl: 40,
+    slots: { cdc: { type: 'physical' } },
+    postgresql: { pg_hba: own },
+  })
   const before = config()
   assert.equal((await admit(...WEST, '--check')).code, 0)
   assert.deepEqual(config(), before)
@@ -49,7 +53,7 @@ test("admit-site inserts pg_hba rules for the other site's hosts after the repli
 })
 
 test("the other site's servers are not counted as hosts of this cluster when member add computes synchronous_node_count", async () => {
-  const { admit, config, run, folder } = cluster()
+  const { admit, config, run, folder } = await cluster()
   await admit(...WEST)
   assert.deepEqual(hostsIn(rulesIn(config())), Object.values(ADDRESSES))
   await run('member', 'add', 'db4=192.0.2.14', '--ca', join(folder, 'ca'), '--out', join(folder, 'db4'))
@@ -62,7 +66,7 @@ test('running admit-site again with other hosts replaces the pg_hba rules of the
     ['192.0.2.21,2001:db8::2', '192.0.2.21,192.0.2.23'],
     ['balancer.example', 'balancer.example'],
   ] as const) {
-    const { admit, config, change } = cluster()
+    const { admit, config, change } = await cluster()
     await admit(...WEST)
     change({ standby_cluster: { host, port: 5432 } })
     assert.match((await admit('west1=192.0.2.21', 'west3=192.0.2.23')).out, /no longer admits 2001:db8::2/)
@@ -72,7 +76,7 @@ test('running admit-site again with other hosts replaces the pg_hba rules of the
 })
 
 test('admit-site refuses a second partner site, unless --replace is given to replace the first', async () => {
-  const { admit, config } = cluster()
+  const { admit, config } = await cluster()
   await admit(...WEST)
   assert.match((await admit('north1=192.0.2.31')).err, /kept for a site at 192.0.2.21, 2001:db8::2 already/)
   assert.equal((await admit('north1=192.0.2.31', '--replace')).code, 0)
@@ -89,7 +93,7 @@ test('admit-site refuses invalid hosts or an unsuitable cluster with the reason,
     [{ postgresql: { use_slots: false } }, WEST, /use_slots is off/],
     [{ postgresql: { pg_hba: null } }, WEST, /expected a cluster made by matriarch init/],
   ] as const) {
-    const { admit, config } = cluster(patch)
+    const { admit, config } = await cluster(patch)
     const before = config()
     const { code, err } = await admit(...argv)
     assert.notEqual(code, 0)

@@ -12,7 +12,6 @@ import {
   validityFrom,
   writeNewDirectory,
 } from '../../system/host-files.ts'
-import { newAuthority } from '../../system/x509.ts'
 import { integer } from '../cli/options.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
@@ -59,14 +58,15 @@ export const BOTH_AUTHORITIES = 'old-and-new-ca.crt'
  * Reads the CA from the directory if that exists, because an earlier run made it or it was copied from another host. Otherwise it creates a new CA
  * there. `trusted` has the current CAs as PEM.
  */
-export function readOrCreateAuthority(
+export async function readOrCreateAuthority(
   session: Pick<Session, 'clock'>,
   directory: string | null,
   { cluster, trusted }: { readonly cluster: string; readonly trusted: string },
-): Authority {
+): Promise<Authority> {
   if (directory !== null && !existsSync(directory)) {
+    const { newAuthority } = await import('../../system/x509.ts')
     const nowMs = session.clock.wallMs()
-    const { certificate, key } = newAuthority(
+    const { certificate, key } = await newAuthority(
       `${cluster.slice(0, 50)} CA ${new Date(nowMs).toISOString().slice(0, 10)}`,
       validityFrom(nowMs),
     )

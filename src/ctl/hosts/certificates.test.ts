@@ -25,8 +25,8 @@ const first = (pem = '') => certificatesIn(pem)[0] ?? assert.fail('no certificat
 const YEAR_MS = 365 * 86_400_000
 
 /** Fakes agents that change real certificate files, and records whether any member distrusts another after a change. */
-function cluster(issuedMs = NOW_MS) {
-  const made = hostsWorld(parent, issuedMs)
+async function cluster(issuedMs = NOW_MS) {
+  const made = await hostsWorld(parent, issuedMs)
   const read = (...path: string[]) => readFileSync(join(made.folder, ...path), 'utf8')
   const state = { changes: 0, lostAt: -1, distrust: [] as string[] }
   made.world.answer = async ({ method, url, body }) => {
@@ -48,7 +48,7 @@ function cluster(issuedMs = NOW_MS) {
 }
 
 test('certificates renew issues new certificates for the existing keys, and certificates status shows the new expiry dates', async () => {
-  const { run, all, at } = cluster(NOW_MS - YEAR_MS)
+  const { run, all, at } = await cluster(NOW_MS - YEAR_MS)
   const [keys, before] = [all('server.key'), all('server.crt')]
   const { code, err } = await run('certificates', 'renew', '--ca', at('ca'))
   assert.equal(code, 0, err)
@@ -61,7 +61,7 @@ test('certificates renew issues new certificates for the existing keys, and cert
 })
 
 test("--ca with another cluster's CA, or with a directory that has no CA, is refused and changes nothing", async () => {
-  const [{ run, state, at }, other] = [cluster(), cluster()]
+  const [{ run, state, at }, other] = [await cluster(), await cluster()]
   assert.match(
     (await run('certificates', 'renew', '--ca', other.at('ca'))).err,
     /db1 does not trust the CA in .*Nothing was changed/,
@@ -73,7 +73,7 @@ test("--ca with another cluster's CA, or with a directory that has no CA, is ref
 
 test('a CA rotation that is interrupted after any change leaves all members trusting each other, and is finished by running it again', async () => {
   for (let lostAt = 0; lostAt < 9; lostAt++) {
-    const { run, all, read, state, at } = cluster()
+    const { run, all, read, state, at } = await cluster()
     state.lostAt = lostAt
     const rotate = () => run('certificates', 'rotate-ca', '--ca', at('new'), '--force')
     assert.match((await rotate()).err, /timed out.*run the same command again/)
@@ -85,7 +85,7 @@ test('a CA rotation that is interrupted after any change leaves all members trus
 })
 
 test('a rotation is reported as unfinished by each member that trusts both CAs, and by none afterwards', async () => {
-  const { run, at, world, documents, state } = cluster()
+  const { run, at, world, documents, state } = await cluster()
   const reported = async () => {
     const document = documents['db1'] ?? {}
     const read = async (path: string) => readFileSync(path, 'utf8')
@@ -107,7 +107,7 @@ test('a rotation is reported as unfinished by each member that trusts both CAs, 
 })
 
 test('a CA rotation says that clients now need the file with the old and the new CA, and replaces no member certificate if the user then declines to go on', async () => {
-  const { run, all, at, world } = cluster()
+  const { run, all, at, world } = await cluster()
   const before = all('server.crt')
   world.input = ['n']
   const { code, out } = await run('certificates', 'rotate-ca', '--ca', at('new'))
@@ -117,7 +117,7 @@ test('a CA rotation says that clients now need the file with the old and the new
 })
 
 test('a host that is down, or Patroni, prevents a rotation', async () => {
-  const { run, state, at, made, world } = cluster()
+  const { run, state, at, made, world } = await cluster()
   const rotate = () => run('certificates', 'rotate-ca', '--ca', at('new'), '--force')
   made.voters = [
     ...made.voters,
@@ -130,14 +130,14 @@ test('a host that is down, or Patroni, prevents a rotation', async () => {
 })
 
 test('the member key that a removed host has left in the DCS does not prevent a rotation', async () => {
-  const { run, at, world } = cluster()
+  const { run, at, world } = await cluster()
   world.clusters.set('orders', { ...world.clusters.get('orders'), 'members/db0': memberKey('192.0.2.10') })
   const { code, err } = await run('certificates', 'rotate-ca', '--ca', at('new'), '--force')
   assert.equal(code, 0, err)
 })
 
 test('--local moves a host whose CA has expired to a new CA, without agent or DCS', async () => {
-  const { run, read, at, world } = cluster(NOW_MS - 11 * YEAR_MS)
+  const { run, read, at, world } = await cluster(NOW_MS - 11 * YEAR_MS)
   world.storeAnswers = 'unknown'
   assert.match((await run('certificates', 'renew', '--local', '--ca', at('ca'))).err, /expired on .*rotate-ca/)
   const { code, err } = await run('certificates', 'rotate-ca', '--local', '--force', '--ca', at('new'))
@@ -147,7 +147,7 @@ test('--local moves a host whose CA has expired to a new CA, without agent or DC
 })
 
 test('a member refuses a new certificate or CA file with which TLS would fail, such as a certificate for another key, and keeps its files', async () => {
-  const [{ documents, read }, other] = [cluster(), cluster()]
+  const [{ documents, read }, other] = [await cluster(), await cluster()]
   const before = [read('db1', 'server.crt'), read('db1', 'ca.crt')]
   const refusal = async (part: CertificateChange['part'], pem: string, document = documents['db1'] ?? {}) =>
     String(await changeHostCertificates(document, { part, pem }, NOW_MS))
@@ -162,7 +162,7 @@ test('a member refuses a new certificate or CA file with which TLS would fail, s
 })
 
 test('a CA rotation also replaces the certificates of a witness, which it reaches through its Raft port', async () => {
-  const { run, read, all, at, world, documents, state } = cluster()
+  const { run, read, all, at, world, documents, state } = await cluster()
   const { 'members/db3': _, ...keys } = world.clusters.get('orders') ?? {}
   world.clusters.set('orders', keys)
   const witness = witnessFile(documents['db3'] ?? {})
@@ -185,7 +185,7 @@ test('a CA rotation also replaces the certificates of a witness, which it reache
 })
 
 test("rotate-ca moves to a company's intermediate CA, unless that CA's name constraints exclude the members' names", async () => {
-  const { made, all, state } = cluster()
+  const { made, all, state } = await cluster()
   const rotate = (ca: string) => made.run('certificates', 'rotate-ca', '--force', '--days', '30', '--ca', ca)
   const restricted = new CompanyCa(parent, 'ec', ['nameConstraints=critical,permitted;DNS:example.com'])
   assert.match(

@@ -12,8 +12,8 @@ import { memberKey } from '../testing/world.ts'
 const parent = mkdtempSync(join(tmpdir(), 'matriarch-member-'))
 after(() => rmSync(parent, { recursive: true }))
 
-function cluster() {
-  const made = hostsWorld(parent)
+async function cluster() {
+  const made = await hostsWorld(parent)
   const { world, folder } = made
   const out = join(folder, 'out')
   const keys = () => world.clusters.get('orders') ?? {}
@@ -51,7 +51,7 @@ function cluster() {
 }
 
 test("member add writes the new host's files with private permissions and for its address, and admits that address", async () => {
-  const { member, hosts, config, file, out, made } = cluster()
+  const { member, hosts, config, file, out, made } = await cluster()
   const { code, err, out: said } = await member('add', 'db4=2001:db8:0::e')
   assert.equal(code, 0, err)
   assert.doesNotMatch(said, /secret/)
@@ -80,7 +80,7 @@ test("member add writes the new host's files with private permissions and for it
 })
 
 test('member add copies other-site.yml from this host for a new server, but not for a witness', async () => {
-  const { member, out, made } = cluster()
+  const { member, out, made } = await cluster()
   writeFileSync(join(made.folder, 'db1', 'other-site.yml'), 'scope: east\n')
   assert.equal((await member('add', 'db4=192.0.2.14')).code, 0)
   assert.equal(readFileSync(join(out, 'other-site.yml'), 'utf8'), 'scope: east\n')
@@ -90,7 +90,7 @@ test('member add copies other-site.yml from this host for a new server, but not 
 })
 
 test('member replace removes the Raft vote and the pg_hba rules of a lost host, and can be run again with the same result', async () => {
-  const { member, hosts, voters, lose, file, out, config } = cluster()
+  const { member, hosts, voters, lose, file, out, config } = await cluster()
   lose('db3', '192.0.2.13')
   for (const round of [1, 2]) {
     rmSync(out, { recursive: true, force: true })
@@ -104,7 +104,7 @@ test('member replace removes the Raft vote and the pg_hba rules of a lost host, 
 })
 
 test("member replace with a new host at the lost host's address leaves the pg_hba rules unchanged", async () => {
-  const { member, lose, config, file } = cluster()
+  const { member, lose, config, file } = await cluster()
   lose('db3', '192.0.2.13')
   const before = config()
   assert.equal((await member('replace', '192.0.2.13', 'db3=192.0.2.13')).code, 0)
@@ -113,7 +113,7 @@ test("member replace with a new host at the lost host's address leaves the pg_hb
 })
 
 test('removing a fourth server lowers synchronous_node_count back to 1, and removing the third warns that the loss of one more host can stop all writes', async () => {
-  const { member, config, lose, hosts } = cluster()
+  const { member, config, lose, hosts } = await cluster()
   await member('add', 'db4=192.0.2.14')
   assert.equal((await member('remove', '192.0.2.14')).code, 0)
   assert.equal(config().synchronous_node_count, 1)
@@ -123,7 +123,7 @@ test('removing a fourth server lowers synchronous_node_count back to 1, and remo
 })
 
 test('member add lists the new host in joining_hosts and member remove takes it out, and going from three voters to two sets expect_redundancy', async () => {
-  const { member, config, lose } = cluster()
+  const { member, config, lose } = await cluster()
   await member('add', 'vote=192.0.2.14', '--witness')
   assert.deepEqual(config().joining_hosts, ['192.0.2.14'])
   assert.equal((await member('remove', '192.0.2.14')).code, 0)
@@ -134,11 +134,11 @@ test('member add lists the new host in joining_hosts and member remove takes it 
 })
 
 test('the warnings of member add and replace about losing a host take into account a host that is already down and a member tagged nofailover', async () => {
-  const down = cluster()
+  const down = await cluster()
   down.lose('db3', '192.0.2.13')
   const added = await down.member('add', 'db4=192.0.2.14')
   assert.match(added.out, /without db1, db2 or db4, the Raft group would lose its quorum/)
-  const { made, member, lose } = cluster()
+  const { made, member, lose } = await cluster()
   lose('db3', '192.0.2.13')
   const keys = made.world.clusters.get('orders') ?? {}
   const db1 = { ...(keys['members/db1'] as object), tags: { nofailover: true } }
@@ -148,7 +148,7 @@ test('the warnings of member add and replace about losing a host take into accou
 })
 
 test('member remove turns strict mode off when two servers are left, and member add turns it on again with a third', async () => {
-  const { member, config, lose, setStrict } = cluster()
+  const { member, config, lose, setStrict } = await cluster()
   setStrict(true)
   lose('db3', '192.0.2.13')
   assert.match((await member('remove', '192.0.2.13')).out, /strict becomes false, .* commits have one copy/)
@@ -172,7 +172,7 @@ for (const [title, isStrict, flags, said] of [
   ],
 ] as const)
   test(title, async () => {
-    const { member, config, lose, setStrict } = cluster()
+    const { member, config, lose, setStrict } = await cluster()
     lose('db3', '192.0.2.13')
     await member('remove', '192.0.2.13')
     setStrict(isStrict, null)
@@ -180,7 +180,7 @@ for (const [title, isStrict, flags, said] of [
     assert.equal(config().synchronous_mode_strict, isStrict)
   })
 
-const REFUSED: readonly (readonly [string, RegExp, (one: ReturnType<typeof cluster>) => void])[] = [
+const REFUSED: readonly (readonly [string, RegExp, (one: Awaited<ReturnType<typeof cluster>>) => void])[] = [
   ['add db2=192.0.2.14', /the name db2 is in use/, () => {}],
   ['add DB2=192.0.2.14', /the name DB2 is in use/, () => {}],
   ['add db4=192.0.2.12', /the address 192.0.2.12 is in use by db2/, () => {}],
@@ -197,7 +197,7 @@ const REFUSED: readonly (readonly [string, RegExp, (one: ReturnType<typeof clust
 
 for (const [line, reason, prepare] of REFUSED)
   test(`member ${line} is refused and changes nothing: ${reason.source}`, async () => {
-    const one = cluster()
+    const one = await cluster()
     prepare(one)
     const before = [one.config(), one.voters()]
     const { code, err } = await one.member(...line.split(' '))
@@ -207,7 +207,7 @@ for (const [line, reason, prepare] of REFUSED)
   })
 
 test("member add refuses another cluster's CA before it changes anything", async () => {
-  const [{ made, config }, other] = [cluster(), cluster()]
+  const [{ made, config }, other] = [await cluster(), await cluster()]
   const before = config()
   const { err } = await made.run('member', 'add', 'db4=192.0.2.14', '--ca', join(other.made.folder, 'ca'))
   assert.match(err, /db1 does not trust the CA in/)
@@ -215,7 +215,7 @@ test("member add refuses another cluster's CA before it changes anything", async
 })
 
 test('member replace --witness replaces a lost host by a witness that gets no pg_hba rules and no PostgreSQL settings, and can be run again', async () => {
-  const { member, hosts, lose, file, out } = cluster()
+  const { member, hosts, lose, file, out } = await cluster()
   lose('db3', '192.0.2.13')
   for (const round of [1, 2]) {
     rmSync(out, { recursive: true, force: true })
@@ -228,7 +228,7 @@ test('member replace --witness replaces a lost host by a witness that gets no pg
 })
 
 test('a DCS that does not answer is named, and no files are written', async () => {
-  const { made, member, out } = cluster()
+  const { made, member, out } = await cluster()
   made.world.storeAnswers = 'unknown'
   const { code, err } = await member('add', 'db4=192.0.2.14')
   assert.match(err, /^Error: .* did not answer: timed out/)
@@ -237,7 +237,7 @@ test('a DCS that does not answer is named, and no files are written', async () =
 })
 
 test("member add uses a certificate that a company's CA has issued, or issues one with that CA, and refuses an untrusted or mismatched certificate without a change", async () => {
-  const { made, config, file, out } = cluster()
+  const { made, config, file, out } = await cluster()
   const company = new CompanyCa(parent, 'ec')
   const add = (ca: string) => made.run('member', 'add', 'db4=192.0.2.14', '--ca', ca, '--out', out)
   const ready = (names: string) => company.directory({ db4: company.server(names) })
@@ -259,7 +259,7 @@ test("member add uses a certificate that a company's CA has issued, or issues on
 
 test('member remove warns if the host led last and no member has taken its place', async () => {
   const remove = async (leader: string, name = 'db3', host = '192.0.2.13'): Promise<string> => {
-    const { member, lose, made } = cluster()
+    const { member, lose, made } = await cluster()
     lose('db3', '192.0.2.13')
     const last_leader = {
       name,
@@ -293,7 +293,7 @@ test('member remove warns if the host led last and no member has taken its place
 })
 
 test('member add copies the path of a password and says so, and migrate warns that Patroni ignores it', async () => {
-  const { member, file, made } = cluster()
+  const { member, file, made } = await cluster()
   const password_file = join(made.folder, 'raft-password')
   writeFileSync(password_file, 'planted\n')
   const own = parse(made.world.files['/db1.yml'] ?? '')
@@ -306,7 +306,7 @@ test('member add copies the path of a password and says so, and migrate warns th
 })
 
 test('a reporting replica counts as no server when it joins, while others join, and when it leaves', async () => {
-  const { member, config, file, out, made, hosts, setStrict } = cluster()
+  const { member, config, file, out, made, hosts, setStrict } = await cluster()
   setStrict(true)
   const settings = () => [config().synchronous_node_count, config().synchronous_mode_strict, config().expect_redundancy]
   const { code, err, out: said } = await member('add', 'report1=192.0.2.14', '--reporting')
@@ -327,7 +327,7 @@ test('a reporting replica counts as no server when it joins, while others join, 
 })
 
 test('a reporting replica is refused while a member runs an older release', async () => {
-  const { member, made, config } = cluster()
+  const { member, made, config } = await cluster()
   const before = config()
   const keys = made.world.clusters.get('orders')
   made.world.clusters.set('orders', { ...keys, 'members/db3': memberKey('192.0.2.13', { version: '4.0.7' }) })
@@ -336,7 +336,7 @@ test('a reporting replica is refused while a member runs an older release', asyn
 })
 
 test('member replace does not turn a reporting replica into a server that can lead', async () => {
-  const { member, config, out } = cluster()
+  const { member, config, out } = await cluster()
   await member('add', 'report1=192.0.2.14', '--reporting')
   rmSync(out, { recursive: true })
   const before = config()

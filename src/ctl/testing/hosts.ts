@@ -22,9 +22,9 @@ export interface HostsWorld {
 }
 
 /** A cluster as `matriarch init` makes it, with real certificates in a new folder below `parent`. db2 leads. */
-export function hostsWorld(parent: string, issuedMs = NOW_MS): HostsWorld {
+export async function hostsWorld(parent: string, issuedMs = NOW_MS): Promise<HostsWorld> {
   const folder = mkdtempSync(join(parent, 'hosts-'))
-  const authority = newAuthority('orders CA', validityFrom(issuedMs))
+  const authority = await newAuthority('orders CA', validityFrom(issuedMs))
   const put = (directory: string, files: Readonly<Record<string, string>>): void => {
     mkdirSync(join(folder, directory))
     for (const [name, text] of Object.entries(files))
@@ -33,7 +33,7 @@ export function hostsWorld(parent: string, issuedMs = NOW_MS): HostsWorld {
   put('ca', { 'ca.crt': authority.certificate, 'ca.key': authority.key })
   const hosts = Object.entries(ADDRESSES).map(([name, address]) => ({ name, address }))
   for (const host of hosts) {
-    const { certificate, key } = newHostCertificate(authority, host, issuedMs)
+    const { certificate, key } = await newHostCertificate(authority, host, issuedMs)
     put(host.name, { 'ca.crt': authority.certificate, 'server.crt': certificate, 'server.key': key })
   }
   const documents = Object.fromEntries(

@@ -3,7 +3,7 @@
  * and renews those certificates. All of them are kept in Secrets.
  */
 import { errorText } from '../../cluster/text/error-text.ts'
-import { type KeyPair, newAuthority, newServerCertificate, type Validity } from '../../system/x509.ts'
+import type { KeyPair, Validity } from '../../system/x509.ts'
 import { apiFailureText } from '../api.ts'
 import type { TlsSpec } from '../core/manifest/manifest.ts'
 import { authoritySecret, certificateSecret, hostNames, podsService, restSecret } from '../core/names.ts'
@@ -83,19 +83,22 @@ async function issueOrRenew(
   const nowMs = clock.wallMs()
   // The clocks of clients may be behind ours.
   const validFor = (count: number): Validity => ({ fromMs: nowMs - DAY_MS, untilMs: nowMs + count * DAY_MS })
-  const caSecret = await ensureSecret(scope, authoritySecret(manifest.name), () =>
-    filesOf(newAuthority(`${manifest.name} CA`, validFor(AUTHORITY_DAYS))),
+  const caSecret = await ensureSecret(scope, authoritySecret(manifest.name), async () =>
+    filesOf(await (await x509()).newAuthority(`${manifest.name} CA`, validFor(AUTHORITY_DAYS))),
   )
   if (typeof caSecret === 'string') return caSecret
   const authority = { certificate: caSecret['tls.crt'] ?? '', key: caSecret['tls.key'] ?? '' }
-  const issue = (): SecretData => filesOf(newServerCertificate(authority, hosts, validFor(days)))
-  const server = await ensureSecret(scope, name, () => ({ ...issue(), 'ca.crt': authority.certificate }))
+  const issue = async (): Promise<SecretData> =>
+    filesOf(await (await x509()).newServerCertificate(authority, hosts, validFor(days)))
+  const server = await ensureSecret(scope, name, async () => ({ ...(await issue()), 'ca.crt': authority.certificate }))
   if (typeof server === 'string') return server
-  const changes = nextCertificateFiles(server, { authority: authority.certificate, hosts, nowMs }, issue)
+  const changes = await nextCertificateFiles(server, { authority: authority.certificate, hosts, nowMs }, issue)
   if (changes === null) return null
   log.info(`${manifest.namespace}/${manifest.name}: Secret ${name} is renewed: ${Object.keys(changes).join(', ')}`)
   return updateSecret(scope, name, changes)
 }
+
+const x509 = () => import('../../system/x509.ts')
 
 function filesOf({ certificate, key }: KeyPair): SecretData {
   return { 'tls.crt': certificate, 'tls.key': key }

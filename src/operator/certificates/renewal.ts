@@ -22,7 +22,11 @@ interface Wanted {
  * @param issue makes `tls.crt` and `tls.key`
  * @returns `null` if nothing has to change yet
  */
-export function nextCertificateFiles(files: SecretData, wanted: Wanted, issue: () => SecretData): SecretData | null {
+export async function nextCertificateFiles(
+  files: SecretData,
+  wanted: Wanted,
+  issue: () => Promise<SecretData>,
+): Promise<SecretData | null> {
   const { 'tls.crt': certificate = '', 'ca.crt': bundle = '', [ROLLOVER]: since = '' } = files
   const { authority, nowMs } = wanted
   const hasPropagated = !(nowMs - Date.parse(since) < PROPAGATION_MS)
@@ -32,9 +36,9 @@ export function nextCertificateFiles(files: SecretData, wanted: Wanted, issue: (
   const trusted = bundle.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
   // A certificate that is missing, expires soon or lacks a host is replaced at once. Only a good one of an old CA goes through the three steps.
   if (!trusted.some((one) => isCertificateUsable(certificate, { ...wanted, authority: one })))
-    return { ...issue(), ...onlyNewCa }
+    return { ...(await issue()), ...onlyNewCa }
   if (!bundle.includes(authority.trim())) return { 'ca.crt': `${bundle.trim()}\n${authority}`, ...stepTime }
-  return hasPropagated ? { ...issue(), ...stepTime } : null
+  return hasPropagated ? { ...(await issue()), ...stepTime } : null
 }
 
 /** A certificate can stay if the wanted CA has signed it, it names all hosts, and it does not expire soon. */

@@ -7,7 +7,7 @@ import { type KeyPair, newAuthority, newServerCertificate } from '../../system/x
 import { inDatabase } from './leader-access.ts'
 
 const validity = { fromMs: Date.now() - 86_400_000, untilMs: Date.now() + 86_400_000 }
-const own = newAuthority('shop CA', validity)
+const own = await newAuthority('shop CA', validity)
 const LOGGED_IN = Buffer.from('5200000008000000005a0000000549', 'hex')
 
 /**
@@ -33,12 +33,12 @@ async function ask(t: TestContext, pair: KeyPair | null): Promise<unknown> {
 test('the operator logs in to no server that lacks the certificate of the cluster', async (t) => {
   await assert.rejects(ask(t, null), /does not support SSL/)
   await assert.rejects(
-    ask(t, newServerCertificate(newAuthority('other CA', validity), ['shop'], validity)),
+    ask(t, await newServerCertificate(await newAuthority('other CA', validity), ['shop'], validity)),
     /certificate/,
   )
-  await assert.rejects(ask(t, newServerCertificate(own, ['other'], validity)), /does not match/)
+  await assert.rejects(ask(t, await newServerCertificate(own, ['other'], validity)), /does not match/)
 })
 
 test("the operator's query fails with a timeout error if the server has not answered by the deadline", async (t) => {
-  await assert.rejects(ask(t, newServerCertificate(own, ['shop'], validity)), /takes too long/)
+  await assert.rejects(ask(t, await newServerCertificate(own, ['shop'], validity)), /takes too long/)
 })

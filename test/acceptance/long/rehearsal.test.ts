@@ -170,7 +170,7 @@ test('a switchover whose commits hang reports success only once they go on', (t)
     assert.match(stdout, /Successfully switched over to "n2"/)
   }))
 
-test("a certificate that the dynamic configuration names is reported before and after it expires, and a rule in the primary's pg_hba.conf alone is reported before a switchover", (t) => {
+test("a certificate that the dynamic configuration names is reported before and after it expires, and a rule in the primary's pg_hba.conf alone is reported before a switchover", async (t) => {
   const parameters = {
     ssl: 'on',
     ssl_cert_file: '../server.crt',
@@ -179,14 +179,14 @@ test("a certificate that the dynamic configuration names is reported before and 
   }
   return withCluster(t, { members: ['n1', 'n2'], dcs: { postgresql: { parameters } } }, async (cluster, n1, n2) => {
     const lasting = (ms: number) => ({ fromMs: Date.now() - 86_400_000, untilMs: Date.now() + ms })
-    const authority = newAuthority('CA', lasting(1e11))
+    const authority = await newAuthority('CA', lasting(1e11))
     const put = ({ folder }: Member, name: string, text: string): void =>
       asUser(serverUser(), () => writeFileSync(join(folder, name), text, { mode: 0o600 }))
     const install = (member: Member, { certificate, key }: KeyPair): void => {
       put(member, 'server.crt', certificate)
       put(member, 'server.key', key)
     }
-    const issued = (ms: number): KeyPair => newServerCertificate(authority, ['127.0.0.1'], lasting(ms))
+    const issued = (ms: number): Promise<KeyPair> => newServerCertificate(authority, ['127.0.0.1'], lasting(ms))
     for (const member of cluster.members) {
       const section = member.config['postgresql'] as ConfigDocument
       Object.assign(member.config['bootstrap'] as ConfigDocument, { pg_hba: section['pg_hba'] })
@@ -195,12 +195,12 @@ test("a certificate that the dynamic configuration names is reported before and 
       // libpq looks for a client certificate in HOME, and fails if it may not read that directory.
       member.addEnvironment({ HOME: member.folder })
       put(member, 'ca.crt', authority.certificate)
-      install(member, issued(1e10))
+      install(member, await issued(1e10))
     }
     await cluster.bootstrap(LIMIT_MS)
     assert.deepEqual((await statusShows(cluster, isGreen)).problems, [])
 
-    install(n1, issued(20_000))
+    install(n1, await issued(20_000))
     n1.signalAgent('SIGHUP')
     await statusShows(cluster, (status) => assert.match(listed(status), /server.crt expires on/))
     await statusShows(cluster, (status) => assert.match(listed(status), /server.crt expired on/))
@@ -210,7 +210,7 @@ test("a certificate that the dynamic configuration names is reported before and 
       /from n2 to n1 fail.*certificate has expired \/ Renew the certificate/,
     )
     await n1.sql('SELECT pg_terminate_backend(pid) FROM pg_stat_replication')
-    install(n1, issued(1e10))
+    install(n1, await issued(1e10))
     await n1.sql('SELECT pg_reload_conf()')
     await statusShows(cluster, isGreen)
 
