@@ -70,7 +70,7 @@ export function parseMemberData(text: string): MemberData {
 const ROUTERS_MAX = 64
 
 export function memberDataFrom(raw: JsonObject): MemberData {
-  return { raw, ...s.readFields(MemberKey, raw), problems: parseProblems(raw['problems']) }
+  return Object.assign(s.readFields(MemberKey, raw), { raw, problems: parseProblems(raw['problems']) })
 }
 
 /** In its oldest form, the key is a connection URL whose `application_name` parameter is the REST URL. */

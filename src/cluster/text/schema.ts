@@ -196,17 +196,27 @@ interface Layout extends Schema {
 export function snakeCase<const E extends v.ObjectEntries>(fields: E): Schema<Fields<E>> {
   const keyed = Object.entries<Layout>(fields).map(([name, field]) => {
     const key = field.documentKey ?? name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)
-    return { key, name, field }
+    const isOptional = field.type.endsWith('optional') && v.getDefault(field) === undefined
+    return { key, name, field, isOptional, fallsBack: 'fallback' in field }
   })
   const schema = object(Object.fromEntries(keyed.map(({ key, field }) => [key, field])))
+  const blank = Object.fromEntries(keyed.filter((one) => !one.isOptional).map(({ name }) => [name, null]))
   const renaming: Layout = {
     ...schema,
     names: new Map(keyed.map(({ key, name }) => [key, name])),
+    // Every cycle reads each member's key. One pass into a copy of `blank` takes half the time of renaming valibot's result.
     '~run'(dataset, config) {
-      const result = schema['~run'](dataset, config)
-      if (result.issues) return result
-      const value: Record<string, unknown> = {}
-      for (const { key, name } of keyed) if (result.value[key] !== undefined) value[name] = result.value[key]
+      const given = dataset.value
+      if (!isObject(given)) return schema['~run'](dataset, config)
+      const value: Record<string, unknown> = { ...blank }
+      for (const { key, name, field, fallsBack, isOptional } of keyed) {
+        const part = given[key]
+        if (part === undefined && isOptional) continue
+        const result =
+          part === undefined && fallsBack ? { value: v.getFallback(field) } : field['~run']({ value: part }, config)
+        if ('issues' in result && result.issues) return schema['~run'](dataset, config)
+        if (result.value !== undefined) value[name] = result.value
+      }
       return { typed: true, value }
     },
   }
