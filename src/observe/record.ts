@@ -6,14 +6,15 @@
  * heartbeat that arrived to the last read that still showed the old leader lock. And a silence between two heartbeats includes the time in which this
  * observer itself was stalled.
  */
+
+import * as v from 'valibot'
 import { pendingRequest } from '../cluster/keys/failover-request.ts'
 import { type ClusterView, lockOwner } from '../cluster/keys/view.ts'
 import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import { Silences } from '../cluster/silences.ts'
-import type { Json } from '../cluster/text/json.ts'
+import * as s from '../cluster/text/schema.ts'
 import { epochMs, parseTimestamp } from '../cluster/text/timestamp.ts'
 import { elapsedMs, type Instant, later } from '../cluster/time.ts'
-import { Fields } from '../diagnostics/status/reading/fields.ts'
 
 /** A longer time between two reads of the DCS counts as a gap in the observation. */
 export const DCS_GAP_MS = 3000
@@ -29,36 +30,49 @@ const CHANGES_MAX = 100
 export const CAUSES = ['requested', 'server_ended', 'other', 'silent', 'unobserved'] as const
 export type Cause = (typeof CAUSES)[number]
 
-export type LeaderChange = {
-  readonly from: string
-  readonly to: string
-  readonly cause: Cause
-  /**
-   * How much sooner a failover could have begun: the time from the old leader's last heartbeat, or from the end of its PostgreSQL, until its lock was
-   * last seen. It is `null` if a Matriarch agent would have been no faster than Patroni.
-   */
-  readonly headStartMs: number | null
-  readonly agoMs: number
-}
+const Duration = s.lazy(() => v.pipe(s.number, v.toMinValue(0), v.toMaxValue(1e12)))
+const duration = s.or(Duration, 0)
+const MemberName = s.lazy(() => s.line(1000, s.nonEmptyText))
+
+export type LeaderChange = s.Output<typeof LeaderChange>
+export const LeaderChange = s.lazy(() =>
+  s.object({
+    from: MemberName,
+    to: MemberName,
+    cause: s.or(v.picklist(CAUSES), 'unobserved'),
+    /**
+     * How much sooner a failover could have begun: the time from the old leader's last heartbeat, or from the end of its PostgreSQL, until its lock was
+     * last seen. It is `null` if a Matriarch agent would have been no faster than Patroni.
+     */
+    headStartMs: s.orNull(v.pipe(s.number, v.finite())),
+    agoMs: duration,
+  }),
+)
 
 /** What one observer has measured. It has only durations and no times of day, because the clocks of hosts differ. */
-export type Measured = {
-  readonly runningMs: number
-  /** For this long the observer's own member led, so it received no heartbeats. */
-  readonly leadingMs: number
-  /** For this long the observer has received heartbeats. */
-  readonly heartbeatMs: number
-  readonly dcsGapMs: number
-  readonly silences: readonly { readonly ms: number; readonly agoMs: number }[]
-  readonly changes: readonly LeaderChange[]
-}
+export type Measured = s.Output<typeof Measured>
+export const Measured = s.lazy(() =>
+  s.object({
+    runningMs: Duration,
+    /** For this long the observer's own member led, so it received no heartbeats. */
+    leadingMs: duration,
+    /** For this long the observer has received heartbeats. */
+    heartbeatMs: duration,
+    dcsGapMs: duration,
+    silences: s.atMost(CHANGES_MAX, s.listOf(s.object({ ms: duration, agoMs: duration }))),
+    changes: s.atMost(CHANGES_MAX, s.listOf(LeaderChange)),
+  }),
+)
 
-export interface Heartbeat {
-  /** Identifies the sender's process, so that its restart is not measured as a silence. */
-  readonly run: string
-  /** For how long no postmaster has listened on the sender's host, or `null` if one does. */
-  readonly serverDownMs: number | null
-}
+export type Heartbeat = s.Output<typeof Heartbeat>
+export const Heartbeat = s.lazy(() =>
+  s.object({
+    /** Identifies the sender's process, so that its restart is not measured as a silence. */
+    run: s.line(1000, s.nonEmptyText),
+    /** For how long no postmaster has listened on the sender's host, or `null` if one does. */
+    serverDownMs: s.orNull(v.pipe(s.number, v.finite())),
+  }),
+)
 
 type Ending = Pick<LeaderChange, 'cause' | 'headStartMs'>
 
@@ -185,22 +199,5 @@ function endingOf(term: LeaderTerm, settings: ClusterSettings, now: Instant): En
   return verdict('server_ended', isGain ? downMs : null)
 }
 
-/** @returns `null` if the document is not an observer's */
-export function readMeasured(document: Json | undefined): Measured | null {
-  const fields = new Fields(document)
-  const ms = (from: Fields, key: string): number => Math.min(Math.max(0, from.number(key) ?? 0), 1e12)
-  if (fields.number('runningMs') === null) return null
-  return {
-    runningMs: ms(fields, 'runningMs'),
-    leadingMs: ms(fields, 'leadingMs'),
-    heartbeatMs: ms(fields, 'heartbeatMs'),
-    dcsGapMs: ms(fields, 'dcsGapMs'),
-    silences: fields.list('silences', (one) => ({ ms: ms(one, 'ms'), agoMs: ms(one, 'agoMs') })),
-    changes: fields.list('changes', (one) => {
-      const [from, to] = [one.text('from'), one.text('to')]
-      const cause = CAUSES.find((known) => known === one.text('cause')) ?? 'unobserved'
-      if (from === null || to === null) return null
-      return { from, to, cause, headStartMs: one.number('headStartMs'), agoMs: ms(one, 'agoMs') }
-    }),
-  }
-}
+/** Reads `null` if the document is not an observer's. */
+export const readMeasured = s.reader(Measured)

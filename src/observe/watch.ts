@@ -1,15 +1,15 @@
 import { type ClusterView, memberNamed } from '../cluster/keys/view.ts'
 import { adjustedTiming, type ClusterSettings, clusterSettings } from '../cluster/settings/settings.ts'
 import { errorText } from '../cluster/text/error-text.ts'
-import { type JsonObject, parseJson } from '../cluster/text/json.ts'
+import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
+import * as s from '../cluster/text/schema.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
-import { Fields } from '../diagnostics/status/reading/fields.ts'
 import { WalHistory } from '../diagnostics/status/views/wal-history.ts'
 import { peerTiming } from '../ha/fast-failover/timing.ts'
 import type { LatentFault } from '../ports/checkup.ts'
 import { withBudget } from '../ports/clock.ts'
 import type { MemberFile, ObserverPorts } from '../ports/observer.ts'
-import { Recorder } from './record.ts'
+import { Heartbeat, Recorder } from './record.ts'
 
 const READ_EVERY_MS = 1000
 const ROUND_TRIPS_EVERY_MS = 60_000
@@ -153,11 +153,12 @@ export class Watch {
     const reply = await withBudget(clock, HEARTBEAT_LIMIT_MS, signal, (budget) =>
       this.ports.get(apiUrl, { endpoint: 'heartbeat', needsCredentials: true }, budget),
     )
-    const fields = new Fields(reply.kind === 'answered' ? parseJson(reply.body) : null)
-    // The answer is a heartbeat only if it comes from the leader's observer in this cluster. `run` is that observer's `#runId`.
-    const run = fields.json('name') === leader && fields.json('scope') === scope ? fields.text('run') : null
-    if (run !== null) {
-      this.recorder.recordHeartbeat(leader, { run, serverDownMs: fields.number('serverDownMs') }, clock.now())
+    const answer = reply.kind === 'answered' ? parseJson(reply.body) : null
+    // The answer is a heartbeat only if it comes from the leader's observer in this cluster.
+    const isLeaders = isObject(answer) && answer['name'] === leader && answer['scope'] === scope
+    const heartbeat = isLeaders && s.read(Heartbeat, answer)
+    if (heartbeat) {
+      this.recorder.recordHeartbeat(leader, heartbeat, clock.now())
       return this.#setTrouble('Heartbeats', null, signal)
     }
     const reason = reply.kind === 'silent' ? reply.reason : `HTTP ${reply.status}`

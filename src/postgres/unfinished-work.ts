@@ -1,7 +1,9 @@
 import { createHash } from 'node:crypto'
 import { mkdir, readdir, rm, rmdir, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
+import * as v from 'valibot'
+import { isObject, parseJson } from '../cluster/text/json.ts'
+import * as s from '../cluster/text/schema.ts'
 import { readOwn } from '../files/own-file.ts'
 import { checkOwnFolder, isPrivateFolder, ownFolder } from '../files/own-folder.ts'
 import { putFile } from '../files/put-file.ts'
@@ -26,18 +28,21 @@ import { argumentsOf, executableOf, processIds } from './processes/process-table
 export type UnfinishedWork = CopyWork | RewindWork
 
 /** Data are being made or removed. The optional fields distinguish them from data that a DBA puts in their place: see marked-data.ts. */
-export interface CopyWork {
-  readonly kind: 'copy'
-  /** Directories outside the data directory that were empty before the copy began. */
-  readonly places?: readonly string[]
-  readonly by?: 'replica method' | 'bootstrap'
-  /** The backup label of this run of pg_basebackup, which no other backup has. */
-  readonly label?: string
-  /** Identifies the control file that the work has made. */
-  readonly control?: string
-  /** A bootstrap has made a whole database, and has still to set it up: see bootstrap-marker.ts. */
-  readonly awaitsSetup?: true
-}
+export type CopyWork = s.Output<typeof CopyWork>
+export const CopyWork = s.lazy(() =>
+  s.object({
+    kind: s.or(v.literal('copy'), 'copy'),
+    /** Directories outside the data directory that were empty before the copy began. */
+    places: s.orAbsent(v.pipe(s.goodItems(v.pipe(s.text, v.startsWith('/'))), v.nonEmpty())),
+    by: s.orAbsent(v.picklist(['replica method', 'bootstrap'])),
+    /** The backup label of this run of pg_basebackup, which no other backup has. */
+    label: s.orAbsent(s.text),
+    /** Identifies the control file that the work has made. */
+    control: s.orAbsent(s.text),
+    /** A bootstrap has made a whole database, and has still to set it up: see bootstrap-marker.ts. */
+    awaitsSetup: s.mark,
+  }),
+)
 
 /** A marker as it was found on disk. `paths` are its copies, and `isInside` says that one of them is in the data directory. */
 export interface Marker {
@@ -48,15 +53,18 @@ export interface Marker {
   readonly writtenMs: number
 }
 
-export interface RewindWork {
-  readonly kind: 'rewind'
-  /** The fingerprint of the files before pg_rewind ran. */
-  readonly fingerprint: string
-  /** The timeline of the source. */
-  readonly timeline: number
-  /** The kernel's boot ID. After a reboot any unsynced write may be missing, so the files prove nothing. Without the ID a reboot is assumed. */
-  readonly boot?: string
-}
+export type RewindWork = s.Output<typeof RewindWork>
+export const RewindWork = s.lazy(() =>
+  s.object({
+    kind: v.literal('rewind'),
+    /** The fingerprint of the files before pg_rewind ran. */
+    fingerprint: s.text,
+    /** The timeline of the source. */
+    timeline: s.number,
+    /** The kernel's boot ID. After a reboot any unsynced write may be missing, so the files prove nothing. Without the ID a reboot is assumed. */
+    boot: s.orAbsent(s.text),
+  }),
+)
 
 /** The marker of a rewind that cannot be resumed: without a boot ID, `rewindState` always finds it `lost`. */
 export const BEYOND_REPAIR: RewindWork = { kind: 'rewind', fingerprint: '', timeline: 0 }
@@ -187,25 +195,10 @@ function parseWork(text: string, dataDir: string, isInsideDataDir: boolean): Unf
   if (!isObject(document)) return BEYOND_REPAIR
   // A marker inside may have moved with its directory. A marker outside that names another path is about another directory.
   if (document['data_dir'] !== dataDir && !isInsideDataDir) return null
-  const { kind, fingerprint, timeline, boot } = document
-  if (kind === 'rewind' && typeof fingerprint === 'string' && typeof timeline === 'number')
-    return { kind, fingerprint, timeline, ...(typeof boot === 'string' ? { boot } : {}) }
-  const places = isInsideDataDir ? [] : parsePlaces(document['places'])
   // Up to release 5.2 a marker did not name its writer, but only that of a replica's copy had the field `places`.
-  const { by = 'places' in document ? 'replica method' : null, label, control, awaitsSetup } = document
-  return {
-    kind: 'copy',
-    ...(places.length > 0 ? { places } : {}),
-    ...(by === 'replica method' || by === 'bootstrap' ? { by } : {}),
-    ...(typeof label === 'string' ? { label } : {}),
-    ...(typeof control === 'string' ? { control } : {}),
-    ...(awaitsSetup === true ? { awaitsSetup } : {}),
-  }
-}
-
-function parsePlaces(value: Json | undefined): readonly string[] {
-  const places = Array.isArray(value) ? (value as readonly Json[]) : []
-  return places.filter((place): place is string => typeof place === 'string' && place.startsWith('/'))
+  const writer = 'places' in document && { by: 'replica method' }
+  const copy = { ...writer, ...document, ...(isInsideDataDir && { places: [] }) }
+  return s.read(RewindWork, document) ?? s.readFields(CopyWork, copy)
 }
 
 /**

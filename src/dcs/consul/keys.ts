@@ -1,5 +1,6 @@
-import { type StoredValue, version } from '../../cluster/keys/stored.ts'
-import { isObject, type Json, parseJson, printJson } from '../../cluster/text/json.ts'
+import { version } from '../../cluster/keys/stored.ts'
+import { parseJson, printJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import type { Answer } from '../../http/gateway.ts'
 import type { Change, Listing } from '../tree/cache.ts'
 import type { Condition, Write } from '../tree/tree.ts'
@@ -50,23 +51,27 @@ export type Verdict =
   | { readonly kind: 'held-back'; readonly reason: string }
   | { readonly kind: 'other'; readonly reason: string }
 
+/** The parts of Consul's answers that are read. */
+export const TransactionAnswer = s.lazy(() =>
+  s.object({
+    Results: s.listOf(s.orNull(s.object({ KV: s.object({ ModifyIndex: s.number }) }))),
+    Errors: s.listOf(s.orNull(s.object({ What: s.text, OpIndex: s.or(s.number, 0) }))),
+  }),
+)
+export const Entries = s.lazy(() =>
+  s.goodItems(s.object({ Key: s.text, Value: s.or(s.text, ''), ModifyIndex: s.number, Session: s.orNull(s.text) })),
+)
+
 /** @param checks how many operations at the start of the transaction are conditions; Consul names the failed operation by its index */
 export function readVerdict(answer: Extract<Answer, { readonly kind: 'answer' }>, checks: number): Verdict {
-  const document = parseJson(answer.body)
-  if (answer.status === 200 && isObject(document)) {
-    const results: Json | undefined = document['Results']
-    const last: Json | undefined = Array.isArray(results) ? (results as readonly Json[]).at(-1) : undefined
-    const kv = isObject(last) ? last['KV'] : undefined
-    const index = isObject(kv) ? kv['ModifyIndex'] : undefined
-    return { kind: 'applied', revision: typeof index === 'number' ? String(index) : null }
-  }
-  const errors: Json | undefined = isObject(document) ? document['Errors'] : undefined
-  const [first] = Array.isArray(errors) ? (errors as readonly Json[]) : []
-  if (answer.status !== 409 || !isObject(first) || typeof first['What'] !== 'string') {
+  const document = s.read(TransactionAnswer, parseJson(answer.body))
+  if (answer.status === 200 && document)
+    return { kind: 'applied', revision: document.Results.at(-1)?.KV.ModifyIndex.toString() ?? null }
+  const first = document?.Errors[0]
+  if (answer.status !== 409 || !first) {
     return { kind: 'other', reason: `Consul answered ${answer.status} ${answer.body.slice(0, 200).trim()}` }
   }
-  const reason = first['What']
-  const at = typeof first['OpIndex'] === 'number' ? first['OpIndex'] : 0
+  const { What: reason, OpIndex: at } = first
   if (at < checks && !/permission denied/i.test(reason)) return { kind: 'conditions' }
   if (/lock delay/i.test(reason)) return { kind: 'held-back', reason }
   return /already held/i.test(reason) ? { kind: 'held' } : { kind: 'other', reason }
@@ -77,25 +82,18 @@ export function readListing(prefix: string, answer: Extract<Answer, { readonly k
   const revision = answer.headers['x-consul-index'] ?? ''
   if (!/^\d+$/.test(revision)) return null
   if (answer.status === 404) return { revision, keys: [] }
-  const list = answer.status === 200 ? parseJson(answer.body) : null
-  if (!Array.isArray(list)) return null
+  const entries = answer.status === 200 ? s.read(Entries, parseJson(answer.body)) : null
+  if (!entries) return null
   const start = prefix.replace(/^\/+/, '')
-  const keys = (list as readonly Json[]).flatMap((entry) => {
-    const read = readEntry(entry)
-    return read?.name.startsWith(start)
-      ? [{ key: read.name.slice(start.length), revision: read.to.version, to: read.to }]
-      : []
-  })
+  const keys = entries
+    .filter(({ Key }) => Key.startsWith(start))
+    .map(({ Key, Value, ModifyIndex, Session }) => {
+      const to = {
+        text: Buffer.from(Value, 'base64').toString('utf8'),
+        version: version(String(ModifyIndex)),
+        session: Session,
+      }
+      return { key: Key.slice(start.length), revision: to.version, to }
+    })
   return { revision, keys: keys satisfies readonly Change[] }
-}
-
-function readEntry(entry: Json): { readonly name: string; readonly to: StoredValue } | null {
-  if (!isObject(entry)) return null
-  const { Key, Value, ModifyIndex, Session } = entry
-  if (typeof Key !== 'string' || typeof ModifyIndex !== 'number') return null
-  const text = typeof Value === 'string' ? Buffer.from(Value, 'base64').toString('utf8') : ''
-  return {
-    name: Key,
-    to: { text, version: version(String(ModifyIndex)), session: typeof Session === 'string' ? Session : null },
-  }
 }

@@ -7,16 +7,14 @@
  */
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
-import { type Lsn, parseLsn } from '../../cluster/wal/lsn.ts'
-import { type Ancestry, parseTimeline, type Timeline } from '../../cluster/wal/timeline.ts'
+import { TimelinePosition } from '../../cluster/reports/host-report.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
+import type { Ancestry } from '../../cluster/wal/timeline.ts'
 import { putFile } from '../../files/put-file.ts'
 import { exists, readText } from '../files.ts'
 
-export interface LeaderPosition {
-  readonly timeline: Timeline
-  readonly lsn: Lsn
-}
+export type LeaderPosition = TimelinePosition
 
 const recordPath = (dataDir: string): string => join(dataDir, 'matriarch.leader-position')
 
@@ -30,9 +28,7 @@ export function recordLeaderPosition(dataDir: string, position: LeaderPosition |
 /** @returns `null` if no position is recorded, as in data that an earlier release or a rejoin has set aside */
 export async function readLeaderPosition(oldDir: string): Promise<LeaderPosition | 'damaged' | null> {
   if (!(await exists(recordPath(oldDir)))) return null
-  const note = parseJson((await readText(recordPath(oldDir))) ?? '')
-  const [timeline, lsn] = isObject(note) ? [parseTimeline(note['timeline']), parseLsn(note['lsn'])] : [null, null]
-  return timeline === null || lsn === null ? 'damaged' : { timeline, lsn }
+  return s.read(TimelinePosition, parseJson((await readText(recordPath(oldDir))) ?? '')) ?? 'damaged'
 }
 
 /** Whether a server has the WAL up to `noted`. `not yet`: it is behind, but has not left that history. */

@@ -1,4 +1,6 @@
-import { isCount, isObject, type Json, parseJson } from '../../cluster/text/json.ts'
+import * as v from 'valibot'
+import { type Json, parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 
 /*
  * The list of the primary's "hot" blocks, those in its shared_buffers, which standbys read ahead of a failover (`warm_standbys`). It is ordered by
@@ -54,12 +56,15 @@ export interface HotFile {
   readonly entries: Buffer
 }
 
-export interface HotBlocks {
-  readonly blockBytes: number
-  /** The number of all hot blocks, including those of the least used files, which are left out of `files` if the list gets too long. */
-  readonly blocks: number
-  readonly files: readonly HotFile[]
-}
+export type HotBlocks = s.Output<typeof HotBlocks>
+export const HotBlocks = s.lazy(() =>
+  s.snakeCase({
+    blockBytes: s.named('block_size', v.pipe(s.count, v.minValue(1024), v.maxValue(32768))),
+    /** The number of all hot blocks, including those of the least used files, which are left out of `files` if the list gets too long. */
+    blocks: s.count,
+    files: v.array(s.parsed(s.json, parseFile)),
+  }),
+)
 
 /** Adjacent blocks, for one read. */
 export interface BlockRun {
@@ -71,13 +76,7 @@ export interface BlockRun {
 
 /** @returns `null`: the text is no list of hot blocks, or names something that is no relation file */
 export function parseHotBlocks(text: string): HotBlocks | null {
-  const document = parseJson(text)
-  if (!isObject(document)) return null
-  const { block_size: blockBytes, blocks, files } = document
-  if (!isCount(blockBytes) || blockBytes < 1024 || blockBytes > 32768 || !isCount(blocks) || !Array.isArray(files))
-    return null
-  const parsed = (files as readonly Json[]).map(parseFile)
-  return parsed.every((file) => file !== null) ? { blockBytes, blocks, files: parsed } : null
+  return s.read(HotBlocks, parseJson(text))
 }
 
 function parseFile(file: Json): HotFile | null {

@@ -2,10 +2,17 @@
  * Reads from the primary what could block a major upgrade or behave differently after it, such as tables without a key, large objects and collations.
  * core/facts.ts describes each fact, and core/findings.ts judges them.
  */
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
-import { textForm } from '../../cluster/text/values.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { MAX_ORIGINS_PARAMETER } from '../core/capacity.ts'
-import type { Capacity, CountedNames, DatabaseFacts, SourceFacts } from '../core/facts.ts'
+import {
+  Capacity,
+  ClusterContents,
+  DatabaseContents,
+  type DatabaseFacts,
+  NAMES_MAX,
+  type SourceFacts,
+} from '../core/facts.ts'
 import { type Server, ServerRefused } from '../server.ts'
 import { PATH_FUNCTIONS, VERSION_DEPENDENT } from './stored-expressions.ts'
 
@@ -13,9 +20,6 @@ import { PATH_FUNCTIONS, VERSION_DEPENDENT } from './stored-expressions.ts'
 export const MAINTENANCE_DATABASE = 'postgres'
 /** The slots, publications and roles of an upgrade have this prefix, so that the check does not mistake them for the user's. */
 export const OWN_PREFIX = 'matriarch_upgrade'
-
-/** Lists of names are cut to this length. Their full count is still reported, except for the tables in `without_key`. */
-const NAMES_MAX = 100
 
 /** Builds SQL that turns a query with the column `name` into a JSON object with the count and the list of those names. */
 const countAndNames = (query: string): string =>
@@ -136,99 +140,29 @@ const DATABASE_SQL = `SELECT json_build_object(
  * @throws {ServerRefused}
  */
 export async function inspectSource(server: Server): Promise<SourceFacts> {
-  const cluster = await queryJson(server, MAINTENANCE_DATABASE, CLUSTER_SQL)
+  const cluster = await queryJson(server, MAINTENANCE_DATABASE, CLUSTER_SQL, ClusterContents)
   const databases: DatabaseFacts[] = []
-  for (const found of objects(cluster['databases'])) {
-    const name = text(found['name'])
-    databases.push(databaseFacts(name, number(found['bytes']), await queryJson(server, name, DATABASE_SQL)))
-  }
-  return {
-    ...(await capacityOf(server)),
-    version: number(cluster['version']),
-    walLevel: text(cluster['wal_level']),
-    tablespaces: countedNamesOf(cluster['tablespaces']),
-    consumers: countedNamesOf(cluster['consumers']),
-    preparedTransactions: countedNamesOf(cluster['prepared']),
-    oldestTransactionSeconds: number(cluster['oldest']),
-    superusers: countedNamesOf(cluster['superusers']),
-    collationVersion: typeof cluster['collation_version'] === 'string' ? cluster['collation_version'] : null,
-    icuVersion: typeof cluster['icu_version'] === 'string' ? cluster['icu_version'] : null,
-    databases,
-  }
+  for (const database of cluster.databases)
+    databases.push({ ...database, ...(await queryJson(server, database.name, DATABASE_SQL, DatabaseContents)) })
+  return { ...(await capacityOf(server)), ...cluster, databases }
 }
 
 /** @throws {ServerRefused} */
-export async function capacityOf(server: Server): Promise<Capacity> {
-  const capacity = await queryJson(server, MAINTENANCE_DATABASE, CAPACITY_SQL)
-  return {
-    maxSlots: number(capacity['max_slots']),
-    usedSlots: number(capacity['used_slots']),
-    maxSenders: number(capacity['max_senders']),
-    usedSenders: number(capacity['used_senders']),
-    maxWorkers: number(capacity['workers']),
-    maxProcesses: number(capacity['processes']),
-    usedProcesses: number(capacity['used_processes']),
-    maxOrigins: typeof capacity['origins'] === 'number' ? capacity['origins'] : null,
-  }
-}
-
-function databaseFacts(name: string, bytes: number, facts: JsonObject): DatabaseFacts {
-  return {
-    name,
-    bytes,
-    tablesWithoutKey: objects(facts['without_key']).map((table) => ({
-      name: text(table['name']),
-      bytes: number(table['bytes']),
-      changes: number(table['changes']),
-      incomparableColumn: typeof table['incomparable'] === 'string' ? table['incomparable'] : null,
-    })),
-    largeObjects: number(facts['large_objects']),
-    unloggedTables: countedNamesOf(facts['unlogged']),
-    materializedViews: countedNamesOf(facts['materialized']),
-    eagerTriggers: countedNamesOf(facts['triggers']),
-    forcedPolicies: countedNamesOf(facts['forced_policies']),
-    generatedKeys: countedNamesOf(facts['generated_keys']),
-    generatedInFull: countedNamesOf(facts['generated_in_full']),
-    pathFunctions: objects(facts['path_functions']).map((one) => ({
-      name: text(one['name']),
-      schemas: text(one['schemas']),
-    })),
-    versionDependent: countedNamesOf(facts['version_dependent']),
-    referredByPartitioned: countedNamesOf(facts['referred']),
-    extensions: texts(facts['extensions']),
-    subscriptions: countedNamesOf(facts['subscriptions']),
-    icuIndexes: countedNamesOf(facts['icu_indexes']),
-    sortedIndexes: number(facts['sorted_indexes']),
-  }
+export function capacityOf(server: Server): Promise<Capacity> {
+  return queryJson(server, MAINTENANCE_DATABASE, CAPACITY_SQL, Capacity)
 }
 
 /** JIT compilation of these queries takes seconds, while running them takes milliseconds. PostgreSQL 10 does not have the setting. */
 const NO_JIT = `DO $$ BEGIN PERFORM set_config(name, 'off', true) FROM pg_catalog.pg_settings WHERE name = 'jit'; END $$`
 
-async function queryJson(server: Server, database: string, sql: string): Promise<JsonObject> {
+async function queryJson<S extends s.Schema>(
+  server: Server,
+  database: string,
+  sql: string,
+  schema: S,
+): Promise<s.Output<S>> {
   const [row] = await server.rows(database, `${NO_JIT}; SELECT (${sql})::text`)
-  const answer = parseJson(row?.[0] ?? '')
-  if (!isObject(answer)) throw new ServerRefused(`database ${database}: an answer that cannot be read`, null)
+  const answer = s.read(schema, parseJson(row?.[0] ?? ''))
+  if (answer === null) throw new ServerRefused(`database ${database}: an answer that cannot be read`, null)
   return answer
-}
-
-function countedNamesOf(value: Json | undefined): CountedNames {
-  const { count, names } = isObject(value) ? value : {}
-  return { count: number(count), names: texts(names).slice(0, NAMES_MAX) }
-}
-
-function objects(value: Json | undefined): readonly JsonObject[] {
-  return Array.isArray(value) ? (value as readonly Json[]).filter(isObject) : []
-}
-
-function texts(value: Json | undefined): readonly string[] {
-  return Array.isArray(value) ? (value as readonly Json[]).map(text) : []
-}
-
-function number(value: Json | undefined): number {
-  return typeof value === 'number' ? value : 0
-}
-
-function text(value: Json | undefined): string {
-  return value === undefined ? '' : textForm(value)
 }

@@ -2,93 +2,116 @@
 // and those of the new version on this host (the target).
 
 import type { JsonObject } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
+
+const text = s.or(s.anyText, '')
+const number = s.or(s.number, 0)
+
+/** Lists of names are cut to this length. Their full count is still reported, except for the tables in `without_key`. */
+export const NAMES_MAX = 100
 
 /** A table without a usable replica identity, so that a replicated `UPDATE` cannot say which row it means. */
-export interface TableWithoutKey {
-  /** The name is quoted for SQL. */
-  readonly name: string
-  readonly bytes: number
-  /** The number of rows that were updated or deleted since the statistics began. */
-  readonly changes: number
-  /** A column without an equality operator, such as one of type json. With such a column, `REPLICA IDENTITY FULL` does not help. */
-  readonly incomparableColumn: string | null
-}
+export type TableWithoutKey = s.Output<typeof TableWithoutKey>
+export const TableWithoutKey = s.lazy(() =>
+  s.snakeCase({
+    /** The name is quoted for SQL. */
+    name: text,
+    bytes: number,
+    /** The number of rows that were updated or deleted since the statistics began. */
+    changes: number,
+    /** A column without an equality operator, such as one of type json. With such a column, `REPLICA IDENTITY FULL` does not help. */
+    incomparableColumn: s.named('incomparable', s.orNull(s.text)),
+  }),
+)
 
 /** A list of names that may be cut short, with its full count. */
-export interface CountedNames {
-  readonly count: number
-  readonly names: readonly string[]
-}
+export type CountedNames = s.Output<typeof CountedNames>
+export const CountedNames = s.lazy(() => s.object({ count: s.number, names: s.atMost(NAMES_MAX, s.goodItems(s.text)) }))
+
+export const namesOrNone = s.or(CountedNames, { count: 0, names: [] })
 
 /** A function in an index, a constraint or a generated column that resolves a name by `search_path`. */
-export interface PathFunction {
-  readonly name: string
-  /** The schemas that have the names which the function uses, as a value for `search_path`. */
-  readonly schemas: string
-}
+export type PathFunction = s.Output<typeof PathFunction>
+export const PathFunction = s.lazy(() =>
+  s.object({
+    name: text,
+    /** The schemas that have the names which the function uses, as a value for `search_path`. */
+    schemas: text,
+  }),
+)
 
 /** What one database has that matters to an upgrade. */
-export interface DatabaseFacts {
-  readonly name: string
-  readonly bytes: number
-  readonly tablesWithoutKey: readonly TableWithoutKey[]
-  readonly largeObjects: number
-  readonly unloggedTables: CountedNames
-  readonly materializedViews: CountedNames
-  /** Triggers that fire for replicated rows too. */
-  readonly eagerTriggers: CountedNames
-  /** Tables whose row-level security also applies to their owner. */
-  readonly forcedPolicies: CountedNames
-  /** Tables with a generated column in their key. */
-  readonly generatedKeys: CountedNames
-  /** Tables with a generated column and `REPLICA IDENTITY FULL`. */
-  readonly generatedInFull: CountedNames
-  readonly pathFunctions: readonly PathFunction[]
-  /** Columns and indexes with results of functions that change between major versions. */
-  readonly versionDependent: CountedNames
-  /** Tables to which a foreign key of a partitioned table refers. */
-  readonly referredByPartitioned: CountedNames
-  readonly extensions: readonly string[]
-  readonly subscriptions: CountedNames
-  /** Indexes whose order depends on a collation of the operating system. */
-  readonly sortedIndexes: number
-  /** Indexes whose order depends on ICU. */
-  readonly icuIndexes: CountedNames
-}
+export type DatabaseFacts = s.Output<typeof DatabaseContents> & { readonly name: string; readonly bytes: number }
+export const DatabaseContents = s.lazy(() =>
+  s.snakeCase({
+    tablesWithoutKey: s.named('without_key', s.listOf(TableWithoutKey)),
+    largeObjects: number,
+    unloggedTables: s.named('unlogged', namesOrNone),
+    materializedViews: s.named('materialized', namesOrNone),
+    /** Triggers that fire for replicated rows too. */
+    eagerTriggers: s.named('triggers', namesOrNone),
+    /** Tables whose row-level security also applies to their owner. */
+    forcedPolicies: namesOrNone,
+    /** Tables with a generated column in their key. */
+    generatedKeys: namesOrNone,
+    /** Tables with a generated column and `REPLICA IDENTITY FULL`. */
+    generatedInFull: namesOrNone,
+    pathFunctions: s.listOf(PathFunction),
+    /** Columns and indexes with results of functions that change between major versions. */
+    versionDependent: namesOrNone,
+    /** Tables to which a foreign key of a partitioned table refers. */
+    referredByPartitioned: s.named('referred', namesOrNone),
+    extensions: s.listOf(text),
+    subscriptions: namesOrNone,
+    /** Indexes whose order depends on a collation of the operating system. */
+    sortedIndexes: number,
+    /** Indexes whose order depends on ICU. */
+    icuIndexes: namesOrNone,
+  }),
+)
 
 /** The limits on the number of databases that a server can publish and subscribe to. */
-export interface Capacity {
-  readonly maxSlots: number
-  readonly usedSlots: number
-  readonly maxSenders: number
-  readonly usedSenders: number
-  /** The limit on logical replication workers. */
-  readonly maxWorkers: number
-  readonly maxProcesses: number
-  /** The number of background workers that extensions use. */
-  readonly usedProcesses: number
-  /** It is `null` before 18, where `maxSlots` limits the replication origins. */
-  readonly maxOrigins: number | null
-}
+export type Capacity = s.Output<typeof Capacity>
+export const Capacity = s.lazy(() =>
+  s.snakeCase({
+    maxSlots: number,
+    usedSlots: number,
+    maxSenders: number,
+    usedSenders: number,
+    /** The limit on logical replication workers. */
+    maxWorkers: s.named('workers', number),
+    maxProcesses: s.named('processes', number),
+    /** The number of background workers that extensions use. */
+    usedProcesses: number,
+    /** It is `null` before 18, where `maxSlots` limits the replication origins. */
+    maxOrigins: s.named('origins', s.orNull(s.number)),
+  }),
+)
 
 /** The facts about the running cluster, as its primary reports them. */
-export interface SourceFacts extends Capacity {
-  /** `150020` is 15.20. */
-  readonly version: number
-  readonly walLevel: string
-  readonly tablespaces: CountedNames
-  /** The logical slots of other consumers, such as Debezium. */
-  readonly consumers: CountedNames
-  readonly preparedTransactions: CountedNames
-  /** The age of the oldest open transaction of a client. */
-  readonly oldestTransactionSeconds: number
-  /** The superuser roles under which clients are connected over the network. */
-  readonly superusers: CountedNames
-  /** The version of the C library that sorts the text of the databases, or `null` if the server reports none. */
-  readonly collationVersion: string | null
-  readonly icuVersion: string | null
+export interface SourceFacts extends Capacity, s.Output<typeof ClusterContents> {
   readonly databases: readonly DatabaseFacts[]
 }
+
+export const ClusterContents = s.lazy(() =>
+  s.snakeCase({
+    /** `150020` is 15.20. */
+    version: number,
+    walLevel: text,
+    tablespaces: namesOrNone,
+    /** The logical slots of other consumers, such as Debezium. */
+    consumers: namesOrNone,
+    preparedTransactions: s.named('prepared', namesOrNone),
+    /** The age of the oldest open transaction of a client. */
+    oldestTransactionSeconds: s.named('oldest', number),
+    /** The superuser roles under which clients are connected over the network. */
+    superusers: namesOrNone,
+    /** The version of the C library that sorts the text of the databases, or `null` if the server reports none. */
+    collationVersion: s.orNull(s.text),
+    icuVersion: s.orNull(s.text),
+    databases: s.listOf(s.object({ name: text, bytes: number })),
+  }),
+)
 
 /** A logical slot, as pg_upgrade would find it. */
 export interface SlotFacts {

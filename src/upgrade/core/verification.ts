@@ -2,22 +2,26 @@
  * `matriarchctl upgrade verify` compares the rows of the old and the new cluster of a logical upgrade, and checks indexes. This file sums up the
  * results for the single tables and indexes, and parses and prints that summary.
  */
-import { isObject, type Json } from '../../cluster/text/json.ts'
+
+import * as s from '../../cluster/text/schema.ts'
 import { printUtcSeconds } from '../../cluster/text/timestamp.ts'
-import type { CountedNames } from './facts.ts'
+import { type CountedNames, namesOrNone } from './facts.ts'
 import { count, nameListText } from './finding.ts'
 
 /** The result of `upgrade verify`. Both clusters store it where any role can read it, so it has names of tables and indexes but no values. */
-export interface Verification {
-  readonly atMs: number
-  /** The numbers of the tables and rows that were found equal, and of the indexes that were found intact. */
-  readonly tables: number
-  readonly rows: number
-  readonly indexes: number
-  /** The tables and indexes that differ or are damaged: their number, and the first few names. `unchecked` has those that could not be checked. */
-  readonly different: CountedNames
-  readonly unchecked: CountedNames
-}
+export type Verification = s.Output<typeof Verification>
+export const Verification = s.lazy(() =>
+  s.object({
+    atMs: s.number,
+    /** The numbers of the tables and rows that were found equal, and of the indexes that were found intact. */
+    tables: s.number,
+    rows: s.number,
+    indexes: s.number,
+    /** The tables and indexes that differ or are damaged: their number, and the first few names. `unchecked` has those that could not be checked. */
+    different: namesOrNone,
+    unchecked: namesOrNone,
+  }),
+)
 
 /** The result for one table or index. */
 export type RelationVerdict =
@@ -55,18 +59,7 @@ export function supersedesVerification(next: Verification, last: Verification | 
   return hasPassed(next) || hasDifference(next) || !hasDifference(last)
 }
 
-export function parseVerification(value: Json | undefined): Verification | null {
-  const { atMs, tables, rows, indexes, different, unchecked } = isObject(value) ? value : {}
-  if (typeof atMs !== 'number' || typeof tables !== 'number' || typeof rows !== 'number' || typeof indexes !== 'number')
-    return null
-  return { atMs, tables, rows, indexes, different: parseNamed(different), unchecked: parseNamed(unchecked) }
-}
-
-function parseNamed(value: Json | undefined): CountedNames {
-  const { count: all, names } = isObject(value) ? value : {}
-  if (typeof all !== 'number' || !Array.isArray(names)) return NONE
-  return { count: all, names: (names as readonly Json[]).filter((name) => typeof name === 'string') }
-}
+export const parseVerification = s.reader(Verification)
 
 export function verificationText({ tables, rows, indexes, different, unchecked }: Verification): string {
   return [

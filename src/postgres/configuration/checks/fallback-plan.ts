@@ -1,3 +1,4 @@
+import * as s from '../../../cluster/text/schema.ts'
 import { parseInteger } from '../../../cluster/text/values.ts'
 import { isEnforced } from '../../../config/enforced-parameters.ts'
 import { isRecoverySetting } from '../../core/recovery-names.ts'
@@ -14,14 +15,17 @@ import { type Parameters, valueOf } from '../wanted/parameters.ts'
  */
 
 /** A row of pg_settings of a server that has started. */
-export interface GoodSetting {
-  readonly name: string
-  readonly setting: string
-  readonly unit: string | null
-  readonly vartype: string
-  /** The agent had set this parameter. Otherwise its value came from an included file, or is the default. */
-  readonly isManaged: boolean
-}
+export type GoodSetting = s.Output<typeof GoodSetting>
+export const GoodSetting = s.lazy(() =>
+  s.snakeCase({
+    name: s.text,
+    setting: s.text,
+    unit: s.orNull(s.text),
+    vartype: s.text,
+    /** The agent had set this parameter. Otherwise its value came from an included file, or is the default. */
+    isManaged: s.named('managed', s.flag),
+  }),
+)
 
 /** For these parameters a reload accepts values with which the next start fails. */
 export const CHECKED_AT_START: readonly string[] = [

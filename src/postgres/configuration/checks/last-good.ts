@@ -3,7 +3,8 @@
 // the user changes one of these parameters.
 
 import { join } from 'node:path'
-import { isObject, type Json, parseJson } from '../../../cluster/text/json.ts'
+import { parseJson } from '../../../cluster/text/json.ts'
+import * as s from '../../../cluster/text/schema.ts'
 import type { PendingRestart } from '../../../ports/postgres-settings.ts'
 import type { SqlRow } from '../../connection/sql.ts'
 import type { SqlSessions } from '../../connection/sql-sessions.ts'
@@ -15,7 +16,7 @@ import { type Parameters, valueOf, withParameters } from '../wanted/parameters.t
 import { startParameters } from './binary-facts.ts'
 import {
   CHECKED_AT_START,
-  type GoodSetting,
+  GoodSetting,
   isUnchanged,
   mayFallBack,
   planFallback,
@@ -24,6 +25,9 @@ import {
 
 /** The file is in the data directory, so a new or rewound replica falls back to the values of its source. */
 const FILE = 'postgresql.parameters.accepted'
+export const SavedSettings = s.lazy(() =>
+  s.snakeCase({ startTime: s.orAbsent(s.json), good: s.named('settings', s.goodItems(GoodSetting)) }),
+)
 
 /**
  * Queries the parameters that the running server has started with. Those set by ALTER SYSTEM are left out, because a fallback could not override
@@ -149,19 +153,11 @@ export class LastGoodParameters {
   }
 
   /** A missing or damaged file has no settings. */
-  async #read(): Promise<{ readonly startTime: Json | undefined; readonly good: readonly GoodSetting[] }> {
-    const document = parseJson((await readText(this.#path).catch(() => null)) ?? '')
-    if (!isObject(document) || !Array.isArray(document['settings'])) return { startTime: undefined, good: [] }
-    return { startTime: document['start_time'], good: (document['settings'] as readonly Json[]).flatMap(readSetting) }
+  async #read(): Promise<s.Output<typeof SavedSettings>> {
+    const text = await readText(this.#path).catch(() => null)
+    return s.read(SavedSettings, parseJson(text ?? '')) ?? { good: [] }
   }
 }
 
 /** YAML's `on` arrives as `True`. */
 const shown = (value: string): string => (value === 'True' ? 'on' : value === 'False' ? 'off' : value)
-
-function readSetting(row: Json): GoodSetting[] {
-  if (!isObject(row)) return []
-  const { name, setting, unit, vartype, managed } = row
-  if (typeof name !== 'string' || typeof setting !== 'string' || typeof vartype !== 'string') return []
-  return [{ name, setting, vartype, unit: typeof unit === 'string' ? unit : null, isManaged: managed === true }]
-}
