@@ -1,45 +1,63 @@
+import * as v from 'valibot'
+import * as s from '../cluster/text/schema.ts'
+
+const text = s.line(1000, s.nonEmptyText)
+const figure = s.orNull(s.number)
+const amount = s.or(s.number, 0)
+const name = s.or(text, '')
+
 /** What a host and its PostgreSQL are busy with at one moment. */
-export interface Activity {
-  readonly host: HostActivity
-  /** `null` if the server does not answer. The state of its processes then shows why. */
-  readonly sessions: SessionList | null
-  readonly processes: ServerProcesses | null
-  readonly devices: readonly DeviceActivity[]
-  /** These errors occurred in reading /proc, so the figures from those files are missing. */
-  readonly unreadable: readonly string[]
-}
+export type Activity = s.Output<typeof Activity>
+export const Activity = s.lazy(() =>
+  s.object({
+    host: HostActivity,
+    /** `null` if the server does not answer. The state of its processes then shows why. */
+    sessions: s.orNull(SessionList),
+    processes: s.orNull(ServerProcesses),
+    devices: s.listOf(DeviceActivity),
+    /** These errors occurred in reading /proc, so the figures from those files are missing. */
+    unreadable: s.listOf(text),
+  }),
+)
 
 /** The block device of the data directory or of pg_wal. */
-export interface DeviceActivity {
-  readonly of: 'data' | 'wal'
-  /** A name such as `nvme0n1`. If the name is `null`, `reason` says why. */
-  readonly name: string | null
-  readonly rates: DeviceRates | null
-  readonly reason: string | null
-}
+export type DeviceActivity = s.Output<typeof DeviceActivity>
+export const DeviceActivity = s.lazy(() =>
+  s.object({
+    of: s.or(v.picklist(['data', 'wal']), 'data'),
+    /** A name such as `nvme0n1`. If the name is `null`, `reason` says why. */
+    name: s.orNull(text),
+    rates: s.orNull(DeviceRates),
+    reason: s.orNull(text),
+  }),
+)
 
 /** The rates cover all processes that use the device, since the previous sample. */
-export interface DeviceRates {
-  readonly readBytesPerSecond: number
-  readonly writtenBytesPerSecond: number
-  readonly requestsPerSecond: number
-  /** The mean time of a read or write, its queueing included; `null`: none has ended. */
-  readonly waitMs: number | null
-  /** The share of the time in which a request was under way. */
-  readonly utilization: number
-  /** The number of requests that are under way at the moment of the sample. */
-  readonly inFlight: number
-}
+export type DeviceRates = s.Output<typeof DeviceRates>
+export const DeviceRates = s.lazy(() =>
+  s.object({
+    readBytesPerSecond: amount,
+    writtenBytesPerSecond: amount,
+    requestsPerSecond: amount,
+    /** The mean time of a read or write, its queueing included; `null`: none has ended. */
+    waitMs: figure,
+    /** The share of the time in which a request was under way. */
+    utilization: amount,
+    /** The number of requests that are under way at the moment of the sample. */
+    inFlight: amount,
+  }),
+)
 
 /** What one process of PostgreSQL uses. Rates count since the sample before. */
-export interface BackendUse {
+export type BackendUse = Pick<Session, keyof typeof USE>
+const USE = {
   /** A fraction of one CPU. */
-  readonly cpu: number | null
+  cpu: figure,
   /** This counts the process's private memory, without the shared buffers. */
-  readonly memoryBytes: number | null
+  memoryBytes: figure,
   /** This counts reads from the disk, but not hits in the page cache. */
-  readonly readBytesPerSecond: number | null
-  readonly writtenBytesPerSecond: number | null
+  readBytesPerSecond: figure,
+  writtenBytesPerSecond: figure,
 }
 
 export const UNMEASURED: BackendUse = {
@@ -50,63 +68,80 @@ export const UNMEASURED: BackendUse = {
 }
 
 /** A process of PostgreSQL that is connected to no database. */
-export interface BackgroundProcess extends BackendUse {
-  readonly pid: number
-  /** `checkpointer`, `walsender`, … */
-  readonly type: string
-}
+export type BackgroundProcess = s.Output<typeof BackgroundProcess>
+export const BackgroundProcess = s.lazy(() =>
+  s.object({
+    pid: s.number,
+    /** `checkpointer`, `walsender`, … */
+    type: name,
+    ...USE,
+  }),
+)
 
 /** The host's load and memory. A share is a fraction (0 to 1) of all processors together, and sizes are in bytes. */
-export interface HostActivity {
-  readonly processors: number
-  /**
-   * The shares of time spent working, waiting for the disk (iowait) and taken by the hypervisor (steal), since the previous sample. `null` if there
-   * was no sample in the last seconds.
-   */
-  readonly busy: { readonly work: number; readonly disk: number; readonly stolen: number } | null
-  /** The load averages over 1, 5 and 15 minutes. */
-  readonly load: readonly number[]
-  readonly memory: { readonly freeBytes: number; readonly totalBytes: number } | null
-  /**
-   * Pressure stall information (PSI): the share of the last 10 seconds in which some process waited for the resource. `null` if the kernel
-   * does not report it.
-   */
-  readonly stalled: { readonly cpu: number; readonly disk: number; readonly memory: number } | null
-}
+export type HostActivity = s.Output<typeof HostActivity>
+export const HostActivity = s.lazy(() =>
+  s.object({
+    processors: s.or(s.number, 1),
+    /**
+     * The shares of time spent working, waiting for the disk (iowait) and taken by the hypervisor (steal), since the previous sample. `null` if there
+     * was no sample in the last seconds.
+     */
+    busy: s.orNull(s.object({ work: s.number, disk: amount, stolen: amount })),
+    /** The load averages over 1, 5 and 15 minutes. */
+    load: s.listOf(s.number),
+    memory: s.orNull(s.object({ freeBytes: amount, totalBytes: s.number })),
+    /**
+     * Pressure stall information (PSI): the share of the last 10 seconds in which some process waited for the resource. `null` if the kernel
+     * does not report it.
+     */
+    stalled: s.orNull(s.object({ cpu: s.number, disk: amount, memory: amount })),
+  }),
+)
 
-export interface ServerProcesses {
-  readonly all: number
-  /** These processes are in uninterruptible sleep (state D): they wait for the disk, and no signal can end them. */
-  readonly inDiskWait: number
-}
+export type ServerProcesses = s.Output<typeof ServerProcesses>
+export const ServerProcesses = s.lazy(() =>
+  s.object({
+    all: s.number,
+    /** These processes are in uninterruptible sleep (state D): they wait for the disk, and no signal can end them. */
+    inDiskWait: amount,
+  }),
+)
 
-export interface SessionList {
-  readonly connections: number
-  readonly connectionsMax: number
-  readonly active: number
-  /** Sessions in a transaction come first, the longest at the top. A long list is truncated. */
-  readonly sessions: readonly Session[]
-  readonly background: readonly BackgroundProcess[]
-}
+export type SessionList = s.Output<typeof SessionList>
+export const SessionList = s.lazy(() =>
+  s.object({
+    connections: amount,
+    connectionsMax: amount,
+    active: amount,
+    /** Sessions in a transaction come first, the longest at the top. A long list is truncated. */
+    sessions: s.atMost(1000, s.listOf(Session)),
+    background: s.atMost(1000, s.listOf(BackgroundProcess)),
+  }),
+)
 
 /** A session of `pg_stat_activity` with a database. */
-export interface Session extends BackendUse {
-  readonly pid: number
-  readonly database: string
-  readonly user: string
-  readonly application: string
-  /** The client's address, which is empty for a Unix socket. */
-  readonly client: string
-  /** `active`, `idle in transaction`, … */
-  readonly state: string
-  /** The session has been in its state for this long. */
-  readonly forMs: number
-  /** The age of the session's transaction, or `null` outside a transaction. */
-  readonly transactionMs: number | null
-  /** The wait event, such as `Lock: transactionid`, or `null` if the session is not waiting. */
-  readonly waitsFor: string | null
-  /** These processes hold the lock that the session waits for, or are ahead of it in the lock's queue. */
-  readonly blockedBy: readonly number[]
-  /** The beginning of the current or last query, with passwords masked. `null` if the caller may not see queries. */
-  readonly query: string | null
-}
+export type Session = s.Output<typeof Session>
+export const Session = s.lazy(() =>
+  s.object({
+    pid: s.number,
+    database: name,
+    user: name,
+    application: name,
+    /** The client's address, which is empty for a Unix socket. */
+    client: name,
+    /** `active`, `idle in transaction`, … */
+    state: name,
+    /** The session has been in its state for this long. */
+    forMs: amount,
+    /** The age of the session's transaction, or `null` outside a transaction. */
+    transactionMs: figure,
+    /** The wait event, such as `Lock: transactionid`, or `null` if the session is not waiting. */
+    waitsFor: s.orNull(text),
+    /** These processes hold the lock that the session waits for, or are ahead of it in the lock's queue. */
+    blockedBy: s.listOf(s.number),
+    /** The beginning of the current or last query, with passwords masked. `null` if the caller may not see queries. */
+    query: s.orNull(text),
+    ...USE,
+  }),
+)

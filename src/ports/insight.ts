@@ -2,6 +2,8 @@
  * The port through which the REST server gets the diagnostic facts for the dashboard, `status` and `doctor`: disks, lost members, the Raft group, the
  * forecast of an election, and requests to other members.
  */
+
+import * as v from 'valibot'
 import type { Distance } from '../cluster/distance.ts'
 import type { FastFailoverState } from '../cluster/keys/peer-lease.ts'
 import type { ClusterView } from '../cluster/keys/view.ts'
@@ -10,6 +12,7 @@ import type { MemberProblem } from '../cluster/reports/member-problem.ts'
 import type { RehearsedLogin } from '../cluster/reports/rehearsal.ts'
 import type { RunningWork } from '../cluster/reports/work-progress.ts'
 import type { AskedServer } from '../cluster/store-servers.ts'
+import * as s from '../cluster/text/schema.ts'
 import type { Activity } from './activity.ts'
 import type { Checkup } from './checkup.ts'
 import type { Budget } from './clock.ts'
@@ -97,21 +100,27 @@ export interface UnreachedPort {
   readonly port: 'rest' | 'postgres'
 }
 
-export interface MemberLag {
-  readonly member: string
-  /** The member had yet to replay this much WAL. */
-  readonly bytes: number
-}
+export type MemberLag = s.Output<typeof MemberLag>
+export const MemberLag = s.lazy(() =>
+  s.object({
+    member: s.line(1000, s.nonEmptyText),
+    /** The member had yet to replay this much WAL. */
+    bytes: s.number,
+  }),
+)
 
 /** What one member measured over the `ms` milliseconds before `at` (milliseconds since 1970). */
-export interface WalSample {
-  readonly at: number
-  readonly ms: number
-  /** A primary counts the WAL that it wrote, and a replica the WAL that it received. */
-  readonly walBytes: number
-  readonly isPrimary: boolean
-  readonly lag: readonly MemberLag[]
-}
+export type WalSample = s.Output<typeof WalSample>
+export const WalSample = s.lazy(() =>
+  s.object({
+    at: s.number,
+    ms: v.pipe(s.number, v.gtValue(0)),
+    /** A primary counts the WAL that it wrote, and a replica the WAL that it received. */
+    walBytes: s.number,
+    isPrimary: s.flag,
+    lag: s.listOf(MemberLag),
+  }),
+)
 
 /** The diagnostic queries that a running agent answers, beyond its own member status. These calls leave no journal entry. */
 export interface Insight extends Distance {

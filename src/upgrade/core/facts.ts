@@ -26,7 +26,7 @@ export const TableWithoutKey = s.lazy(() =>
 
 /** A list of names that may be cut short, with its full count. */
 export type CountedNames = s.Output<typeof CountedNames>
-export const CountedNames = s.lazy(() => s.object({ count: s.number, names: s.atMost(NAMES_MAX, s.goodItems(s.text)) }))
+export const CountedNames = s.lazy(() => s.object({ count: number, names: s.atMost(NAMES_MAX, s.listOf(text)) }))
 
 export const namesOrNone = s.or(CountedNames, { count: 0, names: [] })
 
