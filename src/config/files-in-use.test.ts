@@ -198,6 +198,12 @@ const CASES: readonly Case[] = [
     told: [/^warning: \/p\.yml:2: scope: has a slash/],
   },
   {
+    title: 'a comma in the name of the member',
+    change: ['\nname: ', '\nname: b, '],
+    exitCode: 0,
+    told: [/^warning: \/p\.yml:\d+: name: has a comma/],
+  },
+  {
     title: 'both an error and warnings',
     change: section('tll: 5\nscope: [x]\n'),
     exitCode: 1,

@@ -13,7 +13,13 @@ const POSTGRESQL_PORT = '5432'
  * shows a value that may be secret.
  */
 export function likelyMistakes(document: JsonObject): Finding[] {
-  return [...placeholders(document, []), ...slashInScope(document), ...missingPort(document), ...accessRules(document)]
+  return [
+    ...placeholders(document, []),
+    ...slashInScope(document),
+    ...commaInName(document),
+    ...missingPort(document),
+    ...accessRules(document),
+  ]
 }
 
 function warning(path: readonly string[], message: string): Finding {
@@ -30,6 +36,16 @@ function placeholders(value: Json, path: readonly string[]): Finding[] {
 function slashInScope({ scope }: JsonObject): Finding[] {
   if (typeof scope !== 'string' || !scope.includes('/')) return []
   return [warning(['scope'], 'has a slash, which separates the keys in the DCS: choose a name without it')]
+}
+
+function commaInName({ name }: JsonObject): Finding[] {
+  if (typeof name !== 'string' || !name.includes(',')) return []
+  return [
+    warning(
+      ['name'],
+      'has a comma, which separates the names in the sync key, so this member cannot take over in a synchronous mode: choose a name without it',
+    ),
+  ]
 }
 
 function missingPort({ postgresql }: JsonObject): Finding[] {

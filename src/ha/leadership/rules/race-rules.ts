@@ -255,7 +255,11 @@ export const synchronousStandby: Rule<Pick<RaceFacts, 'view' | 'settings' | 'nam
   prevents: 'Synchronously acknowledged commits are lost: they are on the synchronous standbys alone.',
   judge: ({ view, settings, name }) =>
     isSyncActive({ view, settings }) && !isSyncMember(view.sync, name)
-      ? standBack('it is no synchronous standby')
+      ? standBack(
+          name.includes(',')
+            ? 'the sync key cannot list it, because its name has a comma'
+            : 'it is no synchronous standby',
+        )
       : null,
 }
 

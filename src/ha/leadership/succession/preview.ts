@@ -203,7 +203,8 @@ function prospectOfLoser(
 ): ElectionProspect {
   const withVerdict = (verdict: MemberVerdict): ElectionProspect => ({ member: peer.name, verdict })
   const rule = objection?.rule
-  if (rule === synchronousStandby.name) return withVerdict('not-synchronous')
+  if (rule === synchronousStandby.name)
+    return { ...withVerdict('not-synchronous'), ...(peer.name.includes(',') && { because: objection?.because ?? '' }) }
   if (rule === knownPosition.name) return withVerdict('unreachable')
   if (peer.kind === 'unreachable')
     return withVerdict(OWN_RULES.some(({ name }) => name === rule) ? 'not-allowed' : 'unreachable')
