@@ -1,4 +1,5 @@
-import { readdir, readFile, stat } from 'node:fs/promises'
+import { readdir, stat } from 'node:fs/promises'
+import { readAtMost, TooLargeError } from '../files/read.ts'
 
 /** The file system as far as reading configuration needs it. */
 export interface ConfigFiles {
@@ -31,7 +32,7 @@ export const realFiles: ConfigFiles = {
   },
   async read(path) {
     // Invalid UTF-8 is an error, because decoding would replace characters, even in a password.
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(await readFile(path))
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(await readAtMost(path))
   },
 }
 
@@ -40,6 +41,6 @@ export function whyUnreadable(error: unknown): string {
   if (code === 'EACCES') return 'permission denied'
   if (code === 'ENOENT') return 'no such file'
   if (code === 'ERR_ENCODING_INVALID_ENCODED_DATA') return 'is not UTF-8'
-  if (code === 'ERR_FS_FILE_TOO_LARGE' || code === 'ERR_STRING_TOO_LONG') return 'is too large'
+  if (error instanceof TooLargeError) return error.reason
   return `cannot be read: ${code ?? 'unknown error'}`
 }

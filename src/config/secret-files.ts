@@ -1,8 +1,10 @@
 /* Replaces keys such as `password_file` by the secrets that their files hold, so that the readers of a configuration know only `password`. */
+
 import { constants } from 'node:fs'
 import { open, stat } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
 import type { Json, JsonObject } from '../cluster/text/json.ts'
+import { readAtMost } from '../files/read.ts'
 import { at, textAt } from './document-path.ts'
 import { whyUnreadable } from './files.ts'
 import { SECRET_PATHS } from './keys/all.ts'
@@ -108,18 +110,16 @@ function readBefore(deadline: number, file: string, read: (file: string) => Prom
   })
 }
 
-/** Reads one byte more than a secret may have. It follows symbolic links, because Kubernetes replaces a mounted Secret by changing one. */
+/** This follows symbolic links, because Kubernetes replaces a mounted Secret by changing one. */
 async function readLimited(file: string): Promise<Buffer> {
   // This is asked first, because merely opening a device can have an effect.
   if (!(await stat(file)).isFile()) throw new UnusableSecretError('is not a regular file')
   const handle = await open(file, constants.O_RDONLY | constants.O_NONBLOCK)
-  return Buffer.concat(await handle.createReadStream({ end: BYTES_MAX }).toArray())
+  return readAtMost(handle.createReadStream(), BYTES_MAX)
 }
 
 /** A byte order mark and the line ends after the secret are dropped. Spaces belong to it. */
 function secretIn(bytes: Buffer): string {
-  if (bytes.length > BYTES_MAX)
-    throw new UnusableSecretError(`is larger than ${BYTES_MAX} bytes: expected only the secret`)
   const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
   if (text.trim() === '') throw new UnusableSecretError('is empty')
   const [secret = '', ...rest] = text.split(/[\r\n]/)

@@ -1,5 +1,5 @@
-import { readFile } from 'node:fs/promises'
 import { isObject, type Json, type JsonObject, parseJson } from '../cluster/text/json.ts'
+import { readAtMost, TooLargeError } from '../files/read.ts'
 import { adoptionReport } from './core/adoption/report.ts'
 import { listAt, mapAt, textAt } from './core/fields.ts'
 import { parseSettings } from './core/settings.ts'
@@ -18,7 +18,7 @@ export async function checkAdoption(settingsFile: string | undefined): Promise<n
     process.stderr.write(`matriarch operator check: ${message}\n`)
     return USAGE_ERROR
   }
-  const document = settingsFile === undefined ? {} : yamlValue(await readFile(settingsFile, 'utf8'))
+  const document = settingsFile === undefined ? {} : yamlValue(String(await readAtMost(settingsFile)))
   if (!isObject(document)) return refuse(`${settingsFile}: expected one YAML or JSON mapping`)
   const input = process.stdin.isTTY ? '' : await readInput()
   const parsed = parseJson(input) ?? yamlValue(input)
@@ -40,10 +40,10 @@ function settingsIn(document: JsonObject): JsonObject {
 }
 
 async function readInput(): Promise<string> {
-  let text = ''
-  for await (const chunk of process.stdin.setEncoding('utf8')) {
-    text += String(chunk)
-    if (text.length > INPUT_MAX) throw new Error('standard input exceeds 256 MB: check one namespace at a time')
-  }
-  return text
+  const bytes = await readAtMost(process.stdin, INPUT_MAX).catch((error: unknown) => {
+    throw error instanceof TooLargeError
+      ? new Error(`standard input ${error.reason}: check one namespace at a time`)
+      : error
+  })
+  return String(bytes)
 }

@@ -2,7 +2,7 @@
  * Parses and validates the YAML file of `matriarch router`, which names the members of each cluster and the PgBouncers and HAProxy that are to follow
  * its primary.
  */
-import { readFile } from 'node:fs/promises'
+
 import { hostname } from 'node:os'
 import { ROUTER_LOGIN } from '../cluster/connections/router-login.ts'
 import { isRouterName } from '../cluster/reports/routing.ts'
@@ -15,6 +15,7 @@ import { type Finding, Section } from '../config/sections/section.ts'
 import { EARLY_LOG, logConfig } from '../config/sections/section-log.ts'
 import type { LogConfig } from '../config/types.ts'
 import { parseYaml } from '../config/yaml/yaml.ts'
+import { readAtMost, TooLargeError } from '../files/read.ts'
 import type { TlsClientFiles } from '../http/tls.ts'
 import type { Purpose } from './core/sessions.ts'
 import type { HaproxyConfig } from './haproxy/haproxy.ts'
@@ -71,7 +72,7 @@ const SECRETS = [
 /** Reads the configuration of `matriarch router`, and the files of its secrets. */
 export async function loadRouterConfiguration(path: string): Promise<RouterConfiguration> {
   try {
-    const written = parseDocument(await readFile(path, 'utf8'))
+    const written = parseDocument(String(await readAtMost(path)))
     if (typeof written === 'string') return { kind: 'problems', problems: [written] }
     const scopes = Object.keys(sectionOf(written, 'clusters'))
     const paths = scopes.flatMap((scope) => SECRETS.map((secret) => ['clusters', scope, ...secret]))
@@ -79,7 +80,7 @@ export async function loadRouterConfiguration(path: string): Promise<RouterConfi
     const problems = findings.filter(({ severity }) => severity === 'fatal').map(printFinding)
     return problems.length > 0 ? { kind: 'problems', problems } : toConfiguration(document, [...findings])
   } catch (error) {
-    return { kind: 'problems', problems: [errorText(error)] }
+    return { kind: 'problems', problems: [error instanceof TooLargeError ? error.reason : errorText(error)] }
   }
 }
 

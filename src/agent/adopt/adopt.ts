@@ -12,7 +12,7 @@ import { readEnvironment } from '../../config/environment.ts'
 import { printGenerated } from '../../config/generated.ts'
 import { mergePatch } from '../../config/merge.ts'
 import { parseYaml } from '../../config/yaml/yaml.ts'
-import { readTextIfExists } from '../../files/read.ts'
+import { readAtMost, readTextIfExists } from '../../files/read.ts'
 import type { SqlConnection } from '../../postgres/connection/sql.ts'
 import { inspectDataDirectory } from '../../postgres/files.ts'
 import { ownAddresses } from '../../system/own-addresses.ts'
@@ -165,7 +165,7 @@ function throwIfRefused(reason: string | null): void {
 }
 
 async function readDocument(path: string): Promise<JsonObject | null> {
-  const text = await readTextIfExists(path)
+  const text = await readTextIfExists(path, readAtMost)
   if (text === null) return null
   const parsed = parseYaml(text)
   if (parsed.kind === 'error') throw new Error(`${path}: ${parsed.message}`)

@@ -10,6 +10,7 @@ import { withSecrets } from '../../config/secret-files.ts'
 import { isWitness } from '../../config/sections/section-store.ts'
 import { certificatesIn } from '../../config/tls/certificates.ts'
 import { parseYaml } from '../../config/yaml/yaml.ts'
+import { readAtMost } from '../../files/read.ts'
 import { readAuthorities } from '../../system/host-certificates.ts'
 import { TLS_FILES } from '../../system/host-files.ts'
 
@@ -45,11 +46,10 @@ const FILE = 'patroni.yml'
 export async function readFirstCluster(directory: string, configDir: string, ca: string): Promise<FirstCluster> {
   if (!existsSync(join(directory, TLS_FILES.ca)))
     throw new Error(`--standby-of ${directory}: expected the directory that matriarch init wrote, with ${TLS_FILES.ca}`)
-  const initFiles = readdirSync(directory)
-    .sort()
-    .flatMap((name) => memberIn(join(directory, name)))
+  const folders = readdirSync(directory).sort()
+  const initFiles = (await Promise.all(folders.map((name) => memberIn(join(directory, name))))).flat()
   const [first] = initFiles.filter(({ file }) => !isWitness(file))
-  const local = memberIn(configDir).find(
+  const local = (await memberIn(configDir)).find(
     ({ file }) => !isWitness(file) && (!first || file['scope'] === first.file['scope']),
   )
   const member = local ?? first
@@ -71,13 +71,13 @@ export async function readFirstCluster(directory: string, configDir: string, ca:
 }
 
 /** Reads the directory's patroni.yml. The list is empty if there is none. */
-function memberIn(directory: string): readonly MemberFile[] {
+async function memberIn(directory: string): Promise<readonly MemberFile[]> {
   const path = join(directory, FILE)
   if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) return []
   // Unlike `existsSync`, this throws if access is denied, so that the outdated files from `init` are never used in place of a member's unreadable
   // ones.
   if (!statSync(path, { throwIfNoEntry: false })) return []
-  const parsed = parseYaml(readFileSync(path, 'utf8'))
+  const parsed = parseYaml(String(await readAtMost(path)))
   if (parsed.kind === 'error')
     throw new Error(`${path} is not valid YAML in line ${parsed.line ?? 1}: ${parsed.message}`)
   if (!isObject(parsed.value)) throw new Error(`${path}: expected a mapping`)

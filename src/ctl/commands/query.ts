@@ -60,9 +60,14 @@ export default defineCommand({
   },
 })
 
+/** Node.js holds no text that is much longer. */
+const SQL_BYTES_MAX = 500 * 2 ** 20
+
 async function readSql(session: Session, path: string): Promise<string> {
   try {
-    return path === '-' ? await session.terminal.readAll() : await session.tools.readFile(path)
+    return path === '-'
+      ? await session.terminal.readAll(SQL_BYTES_MAX)
+      : await session.tools.readFile(path, SQL_BYTES_MAX)
   } catch (error) {
     throw new UsageError(`Invalid value for ${optionLabel(FILE)}: ${messageOf(error)}`)
   }

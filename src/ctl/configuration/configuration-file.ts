@@ -1,4 +1,5 @@
 import type { ConfigFiles } from '../../config/files.ts'
+import { TooLargeError } from '../../files/read.ts'
 import { CtlError } from '../errors.ts'
 
 /** The usual paths of an agent's configuration file, which has all that this tool needs. */
@@ -29,13 +30,10 @@ export async function findAgentFile(files: ConfigFiles, program: string): Promis
   for (const path of AGENT_FILES) {
     const kind = await files.kind(path).catch(() => 'missing' as const)
     if (kind !== 'file') continue
-    try {
-      await files.read(path)
-    } catch {
+    if (!(await isReadable(path, files)))
       throw new CtlError(
         `${path} is there, but you may not read it: run this as the user of the agent (sudo -u postgres ${program} ...), or name another file with -c`,
       )
-    }
     return path
   }
   return null
@@ -46,7 +44,8 @@ export async function isReadable(path: string, files: ConfigFiles): Promise<bool
     const kind = await files.kind(path)
     if (kind === 'file') await files.read(path)
     return kind === 'file' || kind === 'directory'
-  } catch {
-    return false
+  } catch (error) {
+    // Loading the file then names the limit.
+    return error instanceof TooLargeError
   }
 }

@@ -1,6 +1,7 @@
 import { openSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { ReadStream } from 'node:tty'
+import { readAtMost } from '../../files/read.ts'
 import { CLEAR, withoutControlCharacters } from '../../terminal/visible.ts'
 import type { Terminal } from './terminal.ts'
 
@@ -43,12 +44,7 @@ export function processTerminal(streams: Streams, onInterrupt: () => void): Term
       piped ??= new PipedLines(input)
       return piped.next()
     },
-    readAll: async () => {
-      let text = ''
-      input.setEncoding('utf8')
-      for await (const chunk of input) text += String(chunk)
-      return text
-    },
+    readAll: async (maxBytes) => String(await readAtMost(input, maxBytes)),
   }
 }
 

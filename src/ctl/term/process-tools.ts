@@ -4,9 +4,10 @@
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { accessSync, constants, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { readFile, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { constants as system, tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
+import { readAtMost, TooLargeError } from '../../files/read.ts'
 import { serveLocally } from '../../http/local-server.ts'
 import { CtlError } from '../errors.ts'
 import type { Tools } from './tools.ts'
@@ -49,9 +50,9 @@ export function processTools(env: NodeJS.ProcessEnv): ProcessTools {
   return {
     env: variable,
     which,
-    readFile: async (path) => {
+    readFile: async (path, maxBytes) => {
       try {
-        return await readFile(path, 'utf8')
+        return String(await readAtMost(path, maxBytes))
       } catch (error) {
         throw new CtlError(`Can not read ${path}: ${reasonOf(error)}`)
       }
@@ -120,6 +121,7 @@ function reasonOf(error: unknown): string {
   const { code } = error as NodeJS.ErrnoException
   if (code === 'ENOENT') return 'no such file'
   if (code === 'EACCES') return 'permission denied'
+  if (error instanceof TooLargeError) return `it ${error.reason}`
   if (code === 'EISDIR') return 'it is a directory'
   return code ?? 'unknown error'
 }

@@ -16,5 +16,5 @@ export interface Terminal {
   /** As `readLine`, without showing what is typed. */
   readSecret(question: string): Promise<string | null>
   /** Reads the rest of standard input. */
-  readAll(): Promise<string>
+  readAll(maxBytes?: number): Promise<string>
 }

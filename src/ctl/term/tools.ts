@@ -1,8 +1,8 @@
 import type { LocalService } from '../../http/local-server.ts'
 /** Files and programs on the user's machine. */
 export interface Tools {
-  /** @throws {CtlError} where the file cannot be read */
-  readFile(path: string): Promise<string>
+  /** @throws {CtlError} where the file cannot be read, or is larger than `maxBytes`, by default 2 MiB */
+  readFile(path: string, maxBytes?: number): Promise<string>
   /** @throws {CtlError} where the file cannot be written */
   writeFile(path: string, text: string): Promise<void>
   /** The value of an environment variable; an empty one counts as unset. */

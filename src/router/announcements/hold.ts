@@ -1,8 +1,8 @@
-import { readFile } from 'node:fs/promises'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { later } from '../../cluster/time.ts'
 import { readSecrets } from '../../config/secret-files.ts'
 import { parseYaml } from '../../config/yaml/yaml.ts'
+import { readAtMost } from '../../files/read.ts'
 import { createHttpClient } from '../../http/client.ts'
 import { loadTls } from '../../http/tls.ts'
 import type { Clock } from '../../ports/clock.ts'
@@ -20,7 +20,7 @@ export async function holdClients(
   routers: readonly string[],
   { clock, say }: { readonly clock: Clock; readonly say: (line: string) => void },
 ): Promise<void> {
-  const parsed = parseYaml(await readFile(file, 'utf8').catch(() => ''))
+  const parsed = parseYaml(await readAtMost(file).then(String, () => ''))
   const document = parsed.kind !== 'error' && isObject(parsed.value) ? parsed.value : {}
   const scope = process.env['PATRONI_SCOPE'] ?? document['scope']
   const member = process.env['PATRONI_NAME'] ?? document['name']
