@@ -30,6 +30,7 @@ import { backupReport, type RequestedWork } from './core/report.ts'
 import type { Backup, BackupType, Repository } from './core/repository.ts'
 import { soundBackups } from './core/sound.ts'
 import { pgBackRestNeeded } from './core/tool-versions.ts'
+import { withoutEarlyArrivals } from './core/wal-archive.ts'
 import { type ReplayGoal, replayGoal } from './core/window.ts'
 import { type Claimant, withInherited } from './core/writers.ts'
 import type { StorageKeeper } from './storage/keeper.ts'
@@ -53,6 +54,8 @@ export interface BackupFacts {
   readonly major: string
   /** It is `null` if this server does not archive. */
   readonly archiving: Archiving | null
+  /** The oldest segment that the leader has not archived, as it has last published. */
+  readonly unarchived?: string | undefined
   /** The timeline of the cluster, or `null` if it is unknown. */
   readonly timeline: Timeline | null
   /** How far this server has replayed, or `null` on the primary. */
@@ -461,10 +464,10 @@ export class BackupScheduler implements BackupApi {
       this.#failure = { work: 'test', atMs: clock.wallMs(), reason }
       return { reason, retryAt: later(clock.now(), pauseMs) }
     }
-    const { source, timeline, replayedLsn } = this.#parts.facts()
+    const { source, timeline, replayedLsn, unarchived } = this.#parts.facts()
     const archive = await reader.read(tool, repository, timeline, signal)
     if (typeof archive === 'string') return trouble(`no test restore was made: ${archive}`, UNREADABLE_PAUSE_MS)
-    const goal = replayGoal(archive, backup, { timeline, replayedLsn })
+    const goal = replayGoal(withoutEarlyArrivals(archive, unarchived), backup, { timeline, replayedLsn })
     if ('obstacle' in goal) {
       // If the archive allows no restore test, only a test that a user requested reports that. A scheduled test is skipped silently, because the
       // leader reports a lasting gap in the archive and makes a new backup, which is then tested.
@@ -493,11 +496,11 @@ export class BackupScheduler implements BackupApi {
     const found = await this.#readRepository(tool, facts, signal)
     if (!found && !signal.aborted && facts.leads) this.#forgetWindow(this.#failure?.reason ?? null)
     if (!found) return null
-    const { leads, timeline, archiving, binDir, source } = this.#parts.facts()
+    const { leads, timeline, archiving, unarchived, binDir, source } = this.#parts.facts()
     if (leads && withWal) {
       await this.#archiveMissingHistories(tool, found, signal)
       const present = { timeline, isArchiving: archiving?.state === 'working', binDir, dataDir: source.dataDir }
-      await this.#windowWatch.refresh(tool, found, present, signal)
+      await this.#windowWatch.refresh(tool, found, { ...present, unarchived }, signal)
       const text = this.#windowWatch.problem
       // `unknown` is the reason why the recovery window could not be found. Only a known window raises or clears the problem.
       if (this.#windowWatch.window?.unknown === null && problems.report('archive_gap', text)) log.error(String(text))

@@ -5,6 +5,7 @@ import type { ArchiveReader, ReadingHost, ReadingTool } from './archive-reader.t
 import type { WalVerdict } from './core/due.ts'
 import type { Repository } from './core/repository.ts'
 import { soundBackups } from './core/sound.ts'
+import { withoutEarlyArrivals } from './core/wal-archive.ts'
 import { type PrimaryArchiveState, reachesEnd, recoveryWindow, type Span, spansOf } from './core/window.ts'
 
 /**
@@ -81,7 +82,7 @@ export class WindowWatch {
   async refresh(
     tool: ReadingTool,
     repository: Repository,
-    facts: PrimaryArchiveState & ReadingHost,
+    facts: PrimaryArchiveState & ReadingHost & { readonly unarchived?: string | undefined },
     signal: AbortSignal,
   ): Promise<void> {
     const { backups } = repository
@@ -102,7 +103,7 @@ export class WindowWatch {
     if (signal.aborted) return
     if (typeof archive === 'string') return this.forget(archive)
     const tookMs = elapsedMs(began, this.#clock.now())
-    const spans = spansOf(archive, backups, facts)
+    const spans = spansOf(withoutEarlyArrivals(archive, facts.unarchived), backups, facts)
     // A span ends at the time of its last commit. That is not read for a span that still grows (`open`), or after which retention has deleted the WAL
     // (`expired`).
     const commits = new Map<Span, number>()

@@ -228,6 +228,23 @@ test('if the image lacks WAL-G, the WAL-G variables configure pgBackRest, and a 
   )
 })
 
+test('the image archives asynchronously with a spool in the data directory, unless the user sets those options', () => {
+  const archiving = (env: Environment, processors: number): string | undefined =>
+    /\[global:archive-push\]\n(.*?)\n\n/s
+      .exec(
+        made({ PGBACKREST_REPO1_PATH: '/backups', ...env }, { processors }).files.get('/run/pgbackrest.conf') ?? '',
+      )?.[1]
+      ?.replaceAll('\n', ' ')
+  assert.match(
+    archiving({}, 2) ?? '',
+    /^archive-async=y process-max=4 spool-path=\S+\/base\/pgsql_tmp\/pgsql_tmp\S+ lock-path=\/run\//,
+  )
+  assert.match(archiving({}, 1) ?? '', /process-max=2 /)
+  assert.match(archiving({}, 64) ?? '', /process-max=4 /)
+  const own = { PGBACKREST_ARCHIVE_ASYNC: 'n', PGBACKREST_PROCESS_MAX: '1', PGBACKREST_SPOOL_PATH: '/spool' }
+  assert.equal(archiving(own, 2), 'lock-path=/run/pgbackrest/archive-push')
+})
+
 test('plain HTTP, EKS Pod Identity and Azure managed identities are used from pgBackRest 2.58 on, and refused before', () => {
   const options = (env: Environment, pgBackRestMinor = 58): string =>
     made(env, { pgBackRestMinor }).files.get('/run/pgbackrest.conf') ?? ''

@@ -58,6 +58,7 @@ export function backupScheduler({ ha, config, server, log, runTask }: Parts): Ba
         ),
         major: String(Math.floor(serverVersion / 10000)),
         archiving: memory.report.archive?.now ?? null,
+        unarchived: view?.status.leader?.unarchived,
         timeline: seen?.timeline || (view && leaderMember(view)?.data.timeline) || null,
         replayedLsn: seen?.inRecovery ? seen.replayedLsn : null,
         binDir: postgresql.binDir,

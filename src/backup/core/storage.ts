@@ -4,6 +4,7 @@
  */
 import type { BackupPlan, Retention } from '../../cluster/settings/backup-plan.ts'
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { ARCHIVE_PUSH_SECTION } from './archive-push.ts'
 
 /** Where `backups --setup` keeps the backups, and the secrets that open that place. None of this is ever written into the DCS. */
 export type Storage = {
@@ -111,6 +112,8 @@ export interface HostSettings {
   /** It is `null` for pgBackRest's default. */
   readonly lockDir: string | null
   readonly retention: Retention | null
+  /** The options of archiving. A file that only serves to read the repository has none. */
+  readonly archivePush?: Readonly<Record<string, string>>
 }
 
 /** pgBackRest's configuration file. */
@@ -128,8 +131,18 @@ export function configText(storage: Storage, host: HostSettings): string {
     'log-level-file': 'off',
     ...(host.lockDir !== null && { 'lock-path': host.lockDir }),
   }
-  const lines = Object.entries(options).map(([name, value]) => `${name}=${value}\n`)
-  return `${HEADER}${wrapped(JSON.stringify(storage))}\n[global]\n${lines.join('')}\n[${host.stanza}]\npg1-path=${host.dataDir}\n`
+  const sections = [
+    sectionText('global', options),
+    ...(host.archivePush ? [sectionText(ARCHIVE_PUSH_SECTION, host.archivePush)] : []),
+    sectionText(host.stanza, { 'pg1-path': host.dataDir }),
+  ]
+  return `${HEADER}${wrapped(JSON.stringify(storage))}\n${sections.join('\n')}`
+}
+
+/** One section of pgBackRest's configuration file. */
+export function sectionText(name: string, options: Readonly<Record<string, string | number>>): string {
+  const lines = Object.entries(options).map(([option, value]) => `${option}=${value}\n`)
+  return `[${name}]\n${lines.join('')}`
 }
 
 /** Splits the JSON over several comment lines if it is too long for one. */

@@ -95,3 +95,18 @@ export function segmentBytesOf(backups: readonly Backup[]): number | null {
     starts.every(({ segment, lsn }) => segmentNumber(segment, bytes) === Math.floor(lsn / bytes))
   return starts.length === 0 ? null : (SEGMENT_SIZES.find(fits) ?? null)
 }
+
+/**
+ * Leaves out the segments that have overtaken one which the primary has yet to archive. Parallel archiving makes such holes, which are no gaps.
+ * @param unarchived the oldest segment that the primary had not archived before the listing began, if that is known
+ */
+export function withoutEarlyArrivals(archive: WalArchive, unarchived: string | undefined): WalArchive {
+  const number = segmentNumber(unarchived, archive.segmentBytes)
+  const timeline = parseTimeline(Number.parseInt(unarchived?.slice(0, 8) ?? '', 16))
+  if (number === null || timeline === null) return archive
+  const runs = new Map(archive.runs)
+  const inOrder = runs.get(timeline)?.filter(({ first }) => first <= number) ?? []
+  if (inOrder.length > 0) runs.set(timeline, inOrder)
+  else runs.delete(timeline)
+  return { ...archive, runs }
+}

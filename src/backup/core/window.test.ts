@@ -6,7 +6,7 @@ import { parseWindow, windowDocument, windowLines } from '../../cluster/wal/reco
 import { timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { segmentName } from '../../cluster/wal/wal-segment.ts'
 import type { Backup } from './repository.ts'
-import { ArchiveListing, segmentBytesOf, type WalArchive } from './wal-archive.ts'
+import { ArchiveListing, segmentBytesOf, type WalArchive, withoutEarlyArrivals } from './wal-archive.ts'
 import { type PrimaryArchiveState, reachesEnd, recoveryWindow, replayGoal, spansOf } from './window.ts'
 
 const MB16 = 16 * 2 ** 20
@@ -193,4 +193,16 @@ test('WAL and history files are recognized when their names end in a dot, as WAL
   listing.add({ name: '00000002.history.', bytes: 41, archivedMs: 9 })
   assert.deepEqual([...listing.runs], [[1, [{ first: 7, last: 7, archivedMs: 7 }]]])
   assert.deepEqual(listing.historyFiles, ['00000002.history. 9'])
+})
+
+test('a segment that parallel archiving has overtaken is no gap while the primary still has to archive it', () => {
+  const wal = archive([
+    [1, 1, 9],
+    [1, 11, 12],
+  ])
+  const seenWith = (unarchived?: string): readonly string[] =>
+    spans(withoutEarlyArrivals(wal, unarchived), [backup(1, 2)])
+  for (const oldest of [8, 10]) assert.deepEqual(seenWith(name(1, oldest)), ['b2..9 open'])
+  for (const oldest of [name(1, 11), name(1, 13), name(2, 1), undefined])
+    assert.deepEqual(seenWith(oldest), ['b2..9 gap'])
 })

@@ -3,9 +3,11 @@
 import { createHash } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
+import { availableParallelism } from 'node:os'
 import { dirname, join } from 'node:path'
 import { putFile } from '../../files/put-file.ts'
 import { readTextIfExists } from '../../files/read.ts'
+import { archivePushOptions } from '../core/archive-push.ts'
 import { configText, type HostSettings, readConfigText, type Storage } from '../core/storage.ts'
 
 export type MemberSettings = Pick<HostSettings, 'stanza' | 'dataDir' | 'retention'>
@@ -36,7 +38,9 @@ export async function fileObstacle(file: string, dataDir: string): Promise<strin
  */
 export async function writeStorage(file: string, storage: Storage, member: MemberSettings): Promise<boolean> {
   const caFile = `${file}.crt`
-  const text = configText(storage, { ...member, caFile, lockDir: join(dirname(file), 'pgbackrest-locks') })
+  const host = { ...member, caFile, lockDir: join(dirname(file), 'pgbackrest-locks') }
+  const archivePush = archivePushOptions({ ...host, processors: availableParallelism() }, storageId(storage))
+  const text = configText(storage, { ...host, archivePush })
   const authorities = storage.s3?.authorities ?? null
   if (authorities !== null && (await readTextIfExists(caFile)) !== authorities)
     await putFile(caFile, authorities, 0o600)

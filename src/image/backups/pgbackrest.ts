@@ -3,6 +3,8 @@
  * image, which were made for WAL-G, and translates them for S3, Google Cloud Storage and Azure.
  * The `prefix` of a variable selects the repository: none for the cluster's own, `CLONE_` or `STANDBY_` for that of its source.
  */
+import { ARCHIVE_PUSH_SECTION, archivePushOptions } from '../../backup/core/archive-push.ts'
+import { sectionText } from '../../backup/core/storage.ts'
 import { isStanza } from '../../cluster/settings/backup-plan.ts'
 import type { Variables } from '../variables.ts'
 import { type Archive, type ArchiveRequest, readBucket, readFolder, readRegion } from './place.ts'
@@ -32,13 +34,20 @@ export function pgBackRestArchive(variables: Variables, request: ArchiveRequest)
     'spool-path': `${places.root}/pgbackrest-spool`,
     ...repository,
   }
-  const lines = Object.entries(options).map(([name, value]) => `${name}=${value}`)
+  // The repository changes only with a new container, and so with a new run of the server. An option that the user has set applies to archiving too.
+  const host = { dataDir: places.data, lockDir: options['lock-path'], processors: facts.processors }
+  const archivePush = Object.entries(archivePushOptions(host, 'image')).filter(([name]) => !(name in repository))
+  const sections = [
+    sectionText('global', options),
+    ...(prefix === '' ? [sectionText(ARCHIVE_PUSH_SECTION, Object.fromEntries(archivePush))] : []),
+    sectionText(scope, { 'pg1-path': places.data }),
+  ]
   const path = `${places.run}/${FILES[prefix]}`
   // The cluster's own archive needs no `--config`, because pgBackRest's default file, /etc/pgbackrest.conf, is a link to `path`.
   const command = prefix === '' ? ['pgbackrest'] : ['pgbackrest', `--config=${path}`]
   return {
     tool: 'pgbackrest',
-    files: [{ path, text: `[global]\n${lines.join('\n')}\n\n[${scope}]\npg1-path=${places.data}\n` }],
+    files: [{ path, text: sections.join('\n') }],
     folder: null,
     command,
     archiveCommand: `${command.join(' ')} --stanza=${scope} archive-push "%p"`,

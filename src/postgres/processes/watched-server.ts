@@ -6,6 +6,7 @@ import { ServerStatus } from '../../cluster/reports/server-status.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { LocalServer } from '../../ports/postgres.ts'
 import type { Context } from '../context.ts'
+import { killArchivePushes } from './archive-pushes.ts'
 import { isFenced, KilledProcesses } from './killed-processes.ts'
 import { type PostmasterFile, readPostmasterFile } from './postmaster-file.ts'
 import { judgePostmaster } from './postmaster-identity.ts'
@@ -215,6 +216,7 @@ export class WatchedServer extends ServerStatus implements LocalServer {
       log.warning(`Killing process ${pid} that the ended postmaster left behind: ${titleOf(pid)}`)
       signalProcess(pid, 'SIGKILL')
     }
+    killArchivePushes(dataDir, real)
     // If processes that were killed earlier still remain, they are stuck, and another wait would be in vain.
     if (found.length > 0) await this.#awaitKilled(found, this.killed.anyRemain ? 0 : ORPHAN_LIMIT_MS)
   }

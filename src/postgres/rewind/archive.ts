@@ -2,9 +2,11 @@
 import { copyFile, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { walFolder } from '../../pg-tools/history-files.ts'
+import { isManagedCommand } from '../../pg-tools/managed-command.ts'
 import { configuredValue } from '../configuration/checks/binary-facts.ts'
 import type { Context } from '../context.ts'
 import { errorText, exists } from '../files.ts'
+import { killArchivePushes } from '../processes/archive-pushes.ts'
 
 type ArchiveContext = Pick<Context, 'config' | 'commands' | 'log'>
 
@@ -46,7 +48,9 @@ export async function archiveSegment(
   folder = walFolder(config().postgresql.dataDir),
 ): Promise<string | null> {
   const words = inDataDirectory(config().postgresql.dataDir, expandWalCommand(command, folder, name))
-  const { code, failure } = await commands.run(words, { inheritOutput: true, killsTree: true, signal })
+  // The spool of asynchronous archiving belongs to the server. It also needs room on the disk, and a process that outlives this call.
+  const env = isManagedCommand(command) ? { PGBACKREST_ARCHIVE_ASYNC: 'n' } : {}
+  const { code, failure } = await commands.run(words, { inheritOutput: true, killsTree: true, signal, env })
   const reason = failure === 'cancelled' ? 'archive_command has not ended in time' : (failure ?? `exit code ${code}`)
   return code === 0 ? null : `The archive has not taken WAL segment ${name}: ${reason}`
 }
@@ -128,6 +132,8 @@ export async function archiveReadySegments(
   const queue = await readySegments(wal)
   const command = queue.length > 0 ? await archiveCommand(context, signal) : null
   if (command === null) return true
+  // The server may have ended while no agent ran, and two processes must not write the same file of the repository.
+  if (!copyOptions) killArchivePushes(config().postgresql.dataDir)
   for (const name of queue) {
     if (signal.aborted || !shouldContinue()) return false
     // A crash can leave the `.ready` file of a recycled segment behind.
