@@ -42,7 +42,10 @@ const TYPES_PER_REWRITE = 3
 /** Collects commits and traces from stretches of WAL, in any order. */
 export class DropTally {
   readonly #traces = new Map<number, Traces>()
-  #commits: DeletingCommit[] = []
+  /** The commits that are not settled, under the IDs of their transaction and of each subtransaction. */
+  readonly #commits = new Map<number, DeletingCommit>()
+  /** The transactions of which something was read since the last `takeChanged`. */
+  readonly #changed = new Set<number>()
 
   read(record: WalRecord): void {
     const { resourceManager: manager, xid, description } = record
@@ -57,19 +60,34 @@ export class DropTally {
       const [top = xid, ...subtransactions] = endedTransactions(record)
       const atMs = transactionEndMs(record)
       if (file === undefined || atMs === null) return
-      this.#commits.push({
+      const commit = {
         xid: top,
         subtransactions,
         atMs,
         databaseOid: Number(file.split('/')[1]),
         lsnBefore: record.previous,
-      })
+      }
+      for (const one of [top, ...subtransactions]) {
+        this.#commits.set(one, commit)
+        this.#changed.add(one)
+      }
     }
   }
 
-  /** Newest first. */
-  get commits(): readonly DeletingCommit[] {
-    return this.#commits.toSorted((one, other) => other.lsnBefore - one.lsnBefore)
+  /**
+   * Returns the commits that are new or have new traces, newest first, and forgets the traces of all other transactions. WAL is read from new to
+   * old, so their commits cannot come any more.
+   * @param isLast also returns the commits whose locks were never found
+   */
+  takeChanged(isLast: boolean): readonly DeletingCommit[] {
+    const found = new Set(isLast ? [...this.#commits.values()].filter((one) => this.traces(one).locked.size === 0) : [])
+    for (const xid of this.#changed) {
+      const commit = this.#commits.get(xid)
+      if (commit) found.add(commit)
+      else this.#traces.delete(xid)
+    }
+    this.#changed.clear()
+    return [...found].sort((one, other) => other.lsnBefore - one.lsnBefore)
   }
 
   traces({ xid, subtransactions }: DeletingCommit): Traces {
@@ -80,16 +98,18 @@ export class DropTally {
     return { locked: union('locked'), createdFilenodes: union('createdFilenodes'), deletions }
   }
 
-  /** Keeps only these commits and their traces. WAL is read from new to old, so no other transaction that was seen can still matter. */
-  keepOnly(commits: readonly DeletingCommit[]): void {
-    this.#commits = [...commits]
-    const wanted = new Set(commits.flatMap(({ xid, subtransactions }) => [xid, ...subtransactions]))
-    for (const xid of this.#traces.keys()) if (!wanted.has(xid)) this.#traces.delete(xid)
+  /** Forgets a commit that older WAL has nothing to add to. */
+  settle({ xid, subtransactions }: DeletingCommit): void {
+    for (const one of [xid, ...subtransactions]) {
+      this.#commits.delete(one)
+      this.#traces.delete(one)
+    }
   }
 
   #tracesOf(xid: number): Traces {
     const traces = this.#traces.get(xid) ?? { locked: new Set(), createdFilenodes: new Set(), deletions: new Map() }
     this.#traces.set(xid, traces)
+    this.#changed.add(xid)
     return traces
   }
 }

@@ -54,23 +54,23 @@ export async function findDrops(search: DropSearch): Promise<string | null> {
         reachedMs = Math.min(reachedMs, transactionEndMs(record) ?? reachedMs)
     })
     isLast = failure !== null || from === wal.first || reachedMs < sinceMs
-    tally.keepOnly(await report(search, tally, isLast))
+    await report(search, tally, isLast)
     if (failure === null && Number.isFinite(reachedMs)) search.onProgress(reachedMs)
   }
   return failure
 }
 
-/** @returns the commits that older WAL may still show to be drops */
-async function report(search: DropSearch, tally: DropTally, isLast: boolean): Promise<readonly DeletingCommit[]> {
-  const undecided: DeletingCommit[] = []
-  for (const commit of tally.commits.filter(({ atMs }) => atMs >= search.sinceMs)) {
+/** A commit stays in the tally while older WAL may still show it to be a drop. Production is asked again only when such WAL was found. */
+async function report(search: DropSearch, tally: DropTally, isLast: boolean): Promise<void> {
+  for (const commit of tally.takeChanged(isLast).filter(({ atMs }) => atMs >= search.sinceMs)) {
     const traces = tally.traces(commit)
+    if (traces.locked.size === 0 && !isLast) continue
     const catalog = search.production && (await catalogOf(search.production, commit.databaseOid, [...traces.locked]))
     const effect = effectOf(traces, catalog)
-    if (effect.kind === 'harmless' || (traces.locked.size === 0 && !isLast)) undecided.push(commit)
-    else search.onDrop({ ...commit, database: catalog?.database ?? null, effect })
+    if (effect.kind === 'harmless') continue
+    tally.settle(commit)
+    search.onDrop({ ...commit, database: catalog?.database ?? null, effect })
   }
-  return undecided
 }
 
 async function catalogOf(production: Server, databaseOid: number, oids: readonly number[]): Promise<Catalog | null> {

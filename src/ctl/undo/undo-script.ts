@@ -106,14 +106,15 @@ export async function writeUndoScript(request: UndoRequest): Promise<UndoSummary
     // A partition is attached after it has its indexes. A parent that has survived would otherwise create them a second time.
     const attachments = missing.filter(({ title }) => title.startsWith('TABLE ATTACH '))
     const indexes = missing.filter(({ title, oid }) => oid !== 0 && /^(?:INDEX|CONSTRAINT) /.test(title))
-    const others = missing.filter((one) => !attachments.includes(one) && !indexes.includes(one))
+    const afterRows = new Set([...indexes, ...attachments])
+    const others = missing.filter((one) => !afterRows.has(one))
     const postData = new Set(
       parseContents(await run(request, null, 'pg_restore', '--list', '--section=post-data', dump)).map(({ id }) => id),
     )
     await writeFile(script, HEADER, { mode: 0o600 })
     await appendDefinitions(others.filter(({ id }) => !postData.has(id)))
     for (const table of await tablesWithRows(request, created)) await appendRows(table, table.name)
-    await appendDefinitions([...indexes, ...attachments])
+    await appendDefinitions([...afterRows])
     for (const table of merged) {
       await appendFile(script, stagingStatement(table))
       await appendRows(table, table.staging)

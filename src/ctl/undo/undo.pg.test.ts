@@ -115,6 +115,18 @@ test('drops and truncations are listed newest first, and work on indexes, views 
   )
 })
 
+test('production is asked once about a harmless commit, however much older WAL is read', async (t) => {
+  const cluster = await production(t, 'CREATE TABLE a (id int); CREATE INDEX spare ON a (id)')
+  const server = serverOf(t, cluster)
+  const asked = t.mock.method(server, 'rows')
+  const work = async () => {
+    await cluster.sql('INSERT INTO a VALUES (1); SELECT pg_switch_wal();'.repeat(9))
+    await cluster.sql('DROP INDEX spare')
+  }
+  assert.deepEqual(await dropsOf(t, cluster, work, { production: server }), { drops: [], failure: null })
+  assert.equal(asked.mock.calls.filter((call) => call.arguments[1].includes('pg_database')).length, 1)
+})
+
 test('a drop is listed as one although its migration also creates a table and locks another relation', async (t) => {
   const cluster = await production(
     t,
