@@ -153,6 +153,7 @@ missing_test_tools() {
   command -v openssl >/dev/null || echo openssl
   command -v systemd-analyze >/dev/null || echo systemd
   command -v mkfs.ext4 >/dev/null || echo e2fsprogs
+  command -v mkfs.xfs >/dev/null || echo xfsprogs
   [ -e /usr/include/stdio.h ] || echo libc6-dev
 }
 

@@ -40,6 +40,7 @@ export const WITH_TOOLS = [
   'src/agent/generate',
   'src/agent/locked-code',
   'src/agent/systemd',
+  'src/backup/reflink',
   'src/config/yaml/yaml',
   'src/config/yaml/yaml-print',
   'src/fence/guard-binaries',

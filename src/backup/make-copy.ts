@@ -10,6 +10,7 @@ import type { ReportProgress } from '../cluster/reports/work-progress.ts'
 import type { Timeline } from '../cluster/wal/timeline.ts'
 import { type CopyServer, makeFolder, queryCopy, removeTree, stopCopy, whyNotEnoughSpace } from '../pg-tools/copy.ts'
 import { tablespaceObstacle } from '../pg-tools/isolation.ts'
+import { killPrefetch } from '../pg-tools/prefetch.ts'
 import type { Clock } from '../ports/clock.ts'
 import { pointText } from './core/recovery-point.ts'
 import type { Backup } from './core/repository.ts'
@@ -102,15 +103,25 @@ async function recover(
   // PostgreSQL refuses a data directory that other users may enter, and an existing empty directory often has such a mode.
   await chmod(place.dataDir, 0o700)
   const watched = { clock, signal, onProgress }
-  const restored = await restoreWithProgress(tool, { into: place.dataDir, backup, until, timeline, databases }, watched)
+  const wanted = { into: place.dataDir, backup, until, timeline, databases, liveDir: member?.dataDir }
+  const restored = await restoreWithProgress(tool, wanted, watched)
   if (restored.kind !== 'done') return restored.reason
   await beforeStart?.()
   // The copy is not started if replaying a CREATE TABLESPACE could write into a tablespace of the member on this host.
-  return (await tablespaceObstacle(place.dataDir, member?.dataDir ?? null)) ?? recoverWithProgress(place, watched)
+  const obstacle = await tablespaceObstacle(place.dataDir, member?.dataDir ?? null)
+  return obstacle ?? recoverWithProgress({ ...place, bufferMegabytes: replayMegabytes() }, watched)
+}
+
+/** More buffers spare the replay from writing a page again and again. The copy takes a small share, because a member may run on this host. */
+function replayMegabytes(): number {
+  // Node.js has `availableMemory`, which heeds the limit of a container, from 20.13 on.
+  const available = process.availableMemory?.() ?? 0
+  return Math.min(Math.max(Math.floor(available / 8 / 2 ** 20), 128), 2048)
 }
 
 /** Deletes a copy whose server is stopped. Its directory stays behind empty if it is a mount point or if this user may not remove it. */
 export async function removeCopy({ dataDir, logFile }: CopyServer): Promise<void> {
+  killPrefetch(dataDir)
   const inside = (await readdir(dataDir).catch(() => [])).map((name) => join(dataDir, name))
   for (const path of [...inside, tablespacesOf(dataDir), logFile]) await removeTree(path)
   await rmdir(dataDir).catch(() => undefined)

@@ -67,7 +67,7 @@ export async function testRestore(request: TestRestore, signal: AbortSignal): Pr
     await makeFolder(dataDir)
     const restored = await restoreWithProgress(
       tool,
-      { into: dataDir, backup, ...recoveryTo(goal, backup) },
+      { into: dataDir, backup, isTest: true, ...recoveryTo(goal, backup) },
       progressContext,
     )
     if (signal.aborted) return { kind: 'not made', reason: 'cancelled' }

@@ -27,6 +27,8 @@ export interface CopyServer {
   /** If it is `null`, the pg_hba.conf of the copied cluster is used. */
   readonly accessFile: string | null
   readonly logFile: string
+  /** The `shared_buffers` of this one start. */
+  readonly bufferMegabytes?: number
 }
 
 const POLL_MS = 100
@@ -60,7 +62,8 @@ export async function whyNotEnoughSpace(
 export async function startCopy(server: CopyServer, clock: Clock, signal: AbortSignal): Promise<string | null> {
   const { dataDir, binDir, logFile } = server
   await writeSettings(server)
-  const words = ['-D', dataDir, '-l', logFile, '-w', '-t', '3600', '-o', '-c hot_standby=off', 'start']
+  const buffers = server.bufferMegabytes === undefined ? '' : ` -c shared_buffers=${server.bufferMegabytes}MB`
+  const words = ['-D', dataDir, '-l', logFile, '-w', '-t', '3600', '-o', `-c hot_standby=off${buffers}`, 'start']
   const started = await runTool([join(binDir, 'pg_ctl'), ...words], {
     limitMs: 3_700_000,
     signal,

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { appendFile } from '../files/write.ts'
 import type { Clock } from '../ports/clock.ts'
 import { type CopyServer, copySettings, signalCopy, startCopy } from './copy.ts'
+import { endPrefetch, killPrefetch } from './prefetch.ts'
 import { printSettings } from './recovery-settings.ts'
 import { runTool } from './tool.ts'
 
@@ -60,12 +61,16 @@ export async function startIsolated(place: CopyServer, clock: Clock, signal: Abo
   }
   // The other settings go into postgresql.auto.conf, because what ALTER SYSTEM has set there overrides the main file.
   await appendFile(join(dataDir, 'postgresql.auto.conf'), `\n${printSettings(settings)}`)
-  const stopServer = (): boolean => signalCopy(dataDir, 'SIGQUIT')
+  const stopServer = (): void => {
+    signalCopy(dataDir, 'SIGQUIT')
+    killPrefetch(dataDir)
+  }
   process.prependOnceListener('exit', stopServer)
   try {
     return await startCopy(place, clock, signal)
   } finally {
     process.removeListener('exit', stopServer)
+    await endPrefetch(dataDir)
   }
 }
 

@@ -4,8 +4,8 @@ import type { BackupTool } from './port.ts'
 import { WalG } from './wal-g.ts'
 
 export function backupTool(
-  { tool, command, repository }: Pick<BackupPlan, 'tool' | 'command' | 'repository'>,
+  { tool, command, repository, processes }: Pick<BackupPlan, 'tool' | 'command' | 'repository' | 'processes'>,
   stanza: string,
 ): BackupTool {
-  return tool === 'wal-g' ? new WalG(command, stanza) : pgBackRest(command, stanza, repository)
+  return tool === 'wal-g' ? new WalG(command, stanza) : pgBackRest(command, stanza, repository, processes)
 }

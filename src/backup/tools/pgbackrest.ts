@@ -1,14 +1,18 @@
 import { existsSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { resolve } from 'node:path'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
 import { type Timeline, timelineHex, timeline as timelineOf } from '../../cluster/wal/timeline.ts'
 import { PUSH_NOW } from '../../pg-tools/archive-trial.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
+import { prefetchOptions } from '../../pg-tools/prefetch.ts'
 import { escapeSetting, recoveryTime, strictRestoreCommand } from '../../pg-tools/recovery-settings.ts'
 import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
 import { runTool, type ToolOptions, type ToolOutcome } from '../../pg-tools/tool.ts'
+import { restoreProcesses } from '../core/processes.ts'
 import { parseRepository, printTest, type Repository, TEST_ANNOTATION } from '../core/repository.ts'
+import { reflinkUnchangedFiles } from '../reflink.ts'
 import { pgBackRestFiles } from './archive-files.ts'
 import { backupLogReader } from './pgbackrest-progress.ts'
 import {
@@ -27,6 +31,9 @@ import { pgBackRestWriters } from './writer-files.ts'
  * nothing about the other repositories. The timeout is as short as 5 s because version 2.55 keeps retrying S3 for nine times the timeout.
  */
 const INFO_IO_TIMEOUT = '--io-timeout=5'
+/** pgBackRest fills its queue of eight segments again when half of them are used, so more processes would have nothing to do. */
+const PREFETCHERS = 4
+const HISTORIES_AT_ONCE = 4
 const BUILT_IN_DATABASES = ['postgres', 'template0', 'template1']
 /** Matches a database in the JSON of `info --set`. Tablespaces have a `destination` before their name. */
 const DATABASE_REFERENCE = /\{"name":"((?:[^"\\]|\\.)*)","oid":(\d+)\}/g
@@ -35,8 +42,14 @@ const DONE: ToolOutcome = { kind: 'done', output: '' }
 /**
  * The adapter for pgBackRest 2.41 or later. pgBackRest's own file, such as `/etc/pgbackrest.conf`, says where and how it stores backups.
  * @param target the number of the repository for new backups (`--repo`), or `undefined` for pgBackRest's default
+ * @param processes `backup.processes`
  */
-export function pgBackRest(command: readonly string[], stanza: string, target?: number): BackupTool {
+export function pgBackRest(
+  command: readonly string[],
+  stanza: string,
+  target?: number,
+  processes?: number,
+): BackupTool {
   const run = (words: readonly string[], options: ToolOptions): Promise<ToolOutcome> =>
     runTool([...command, `--stanza=${stanza}`, ...words], options)
   const quiet = ['--log-level-console=off', '--log-level-stderr=warn']
@@ -57,6 +70,14 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
       ],
       { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal },
     )
+  // pgBackRest's default is one process. Its help names the `current` value only if its configuration has one, which then stands.
+  const processOptions = async (signal: AbortSignal): Promise<readonly string[]> => {
+    if (command.some((word) => word.startsWith('--process-max'))) return []
+    if (processes !== undefined) return [`--process-max=${processes}`]
+    const help = await run(['help', 'restore', 'process-max'], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal })
+    const isUnset = help.kind === 'done' && !/^current: /m.test(help.output)
+    return isUnset ? [`--process-max=${restoreProcesses(availableParallelism())}`] : []
+  }
   return {
     name: 'pgbackrest',
     stanza,
@@ -80,11 +101,16 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
       const listed = await runInArchive(repository, 'repo-ls', '', signal)
       if (listed.kind === 'failed') return listed.reason
       const found = new Map<Timeline, string>()
-      for (const name of listed.output.match(/^[0-9A-F]{8}\.history$/gm) ?? []) {
-        const read = await runInArchive(repository, 'repo-get', `/${name}`, signal)
-        if (read.kind === 'failed') return read.reason
-        found.set(timelineOf(Number.parseInt(name, 16)), read.output)
-      }
+      const names = listed.output.match(/^[0-9A-F]{8}\.history$/gm) ?? []
+      const get = async (name: string): Promise<[string, ToolOutcome]> => [
+        name,
+        await runInArchive(repository, 'repo-get', `/${name}`, signal),
+      ]
+      for (let at = 0; at < names.length; at += HISTORIES_AT_ONCE)
+        for (const [name, read] of await Promise.all(names.slice(at, at + HISTORIES_AT_ONCE).map(get))) {
+          if (read.kind === 'failed') return read.reason
+          found.set(timelineOf(Number.parseInt(name, 16)), read.output)
+        }
       return found
     },
     /** Archives the history files of the backups' timelines that the leader has in `pg_wal`, and that the archive lacks. */
@@ -131,11 +157,23 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
     },
     fetch: (backup, into, signal) =>
       run([...quiet, `--pg1-path=${into}`, ...setOptions(backup), 'restore'], { limitMs: TRANSFER_LIMIT_MS, signal }),
-    async restore({ into, backup, until, timeline, databases = [] }, signal) {
+    async restore({ into, backup, until, timeline, databases = [], liveDir, isTest }, signal) {
       const selection = await selectDatabases(databases, () =>
         run([...quiet, ...setOptions(backup), '--output=json', 'info'], { limitMs: REPOSITORY_QUERY_LIMIT_MS, signal }),
       )
       if (typeof selection === 'string') return { kind: 'failed', reason: selection }
+      const isDelta =
+        liveDir !== undefined && (await reflinkUnchangedFiles(liveDir, into, (backup.stopMs ?? 0) + 1000, signal))
+      // This restore_command makes recovery fail if the repository fails, instead of ending early. It ends the archive at `gapAt`, a known gap.
+      const restoreCommand = strictRestoreCommand(
+        'pgbackrest',
+        [...command, ...repoOption(backup.onlyRepository), `--pg1-path=${into}`],
+        stanza,
+        {
+          stopBefore: backup.gapAt,
+          prefetch: isTest ? undefined : prefetchOptions(into, Math.min(processes ?? PREFETCHERS, PREFETCHERS)),
+        },
+      )
       const outcome = await run(
         [
           ...quiet,
@@ -143,15 +181,16 @@ export function pgBackRest(command: readonly string[], stanza: string, target?: 
           `--tablespace-map-all=${into}.tablespaces`,
           ...setOptions(backup),
           ...selection,
+          ...(await processOptions(signal)),
+          ...(isDelta ? ['--delta'] : []),
           ...recoveryOptions(until),
           ...(timeline === undefined ? [] : [`--target-timeline=${timeline}`]),
-          // This restore_command makes recovery fail if the repository fails, instead of ending early. It ends the archive at `gapAt`, a known gap.
-          `--recovery-option=restore_command=${escapeSetting(strictRestoreCommand('pgbackrest', [...command, ...repoOption(backup.onlyRepository), `--pg1-path=${into}`], stanza, backup.gapAt))}`,
+          `--recovery-option=restore_command=${escapeSetting(restoreCommand)}`,
           // A copy that archives would leave its timelines among those of the cluster.
           '--archive-mode=off',
           'restore',
         ],
-        { limitMs: TRANSFER_LIMIT_MS, signal, inBackground: true },
+        { limitMs: TRANSFER_LIMIT_MS, signal, inBackground: isTest === true },
       )
       return refusalIn(outcome, backup)
     },

@@ -33,12 +33,16 @@ export type WhichBackup = Pick<Backup, 'label' | 'onlyRepository' | 'gapAt'>
 
 export interface RestoreRequest {
   readonly into: string
-  readonly backup: WhichBackup
+  readonly backup: WhichBackup & Partial<Pick<Backup, 'stopMs'>>
   readonly until: RecoveryEnd
   /** PostgreSQL's `recovery_target_timeline`. The default is the latest timeline. */
   readonly timeline?: Timeline | 'current' | undefined
   /** Only these databases and the built-in ones are fetched. The others cannot be opened in the copy. Without any, all are fetched. */
   readonly databases?: readonly string[] | undefined
+  /** The data directory of a member on this host, whose files may spare a download. It is only read. */
+  readonly liveDir?: string | undefined
+  /** Nobody waits for a restore test, so it runs at a low priority and fetches no WAL ahead. */
+  readonly isTest?: true
 }
 
 /** `elsewhere` means that the repository has its own host, and that only that host makes backups. */

@@ -121,8 +121,8 @@ export class WalG implements BackupTool {
       : { kind: 'done', output: '' }
   }
 
-  async fetch({ label }: WhichBackup, into: string, signal: AbortSignal): Promise<ToolOutcome> {
-    const outcome = await this.#transfer(['backup-fetch', into, label], { signal })
+  async fetch({ label }: WhichBackup, into: string, signal: AbortSignal, isTest = false): Promise<ToolOutcome> {
+    const outcome = await this.#transfer(['backup-fetch', into, label], { signal, inBackground: isTest })
     // If `pg_wal` was a symbolic link, WAL-G's backup does not contain it. It is created here, because PostgreSQL does not start without it.
     if (outcome.kind !== 'failed')
       await mkdir(join(walFolder(into), 'archive_status'), { recursive: true, mode: 0o700 })
@@ -138,13 +138,13 @@ export class WalG implements BackupTool {
     const usesTablespaces = hasTablespaces(sentinel.output)
     if (usesTablespaces === null) return { kind: 'failed', reason: `the description of ${backup.label} cannot be read` }
     if (usesTablespaces) return { kind: 'refused', reason: TABLESPACES }
-    const fetched = await this.fetch(backup, into, signal)
+    const fetched = await this.fetch(backup, into, signal, request.isTest)
     if (fetched.kind === 'failed') return fetched
     const settings = {
       ...WITHOUT_REPLICA_SETTINGS,
       archive_mode: 'off',
       // If the archive has a known gap after this backup, recovery is told that it ends at that segment (`gapAt`).
-      restore_command: strictRestoreCommand(this.name, this.#command, this.stanza, backup.gapAt),
+      restore_command: strictRestoreCommand(this.name, this.#command, this.stanza, { stopBefore: backup.gapAt }),
       ...target(until),
       ...(timeline === undefined ? {} : { recovery_target_timeline: String(timeline) }),
     }
@@ -210,9 +210,9 @@ export class WalG implements BackupTool {
 
   #transfer(
     words: readonly string[],
-    options: Pick<ToolOptions, 'signal' | 'env' | 'onStarted'>,
+    options: Pick<ToolOptions, 'signal' | 'env' | 'onStarted' | 'inBackground'>,
   ): Promise<ToolOutcome> {
-    return runTool([...this.#command, ...words], { ...options, limitMs: TRANSFER_LIMIT_MS, inBackground: true })
+    return runTool([...this.#command, ...words], { inBackground: true, ...options, limitMs: TRANSFER_LIMIT_MS })
   }
 }
 

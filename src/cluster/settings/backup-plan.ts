@@ -32,6 +32,8 @@ export interface BackupPlan {
   readonly stanza: string | null
   /** Which of pgBackRest's repositories gets the backups. */
   readonly repository?: number
+  /** How many processes of pgBackRest restore a backup. */
+  readonly processes?: number
   /** This is set if `backups --setup` has configured the backup tool. The agents then maintain the tool's configuration file. */
   readonly storageId?: string
   /** A job outside of the cluster makes the scheduled backups. */
@@ -108,6 +110,8 @@ export function parseTakeOver(value: Json | undefined): number | null {
   return at && epochMs(at)
 }
 
+/** pgBackRest refuses more. */
+const PROCESSES_MAX = 999
 const TEXT = { type: 'string' }
 const COUNT: Kind<number> = {
   parse: (value) => {
@@ -172,6 +176,10 @@ export const BACKUP_SETTINGS = /* @__PURE__ */ pureTable(() => ({
     meaning: 'Number of the pgBackRest repository that gets the backups.',
     otherwise: 'the lowest',
   }),
+  processes: optional(COUNT, {
+    meaning: 'Number of processes with which pgBackRest restores a backup.',
+    otherwise: 'your own `process-max`, or else one for each core, from 4 to 16',
+  }),
   external: setting(BOOLEAN, false, {
     meaning: 'A job of yours makes the scheduled backups; the agents only monitor and test them.',
   }),
@@ -211,12 +219,14 @@ export function parseBackupPlan(section: Json | undefined): BackupPlan | null {
   const rows = BACKUP_SETTINGS
   const tool = rows.tool.read(section['tool'])
   const repository = rows.repository.parse(section['repository'])
+  const processes = rows.processes.parse(section['processes'])
   const storageId = rows.storage_id.parse(section['storage_id'])
   const takeOverMs = rows.take_over.parse(section['take_over'])
   return {
     tool,
     ...(takeOverMs === undefined ? {} : { takeOverMs }),
     ...(storageId === undefined ? {} : { storageId }),
+    ...(processes === undefined ? {} : { processes: Math.min(processes, PROCESSES_MAX) }),
     ...(repository === undefined ? {} : { repository }),
     ...(rows.external.read(section['external']) ? { isExternal: true } : {}),
     ...(tool === 'wal-g' && rows.from_standby.read(section['from_standby']) ? { isFromStandby: true } : {}),
