@@ -22,6 +22,7 @@ export interface MemberChanges {
   readonly postgresql?: Partial<PostgresqlConfig>
   readonly bootstrap?: Partial<BootstrapConfig>
   readonly dynamic?: JsonObject
+  readonly site?: string
   readonly divergedWal?: Partial<Config['divergedWal']>
   /** The DCS state that the member's agent is to have read last. */
   readonly view?: ClusterView
@@ -174,6 +175,7 @@ export function configOf(name: string, root: string, port: number, binDir: strin
     local: {},
     postgresql,
     bootstrap,
+    site: changes.site ?? null,
     divergedWal: {
       dir: join(root, 'data.diverged'),
       maxBytes: 2 ** 30,

@@ -1,8 +1,27 @@
+import type { Config } from '../../config/types.ts'
+import type { Upstream } from '../../ports/upstream.ts'
 import type { Context } from '../context.ts'
 import { runSourceTool, type SourceTool } from '../tools/source-tool.ts'
 import { failureLineOf } from '../tools/tool-complaint.ts'
 
 type BaseBackup = Omit<SourceTool, 'name' | 'args'>
+
+/**
+ * Between sites and clusters the link is the limit, so the source compresses. On a fast network its one compressing core would be the limit.
+ * @param own the user's arguments
+ */
+export function compressionArguments(
+  { site }: Pick<Config, 'site'>,
+  source: Upstream | null,
+  own: readonly string[],
+  major: number,
+): readonly string[] {
+  const sourceSite = source?.kind === 'member' ? source.member.data.site : null
+  const isFar = source?.kind === 'remote' || (site !== null && sourceSite !== null && sourceSite !== site)
+  return isFar && major >= 150000 && !own.some((arg) => arg.startsWith('--compress'))
+    ? ['--compress=server-zstd:1']
+    : []
+}
 
 /** Runs pg_basebackup once. @returns why it failed; `null`: it exited with 0 */
 export async function baseBackup(

@@ -72,6 +72,37 @@ exec ${await postgresBinDir()}/pg_basebackup -D "$D" -d "$C" -c fast --no-sync`,
   await follow(member, source)
 })
 
+test('a copy from another site is compressed from PostgreSQL 15 on, and is repeated without that if the source lacks zstd', async () => {
+  const [binDir, calls] = [await postgresBinDir(), join(scripts, 'calls')]
+  const isPossible = Number(await readFile(join(source.dataDir, 'PG_VERSION'), 'utf8')) >= 15
+  const { upstream } = source
+  assert.ok(upstream.kind === 'member')
+  const refusal = 'pg_basebackup: error: ERROR:  this build does not support compression with ZSTD'
+  const cases = [
+    { site: 'west', expected: ['--compress=server-zstd:1'] },
+    { site: 'west', lacksZstd: true, expected: ['--compress=server-zstd:1', 'plain'] },
+    { site: 'west', basebackup: { compress: 'none' }, expected: ['--compress=none'] },
+    { site: 'east', expected: ['plain'] },
+  ]
+  for (const [i, { site, lacksZstd, basebackup, expected }] of cases.entries()) {
+    await writeFile(calls, '')
+    const wrapper = await script(
+      'counting_basebackup',
+      `how=plain; for a; do case $a in --compress*) how=$a;; esac; done; echo $how >> ${calls}
+${lacksZstd ? `[ $how = plain ] || { echo '${refusal}' >&2; exit 1; }` : ''}
+exec ${binDir}/pg_basebackup "$@" -c fast`,
+    )
+    const member = await herd.member(`far-${i}`, {
+      site: 'east',
+      postgresql: { binName: { pg_basebackup: relative(binDir, wrapper) }, basebackup: basebackup ?? [] },
+    })
+    const far = { ...upstream, member: { ...upstream.member, data: { ...upstream.member.data, site } } }
+    assert.ok(await member.copies.make({ source: far }, never), member.log.lines.join('\n'))
+    assert.deepEqual((await readFile(calls, 'utf8')).trim().split('\n'), isPossible ? expected : ['plain'])
+    if (i === 0) await follow(member, source)
+  }
+})
+
 test('5.3 a running base backup reports the copied and the total bytes', async () => {
   const member = await herd.member('node-6', { postgresql: { basebackup: [{ 'max-rate': '8M' }] } })
   const seen: CloneProgress[] = []

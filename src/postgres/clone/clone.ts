@@ -35,7 +35,8 @@ import { commandWords } from '../tools/shell-words.ts'
 import { toolArguments } from '../tools/tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
 import { writeIncompleteWalFile } from '../wal/doubt-note.ts'
-import { baseBackup, saysDiskIsFull } from './base-backup.ts'
+import { baseBackup, compressionArguments, saysDiskIsFull } from './base-backup.ts'
+import { isManagedRestore, reduceToLargeFiles } from './delta.ts'
 import { keepsData, methodArguments, methodNames, methodSection, needsNoSource } from './methods.ts'
 import { searchWal } from './missing-wal.ts'
 import { finishSettingAside, isDiskFull, oldDirectories } from './old-data.ts'
@@ -281,7 +282,8 @@ export class ReplicaCopies implements Copies {
     // The unique backup label lets the next agent tell this copy from a backup that a DBA has restored in its place.
     const label = args.some((arg) => arg.startsWith('--label')) ? null : `matriarch-${randomBytes(8).toString('hex')}`
     if (label !== null) backupArgs.push(`--label=${label}`)
-    for (const attempt of [1, 2]) {
+    let compression = compressionArguments(copy.config, copy.upstream, args, major)
+    for (let attempt = 1; ; attempt++) {
       await this.#emptyDataDirectory(copy.config)
       const wal = walDirectoryOf(args) === null ? await waldirArguments(postgresql, log) : []
       const outsideDirs = await this.#prepareOutsideDirs(copy, [...args, ...wal], signal)
@@ -289,10 +291,18 @@ export class ReplicaCopies implements Copies {
       this.#progress.begin('pg_basebackup')
       const onErrorLine = (line: string): boolean => this.#progress.read(line)
       const backup = { upstream: copy.upstream, source, version: major, env: copy.env, onErrorLine, signal }
-      const failure = await baseBackup(this.#parts, [...backupArgs, ...wal], backup).finally(() => this.#progress.end())
+      const failure = await baseBackup(this.#parts, [...backupArgs, ...compression, ...wal], backup).finally(() =>
+        this.#progress.end(),
+      )
       if (failure === null) return true
       await emptyOutsideDirectories(outsideDirs, log)
       this.#lastFailure = failure
+      if (compression.length > 0 && /zstd/i.test(failure) && !signal.aborted) {
+        log.warning(`The base backup is repeated without compression: ${failure}`)
+        compression = []
+        attempt--
+        continue
+      }
       log.error(`The base backup for this replica failed: ${failure}`)
       if (saysDiskIsFull(failure)) await this.#makeRoom(copy, 'basebackup', signal)
       if (signal.aborted || attempt === 2) break
@@ -314,13 +324,15 @@ export class ReplicaCopies implements Copies {
     const section = methodSection(config, name)
     const keep = keepsData(section)
     const isEmpty = (await inspectDataDirectory(config.postgresql.dataDir)).kind === 'empty'
-    if (!isEmpty && keep) log.info('keep_data is set, so the replica method starts from the existing files')
-    else await this.#emptyDataDirectory(config)
     const command = section['command'] === undefined ? name : textForm(section['command'])
+    const isDelta = !isEmpty && !keep && (await this.#prepareDelta(command, config))
+    if (!isEmpty && keep) log.info('keep_data is set, so the replica method starts from the existing files')
+    else if (!isDelta) await this.#emptyDataDirectory(config)
     const words = commandWords(`Replica method ${name}`, command, log)
     if (!words) return false
     const argv = [
       ...words,
+      ...(isDelta ? ['--delta'] : []),
       ...methodArguments(section, config, copy.keywords ? this.#conninfo(copy.keywords, config) : ''),
     ]
     this.#progress.begin(name)
@@ -333,7 +345,7 @@ export class ReplicaCopies implements Copies {
     // A custom method's progress is the size of the data directory, without a total. It is not measured if the method updates old files.
     const measure = async (ended: AbortSignal): Promise<void> =>
       this.#progress.report({ doneBytes: await directorySize([config.postgresql.dataDir], ended), totalBytes: null })
-    const running = !isEmpty && keep ? run() : whileMeasuring(this.#parts.clock, measure, run)
+    const running = isDelta || (!isEmpty && keep) ? run() : whileMeasuring(this.#parts.clock, measure, run)
     const { code, failure } = await running.finally(() => this.#progress.end())
     const mismatch =
       code === 0 ? await whyCopyMismatches(config, copy.systemIdentifier, await binaryVersion(commands, signal)) : null
@@ -344,6 +356,16 @@ export class ReplicaCopies implements Copies {
     if (code !== 0 && (await isDiskFull(config.postgresql.dataDir))) await this.#makeRoom(copy, name, signal)
     if (!keep) await this.#emptyDataDirectory(config)
     return false
+  }
+
+  /** @returns whether old files are left for a delta restore */
+  async #prepareDelta(command: string, { postgresql: { dataDir } }: Config): Promise<boolean> {
+    const { log, server, settings } = this.#parts
+    if (!isManagedRestore(command, settings().backup)) return false
+    server.setRole('uninitialized')
+    const isReduced = await reduceToLargeFiles(dataDir)
+    if (isReduced) log.info(`The data in ${dataDir} are replaced by a delta restore`)
+    return isReduced
   }
 
   /** After a copy has filled the disk, deletes the data that were set aside, if that is safe. Otherwise it adds the reason to the failure's text. */

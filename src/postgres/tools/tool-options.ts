@@ -72,7 +72,7 @@ const FORBIDDEN = {
 } as const
 
 function isAllowed(tool: keyof typeof FORBIDDEN, name: string, value: string | null, major: number): boolean {
-  // Server-side compression (15 and later) still leaves a plain data directory here. No other form does.
-  if (tool === 'basebackup' && name === 'compress') return major >= 150000 && (value?.startsWith('server') ?? false)
+  // Server-side compression (15 and later) still leaves a plain data directory here. No other form does, except `none`.
+  if (tool === 'basebackup' && name === 'compress') return major >= 150000 && /^(?:server|none$)/.test(value ?? '')
   return !FORBIDDEN[tool].split(' ').includes(name)
 }
