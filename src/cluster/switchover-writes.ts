@@ -1,9 +1,10 @@
-import { parseRole } from './instance.ts'
 import { type ClusterView, leaderMember, lockOwner } from './keys/view.ts'
+import { StatusDocument } from './reports/member-status.ts'
 import { writeObstacle } from './reports/write-obstacle.ts'
 import { type ClusterSettings, requiresStandby, syncMode } from './settings/settings.ts'
 import type { ManualAction } from './switchover-check.ts'
-import { isObject, parseJson } from './text/json.ts'
+import { parseJson } from './text/json.ts'
+import * as s from './text/schema.ts'
 
 const NO_STANDBY = 'no synchronous standby streams from it'
 
@@ -36,15 +37,12 @@ export async function whyNoWrites(
   const reply = await get(apiUrl, 'leader?writable=true')
   if (reply === null || (reply.status !== 200 && reply.status !== 503)) return publishedObstacle
   // Patroni ignores `writable`. Its role is `primary` once recovery has ended.
-  const leaderStatus = parseJson(reply.body)
-  const isWritable = reply.status === 200 && isObject(leaderStatus) && parseRole(leaderStatus['role']) === 'primary'
+  const { role, replication = [] } = s.readFields(StatusDocument, parseJson(reply.body))
+  const isWritable = reply.status === 200 && role === 'primary'
   if (!isWritable) return publishedObstacle ?? 'GET /leader?writable=true fails there'
   // `/leader?writable=true` still answers 200 during the first seconds in which commits wait, so the list of WAL senders is checked too.
-  const senders = Array.isArray(leaderStatus['replication']) ? leaderStatus['replication'] : []
-  return awaitsStandby &&
-    !senders.some((one) => isObject(one) && (one['sync_state'] === 'sync' || one['sync_state'] === 'quorum'))
-    ? NO_STANDBY
-    : null
+  const hasStandby = replication.some(({ sync_state: state }) => state === 'sync' || state === 'quorum')
+  return awaitsStandby && !hasStandby ? NO_STANDBY : null
 }
 
 /**

@@ -1,7 +1,8 @@
 import type { Member } from '../../cluster/keys/member.ts'
 import { type ClusterView, EMPTY_VIEW, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { type Addresses, hostPortOfUrl, isOnAnotherHost } from '../../cluster/namesake.ts'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { readStatusDocument } from '../../cluster/reports/member-status.ts'
+import { parseJson } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Ha } from '../../ha/world.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
@@ -100,9 +101,9 @@ async function primaryStartTimeAt(
   budget: Budget,
 ): Promise<string | null> {
   const reply = apiUrl === null ? null : await ask(apiUrl, { method: 'GET', endpoint: 'patroni' }, budget)
-  const document = reply?.kind === 'answered' ? parseJson(reply.body) : null
-  if (!isObject(document) || !isObject(document['patroni']) || document['patroni']['name'] !== name) return null
+  const document = reply?.kind === 'answered' ? readStatusDocument(parseJson(reply.body)) : null
+  if (document?.patroni.name !== name) return null
   const { state, role, database_system_identifier: cluster, postmaster_start_time: startedAt } = document
-  const isPrimary = state === 'running' && (role === 'primary' || role === 'master') && cluster === view.initialize
-  return isPrimary && typeof startedAt === 'string' ? startedAt : null
+  const isPrimary = state === 'running' && role === 'primary' && cluster === view.initialize
+  return isPrimary ? (startedAt ?? null) : null
 }

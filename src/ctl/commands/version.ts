@@ -1,7 +1,8 @@
 import { agentKind } from '../../cluster/agent-kind.ts'
-import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { StatusDocument } from '../../cluster/reports/member-status.ts'
+import { parseJson } from '../../cluster/text/json.ts'
 import { printServerVersion } from '../../cluster/text/quantities.ts'
-import { textForm } from '../../cluster/text/values.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { defineCommand } from '../cli/command.ts'
 import { integer, optional, variadic } from '../cli/options.ts'
 import { readSnapshot } from '../dcs/reading.ts'
@@ -32,17 +33,10 @@ export default defineCommand({
 
 function versions(answer: MemberAnswer, isInteractive: boolean): string {
   if (answer.kind !== 'answered') return `failed to get version: ${answer.reason}`
-  const document = parseJson(answer.body)
-  const about = isObject(document) ? document['patroni'] : undefined
-  if (!isObject(document) || !isObject(about))
-    return `failed to get version: status ${answer.status}, the answer does not name one`
-  const agentVersion = textForm(about['version'])
+  const { patroni, server_version: server = 0 } = s.readFields(StatusDocument, parseJson(answer.body))
+  const agentVersion = patroni.version
+  if (agentVersion === '') return `failed to get version: status ${answer.status}, the answer does not name one`
   // Scripts that were written for patronictl or an earlier release look for the word Patroni.
   const isOurs = isInteractive && agentKind({ agentVersion }) === 'matriarch'
-  return `${isOurs ? 'Matriarch' : 'Patroni'} ${agentVersion}${serverPart(document)}`
-}
-
-function serverPart(document: JsonObject): string {
-  const version = document['server_version']
-  return typeof version === 'number' && version > 0 ? ` PostgreSQL ${printServerVersion(version)}` : ''
+  return `${isOurs ? 'Matriarch' : 'Patroni'} ${agentVersion}${server > 0 ? ` PostgreSQL ${printServerVersion(server)}` : ''}`
 }

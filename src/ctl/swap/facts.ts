@@ -2,11 +2,12 @@
  * The facts from which `matriarchctl swap-clusters` decides. A swap is a planned exchange of roles between a primary cluster and its standby cluster.
  */
 import type { ClusterView } from '../../cluster/keys/view.ts'
+import { readStatusDocument } from '../../cluster/reports/member-status.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
-import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
-import { inOneLine, textForm } from '../../cluster/text/values.ts'
-import { type Lsn, maxLsn, parseLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
-import { parseTimeline, type Timeline } from '../../cluster/wal/timeline.ts'
+import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { inOneLine } from '../../cluster/text/values.ts'
+import { type Lsn, maxLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
+import type { Timeline } from '../../cluster/wal/timeline.ts'
 
 /** One of the two clusters of a swap. The source is the primary cluster before the swap, and the target is its standby cluster. */
 export interface Side {
@@ -46,21 +47,18 @@ const STATE_SHOWN = 40
 
 /** Reads the answer of `GET /patroni`. */
 export function parseServer(member: string, body: string): Server {
-  const status = parseJson(body)
-  if (!isObject(status)) return { kind: 'silent', reason: `${member} does not answer with its status` }
-  const { xlog, state } = status
-  if (!isObject(xlog) || state !== 'running')
-    return { kind: 'down', reason: `PostgreSQL of ${member} is ${inOneLine(textForm(state), STATE_SHOWN)}` }
-  const timeline = parseTimeline(status['timeline'])
-  const written = parseLsn(xlog['location'])
-  if (written !== null) return { kind: 'primary', lsn: written, timeline }
-  const replayedLsn = parseLsn(xlog['replayed_location']) ?? ZERO_LSN
+  const status = readStatusDocument(parseJson(body))
+  if (!status) return { kind: 'silent', reason: `${member} does not answer with its status` }
+  const { xlog, state, timeline = null } = status
+  if (!xlog || state !== 'running')
+    return { kind: 'down', reason: `PostgreSQL of ${member} is ${inOneLine(state, STATE_SHOWN)}` }
+  if ('location' in xlog) return { kind: 'primary', lsn: xlog.location, timeline }
   return {
     kind: 'standby',
-    lsn: maxLsn(parseLsn(xlog['received_location']) ?? ZERO_LSN, replayedLsn),
-    replayedLsn,
+    lsn: maxLsn(xlog.received_location, xlog.replayed_location),
+    replayedLsn: xlog.replayed_location ?? ZERO_LSN,
     timeline,
-    isStreaming: status['replication_state'] === 'streaming',
-    isReplayPaused: xlog['paused'] === true,
+    isStreaming: status.replication_state === 'streaming',
+    isReplayPaused: xlog.paused,
   }
 }

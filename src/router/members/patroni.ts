@@ -2,6 +2,7 @@
 // /cluster`, and builds from them the routing document (`RoutingState`) that a Matriarch member would send.
 
 import { isNoloadbalance } from '../../cluster/keys/tags.ts'
+import { readStatusDocument } from '../../cluster/reports/member-status.ts'
 import {
   type Handover,
   parseRoutingPicture,
@@ -9,7 +10,7 @@ import {
   type RoutingState,
   type ServerSeen,
 } from '../../cluster/reports/routing.ts'
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { isObject, type Json, parseJson } from '../../cluster/text/json.ts'
 
 /** What a Patroni says about itself: `GET /patroni`, which is also its answer to requests that it does not know. */
 export interface PatroniStatus {
@@ -29,29 +30,21 @@ const FIRST_MATRIARCH = 5
 
 /** @returns `null` if the body is not the status of a Patroni */
 export function parsePatroniStatus(body: string): PatroniStatus | null {
-  const document = parseJson(body)
-  const { patroni } = isObject(document) ? document : {}
-  if (!isObject(document) || !isObject(patroni)) return null
-  const { version, scope, name } = patroni
-  if (typeof scope !== 'string' || typeof name !== 'string') return null
-  if (typeof version !== 'string' || Number.parseInt(version, 10) >= FIRST_MATRIARCH) return null
-  const { state, role, timeline, database_system_identifier: identifier, postmaster_start_time: startedAt } = document
-  // Patroni leaves out `xlog` when its server did not answer.
-  const answers = state === 'running' && isObject(document['xlog'])
-  const isPrimary = role === 'primary' || role === 'master'
+  const status = readStatusDocument(parseJson(body))
+  if (!status) return null
+  const { version, scope, name } = status.patroni
+  if (!version || !scope || !name || Number.parseInt(version, 10) >= FIRST_MATRIARCH) return null
+  const answers = status.state === 'running' && status.xlog !== undefined
+  const isPrimary = status.role === 'primary'
   return {
     scope,
     member: name,
-    systemIdentifier: typeof identifier === 'string' ? identifier : null,
+    systemIdentifier: status.database_system_identifier ?? null,
     server: answers ? (isPrimary ? 'writable' : 'standby') : 'away',
-    timeline: answers && isPrimary && typeof timeline === 'number' && timeline > 0 ? timeline : null,
-    reads: answers && !isPrimary && document['replication_state'] === 'streaming' && !isNoloadbalance(tagsOf(document)),
-    startedAt: typeof startedAt === 'string' ? startedAt : null,
+    timeline: answers && isPrimary ? (status.timeline ?? null) : null,
+    reads: answers && !isPrimary && status.replication_state === 'streaming' && !isNoloadbalance(status.tags),
+    startedAt: status.postmaster_start_time ?? null,
   }
-}
-
-function tagsOf({ tags }: JsonObject): JsonObject {
-  return isObject(tags) ? tags : {}
 }
 
 export interface Address {
