@@ -1,4 +1,5 @@
 # The REST API of a member, as it serves it at /openapi.yaml.
+# `npm run generate` rewrites the fields of the schemas that test/repository/generated/openapi-schemas.ts lists, and keeps their descriptions.
 openapi: 3.1.0
 info:
   title: Matriarch member REST API
@@ -3911,34 +3912,24 @@ components:
       type: object
       required: [usename, application_name, client_addr, state, sync_state, sync_priority]
       properties:
-        usename:
-          type: [string, 'null']
-        application_name:
-          type: [string, 'null']
-        client_addr:
-          type: [string, 'null']
-        state:
-          type: [string, 'null']
-        sync_state:
-          type: [string, 'null']
-        sync_priority:
-          type: [integer, 'null']
+        usename: {type: [string, 'null']}
+        application_name: {type: [string, 'null']}
+        client_addr: {type: [string, 'null']}
+        state: {type: [string, 'null']}
+        sync_state: {type: [string, 'null']}
+        sync_priority: {type: [integer, 'null']}
     XlogPrimary:
       type: object
       required: [location]
       properties:
-        location: {type: integer, minimum: 0, description: Byte position in the WAL}
+        location: {type: integer, description: Byte position in the WAL, minimum: 0}
     XlogReplica:
       type: object
       required: [received_location, replayed_location, replayed_timestamp, paused]
       properties:
-        received_location:
-          type: [integer, 'null']
-        replayed_location:
-          type: [integer, 'null']
-        replayed_timestamp:
-          type: [string, 'null']
-          description: YYYY-MM-DD HH:MM:SS[.ffffff]+HH:MM
+        received_location: {type: [integer, 'null']}
+        replayed_location: {type: [integer, 'null']}
+        replayed_timestamp: {type: [string, 'null'], description: 'YYYY-MM-DD HH:MM:SS[.ffffff]+HH:MM'}
         paused: {type: boolean}
     MemberStatus:
       type: object
@@ -3947,36 +3938,54 @@ components:
         state: {$ref: '#/components/schemas/StateWord'}
         postmaster_start_time: {type: string, description: 'YYYY-MM-DD HH:MM:SS[.ffffff]+HH:MM'}
         role: {$ref: '#/components/schemas/RoleWord'}
-        server_version:
-          type: integer
-          examples: [160004, 90624]
-        xlog:
-          description: Absent when no SQL data is available
-          oneOf:
-          - {$ref: '#/components/schemas/XlogPrimary'}
-          - {$ref: '#/components/schemas/XlogReplica'}
+        server_version: {type: integer, examples: [160004, 90624]}
+        xlog: {description: Absent when no SQL data is available, oneOf: [{$ref: '#/components/schemas/XlogPrimary'}, {$ref: '#/components/schemas/XlogReplica'}]}
         sync_standby: {const: true}
         quorum_standby: {const: true}
-        timeline:
-          type: [integer, 'null']
-        replication_state:
-          type: string
-          enum: [streaming, in archive recovery]
-        replication:
-          type: array
-          minItems: 1
-          items: {$ref: '#/components/schemas/ReplicationEntry'}
+        timeline: {type: [integer, 'null']}
+        replication_state: {type: string, enum: [streaming, in archive recovery]}
+        replication: {type: array, minItems: 1, items: {$ref: '#/components/schemas/ReplicationEntry'}}
         pause: {const: true}
         cluster_unlocked: {const: true}
         failsafe_mode_is_active: {const: true}
         dcs_last_seen: {type: integer}
         tags: {$ref: '#/components/schemas/Tags'}
-        site: {type: string}
         database_system_identifier: {type: string, pattern: '^[0-9]+$'}
         pending_restart: {const: true}
         pending_restart_reason: {$ref: '#/components/schemas/PendingRestartReason'}
         problems: {$ref: '#/components/schemas/Problems'}
         ignored_settings: {type: string, description: 'The settings that have no effect, and where they belong'}
+        progress:
+          type: object
+          description: Present while the server of this member runs and makes no progress (failover-timing.md)
+          required: [stalls]
+          properties:
+            stalls:
+              type: array
+              description: The most serious first
+              items:
+                type: object
+                required: [cause, for_ms, confirmed, detail]
+                properties:
+                  cause: {type: string, description: 'disk_stalled, not_responding, login_fails, unreachable, wal_stalled, commits_wait, replay_stuck, crash_loop, connections_full, connections_slow, logins_wait or probe_unavailable. Later versions may add causes'}
+                  for_ms: {type: integer, minimum: 0}
+                  confirmed: {type: boolean, description: 'A second check has confirmed the stall, or this cause needs none'}
+                  detail: {type: string}
+            failover:
+              type: object
+              description: Present on a primary whose stall leads to a failover
+              required: [in_ms, blocked_by]
+              properties:
+                in_ms: {type: [integer, 'null'], description: 'The time until the primary releases the leader lock, or null while that is unknown'}
+                blocked_by: {type: [string, 'null'], description: 'disabled, paused, rate_limit, no_candidate or candidate_stalled'}
+        heartbeat_silences:
+          type: object
+          description: The heartbeat silences of the last 24 hours, on a leader with fast failover (failover-timing.md)
+          required: [observed_seconds, longest_seconds, smallest_safe_timeout]
+          properties:
+            observed_seconds: {type: integer}
+            longest_seconds: {type: array, description: 'At most five, the longest first', items: {type: number}}
+            smallest_safe_timeout: {type: [number, 'null'], description: Null if it would exceed 10}
         patroni:
           type: object
           required: [version, scope, name]
@@ -3984,107 +3993,46 @@ components:
             version: {type: string}
             scope: {type: string}
             name: {type: string}
+        site: {type: string}
         scheduled_restart: {$ref: '#/components/schemas/ScheduledRestart'}
         watchdog_failed: {const: true}
-        heartbeat_silences:
-          description: 'The heartbeat silences of the last 24 hours, on a leader with fast failover (failover-timing.md)'
-          type: object
-          required: [observed_seconds, longest_seconds, smallest_safe_timeout]
-          properties:
-            observed_seconds: {type: integer}
-            longest_seconds: {description: 'At most five, the longest first', type: array, items: {type: number}}
-            smallest_safe_timeout: {description: Null if it would exceed 10, type: [number, 'null']}
-        progress:
-          description: Present while the server of this member runs and makes no progress (failover-timing.md)
-          type: object
-          required: [stalls]
-          properties:
-            stalls:
-              description: The most serious first
-              type: array
-              items:
-                type: object
-                required: [cause, for_ms, confirmed, detail]
-                properties:
-                  cause:
-                    description: >-
-                      disk_stalled, not_responding, login_fails, unreachable, wal_stalled, commits_wait, replay_stuck,
-                      crash_loop, connections_full, connections_slow, logins_wait or probe_unavailable. Later versions may add causes
-                    type: string
-                  for_ms: {type: integer, minimum: 0}
-                  confirmed: {type: boolean, description: 'A second check has confirmed the stall, or this cause needs none'}
-                  detail: {type: string}
-            failover:
-              description: Present on a primary whose stall leads to a failover
-              type: object
-              required: [in_ms, blocked_by]
-              properties:
-                in_ms:
-                  description: 'The time until the primary releases the leader lock, or null while that is unknown'
-                  type: [integer, 'null']
-                blocked_by:
-                  description: disabled, paused, rate_limit, no_candidate or candidate_stalled
-                  type: [string, 'null']
-        partner_record:
-          description: Only for the other members. What a primary had seen of the partner site when it lost the DCS
-          type: object
-        lacks_standby:
-          description: Present on a leader whose commits wait, or will after its promotion, until another standby streams from it
-          type: boolean
+        lacks_standby: {type: boolean, description: 'Present on a leader whose commits wait, or will after its promotion, until another standby streams from it'}
         vote:
-          description: What a standby tells the candidates of an election. Absent on a primary and while the server does not answer
           type: object
+          description: What a standby tells the candidates of an election. Absent on a primary and while the server does not answer
           required: [wal_end, follows]
           properties:
-            wal_end:
-              description: Where the valid WAL on its disk ends, as a byte position; null while that is not proven
-              type: [integer, 'null']
-            follows:
-              description: 'The name of the new leader, once this standby has stopped confirming the previous primary''s WAL'
-              type: [string, 'null']
+            wal_end: {type: [integer, 'null'], description: 'Where the valid WAL on its disk ends, as a byte position; null while that is not proven'}
+            follows: {type: [string, 'null'], description: "The name of the new leader, once this standby has stopped confirming the previous primary's WAL"}
+            incomplete: {type: boolean, description: Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete}
             replayed:
-              description: A position that this run of the server has replayed, and the timeline that it was still on afterwards
               type: object
+              description: A position that this run of the server has replayed, and the timeline that it was still on afterwards
               required: [location, timeline]
               properties:
                 location: {type: integer, minimum: 0}
                 timeline: {type: integer}
-            heard_timeline:
-              description: A timeline that its agent has heard of and the DCS lacks, as after a restore of the DCS
-              type: integer
-            promotion_failed:
-              description: It has given the leader lock up because it could not be promoted, and has seen no primary since
-              type: boolean
-            sees_primary:
-              description: 'A server that has shown this standby, less than ttl ago, that it is still a primary without the leader lock'
-              type: string
-            replay_waits:
-              description: Its replay is delayed or paused, and until that ends it connects to no new leader
-              type: boolean
-            incomplete:
-              description: Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete
-              type: boolean
-        heard_timeline:
-          description: A timeline that the agent has heard of and the DCS lacks, as after a restore of the DCS. While the server answers, it is in vote instead
-          type: integer
+            heard_timeline: {type: integer, description: 'A timeline that its agent has heard of and the DCS lacks, as after a restore of the DCS'}
+            promotion_failed: {type: boolean, description: 'It has given the leader lock up because it could not be promoted, and has seen no primary since'}
+            sees_primary: {type: string, description: 'A server that has shown this standby, less than ttl ago, that it is still a primary without the leader lock'}
+            replay_waits: {type: boolean, description: 'Its replay is delayed or paused, and until that ends it connects to no new leader'}
         wal_on_disk:
-          description: 'The least WAL position of a server that is about to start, or null until the agent has read it. Absent while the server answers, and if it stays stopped without a vote'
           type: [object, 'null']
+          description: The least WAL position of a server that is about to start, or null until the agent has read it. Absent while the server answers, and if it stays stopped without a vote
           required: [location, timeline]
           properties:
-            location: {type: integer, minimum: 0, description: Byte position in the WAL}
-            timeline:
-              type: [integer, 'null']
-            measuring:
-              description: The position comes from the control file, and the agent is about to report the real end of the WAL
-              type: boolean
+            location: {type: integer, description: Byte position in the WAL, minimum: 0}
+            timeline: {type: [integer, 'null']}
+            measuring: {type: boolean, description: 'The position comes from the control file, and the agent is about to report the real end of the WAL'}
+        heard_timeline: {type: integer, description: 'A timeline that the agent has heard of and the DCS lacks, as after a restore of the DCS. While the server answers, it is in vote instead'}
+        partner_record: {type: object, description: Only for the other members. What a primary had seen of the partner site when it lost the DCS}
         clone:
           type: object
           description: The progress of the base backup from which this member is being created. Absent at other times
           required: [done_bytes]
           properties:
             done_bytes: {type: integer, minimum: 0}
-            total_bytes: {type: integer, minimum: 0, description: An estimate; absent where there is none}
+            total_bytes: {type: integer, description: An estimate; absent where there is none, minimum: 0}
         logger_queue_size: {type: integer, minimum: 3}
         logger_records_lost: {type: integer, minimum: 1}
     Problems:
@@ -4182,7 +4130,7 @@ components:
     Activity:
       type: object
       description: Shares are from 0 to 1, sizes in bytes. Rates count since the previous request, or over half a second if there was none for 10 seconds.
-      required: [member, access, host, sessions, processes]
+      required: [member, access, host, sessions, processes, devices, unreadable]
       properties:
         member: {type: string}
         access: {type: string, enum: [open, guarded]}
@@ -4194,6 +4142,7 @@ components:
             busy:
               type: [object, 'null']
               description: The shares of the time of all processors
+              required: [work, disk, stolen]
               properties:
                 work: {type: number}
                 disk: {type: number, description: Idle while a process waits for the disk}
@@ -4201,12 +4150,14 @@ components:
             load: {type: array, items: {type: number}}
             memory:
               type: [object, 'null']
+              required: [freeBytes, totalBytes]
               properties:
                 freeBytes: {type: integer}
                 totalBytes: {type: integer}
             stalled:
               type: [object, 'null']
               description: Share of the last 10 seconds in which some process had to wait
+              required: [cpu, disk, memory]
               properties:
                 cpu: {type: number}
                 disk: {type: number}
@@ -4214,6 +4165,7 @@ components:
         sessions:
           type: [object, 'null']
           description: null where PostgreSQL does not answer
+          required: [connections, connectionsMax, active, sessions, background]
           properties:
             connections: {type: integer}
             connectionsMax: {type: integer}
@@ -4223,7 +4175,7 @@ components:
               description: At most 100, the longest transactions first
               items:
                 type: object
-                required: [pid, state, forMs, blockedBy]
+                required: [pid, database, user, application, client, state, forMs, transactionMs, waitsFor, blockedBy, query, cpu, memoryBytes, readBytesPerSecond, writtenBytesPerSecond]
                 properties:
                   pid: {type: integer}
                   database: {type: string}
@@ -4245,7 +4197,7 @@ components:
               description: Processes without a database, such as the checkpointer
               items:
                 type: object
-                required: [pid, type]
+                required: [pid, type, cpu, memoryBytes, readBytesPerSecond, writtenBytesPerSecond]
                 properties:
                   pid: {type: integer}
                   type: {type: string}
@@ -4253,6 +4205,13 @@ components:
                   memoryBytes: {type: [integer, 'null']}
                   readBytesPerSecond: {type: [integer, 'null']}
                   writtenBytesPerSecond: {type: [integer, 'null']}
+        processes:
+          type: [object, 'null']
+          description: The processes of a server that does not answer queries
+          required: [all, inDiskWait]
+          properties:
+            all: {type: integer}
+            inDiskWait: {type: integer}
         devices:
           type: array
           description: The block devices of the data directory and of pg_wal
@@ -4262,9 +4221,9 @@ components:
             properties:
               of: {type: string, enum: [data, wal]}
               name: {type: [string, 'null']}
-              reason: {type: [string, 'null'], description: Why there is no name}
               rates:
                 type: [object, 'null']
+                required: [readBytesPerSecond, writtenBytesPerSecond, requestsPerSecond, waitMs, utilization, inFlight]
                 properties:
                   readBytesPerSecond: {type: integer}
                   writtenBytesPerSecond: {type: integer}
@@ -4272,16 +4231,8 @@ components:
                   waitMs: {type: [number, 'null'], description: 'Mean time of a read or write, queueing included'}
                   utilization: {type: number}
                   inFlight: {type: integer}
-        unreadable:
-          type: array
-          description: Errors of the files in /proc whose figures are missing
-          items: {type: string}
-        processes:
-          type: [object, 'null']
-          description: The processes of a server that does not answer queries
-          properties:
-            all: {type: integer}
-            inDiskWait: {type: integer}
+              reason: {type: [string, 'null'], description: Why there is no name}
+        unreadable: {type: array, description: Errors of the files in /proc whose figures are missing, items: {type: string}}
     ClusterState:
       type: object
       description: 'Positions and sizes are in bytes, and times in milliseconds. `at` counts from 1970'
@@ -4541,7 +4492,7 @@ components:
       required: [member, outcome, age_ms]
       properties:
         member: {type: string, description: The member whose PostgreSQL was tried}
-        outcome: {type: string, enum: [passed, refused, unanswered, untried], description: Only `refused` proves that replication would fail}
+        outcome: {type: string, description: Only `refused` proves that replication would fail, enum: [passed, refused, unanswered, untried]}
         age_ms: {type: [number, 'null']}
         error: {type: string}
         streaming: {type: boolean, description: A stream from that member is open}
@@ -4608,8 +4559,8 @@ components:
           items: {$ref: '#/components/schemas/CycleRecord'}
     CycleRecord:
       type: object
-      required: [number, at, until, times, rule, text, tookMs, entries]
       additionalProperties: false
+      required: [number, at, until, times, rule, text, tookMs, entries]
       properties:
         number: {type: integer, description: 'Increases with each record, also across restarts of the agent'}
         at: {type: number, description: 'When the first of these cycles ended, milliseconds since 1970'}
@@ -4622,8 +4573,8 @@ components:
           type: array
           items:
             type: object
-            required: [at, kind, what]
             additionalProperties: false
+            required: [at, kind, what]
             properties:
               at: {type: number}
               kind: {type: string, enum: [saw, asked, considered, decided, did]}
@@ -4631,35 +4582,31 @@ components:
               detail: {}
     Routing:
       type: object
-      required: [seq, scope, member, system_identifier, epoch, server, timeline, host, port, members, handover]
+      required: [seq, scope, member, system_identifier, epoch, server, timeline, reads, host, port, members, handover]
       properties:
         seq: {type: string, description: Changes whenever another field of this answer changes}
         scope: {type: string}
         member: {type: string}
         system_identifier: {type: [string, 'null']}
-        epoch: {type: integer, minimum: 0, description: Grows when clients move between the clusters of an upgrade}
-        recovered_at: {type: integer, minimum: 0, description: 'As in the dynamic configuration. A member with a lower value was left behind by a disaster recovery'}
+        epoch: {type: integer, description: Grows when clients move between the clusters of an upgrade, minimum: 0}
+        recovered_at: {type: integer, description: As in the dynamic configuration. A member with a lower value was left behind by a disaster recovery, minimum: 0}
         yields_to_partner: {type: boolean, description: 'Its cluster is a standby cluster, or stays closed because its partner site was promoted, or may have been. Absent otherwise'}
-        server: {type: string, enum: [writable, standby, away], description: 'The state of this member''s server, as the agent has queried it'}
+        server: {type: string, description: "The state of this member's server, as the agent has queried it", enum: [writable, standby, away]}
         timeline: {type: [integer, 'null'], description: 'The timeline, if the server is writable'}
+        reads: {type: boolean, description: A standby that may serve read-only clients}
         reads_without_primary: {type: boolean, description: 'A standby near the last known position of the primary, which may serve readers while there is none. Absent otherwise'}
         host: {type: string, description: Where clients reach this server}
         port: {type: integer}
-        members:
-          type: object
-          description: The REST addresses of all members by name
-          additionalProperties: {type: string}
+        members: {type: object, description: The REST addresses of all members by name, additionalProperties: {type: string}}
         handover:
-          description: 'Present before a planned stop. Routers should hold this server''s clients, and the server stops when they have answered'
-          oneOf:
-          - {type: 'null'}
-          - type: object
-            required: [id, because, limit_ms]
-            properties:
-              id: {type: string}
-              because: {type: string, enum: [switchover, shutdown, restart]}
-              limit_ms: {type: integer, description: For how long the primary waits for the routers at most}
-              age_ms: {type: integer, description: The time since the handover was announced}
+          type: [object, 'null']
+          description: Present before a planned stop. Routers should hold this server's clients, and the server stops when they have answered
+          required: [id, because, limit_ms]
+          properties:
+            id: {type: string}
+            because: {type: string, enum: [switchover, shutdown, restart, upgrade]}
+            limit_ms: {type: integer, description: For how long the primary waits for the routers at most}
+            age_ms: {type: integer, description: The time since the handover was announced}
     HoldAnswer:
       type: object
       required: [router, handover, outcome, open]
@@ -4667,13 +4614,13 @@ components:
         router: {type: string}
         handover: {type: string, description: The ID of the handover}
         outcome: {type: string, enum: [held, busy, failed]}
-        open: {type: integer, minimum: 0, description: Transactions that have not ended}
+        open: {type: integer, description: Transactions that have not ended, minimum: 0}
     Arrival:
       type: object
       required: [router, epoch]
       properties:
         router: {type: string}
-        epoch: {type: integer, minimum: 1, description: The epoch in which the router has led its clients to this member}
+        epoch: {type: integer, description: The epoch in which the router has led its clients to this member, minimum: 1}
     WorkerEvent:
       type: object
       required: [type, group, leader, timeout, cooldown]

@@ -89,28 +89,12 @@ export interface MemberStatus {
   readonly failsafe_mode_is_active?: true
   readonly dcs_last_seen: number
   readonly tags?: Tags
-  readonly site?: string
   readonly database_system_identifier?: string
   readonly pending_restart?: true
   readonly pending_restart_reason?: PendingRestartReason
   readonly problems?: Problems
   /** The settings that have no effect, and where they belong */
   readonly ignored_settings?: string
-  readonly patroni: {
-    readonly version: string
-    readonly scope: string
-    readonly name: string
-  }
-  readonly scheduled_restart?: ScheduledRestart
-  readonly watchdog_failed?: true
-  /** The heartbeat silences of the last 24 hours, on a leader with fast failover (failover-timing.md) */
-  readonly heartbeat_silences?: {
-    readonly observed_seconds: number
-    /** At most five, the longest first */
-    readonly longest_seconds: readonly number[]
-    /** Null if it would exceed 10 */
-    readonly smallest_safe_timeout: number | null
-  }
   /** Present while the server of this member runs and makes no progress (failover-timing.md) */
   readonly progress?: {
     /** The most serious first */
@@ -130,8 +114,22 @@ export interface MemberStatus {
       readonly blocked_by: string | null
     }
   }
-  /** Only for the other members. What a primary had seen of the partner site when it lost the DCS */
-  readonly partner_record?: Readonly<Record<string, unknown>>
+  /** The heartbeat silences of the last 24 hours, on a leader with fast failover (failover-timing.md) */
+  readonly heartbeat_silences?: {
+    readonly observed_seconds: number
+    /** At most five, the longest first */
+    readonly longest_seconds: readonly number[]
+    /** Null if it would exceed 10 */
+    readonly smallest_safe_timeout: number | null
+  }
+  readonly patroni: {
+    readonly version: string
+    readonly scope: string
+    readonly name: string
+  }
+  readonly site?: string
+  readonly scheduled_restart?: ScheduledRestart
+  readonly watchdog_failed?: true
   /** Present on a leader whose commits wait, or will after its promotion, until another standby streams from it */
   readonly lacks_standby?: boolean
   /** What a standby tells the candidates of an election. Absent on a primary and while the server does not answer */
@@ -140,6 +138,8 @@ export interface MemberStatus {
     readonly wal_end: number | null
     /** The name of the new leader, once this standby has stopped confirming the previous primary's WAL */
     readonly follows: string | null
+    /** Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete */
+    readonly incomplete?: boolean
     /** A position that this run of the server has replayed, and the timeline that it was still on afterwards */
     readonly replayed?: {
       readonly location: number
@@ -153,11 +153,7 @@ export interface MemberStatus {
     readonly sees_primary?: string
     /** Its replay is delayed or paused, and until that ends it connects to no new leader */
     readonly replay_waits?: boolean
-    /** Its data directory may lack WAL that it has confirmed; see the problem wal_incomplete */
-    readonly incomplete?: boolean
   }
-  /** A timeline that the agent has heard of and the DCS lacks, as after a restore of the DCS. While the server answers, it is in vote instead */
-  readonly heard_timeline?: number
   /** The least WAL position of a server that is about to start, or null until the agent has read it. Absent while the server answers, and if it stays stopped without a vote */
   readonly wal_on_disk?: {
     /** Byte position in the WAL */
@@ -166,6 +162,10 @@ export interface MemberStatus {
     /** The position comes from the control file, and the agent is about to report the real end of the WAL */
     readonly measuring?: boolean
   } | null
+  /** A timeline that the agent has heard of and the DCS lacks, as after a restore of the DCS. While the server answers, it is in vote instead */
+  readonly heard_timeline?: number
+  /** Only for the other members. What a primary had seen of the partner site when it lost the DCS */
+  readonly partner_record?: Readonly<Record<string, unknown>>
   /** The progress of the base backup from which this member is being created. Absent at other times */
   readonly clone?: {
     readonly done_bytes: number
@@ -233,85 +233,85 @@ export interface Activity {
     readonly processors: number
     /** The shares of the time of all processors */
     readonly busy: {
-      readonly work?: number
+      readonly work: number
       /** Idle while a process waits for the disk */
-      readonly disk?: number
+      readonly disk: number
       /** Given to other machines of the same host */
-      readonly stolen?: number
+      readonly stolen: number
     } | null
     readonly load: readonly number[]
     readonly memory: {
-      readonly freeBytes?: number
-      readonly totalBytes?: number
+      readonly freeBytes: number
+      readonly totalBytes: number
     } | null
     /** Share of the last 10 seconds in which some process had to wait */
     readonly stalled: {
-      readonly cpu?: number
-      readonly disk?: number
-      readonly memory?: number
+      readonly cpu: number
+      readonly disk: number
+      readonly memory: number
     } | null
   }
   /** null where PostgreSQL does not answer */
   readonly sessions: {
-    readonly connections?: number
-    readonly connectionsMax?: number
-    readonly active?: number
+    readonly connections: number
+    readonly connectionsMax: number
+    readonly active: number
     /** At most 100, the longest transactions first */
-    readonly sessions?: ReadonlyArray<{
+    readonly sessions: ReadonlyArray<{
       readonly pid: number
-      readonly database?: string
-      readonly user?: string
-      readonly application?: string
-      readonly client?: string
+      readonly database: string
+      readonly user: string
+      readonly application: string
+      readonly client: string
       readonly state: string
       readonly forMs: number
-      readonly transactionMs?: number | null
-      readonly waitsFor?: string | null
+      readonly transactionMs: number | null
+      readonly waitsFor: string | null
       readonly blockedBy: readonly number[]
       /** The beginning, with passwords blanked out */
-      readonly query?: string | null
+      readonly query: string | null
       /** Share of one processor */
-      readonly cpu?: number | null
+      readonly cpu: number | null
       /** Without shared memory */
-      readonly memoryBytes?: number | null
+      readonly memoryBytes: number | null
       /** From the disk, not from the page cache */
-      readonly readBytesPerSecond?: number | null
+      readonly readBytesPerSecond: number | null
       /** Page cache that it has dirtied, which may be more than the disk gets */
-      readonly writtenBytesPerSecond?: number | null
+      readonly writtenBytesPerSecond: number | null
     }>
     /** Processes without a database, such as the checkpointer */
-    readonly background?: ReadonlyArray<{
+    readonly background: ReadonlyArray<{
       readonly pid: number
       readonly type: string
-      readonly cpu?: number | null
-      readonly memoryBytes?: number | null
-      readonly readBytesPerSecond?: number | null
-      readonly writtenBytesPerSecond?: number | null
+      readonly cpu: number | null
+      readonly memoryBytes: number | null
+      readonly readBytesPerSecond: number | null
+      readonly writtenBytesPerSecond: number | null
     }>
   } | null
-  /** The block devices of the data directory and of pg_wal */
-  readonly devices?: ReadonlyArray<{
-    readonly of: 'data' | 'wal'
-    readonly name: string | null
-    /** Why there is no name */
-    readonly reason: string | null
-    readonly rates: {
-      readonly readBytesPerSecond?: number
-      readonly writtenBytesPerSecond?: number
-      readonly requestsPerSecond?: number
-      /** Mean time of a read or write, queueing included */
-      readonly waitMs?: number | null
-      readonly utilization?: number
-      readonly inFlight?: number
-    } | null
-  }>
-  /** Errors of the files in /proc whose figures are missing */
-  readonly unreadable?: readonly string[]
   /** The processes of a server that does not answer queries */
   readonly processes: {
-    readonly all?: number
-    readonly inDiskWait?: number
+    readonly all: number
+    readonly inDiskWait: number
   } | null
+  /** The block devices of the data directory and of pg_wal */
+  readonly devices: ReadonlyArray<{
+    readonly of: 'data' | 'wal'
+    readonly name: string | null
+    readonly rates: {
+      readonly readBytesPerSecond: number
+      readonly writtenBytesPerSecond: number
+      readonly requestsPerSecond: number
+      /** Mean time of a read or write, queueing included */
+      readonly waitMs: number | null
+      readonly utilization: number
+      readonly inFlight: number
+    } | null
+    /** Why there is no name */
+    readonly reason: string | null
+  }>
+  /** Errors of the files in /proc whose figures are missing */
+  readonly unreadable: readonly string[]
 }
 
 /** Positions and sizes are in bytes, and times in milliseconds. `at` counts from 1970 */
@@ -671,6 +671,8 @@ export interface Routing {
   readonly server: 'writable' | 'standby' | 'away'
   /** The timeline, if the server is writable */
   readonly timeline: number | null
+  /** A standby that may serve read-only clients */
+  readonly reads: boolean
   /** A standby near the last known position of the primary, which may serve readers while there is none. Absent otherwise */
   readonly reads_without_primary?: boolean
   /** Where clients reach this server */
@@ -679,14 +681,14 @@ export interface Routing {
   /** The REST addresses of all members by name */
   readonly members: Readonly<Record<string, string>>
   /** Present before a planned stop. Routers should hold this server's clients, and the server stops when they have answered */
-  readonly handover: null | {
+  readonly handover: {
     readonly id: string
-    readonly because: 'switchover' | 'shutdown' | 'restart'
+    readonly because: 'switchover' | 'shutdown' | 'restart' | 'upgrade'
     /** For how long the primary waits for the routers at most */
     readonly limit_ms: number
     /** The time since the handover was announced */
     readonly age_ms?: number
-  }
+  } | null
 }
 
 export interface HoldAnswer {

@@ -5,6 +5,7 @@ import { configurationReference } from './configuration-reference.ts'
 import { crdReference } from './crd-reference.ts'
 import { definitionsFile, installFile, rulesFile } from './installation.ts'
 import { metricsReference } from './metrics-reference.ts'
+import { withDerivedSchemas } from './openapi-schemas.ts'
 import { problemsReference } from './problems-reference.ts'
 import { restReference } from './rest-reference.ts'
 import { rulesReference } from './rules-reference.ts'
@@ -31,6 +32,7 @@ const page = (path: string, body: () => string): GeneratedFile => ({
 })
 
 export const GENERATED_FILES: readonly GeneratedFile[] = [
+  { path: 'docs/openapi.yaml', make: withDerivedSchemas },
   { path: 'src/client/rest-types.ts', make: clientTypes },
   { path: 'examples/operator/install.yaml', make: installFile },
   { path: 'charts/matriarch-operator/crds/definitions.yaml', make: () => definitionsFile('others') },
