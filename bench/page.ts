@@ -37,7 +37,7 @@ const FAULTS: Readonly<Record<string, readonly [string, string]>> = {
   partition: ['The primary is partitioned', 'as for a silent host'],
   'disk-hung': [
     "The primary's disk hangs",
-    '[`primary_stall_timeout`](../../docs/failover-timing.md#a-hung-disk-after-5-seconds)',
+    '[`primary_stall_timeout`](../../docs/failover-timing.md#a-stalled-primary)',
   ],
   'standby-silent': ['A standby is lost', 'none, because the other standby confirms commits'],
   'pause-one-off': [
@@ -46,7 +46,7 @@ const FAULTS: Readonly<Record<string, readonly [string, string]>> = {
   ],
   'dcs-outage': [
     `The DCS is down for ${DCS_OUTAGE_MS / 1000} s`,
-    '[`failsafe_mode`](../../docs/dcs-failures.md#failsafe-mode)',
+    '[`failsafe_mode`](../../docs/choose-dcs.md#failsafe-mode)',
   ],
   'site-lost': ["The primary's site is lost", 'as for a silent host'],
 }
@@ -74,7 +74,7 @@ Every run is in [failover.jsonl](failover.jsonl). A cell counts the runs of the 
 - **The cluster** runs from the files of \`matriarch init --replication quorum --fast-failover\`: three members, the built-in Raft, TLS, strict quorum mode and \`ttl\` 30. It heals between its runs.
   Each member has a network namespace and an ext4 file system in memory, with \`fsync\` on. All share one machine, so the network adds no delay. To shorten the rewinds, \`max_wal_size\` is 64 MB and \`wal_keep_size\` is 16 MB; \`shared_buffers\` has PostgreSQL's default.
 - **Patroni** runs from the same files, and ignores the settings that it does not know. Its DCS is one etcd server on a host of its own, which is not lost with a member.
-- **The clients and the checker** are those of [\`matriarchctl drill\`](../../docs/doctor.md#failover-drill). A client at each member commits a row every 10 ms, and a figure is the longest time in which no member acknowledged one. Lost commits are acknowledged rows that the final primary lacks.
+- **The clients and the checker** are those of [\`matriarchctl drill\`](../../docs/monitoring.md#failover-drill). A client at each member commits a row every 10 ms, and a figure is the longest time in which no member acknowledged one. Lost commits are acknowledged rows that the final primary lacks.
   A client that has one connection, or tries the hosts in turn, also waits for [its own deadlines](../../docs/failover-timing.md#clients).
 - **† Side by side.** Runs that mostly wait share the machine with other clusters that have faults at the same time, and their clients commit every 0.1 s. Such a figure can be longer than it would be alone, above all the time of a rejoin. In the other runs only one cluster at a time has a fault.
 - **Without fast failover**, the outage depends on when the fault falls between two renewals of the lock. That moment is random, so a few runs can differ by \`loop_wait\` (10 s).

@@ -4,9 +4,9 @@ import { NOT_MEASURED, seriesIn, table, warningsOf } from './page.ts'
 import { median, rowsOf, type Series, seconds, valuesOf } from './rows.ts'
 import type { Run } from './run.ts'
 
-const HEADER = ['Fault', 'With fast failover', 'Without it', 'Patroni 4.1']
+const HEADER = ['Fault', 'Default', 'Without fast failover', 'Patroni 4.1']
 const AGENTS = ['matriarch', 'matriarch-default', 'patroni']
-const TABLE = /^\| Fault \| With fast failover .*\n(\|.*\n)+/m
+const TABLE = /^\| Fault \| Default .*\n(\|.*\n)+/m
 
 /** Patroni accepts no shorter `ttl`. A long `loop_wait` favours Patroni, because the lock tends to be older when the host is lost. */
 const SHORTEST_TTL = { ttl: 20, loopWait: 10, retryTimeout: 5 }

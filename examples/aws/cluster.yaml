@@ -1,6 +1,6 @@
 AWSTemplateFormatVersion: '2010-09-09'
 Transform: AWS::LanguageExtensions
-Description: PostgreSQL with Matriarch, three members in three zones. See docs/aws.md. This template has not run on AWS.
+Description: PostgreSQL with Matriarch, three members in three zones. See examples/aws/README.md. This template has not run on AWS.
 
 Parameters:
   ClusterName:

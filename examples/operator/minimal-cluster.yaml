@@ -22,5 +22,5 @@ spec:
   databases:
     orders: app
   patroni:
-    # A commit waits for a standby in another zone, or else on another node: docs/operator-nodes.md.
+    # A commit waits for a standby in another zone, or else on another node: docs/operator.md#nodes.
     dynamicConfig: {synchronous_cross_site: prefer_remote}

@@ -13,7 +13,7 @@ export function seaweedFs(): string {
   return join(root, 'env/bin/weed')
 }
 
-/** @returns the folder with the control plane and kubectl of the oldest version in docs/supported-versions.md; fetched on first use */
+/** @returns the folder with the control plane and kubectl of the oldest version in docs/limits.md#supported-versions; fetched on first use */
 export function oldestKubernetes(): string {
   const version = '1.30'
   const root = cached(`kubernetes-${version}`, (making) => {

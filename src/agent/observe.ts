@@ -55,7 +55,7 @@ options:
   --report      print the report of the observer that runs on this host, and exit
   --json        with --report: print a JSON document
 
-PATRONI_* variables override the file, for example with read-only credentials: see docs/observe.md.
+PATRONI_* variables override the file, for example with read-only credentials: see docs/migration-from-patroni.md#try-it-beside-patroni.
 `
 
 const RAFT_REFUSAL = `Patroni's own Raft cannot be observed: Matriarch does not speak its protocol, and so cannot read the cluster's keys.

@@ -1,4 +1,4 @@
-// How long an outage may go on while a majority can act. Each term is a wait of docs/waits.md or a timer of docs/failover-timing.md, and counts
+// How long an outage may go on while a majority can act. Each term is a wait of docs/development/waits.md or a timer of docs/failover-timing.md, and counts
 // only where it can occur. "Outages" in docs/development/chaos.md has the table.
 import type { Expectation } from './checker.ts'
 import type { FaultRecord } from './history.ts'

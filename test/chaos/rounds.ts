@@ -122,7 +122,7 @@ function bestSurvivor({ world, clients }: Rounds, destroyed: readonly string[]):
   return best
 }
 
-/** The steps of docs/raft.md for a lost majority. */
+/** The steps of docs/choose-dcs.md#built-in-raft for a lost majority. */
 async function foundNewGroup(world: World, survivor: Member): Promise<void> {
   const { members } = world.cluster
   await Promise.all(members.map((member) => member.stop(PATIENCE_MS)))

@@ -152,7 +152,7 @@ const WITHOUT_INIT = [
   'mkdir -p /run/postgresql && $MATRIARCH_NODE /usr/lib/matriarch-image/configure.cjs && exec matriarch /run/postgres.yml',
 ]
 
-/** The permission to look up the API servers, which docs/kubernetes.md requires when `bypass_api_service` is set. */
+/** The permission to look up the API servers, which docs/choose-dcs.md#kubernetes requires when `bypass_api_service` is set. */
 const TO_FIND_SERVERS = `
 kind: Role
 apiVersion: rbac.authorization.k8s.io/v1

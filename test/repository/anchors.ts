@@ -6,9 +6,6 @@ export const anchorOf = (heading: string): string =>
     .trim()
     .replaceAll(' ', '-')
 
-/** Whether a page was merged into another. Its file then stays only because a release prints its path. */
-export const hasMoved = (page: string): boolean => page.startsWith('# This page has moved\n')
-
 /** @returns the text under each heading, with its subsections, by anchor. A repeated heading gets `-1`, as on GitHub. */
 export function sectionsOf(page: string): ReadonlyMap<string, string> {
   const withoutCode = page.replace(/^ *```[^]*?^ *```$/gm, (block) => ' '.repeat(block.length))

@@ -13,7 +13,7 @@ import { TASKS } from '../../src/cluster/background-tasks.ts'
 import { flag, text } from '../../src/ctl/cli/options.ts'
 import { parseOptions, readArguments } from '../../src/ctl/cli/parse.ts'
 import { COMMANDS } from '../../src/ctl/commands.ts'
-import { anchorsOf, hasMoved } from './anchors.ts'
+import { anchorsOf } from './anchors.ts'
 
 const below = (folder: string): readonly string[] =>
   readdirSync(folder, { recursive: true, withFileTypes: true })
@@ -72,16 +72,13 @@ for (const [name, paths] of Object.entries({ 'the npm package': PACKED_BY_NPM, '
     )
   })
 
-test("the README links to the manual's index, and the index links to every page except those that only forward to a new location", () => {
-  const index = 'docs/README.md'
-  const linked = ['README.md', index].flatMap((file) => relativeLinks(file).map(({ target }) => ({ file, target })))
-  const isListed = (page: string): boolean =>
-    linked.some(({ file, target }) => target === page && file === (page === index ? 'README.md' : index))
-  const pages = TEXTS.filter((file) => ['docs', 'docs/development'].includes(dirname(file)))
-  assert.deepEqual(
-    pages.filter((file) => isListed(file) === hasMoved(read(file))),
-    [],
-  )
+test('each index links to every page beside it', () => {
+  const unlisted = ['docs', 'docs/development'].flatMap((folder) => {
+    const index = join(folder, 'README.md')
+    const listed = [index, ...relativeLinks(index).map(({ target }) => target)]
+    return TEXTS.filter((page) => dirname(page) === folder && !listed.includes(page))
+  })
+  assert.deepEqual(unlisted, [])
 })
 
 test('every file that docs/development/guarantees.md cites exists and contains the quoted text', () => {

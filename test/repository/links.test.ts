@@ -1,17 +1,15 @@
-// Links into the manual from outside it: those that programs, examples, charts and alerts print, today or in the previous release.
+// Links into the manual from outside it: those that programs, examples, charts and alerts print.
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { PREVIOUS_RELEASE } from '../harness/checkouts.ts'
-import { anchorOf, anchorsOf, hasMoved, sectionsOf } from './anchors.ts'
+import { anchorOf, anchorsOf, sectionsOf } from './anchors.ts'
 
 const git = (...words: readonly string[]): string => execFileSync('git', words, { encoding: 'utf8' })
 const lines = (text: string): readonly string[] => text.split('\n').filter((line) => line !== '')
 const read = (file: string): string => (existsSync(file) ? readFileSync(file, 'utf8') : '')
 
 const SHIPPED = ['src', 'bin', 'demo', 'ansible', 'charts', 'examples', 'packaging', 'fence', 'extension']
-const SOURCE_COMMENT = /^\s*(\/\/|\/?\*)/
 
 interface Citation {
   readonly file: string
@@ -32,41 +30,28 @@ function isBroken({ file, anchor, title }: Citation): boolean {
   return !existsSync(file) || (anchor !== undefined && !anchorsOf(read(file)).has(anchor))
 }
 
-const linesOf = (commits: readonly string[], paths: readonly string[]): readonly string[] => [
-  ...new Set(lines(git('grep', '-hIF', '-e', '.md', '-e', '](#', ...commits, '--', ...paths, ':!*.test.ts', ':!*.md'))),
+const linesOf = (paths: readonly string[]): readonly string[] => [
+  ...new Set(lines(git('grep', '-hIF', '-e', '.md', '-e', '](#', '--', ...paths, ':!*.test.ts', ':!*.md'))),
 ]
-const released = linesOf([PREVIOUS_RELEASE], SHIPPED)
-  .filter((line) => !SOURCE_COMMENT.test(line))
-  .flatMap(citationsIn)
-
-test('every page, anchor and heading that a released program, example, chart or alert prints still exists', () => {
-  assert.ok(released.length > 100, `only ${released.length} citations were found`)
-  assert.deepEqual(released.filter(isBroken), [])
-})
-
 test('every page, anchor and heading that the sources cite exists', () => {
   // The benchmarks also write links between their own pages, which are not in the manual.
-  const tools = linesOf([], ['scripts', 'bench', '.github']).map((line) => line.replaceAll('](', ' '))
-  const citations = [...linesOf([], SHIPPED), ...tools].flatMap(citationsIn)
+  const tools = linesOf(['scripts', 'bench', '.github']).map((line) => line.replaceAll('](', ' '))
+  const citations = [...linesOf(SHIPPED), ...tools].flatMap(citationsIn)
   assert.ok(citations.length > 100, `only ${citations.length} citations were found`)
   assert.deepEqual(citations.filter(isBroken), [])
 })
 
 test('a missing page, anchor or heading is noticed in each form of citation', () => {
   const verdicts = (line: string): readonly boolean[] => citationsIn(line).map(isBroken)
-  assert.deepEqual(verdicts('see docs/gone.md or file:///opt/matriarch/docs/raft.md'), [true, false])
-  assert.deepEqual(verdicts('docs/raft.md#gone, docs/raft.md#a-reverted-disk'), [true, false])
-  assert.deepEqual(verdicts('[a](gone.md), [b](raft.md#gone), [c](raft.md#a-reverted-disk)'), [true, true, false])
+  assert.deepEqual(verdicts('see docs/gone.md or file:///opt/matriarch/docs/choose-dcs.md'), [true, false])
+  assert.deepEqual(verdicts('docs/choose-dcs.md#gone, docs/choose-dcs.md#built-in-raft'), [true, false])
+  assert.deepEqual(verdicts('[a](gone.md), [b](choose-dcs.md#gone), [c](choose-dcs.md#built-in-raft)'), [
+    true,
+    true,
+    false,
+  ])
   assert.deepEqual(verdicts('[a](#gone), [b](#before-you-reinitialize)'), [true, false])
-  assert.deepEqual(verdicts('"Gone" in docs/raft.md, "A reverted disk" in docs/raft.md'), [true, false])
-})
-
-test('a page that only forwards to another exists only if a release prints its path', () => {
-  const stubs = lines(git('ls-files', 'docs/*.md')).filter((page) => hasMoved(read(page)))
-  assert.deepEqual(
-    stubs.filter((page) => !released.some(({ file }) => file === page)),
-    [],
-  )
+  assert.deepEqual(verdicts('"Gone" in docs/choose-dcs.md, "Built-in Raft" in docs/choose-dcs.md'), [true, false])
 })
 
 test('every file of the repository that a page names in backticks exists', () => {

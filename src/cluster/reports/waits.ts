@@ -1,6 +1,6 @@
 /**
  * The waits between the loss of a primary and the first commit on its successor. The rules take their deadlines from this table, `status` its
- * words, and docs/waits.md is generated from it.
+ * words, and docs/development/waits.md is generated from it.
  *
  * Invariant: a wait has no end only if going on could lose a commit or make two writers.
  */

@@ -74,7 +74,7 @@ export const POSTGRESQL_KEYS: readonly Key[] = [
       { change: 'agent', type: 'string', check: dataDir, mandatory: true, env: 'text' },
     ],
     wal_dir: [
-      'An existing directory on a [separate disk for the WAL](disk-space.md#a-separate-disk-for-the-wal). `pg_wal` moves there when PostgreSQL next starts.',
+      'An existing directory on a [separate disk for the WAL](troubleshooting.md#a-separate-disk-for-the-wal). `pg_wal` moves there when PostgreSQL next starts.',
       { change: 'PostgreSQL' },
     ],
     config_dir: [

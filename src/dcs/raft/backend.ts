@@ -113,7 +113,7 @@ export class MemberBackend implements Backend {
     const isRecovered = this.#node !== null && replacedGroups(this.#node.replica) !== null
     const advice = isRecovered
       ? 'stays out with its Raft log from before matriarchctl recover, and may hold commits that the cluster lacks. Copy its data directory, and read docs/disaster-recovery.md before you take it back'
-      : `stays out with the Raft log of another group, and may hold the real data: do not empty it. If the members here have no data, run matriarchctl recover there; see "Another group's log" in docs/raft.md`
+      : `stays out with the Raft log of another group, and may hold the real data: do not empty it. If the members here have no data, run matriarchctl recover there; see "Another group's log" in docs/disaster-recovery.md`
     const text = addresses.length === 0 ? null : `${addresses.join(', ')}: ${advice}`
     if (this.#deps.problems?.report('raft_outsider', text)) this.#deps.log.warning(`raft: ${text}`)
   }

@@ -156,7 +156,7 @@ function foreignDataStanding(
         ],
       ],
     }
-  const text = `system ID mismatch: its data is of ${system}, the cluster is ${initialize}. It stays out, and may hold the real data: do not empty or reinitialize it. Find out which is the right one: see "Another system identifier" in docs/raft.md`
+  const text = `system ID mismatch: its data is of ${system}, the cluster is ${initialize}. It stays out, and may hold the real data: do not empty or reinitialize it. Find out which is the right one: see "Another system identifier" in docs/disaster-recovery.md`
   return {
     obstacle: { outcome: fatal('system-id-mismatch') },
     problem: { code: 'foreign_data', text },

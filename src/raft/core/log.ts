@@ -209,7 +209,7 @@ export class RaftLog {
 }
 
 function lostEntry(index: number): string {
-  return `entry ${index} is committed here, but the leader has another one; see "A reverted disk" in docs/raft.md`
+  return `entry ${index} is committed here, but the leader has another one; see "Built-in Raft" in docs/choose-dcs.md`
 }
 
 /** A rough size of an entry in bytes, which only limits how many entries `slice` returns. */

@@ -245,7 +245,7 @@ function addressesOf(reports: readonly MembershipReport[]): string {
 }
 
 function otherGroupText(id: NodeId, foreign: readonly MembershipReport[]): string {
-  return `raft: this member stays out: its log is of another group than that of ${addressesOf(foreign)}. It may hold the real data: do not empty it. If they have no data, run matriarchctl recover here. To join them, stop it, move ${folderName(addressOf(id))} out of raft.data_dir and start it. If they have data, move its data directory away too before that start, and keep it: it may have commits that they lack. See "Another group's log" in docs/raft.md`
+  return `raft: this member stays out: its log is of another group than that of ${addressesOf(foreign)}. It may hold the real data: do not empty it. If they have no data, run matriarchctl recover here. To join them, stop it, move ${folderName(addressOf(id))} out of raft.data_dir and start it. If they have data, move its data directory away too before that start, and keep it: it may have commits that they lack. See "Another group's log" in docs/disaster-recovery.md`
 }
 
 /** Gives the reason if the others have a leader but no longer list this member, or belong to another group. Otherwise it returns `null`. */

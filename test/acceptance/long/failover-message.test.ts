@@ -1,4 +1,4 @@
-// Follows docs/notifications.md, with a webhook on loopback.
+// Follows docs/monitoring.md#send-a-message-on-a-failover, with a webhook on loopback.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ import { until } from '../../harness/wait.ts'
 import { adapted, stepOf } from '../../installation/documents.ts'
 import { story } from '../../support/story.ts'
 
-const PAGE = ['docs/notifications.md', '# Send a message on a failover'] as const
+const PAGE = ['docs/monitoring.md', '## Send a message on a failover'] as const
 const LIMIT_MS = 90_000
 
 let cluster: Cluster

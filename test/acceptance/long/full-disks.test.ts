@@ -200,13 +200,13 @@ test(
     }),
 )
 
-/** Fills the disk, then runs step 1 (find the cause) of docs/disk-space.md, `remedy`, and step 4 (wait until the server is writable). */
+/** Fills the disk, then runs step 1 (find the cause) of docs/troubleshooting.md#when-pg_wal-is-full, `remedy`, and step 4 (wait until the server is writable). */
 async function byRunbook(
   cluster: Cluster,
   cause: RegExp,
   remedy: (runbook: Runbook, on: Member) => Promise<unknown>,
 ): Promise<void> {
-  const [runbook, member] = [new Runbook(cluster, 'docs/disk-space.md'), cluster.member('n1')]
+  const [runbook, member] = [new Runbook(cluster, 'docs/troubleshooting.md'), cluster.member('n1')]
   const shows = (step: string, wanted: RegExp): Promise<unknown> =>
     until(`${step} shows ${wanted}`, 2 * DISK_LIMIT_MS, async () => {
       assert.match(await runbook.ask(step, member), wanted)
@@ -222,7 +222,7 @@ async function byRunbook(
 }
 
 test(
-  'when a failing archive_command has filled the disk, the steps in docs/disk-space.md make the server writable again',
+  'when a failing archive_command has filled the disk, the steps in docs/troubleshooting.md#when-pg_wal-is-full make the server writable again',
   OPTIONS,
   (t) =>
     onSmallDisks({ ...ALONE, parameters: ARCHIVING }, async (cluster) => {
@@ -235,7 +235,7 @@ test(
 )
 
 test(
-  'when the WAL that a permanent slot retains has filled the disk, the steps in docs/disk-space.md make the server writable again',
+  'when the WAL that a permanent slot retains has filled the disk, the steps in docs/troubleshooting.md#when-pg_wal-is-full make the server writable again',
   OPTIONS,
   () => {
     const slots = { analytics: { type: 'logical', database: 'postgres', plugin: 'test_decoding' } }

@@ -64,7 +64,7 @@ async function holdsForAll(members: readonly Member[], holds: (member: Member) =
 
 /**
  * A paused cluster neither fails over nor starts a server, so it owes no writes until the resume. That comes only when every agent runs again,
- * as docs/by-hand.md demands.
+ * as docs/disaster-recovery.md#by-hand demands.
  */
 async function pauseDuringFaults(place: Workplace): Promise<boolean> {
   const end = place.nemesis.record('pause', [], place.clients.now())

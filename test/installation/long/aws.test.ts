@@ -8,7 +8,7 @@ import { type DebianHost, debian, Hosts } from '../hosts.ts'
 import { Account, addressOf, PASSWORD } from './aws-account.ts'
 
 const { MATRIARCH_DEBIAN: archive = '' } = process.env
-const PAGE = 'docs/aws.md'
+const PAGE = 'examples/aws/README.md'
 const MEMBERS = [1, 2, 3]
 const ADDRESSES = {
   client: '192.0.2.200',

@@ -15,7 +15,7 @@ import type { DebianHost, Hosts } from '../hosts.ts'
 import { installPatroni, START_PATRONI, startEtcd } from './patroni-hosts.ts'
 import { copy, hostsWithPackage } from './quick-hosts.ts'
 
-const PAGE = 'docs/observe.md'
+const PAGE = 'docs/migration-from-patroni.md'
 const MEMBERS: Readonly<Record<string, string>> = { db1: '192.0.2.11', db2: '192.0.2.12', db3: '192.0.2.13' }
 const ETCD = '192.0.2.20'
 const DATA = '/var/lib/postgresql/orders'

@@ -63,7 +63,7 @@ example('the dashboard is served at the URL that docs/monitoring.md gives', asyn
 
 example('Prometheus scrapes all members with the scrape job that docs/monitoring.md gives', async (app) => {
   const home = app.pathFromOutside('/root')
-  const [job = ''] = stepOf('docs/monitoring.md', '# Monitoring', 'yaml')
+  const [job = ''] = stepOf('docs/monitoring.md', '## Prometheus', 'yaml')
   const own = job.replace('/etc/prometheus/orders-ca.crt', `${home}/orders/ca.crt`)
   await app.do('cat > prometheus.yml', `global: {scrape_interval: 10s}\n${own}`)
   const { output } = await app.tryInNetwork(`

@@ -21,7 +21,7 @@ const LOGICAL_SLOTS = "SELECT slot_name FROM pg_replication_slots WHERE slot_typ
 /** Writes the line that strict mode leaves in the configuration if no standby streams when the pause begins. */
 const PLACEHOLDER = `echo "synchronous_standby_names = '${STRICT_PLACEHOLDER}'" >> /var/lib/postgresql/15/orders/postgresql.conf`
 
-const step = (title: string): string => `set -e; ${stepOf('docs/operations.md', title)[0]}`
+const step = (title: string): string => `set -e; ${stepOf('docs/installation.md', title)[0]}`
 const sql = async (host: DebianHost, text: string): Promise<string> =>
   (await host.do('cd /; timeout 120 sudo -u postgres psql -XAtq -v ON_ERROR_STOP=1', text)).trim()
 
@@ -91,7 +91,7 @@ async function tell(hosts: Hosts): Promise<void> {
     HEAL_MS,
     async () => (await primary.tryTo(fetch)).status === 0,
   )
-  await primary.do(`cd /; sudo -u postgres ${inText('operations', `${PGBACKREST} backup`)}`)
+  await primary.do(`cd /; sudo -u postgres ${inText('installation', `${PGBACKREST} backup`)}`)
 }
 
 test("after the manual's uninstall every server starts at boot, replicates and archives", async (t) => {

@@ -8,7 +8,7 @@ import { configurationSchema } from '../../../src/config/validation/schema.ts'
 const CHAPTERS: readonly (readonly [title: string, section: string, about: string])[] = [
   ['Top of the file', '', ''],
   ['etcd3', 'etcd3', ''],
-  ['raft', 'raft', 'The built-in DCS: [raft.md](raft.md).'],
+  ['raft', 'raft', 'The built-in DCS: [raft.md](choose-dcs.md#built-in-raft).'],
   ['restapi', 'restapi', ''],
   ['ctl', 'ctl', 'How this member calls the others, and the command-line tool all of them.'],
   [
@@ -22,8 +22,8 @@ const CHAPTERS: readonly (readonly [title: string, section: string, about: strin
   ['tags', 'tags', ''],
   ['watchdog', 'watchdog', ''],
   ['fence', 'fence', 'See [the lease guard](failover-timing.md#the-lease-guard).'],
-  ['journal', 'journal', 'See [the journal](troubleshooting.md#the-journal).'],
-  ['citus', 'citus', 'See [Citus](citus.md).'],
+  ['journal', 'journal', 'See [the journal](troubleshooting.md#why-it-happened).'],
+  ['citus', 'citus', 'See [Citus](cdc.md#citus).'],
   [
     'Dynamic configuration',
     DYNAMIC,
@@ -31,13 +31,13 @@ const CHAPTERS: readonly (readonly [title: string, section: string, about: strin
       'cluster. Parameters of PostgreSQL named here must be alike on all members and count only here.',
   ],
   ['consul', 'consul', 'See [Consul](choose-dcs.md#consul).'],
-  ['etcd', 'etcd', 'See [etcd](choose-dcs.md#the-older-section-etcd): `etcd3` is better where the servers speak it.'],
+  ['etcd', 'etcd', 'See [etcd](choose-dcs.md#etcd): `etcd3` is better where the servers speak it.'],
   [
     'exhibitor',
     'exhibitor',
     'All keys of `zookeeper` but its `hosts` count here too. See [ZooKeeper](choose-dcs.md#zookeeper).',
   ],
-  ['kubernetes', 'kubernetes', 'See [Kubernetes](kubernetes.md).'],
+  ['kubernetes', 'kubernetes', 'See [Kubernetes](choose-dcs.md#kubernetes).'],
   ['zookeeper', 'zookeeper', 'See [ZooKeeper](choose-dcs.md#zookeeper).'],
 ]
 

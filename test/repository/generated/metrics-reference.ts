@@ -11,7 +11,7 @@ export function metricsReference(): string {
   return [
     listed(METRICS),
     `## patroni_postgres_state\n\n${STATE_VALUES.replace('# ', '')}\n`,
-    "## The operator's metrics\n\nThe [operator](operator.md#probes-and-metrics) serves these, without `scope` and `name`.\n",
+    "## The operator's metrics\n\nThe [operator](operator.md#install-the-operator-and-a-first-cluster) serves these, without `scope` and `name`.\n",
     listed(OPERATOR_METRICS),
   ].join('\n')
 }

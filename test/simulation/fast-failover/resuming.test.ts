@@ -112,7 +112,7 @@ test("after a failover, the old primary's restarted agent does not resume it eve
   assertClean({
     members: FIVE,
     // The partition lasts only 5 s, so it ends while the old primary is still suspended. After a longer partition, nothing would reveal that the DCS
-    // was restored (docs/dcs-failures.md).
+    // was restored (docs/troubleshooting.md#the-dcs-does-not-answer).
     play: async (stage) => returnToRestoredDcs(stage, await snapshotOfTwo(stage), 5000),
   }))
 

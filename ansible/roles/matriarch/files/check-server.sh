@@ -13,7 +13,7 @@ if [ -e "$file" ]; then
 fi
 for found in /var/lib/postgresql/*/PG_VERSION /var/lib/postgresql/*/*/PG_VERSION /etc/postgresql/*/*/postgresql.conf; do
   [ ! -e "$found" ] ||
-    refuse "this host has a database: ${found%/*}. To keep it, see docs/existing-postgresql.md. pg_dropcluster deletes one that you do not need."
+    refuse "this host has a database: ${found%/*}. To keep it, see docs/installation.md#adopt-a-running-postgresql. pg_dropcluster deletes one that you do not need."
 done
 systemctl stop "$2" 2> /dev/null || true
 listeners=$(ss -Hltnp 'sport = :5432 or sport = :8008 or sport = :2380')

@@ -318,6 +318,7 @@ async function demo(t: TestContext): Promise<Running> {
   return {
     size: 3,
     servers: [],
+    isDeclared: true,
     isFast: true,
     owner,
     neighbour: other,
