@@ -30,8 +30,8 @@ export function whole(option: string, text: string): number {
   return Number(text)
 }
 
-export function versionOf(program: string): string {
-  return /\d+(\.\d+)+/.exec(spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout)?.[0] ?? 'unknown'
+export function versionOf(program: string, word = '--version'): string {
+  return /\d+(\.\d+)+/.exec(spawnSync(program, [word], { encoding: 'utf8' }).stdout)?.[0] ?? 'unknown'
 }
 
 export function say(text: string): void {

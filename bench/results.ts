@@ -13,8 +13,12 @@ export function record(folder: string, run: Run): void {
 }
 
 export function recordedRuns(folder: string): readonly Run[] {
-  const lines = readFileSync(join(folder, 'failover.jsonl'), 'utf8').split('\n')
-  return lines.filter((line) => line !== '').map((line) => JSON.parse(line) as Run)
+  return readJsonLines(join(folder, 'failover.jsonl')) as readonly Run[]
+}
+
+export function readJsonLines(file: string): readonly unknown[] {
+  const lines = readFileSync(file, 'utf8').split('\n')
+  return lines.filter((line) => line !== '').map((line) => JSON.parse(line) as unknown)
 }
 
 /** Writes `failover.md` in the folder. The README is updated too, but only if the folder is `RESULTS`. */

@@ -33,7 +33,10 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : (upper + lower) / 2
 }
 
-export function valuesOf({ runs }: Pick<Series, 'runs'>, figure: string): readonly number[] {
+export function valuesOf(
+  { runs }: { readonly runs: readonly Pick<Run, 'figures'>[] },
+  figure: string,
+): readonly number[] {
   return runs.flatMap(({ figures }) => figures[figure] ?? [])
 }
 

@@ -13,6 +13,7 @@ bench warm-standbys tools/warm-standbys.cjs throughput after a change of primary
 bench switchovers tools/switchovers.cjs errors that clients of PgBouncer see
 bench site-swaps tools/site-swaps.cjs swaps with a standby cluster
 bench upgrades tools/upgrades.cjs major upgrades under load
+bench large all/bench/large/main.js copies, backups, restores and upgrades at two sizes, beside Patroni and the tools by hand (root)
 bench operator-campaign tools/operator-campaign.cjs rolling updates, kills and 1,000 clusters
 bench node-faults all/bench/nodes/main.js seconds without writes when Kubernetes nodes fail (root, cgroup v1)
 lab sim-raft tools/sim-raft.mjs deterministic simulation of Raft

@@ -1,10 +1,18 @@
 import { createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http'
-import { request as secureRequest } from 'node:https'
-import type { AddressInfo } from 'node:net'
+import { createServer as createSecureServer, request as secureRequest } from 'node:https'
+import type { AddressInfo, Socket } from 'node:net'
 
 export interface Upstream {
   readonly port: number
   readonly isSecure?: boolean
+}
+
+export interface Front {
+  /** Default: 127.0.0.1. */
+  readonly host?: string
+  readonly tls?: { readonly cert: string; readonly key: string }
+  /** Each request is held back for this long. */
+  readonly delayMs?: number
 }
 
 /** What a client gets instead of the server's answer. */
@@ -26,16 +34,37 @@ export class HttpRelay {
   lieAbout: (method: string, url: string) => Lie | null = () => null
   /** Is called with each complete request. */
   overhear: ((url: string, body: string) => void) | null = null
+  readonly #sockets = new Set<Socket>()
+  #requests = 0
+  #bytesOfClosed = 0
 
-  private constructor(upstream: Upstream) {
+  private constructor(upstream: Upstream, { tls, delayMs }: Front) {
     this.#upstream = upstream
-    this.#server = createServer((from, to) => this.#take(from, to))
+    const take = (from: IncomingMessage, to: ServerResponse): void => {
+      this.#requests += 1
+      if (delayMs === undefined) this.#take(from, to)
+      else setTimeout(() => this.#take(from, to), delayMs)
+    }
+    this.#server = tls ? createSecureServer(tls, take) : createServer(take)
+    this.#server.on(tls ? 'secureConnection' : 'connection', (socket: Socket) => {
+      this.#sockets.add(socket)
+      socket.on('close', () => {
+        this.#sockets.delete(socket)
+        this.#bytesOfClosed += bytesOf(socket)
+      })
+    })
   }
 
-  static async start(upstream: Upstream): Promise<HttpRelay> {
-    const relay = new HttpRelay(upstream)
-    await new Promise<void>((done) => relay.#server.listen(0, '127.0.0.1', done))
+  static async start(upstream: Upstream, front: Front = {}): Promise<HttpRelay> {
+    const relay = new HttpRelay(upstream, front)
+    await new Promise<void>((done) => relay.#server.listen(0, front.host ?? '127.0.0.1', done))
     return relay
+  }
+
+  /** The requests so far, and their bytes in both directions. */
+  get traffic(): { readonly requests: number; readonly bytes: number } {
+    const bytes = [...this.#sockets].reduce((sum, socket) => sum + bytesOf(socket), this.#bytesOfClosed)
+    return { requests: this.#requests, bytes }
   }
 
   get port(): number {
@@ -80,6 +109,10 @@ export class HttpRelay {
     to.on('close', () => onward.destroy())
     from.pipe(onward)
   }
+}
+
+function bytesOf({ bytesRead, bytesWritten }: Socket): number {
+  return bytesRead + bytesWritten
 }
 
 function tell({ status, body = '', headers, isCutOff }: Lie, to: ServerResponse): void {

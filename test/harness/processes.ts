@@ -185,6 +185,8 @@ function workingDirectory(pid: number): string | null {
 
 export interface ResourceUse {
   readonly cpuMs: number
+  /** Of its children that have ended. */
+  readonly reapedCpuMs: number
   readonly pssKb: number
   readonly rssKb: number
   readonly anonymousKb: number
@@ -200,13 +202,14 @@ export function resourceUse(pid: number): ResourceUse {
     const ticks = Number(fields[11]) + Number(fields[12])
     return {
       cpuMs: ticks * TICK_MS,
+      reapedCpuMs: (Number(fields[13]) + Number(fields[14])) * TICK_MS,
       pssKb: kb('Pss'),
       rssKb: kb('Rss'),
       anonymousKb: kb('Anonymous'),
       privateKb: kb('Private_Clean') + kb('Private_Dirty'),
     }
   } catch {
-    return { cpuMs: 0, pssKb: 0, rssKb: 0, anonymousKb: 0, privateKb: 0 }
+    return { cpuMs: 0, reapedCpuMs: 0, pssKb: 0, rssKb: 0, anonymousKb: 0, privateKb: 0 }
   }
 }
 

@@ -176,6 +176,8 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
     packages: ['node:', 'pg', 'yaml'],
   },
   'scripts/provision': { rooms: [], packages: ['node:'] },
+  // Its own imports are not checked.
+  'test/support': { rooms: [], packages: [] },
   'scripts/extension': { rooms: ['scripts/provision'], packages: ['node:'] },
   'test/harness/demo': { rooms: ['test/harness', 'system'], files: ['ctl/drill/checker.ts'], packages: ['node:'] },
   // The chaos tests need `diagnostics` to read the answers of `status` and the journals, which they check.
@@ -186,6 +188,10 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   'test/security': { rooms: ['test/harness', 'test/simulation', 'fence'], packages: ['node:'] },
   'test/nodes': { rooms: ['test/harness', 'scripts/provision', 'system', 'fence'], packages: ['node:', 'yaml'] },
   'bench/nodes': { rooms: ['bench', 'test/harness', 'test/nodes', 'test/simulation', 'system'], packages: ['node:'] },
+  'bench/large': {
+    rooms: ['bench', 'test/harness', 'test/chaos', 'test/support', 'scripts/provision', 'system'],
+    packages: ['node:'],
+  },
   packaging: { rooms: ['cluster', 'ctl', 'agent'], packages: ['node:'] },
   'bench/gray': {
     rooms: ['test/harness', 'test/chaos', 'system'],

@@ -7,8 +7,8 @@ import { freePorts } from '../harness/ports.ts'
 import { until } from '../harness/wait.ts'
 import type { Certificate } from './certificates.ts'
 
-const WEED = process.env['WEED']
-export const withoutS3 = WEED === undefined && 'SeaweedFS is not there: ./check --only pg installs it, or set WEED'
+export const withoutS3 =
+  process.env['WEED'] === undefined && 'SeaweedFS is not there: ./check --only pg installs it, or set WEED'
 export const S3_KEYS = { id: 'tester', secret: 'a-secret-for-s3' }
 export const BUCKET = 'backups'
 const START_MS = 120_000
@@ -29,6 +29,7 @@ export class S3Server {
 
   /** @param domain for clients that name the bucket in the host, as `BUCKET.domain` */
   static async start(folder: string, { certfile, keyfile }: Certificate, domain = ''): Promise<S3Server> {
+    const weed = process.env['WEED'] ?? ''
     mkdirSync(folder)
     const [httpsPort = 0, ...ports] = await freePorts(PORTS.length + 1)
     const port = (name: string): number => ports[PORTS.indexOf(name)] ?? 0
@@ -40,7 +41,7 @@ export class S3Server {
       dir: folder,
       ip: '127.0.0.1',
       'master.telemetry': false,
-      'master.volumeSizeLimitMB': 100,
+      'master.volumeSizeLimitMB': 10_000,
       'volume.max': 30,
       'volume.minFreeSpace': '100MiB',
       'filer.localSocket': join(folder, 'filer.sock'),
@@ -54,9 +55,9 @@ export class S3Server {
       's3.key.file': keyfile,
     }
     const words = Object.entries(options).map(([name, value]) => `-${name}=${value}`)
-    const child = spawn(WEED ?? '', ['server', ...words], { cwd: folder, stdio: 'ignore' })
+    const child = spawn(weed, ['server', ...words], { cwd: folder, stdio: 'ignore' })
     const server = new S3Server(child, port('s3.port'), httpsPort)
-    const shell = [WEED ?? '', 'shell', `-master=127.0.0.1:${port('master.port')}.${port('master.port.grpc')}`]
+    const shell = [weed, 'shell', `-master=127.0.0.1:${port('master.port')}.${port('master.port.grpc')}`]
     try {
       await until('SeaweedFS has a bucket', START_MS, async () => {
         await fetch(`http://127.0.0.1:${server.httpPort}/status`)
