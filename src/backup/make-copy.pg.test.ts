@@ -43,15 +43,15 @@ test('copies are made from a repository of pgBackRest', { skip }, async (t) => {
     for (const name of databases) assert.notEqual(await ask(live, name, sql), 'unusable')
   }
   for (const name of databases.slice(1)) await cluster.sql(`CREATE DATABASE ${quoteIdentifier(name)}`)
-  await inEach('CREATE TABLE t AS SELECT 1 AS id')
+  await inEach('CREATE TABLE public.t AS SELECT 1 AS id')
   const tool = pgBackRest(command, 's')
   assert.equal((await tool.createStanza?.(source, signal))?.kind, 'done')
   assert.equal((await tool.backup('full', source, signal)).kind, 'done')
-  await inEach('INSERT INTO t VALUES (2)')
+  await inEach('INSERT INTO public.t VALUES (2)')
   await cluster.sql("SELECT pg_switch_wal(); SELECT pg_create_restore_point('early')")
   let last = ''
   for (const id of [3, 4, 5]) {
-    await cluster.sql(`INSERT INTO t VALUES (${id})`)
+    await cluster.sql(`INSERT INTO public.t VALUES (${id})`)
     last = await cluster.sql('SELECT pg_walfile_name(pg_switch_wal())')
   }
   const isArchived = async (): Promise<boolean> =>
@@ -78,7 +78,7 @@ test('copies are made from a repository of pgBackRest', { skip }, async (t) => {
       }
     })
   const rows = (place: CopyServer): Promise<string[]> =>
-    Promise.all(databases.map((name) => ask(place, name, 'SELECT id FROM t ORDER BY id')))
+    Promise.all(databases.map((name) => ask(place, name, 'SELECT id FROM public.t ORDER BY id')))
 
   await t.test('only the named database and the built-in ones are restored, whatever its name is', async () => {
     assert.deepEqual(await inCopy({ databases: [ODD_NAME, 'postgres'] }, rows), ['1,2,3,4,5', '1,2', 'unusable'])
@@ -114,7 +114,7 @@ test(
   (t) =>
     withSocketFolder(async (folder) => {
       const [file, words] = [join(folder, 'pgbackrest.conf'), join(folder, 'words')]
-      const script = `case "$*" in *" help "*) exec pgbackrest --config=${file} "$@";; esac; printf '%s\\n' "$@" > ${words}`
+      const script = `case $2 in help) exec pgbackrest --config=${file} "$@";; esac; printf '%s\\n' "$@" > ${words}`
       const given = async (options: string, processes?: number): Promise<number> => {
         await writeFile(file, `[global]\n${options}\n`)
         const tool = pgBackRest(['sh', '-c', script, 'sh'], 's', undefined, processes)
