@@ -245,6 +245,18 @@ test('the image archives asynchronously with a spool in the data directory, unle
   assert.equal(archiving(own, 2), 'lock-path=/run/pgbackrest/archive-push')
 })
 
+test('the image restores with one process for each core, from 4 to 16, unless the user sets process-max', () => {
+  const processes = (env: Environment, processors: number): string | undefined =>
+    /\[global:restore\]\nprocess-max=(\d+)/.exec(
+      made({ PGBACKREST_REPO1_PATH: '/backups', ...env }, { processors }).files.get('/run/pgbackrest.conf') ?? '',
+    )?.[1]
+  assert.deepEqual(
+    [1, 8, 64].map((cores) => processes({}, cores)),
+    ['4', '8', '16'],
+  )
+  assert.equal(processes({ PGBACKREST_PROCESS_MAX: '1' }, 8), undefined)
+})
+
 test('plain HTTP, EKS Pod Identity and Azure managed identities are used from pgBackRest 2.58 on, and refused before', () => {
   const options = (env: Environment, pgBackRestMinor = 58): string =>
     made(env, { pgBackRestMinor }).files.get('/run/pgbackrest.conf') ?? ''

@@ -125,7 +125,14 @@ test('asynchronous archiving leaves no gap', { skip, timeout: 300_000 }, async (
 
   await t.test('archiving goes on with the file that release 5.6 writes after a rollback', async () => {
     const planted = await acknowledgeCurrentSegment()
-    const host = { stanza, dataDir, caFile: '', lockDir: join(root, 'pgbackrest-locks'), retention: null }
+    const host = {
+      stanza,
+      dataDir,
+      caFile: '',
+      lockDir: join(root, 'pgbackrest-locks'),
+      retention: null,
+      restoreProcesses: 4,
+    }
     writeFileSync(file, configText(storageIn('two'), host))
     await archived(await finishSegment())
     assert.ok(has('two', planted))

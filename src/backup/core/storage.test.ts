@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { configText, readConfigText, type Storage } from './storage.ts'
 
-const HOST = { stanza: 's', dataDir: '/data', caFile: '/ca.crt', lockDir: null, retention: null }
+const HOST = { stanza: 's', dataDir: '/data', caFile: '/ca.crt', lockDir: null, retention: null, restoreProcesses: 4 }
 
 function withBundle(text: string): Storage {
   const authorities = `-----BEGIN CERTIFICATE-----\n${text}`

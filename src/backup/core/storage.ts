@@ -112,6 +112,7 @@ export interface HostSettings {
   /** It is `null` for pgBackRest's default. */
   readonly lockDir: string | null
   readonly retention: Retention | null
+  readonly restoreProcesses: number
   /** The options of archiving. A file that only serves to read the repository has none. */
   readonly archivePush?: Readonly<Record<string, string>>
 }
@@ -134,6 +135,7 @@ export function configText(storage: Storage, host: HostSettings): string {
   const sections = [
     sectionText('global', options),
     ...(host.archivePush ? [sectionText(ARCHIVE_PUSH_SECTION, host.archivePush)] : []),
+    sectionText('global:restore', { 'process-max': host.restoreProcesses }),
     sectionText(host.stanza, { 'pg1-path': host.dataDir }),
   ]
   return `${HEADER}${wrapped(JSON.stringify(storage))}\n${sections.join('\n')}`

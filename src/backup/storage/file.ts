@@ -8,9 +8,12 @@ import { dirname, join } from 'node:path'
 import { putFile } from '../../files/put-file.ts'
 import { readTextIfExists } from '../../files/read.ts'
 import { archivePushOptions } from '../core/archive-push.ts'
+import { restoreProcesses } from '../core/processes.ts'
 import { configText, type HostSettings, readConfigText, type Storage } from '../core/storage.ts'
 
-export type MemberSettings = Pick<HostSettings, 'stanza' | 'dataDir' | 'retention'>
+export type MemberSettings = Pick<HostSettings, 'stanza' | 'dataDir' | 'retention'> & {
+  readonly processes?: number | undefined
+}
 
 /** Hashes the storage settings. This ID is stored in the DCS, and proves that settings from another member are those that the user has set up. */
 export function storageId(storage: Storage): string {
@@ -40,7 +43,11 @@ export async function writeStorage(file: string, storage: Storage, member: Membe
   const caFile = `${file}.crt`
   const host = { ...member, caFile, lockDir: join(dirname(file), 'pgbackrest-locks') }
   const archivePush = archivePushOptions({ ...host, processors: availableParallelism() }, storageId(storage))
-  const text = configText(storage, { ...host, archivePush })
+  const text = configText(storage, {
+    ...host,
+    archivePush,
+    restoreProcesses: member.processes ?? restoreProcesses(availableParallelism()),
+  })
   const authorities = storage.s3?.authorities ?? null
   if (authorities !== null && (await readTextIfExists(caFile)) !== authorities)
     await putFile(caFile, authorities, 0o600)

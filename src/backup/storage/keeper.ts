@@ -116,7 +116,14 @@ export class StorageKeeper implements BackupStorageApi {
       ? await fileObstacle(file, source.dataDir)
       : await this.#serialized(() => tryRepository(trial, 'required', this.#end.signal))
     if (obstacle !== null) return obstacle
-    if (await writeStorage(file, storage, { stanza, dataDir: source.dataDir, retention: plan.retention }))
+    if (
+      await writeStorage(file, storage, {
+        stanza,
+        dataDir: source.dataDir,
+        retention: plan.retention,
+        processes: plan.processes,
+      })
+    )
       this.#parts.log.info(`Wrote ${file}, for the backups in ${locationOf(storage)}`)
     this.#installed = storage
     this.#installedId = plan.storageId

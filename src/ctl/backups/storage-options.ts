@@ -1,5 +1,8 @@
 /** The options by which `matriarchctl` is told where a pgBackRest repository is, in a directory or an S3 bucket, and how to open it. */
+
 import { randomBytes } from 'node:crypto'
+import { availableParallelism } from 'node:os'
+import { restoreProcesses } from '../../backup/core/processes.ts'
 import {
   CONFIG_DIR,
   commandWith,
@@ -96,7 +99,14 @@ export function withStorage<T>(
   const name = (suffix: string): { prefix: string; suffix: string } => ({ prefix: 'matriarch-pgbackrest-', suffix })
   return tools.withTemporaryFile(name('.crt'), storage.s3?.authorities ?? '', ({ path: caFile }) => {
     // The stanza and the data directory are dummy values, because a restore passes the real ones to pgBackRest.
-    const config = configText(storage, { stanza: 'unused', dataDir: '/unused', caFile, lockDir: null, retention: null })
+    const config = configText(storage, {
+      stanza: 'unused',
+      dataDir: '/unused',
+      caFile,
+      lockDir: null,
+      retention: null,
+      restoreProcesses: restoreProcesses(availableParallelism()),
+    })
     return tools.withTemporaryFile(name('.conf'), config, ({ path }) => use(commandWith(path)))
   })
 }

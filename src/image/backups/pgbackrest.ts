@@ -4,6 +4,7 @@
  * The `prefix` of a variable selects the repository: none for the cluster's own, `CLONE_` or `STANDBY_` for that of its source.
  */
 import { ARCHIVE_PUSH_SECTION, archivePushOptions } from '../../backup/core/archive-push.ts'
+import { restoreProcesses } from '../../backup/core/processes.ts'
 import { sectionText } from '../../backup/core/storage.ts'
 import { isStanza } from '../../cluster/settings/backup-plan.ts'
 import type { Variables } from '../variables.ts'
@@ -40,6 +41,9 @@ export function pgBackRestArchive(variables: Variables, request: ArchiveRequest)
   const sections = [
     sectionText('global', options),
     ...(prefix === '' ? [sectionText(ARCHIVE_PUSH_SECTION, Object.fromEntries(archivePush))] : []),
+    ...('process-max' in repository
+      ? []
+      : [sectionText('global:restore', { 'process-max': restoreProcesses(facts.processors) })]),
     sectionText(scope, { 'pg1-path': places.data }),
   ]
   const path = `${places.run}/${FILES[prefix]}`
