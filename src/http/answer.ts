@@ -17,12 +17,16 @@ const MALFORMED = { kind: 'malformed' } as const
  * @param isEnd the server has closed the connection
  */
 export function parseAnswer(text: string, isEnd: boolean): Parsed {
-  const headEnd = text.indexOf('\r\n\r\n')
+  let [start, headEnd] = [0, text.indexOf('\r\n\r\n')]
+  // Interim answers (1xx) are skipped.
+  while (headEnd >= 0 && /^http\/1\.[01] 1\d\d[ \r]/i.test(text.slice(start, start + 13))) {
+    start = headEnd + 4
+    headEnd = text.indexOf('\r\n\r\n', start)
+  }
   if (headEnd < 0) return INCOMPLETE
-  const head = text.slice(0, headEnd + 2).toLowerCase()
+  const head = text.slice(start, headEnd + 2).toLowerCase()
   if (!/^http\/1\.[01] [1-5]\d\d[ \r]/.test(head)) return MALFORMED
   const [status, rest] = [Number(head.slice(9, 12)), text.slice(headEnd + 4)]
-  if (status < 200) return parseAnswer(rest, isEnd)
   const isKept = !isEnd && head[7] === '1' && !field(head, '\nconnection:')?.includes('close')
   const answer = (body: string, end: number): Answer => ({
     kind: 'answer',
@@ -40,11 +44,13 @@ export function parseAnswer(text: string, isEnd: boolean): Parsed {
 
 /** The values of a repeated field are joined, so that two Content-Length fields make the answer malformed. */
 function field(head: string, name: string): string | null {
-  const at = head.indexOf(name)
-  if (at < 0) return null
-  const end = head.indexOf('\r', at)
-  const [value, more] = [head.slice(at + name.length, end).trim(), field(head.slice(end), name)]
-  return more === null ? value : `${value}, ${more}`
+  const values: string[] = []
+  for (let at = head.indexOf(name); at >= 0; ) {
+    const end = head.indexOf('\r', at)
+    values.push(head.slice(at + name.length, end).trim())
+    at = head.indexOf(name, end)
+  }
+  return values.length === 0 ? null : values.join(', ')
 }
 
 function unchunk(text: string, answer: (body: string, end: number) => Answer): Parsed {
