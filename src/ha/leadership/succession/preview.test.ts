@@ -76,3 +76,13 @@ test('the verdict is marked as an estimate for a member that, like Patroni, does
   const { follows: _, ...patroni } = standby('c', 500)
   assert.deepEqual(fates([standby('b', 500), patroni]), ['fit', 'fit?'])
 })
+
+test('a comma in its name is given as the reason why the sync key does not list a standby', () => {
+  const keys = { 'members/b, x': { api_url: 'http://b' }, sync: { leader: 'a', sync_standby: 'b, x' } }
+  const stored = Object.entries(keys).map(
+    ([key, value]) => [key, { text: JSON.stringify(value), version: version('1'), session: null }] as const,
+  )
+  const settings = clusterSettings({ synchronous_mode: true }, DEFAULT_TIMING)
+  const [prospect] = previewSuccession({ view: viewFromKeys(new Map(stored)), settings }, 'a', [standby('b, x', 500)])
+  assert.equal(prospect?.because, 'the sync key cannot list it, because its name has a comma')
+})
