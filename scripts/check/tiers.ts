@@ -79,7 +79,7 @@ export const TABLE: readonly Row[] = [
   {
     suite: 'static',
     tier: 'default',
-    files: ['test/repository/**'],
+    files: ['test/repository/**', 'test/fuzz/**'],
     commands: {
       types: 'node_modules/.bin/tsc -p . --noEmit',
       'dashboard-types': 'node_modules/.bin/tsc -p src/dashboard',

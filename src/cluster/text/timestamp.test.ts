@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
+import { timestampTexts } from '../../../test/support/hostile-texts.ts'
 import { epochMs, localTimestamp, parseTimestamp, printTimestamp, type Timestamp, withLocalZone } from './timestamp.ts'
 
 /** A Saturday. */
@@ -110,35 +111,11 @@ test('what is printed reads back as the same moment', () => {
 })
 
 test('no text makes the parser throw, and a timestamp that it accepts is printed and parsed back unchanged', () => {
-  const piece = fc.constantFrom(
-    '2030',
-    '-',
-    '05',
-    '01',
-    'T',
-    ' ',
-    '10',
-    ':',
-    '00',
-    'Z',
-    '+',
-    '.',
-    'may',
-    'wed',
-    'pm',
-    '/',
-  )
   fc.assert(
-    fc.property(
-      fc.oneof(
-        fc.string(),
-        fc.array(piece, { maxLength: 14 }).map((list) => list.join('')),
-      ),
-      (text) => {
-        const parsed = parseTimestamp(text, TODAY)
-        if (parsed) assert.deepEqual(parseTimestamp(printTimestamp(parsed)), parsed)
-      },
-    ),
+    fc.property(timestampTexts, (text) => {
+      const parsed = parseTimestamp(text, TODAY)
+      if (parsed) assert.deepEqual(parseTimestamp(printTimestamp(parsed)), parsed)
+    }),
   )
 })
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { controlDataTexts } from '../../../test/support/hostile-texts.ts'
 import type { Config } from '../../config/types.ts'
 import { systemClock } from '../../system/clock.ts'
 import { parseControlData } from '../control-data.ts'
@@ -22,22 +23,9 @@ test('1.1 a nonsensical version text is parsed as 0 (unknown), and no text is pa
 })
 
 test('whatever pg_controldata prints, each parsed field has a valid value of its type or is null', () => {
-  const key = fc.constantFrom(
-    'Database cluster state',
-    'Database system identifier',
-    'Latest checkpoint location',
-    '__proto__',
-    'constructor',
-    "Latest checkpoint's TimeLineID",
-    'Minimum recovery ending location',
-    "Min recovery ending loc's timeline",
-    '',
-  )
-  const value = fc.oneof(fc.string(), fc.constantFrom('0/0', 'FFFFFFFF/FFFFFFFF', '0/FFFFFFFFF', '-1', '4294967296'))
-  const line = fc.tuple(key, fc.constantFrom(':', ': ', '', '::'), value).map((parts) => parts.join(''))
   fc.assert(
-    fc.property(fc.array(line), (lines) => {
-      const data = parseControlData(lines.join('\n'))
+    fc.property(controlDataTexts, (text) => {
+      const data = parseControlData(text)
       if (!data) return
       assert.equal(typeof data.clusterState, 'string')
       assert.equal(typeof data.systemIdentifier, 'string')

@@ -30,17 +30,22 @@ export async function readIniFiles(main: string, ours: string): Promise<IniFiles
       section = 'databases'
       return
     }
-    for (const line of (await readFile(file, 'utf8')).split('\n').map((one) => one.trim())) {
-      const included = /^%include\s+(.+)/.exec(line)?.[1]
+    for (const line of (await readFile(file, 'utf8')).split('\n')) {
+      const { included, heading, name, value = '' } = parseIniLine(line)
       if (included !== undefined) await read(included)
-      section = /^\[(\w+)\]/.exec(line)?.[1] ?? section
-      const name = /^"?([\w.*-]+)"?\s*=/.exec(line)?.[1]
+      section = heading ?? section
       if (section === 'databases' && name !== undefined) databases.push({ name, file })
-      if (section === 'pgbouncer' && name?.startsWith('auth_')) authentication.set(name, line.replace(/^.*?=\s*/, ''))
+      if (section === 'pgbouncer' && name?.startsWith('auth_')) authentication.set(name, value)
     }
   }
   return read(main).then(
     () => ({ includesOurs, databases, authentication }),
     () => null,
   )
+}
+
+export function parseIniLine(text: string): Record<'included' | 'heading' | 'name' | 'value', string | undefined> {
+  const line = text.trim()
+  const [, name, value] = /^"?([\w.*-]+)"?\s*=\s*(.*)/s.exec(line) ?? []
+  return { included: /^%include\s+(.+)/.exec(line)?.[1], heading: /^\[(\w+)\]/.exec(line)?.[1], name, value }
 }
