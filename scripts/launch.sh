@@ -18,6 +18,7 @@ bench operator-campaign tools/operator-campaign.cjs rolling updates, kills and 1
 bench node-faults all/bench/nodes/main.js seconds without writes when Kubernetes nodes fail (root, cgroup v1)
 lab sim-raft tools/sim-raft.mjs deterministic simulation of Raft
 lab sim-upgrade tools/sim-upgrade.mjs deterministic simulation of major upgrades
+lab fuzz all/test/fuzz/main.js damaged input for the parsers that are our own
 lab chaos tools/chaos.cjs fault injection into a real cluster (root)
 lab siege tools/siege.cjs a cluster under attack by a local user and a client without a password (root)
 lab kubernetes tools/kubernetes.cjs a local Kubernetes for kubectl, without containers (root)
