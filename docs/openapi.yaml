@@ -4550,13 +4550,8 @@ components:
         scope: {type: string}
         now: {type: number, description: Milliseconds since 1970 by the clock of this member}
         earlier: {type: boolean, description: There are earlier records that did not fit into this answer}
-        members:
-          type: object
-          description: 'The REST address of each member by name, as last read from the DCS. Present during a DCS outage too'
-          additionalProperties: {type: string}
-        records:
-          type: array
-          items: {$ref: '#/components/schemas/CycleRecord'}
+        members: {type: object, description: 'The REST address of each member by name, as last read from the DCS. Present during a DCS outage too', additionalProperties: {type: string}}
+        records: {type: array, items: {$ref: '#/components/schemas/CycleRecord'}}
     CycleRecord:
       type: object
       additionalProperties: false

@@ -2,8 +2,11 @@
  * The interfaces through which a command of `matriarchctl` reaches everything outside itself: its configuration, the terminal, the DCS, the members'
  * REST APIs, the built-in Raft group and PostgreSQL.
  */
+
+import * as v from 'valibot'
 import type { Member } from '../cluster/keys/member.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
+import * as s from '../cluster/text/schema.ts'
 import type { Store } from '../dcs/tree/store.ts'
 import type { Budget, Clock, Random } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
@@ -156,22 +159,24 @@ export interface RaftMember {
   readonly match: number | null
 }
 
-export interface RaftStatus {
-  /** The address of the member that reports this. `role` is its Raft role. */
-  readonly self: string
-  readonly role: string
-  readonly leader: string | null
-  readonly term: number
-  /** The last committed and the last applied index of the Raft log. */
-  readonly committed: number
-  readonly applied: number
-  readonly logLength: number
-  /** The ID of the Raft group. It is `null` if the reporting member runs a release without group IDs. */
-  readonly group?: string | null
-  /** Why the reporting member takes no part in a group, if it gives a reason. */
-  readonly waiting?: string | null
-  readonly members: readonly RaftMember[]
-}
+export type RaftStatus = s.Output<typeof RaftFigures> & { readonly members: readonly RaftMember[] }
+export const RaftFigures = s.lazy(() =>
+  s.object({
+    /** The address of the member that reports this. `role` is its Raft role. */
+    self: s.or(s.text, ''),
+    role: s.or(s.text, ''),
+    leader: s.orNull(s.text),
+    term: s.or(s.number, 0),
+    /** The last committed and the last applied index of the Raft log. */
+    committed: s.or(s.number, 0),
+    applied: s.or(s.number, 0),
+    logLength: s.or(s.number, 0),
+    /** The ID of the Raft group. It is `null` if the reporting member runs a release without group IDs. */
+    group: v.fallback(v.nullish(s.text), null),
+    /** Why the reporting member takes no part in a group, if it gives a reason. */
+    waiting: v.fallback(v.nullish(s.text), null),
+  }),
+)
 
 /** `under way` means that the change has begun or is done. `not now` is worth trying again. */
 export type RaftAnswer =

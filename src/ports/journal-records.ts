@@ -21,3 +21,17 @@ export function parseRecord(value: Json | undefined): CycleRecord | null {
   const record = s.read(CycleRecord, value)
   return record && Number.isNaN(record.until) ? { ...record, until: record.at } : record
 }
+
+/** The answer of `GET /journal`. */
+export const JournalPage = s.lazy(() =>
+  s.object({
+    name: s.or(s.text, ''),
+    scope: s.or(s.text, ''),
+    now: s.or(s.number, 0),
+    /** Earlier records did not fit into this answer. */
+    earlier: s.flag,
+    /** The REST address of each member. */
+    members: s.orAbsent(s.goodValues(s.text)),
+    records: s.goodItems(s.parsed(CycleRecord, parseRecord)),
+  }),
+)

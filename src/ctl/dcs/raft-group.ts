@@ -1,4 +1,5 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { parseRaftOptions } from '../../dcs/raft/index.ts'
 import type { Clock, Random } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
@@ -6,7 +7,7 @@ import { RaftClient } from '../../raft/client/client.ts'
 import { openTls } from '../../raft/transport/trust.ts'
 import type { CtlConfiguration } from '../configuration/configuration.ts'
 import { CtlError, SetupError } from '../errors.ts'
-import type { RaftAnswer, RaftGroup, RaftMember, RaftStatus } from '../session.ts'
+import { type RaftAnswer, RaftFigures, type RaftGroup, type RaftMember, type RaftStatus } from '../session.ts'
 
 /** Connects `matriarchctl` to the built-in Raft group as a client without a vote, to show its status and to change its members. */
 export function openRaftGroup(
@@ -55,22 +56,11 @@ function bodyOf(asked: Awaited<ReturnType<RaftClient['ask']>>): JsonObject {
 }
 
 function statusOf(body: JsonObject): RaftStatus {
-  const text = (key: string): string | null => (typeof body[key] === 'string' ? body[key] : null)
-  const number = (key: string): number => (typeof body[key] === 'number' ? body[key] : 0)
-  const failed = text('failed')
-  if (failed !== null) throw new CtlError(failed)
-  const members = Array.isArray(body['members']) ? (body['members'] as readonly Json[]) : []
+  const { failed, members } = body
+  if (typeof failed === 'string') throw new CtlError(failed)
   return {
-    self: text('self') ?? '',
-    role: text('role') ?? '',
-    leader: text('leader'),
-    term: number('term'),
-    committed: number('committed'),
-    applied: number('applied'),
-    logLength: number('logLength'),
-    group: text('group'),
-    waiting: text('waiting'),
-    members: members.filter(isObject).map(memberOf),
+    ...s.readFields(RaftFigures, body),
+    members: Array.isArray(members) ? members.filter(isObject).map(memberOf) : [],
   }
 }
 

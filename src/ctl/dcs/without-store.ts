@@ -4,8 +4,10 @@
  */
 
 import { type MemberProblem, parseProblems } from '../../cluster/reports/member-problem.ts'
-import { isObject, type Json, parseJson } from '../../cluster/text/json.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { later } from '../../cluster/time.ts'
+import { JournalPage } from '../../ports/journal-records.ts'
 import { SetupError } from '../errors.ts'
 import { callAt } from '../members/calls.ts'
 import { ownAgents } from '../members/own-agents.ts'
@@ -73,9 +75,10 @@ async function askMembers(
         endpoint: `journal?since=${since}`,
         limitMs: LIMIT_MS,
       })
-      const document = answer.kind === 'answered' ? parseJson(answer.body) : null
-      if (!isObject(document) || document['scope'] !== cluster || typeof document['name'] !== 'string') return []
-      return [[document['name'], url] as const, ...knownMembers(document['members'])]
+      const page = answer.kind === 'answered' ? s.read(JournalPage, parseJson(answer.body)) : null
+      return page?.scope === cluster && page.name
+        ? [[page.name, url] as const, ...Object.entries(page.members ?? {})]
+        : []
     }),
   )
   const addresses = [...new Map(namedUrls.flat())].sort(([a], [b]) => (a < b ? -1 : 1))
@@ -85,12 +88,6 @@ async function askMembers(
       const status = answer.kind === 'answered' ? parseStatus(answer.body) : answer.reason
       return { name, apiUrl, status }
     }),
-  )
-}
-
-function knownMembers(value: Json | undefined): (readonly [string, string])[] {
-  return Object.entries(isObject(value) ? value : {}).flatMap(([name, url]) =>
-    typeof url === 'string' ? [[name, url] as const] : [],
   )
 }
 

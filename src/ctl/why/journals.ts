@@ -1,8 +1,9 @@
 import { whyFromWrongMember } from '../../cluster/reports/answerer.ts'
-import { isObject, type Json, parseJson } from '../../cluster/text/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import type { MemberJournal } from '../../diagnostics/incidents/events.ts'
 import type { CycleRecord } from '../../ports/journal.ts'
-import { parseRecord } from '../../ports/journal-records.ts'
+import { JournalPage } from '../../ports/journal-records.ts'
 import { callAt, QUICK_MS } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
@@ -59,15 +60,13 @@ async function journalOf(
     const answer = await callAt(session, apiUrl, { method: 'GET', endpoint, limitMs })
     // The newest records are useful even without the earlier ones.
     if (answer.kind !== 'answered') return records.length > 0 ? { member, records } : { member, reason: answer.reason }
-    const document = parseJson(answer.body)
-    if (!isObject(document) || !Array.isArray(document['records']))
-      return { member, reason: 'it keeps no journal (another agent?)', answers: true }
+    const document = s.read(JournalPage, parseJson(answer.body))
+    if (!document) return { member, reason: 'it keeps no journal (another agent?)', answers: true }
     // A journal has the member's name at its top level, where a status has it under `patroni`. So the journal is wrapped for this check.
-    const wrong = whyFromWrongMember(member, { patroni: document })
+    const wrong = whyFromWrongMember(member, { patroni: { name: document.name || member } })
     if (wrong !== null) return { member, reason: wrong }
-    const earlier = (document['records'] as readonly Json[]).map(parseRecord).filter((record) => record !== null)
-    records.unshift(...earlier)
-    if (document['earlier'] !== true || earlier.length === 0) break
+    records.unshift(...document.records)
+    if (!document.earlier || document.records.length === 0) break
   }
   return { member, records }
 }

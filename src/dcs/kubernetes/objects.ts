@@ -1,7 +1,9 @@
 import { createHash } from 'node:crypto'
+import * as v from 'valibot'
 import { type StoredValue, version } from '../../cluster/keys/stored.ts'
 import { KEYS } from '../../cluster/keys/view.ts'
 import { isObject, type Json, type JsonObject, parseJson, printJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
 
 /**
@@ -14,15 +16,18 @@ export type Annotations = Readonly<Record<string, string>>
 export type AnnotationChanges = Readonly<Record<string, string | null>>
 
 /** What all kinds of objects have in common; the rest is not read. */
-export interface KubeObject {
-  readonly name: string
-  readonly uid: string
-  /** The version of the whole object. The API server takes the versions of all objects from one growing counter. */
-  readonly resourceVersion: string
-  readonly labels: Annotations
-  readonly annotations: Annotations
-  readonly isTerminating: boolean
-}
+export type KubeObject = Omit<s.Output<typeof Metadata>, 'deletionTimestamp'> & { readonly isTerminating: boolean }
+export const Metadata = s.lazy(() =>
+  s.object({
+    name: s.text,
+    uid: s.or(s.text, ''),
+    /** The version of the whole object. The API server takes the versions of all objects from one growing counter. */
+    resourceVersion: v.pipe(s.text, v.digits()),
+    labels: s.mapOf(s.text),
+    annotations: s.mapOf(s.text),
+    deletionTimestamp: s.orAbsent(s.text),
+  }),
+)
 
 /** The objects that hold the keys of a cluster, apart from the pods. */
 export type Part = 'leader' | 'config' | 'failover' | 'sync'
@@ -48,25 +53,10 @@ export function keysOf(part: Part): readonly string[] {
 }
 
 export function readObject(value: Json | undefined): KubeObject | null {
-  const metadata = isObject(value) ? value['metadata'] : undefined
-  if (!isObject(metadata)) return null
-  const { name, uid, resourceVersion } = metadata
-  if (typeof name !== 'string' || typeof resourceVersion !== 'string' || !/^\d+$/.test(resourceVersion)) return null
-  return {
-    name,
-    uid: typeof uid === 'string' ? uid : '',
-    resourceVersion,
-    labels: texts(metadata['labels']),
-    annotations: texts(metadata['annotations']),
-    isTerminating: typeof metadata['deletionTimestamp'] === 'string',
-  }
-}
-
-function texts(map: Json | undefined): Annotations {
-  if (!isObject(map)) return {}
-  return Object.fromEntries(
-    Object.entries(map).flatMap(([key, text]) => (typeof text === 'string' ? [[key, text] as const] : [])),
-  )
+  const metadata = s.read(Metadata, isObject(value) && value['metadata'])
+  if (!metadata) return null
+  const { deletionTimestamp, ...object } = metadata
+  return { ...object, isTerminating: deletionTimestamp !== undefined }
 }
 
 /** The keys on one of the four objects, each with the text that it has in any other DCS. */

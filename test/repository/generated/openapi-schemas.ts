@@ -19,6 +19,7 @@ import { RecoveryWindow } from '../../../src/cluster/wal/recovery-window.ts'
 import { Activity } from '../../../src/ports/activity.ts'
 import { WalSample } from '../../../src/ports/insight.ts'
 import { CycleRecord } from '../../../src/ports/journal.ts'
+import { JournalPage } from '../../../src/ports/journal-records.ts'
 
 const built = <S extends s.Schema>(schema: v.LazySchema<S>): S => schema.getter(undefined)
 
@@ -31,6 +32,7 @@ const DERIVED: Readonly<Record<string, s.Schema>> = {
   ReplicationLogin: built(RehearsedLogin),
   Activity: s.object({ member: s.text, access: v.picklist(['open', 'guarded']), ...built(Activity).entries }),
   WalHistory: s.object({ name: s.text, samples: v.array(WalSample) }),
+  Journal: built(JournalPage),
   CycleRecord: built(CycleRecord),
   Routing: built(RoutingState),
   HoldAnswer: built(HoldAnswer),
