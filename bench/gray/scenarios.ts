@@ -160,16 +160,16 @@ const SILENT_PRIMARY: Scenario = {
   cause: HOST_LOST,
 }
 
-/** Runs the step, and then waits for a settled cluster whose fast failover is armed. */
+/** Runs the step, and then waits for a settled cluster whose fast failover is active. */
 function armedAfter(step?: (scene: Scene) => Promise<unknown>): Step {
   return async (scene) => {
     if (step) await step(scene).then(() => sleep(SETTLE_MS))
     await armedPrimary(scene.world.cluster, 60_000)
     // Any member may answer `status`, and a replica learns of the arming only in its next cycle.
     for (const member of scene.world.cluster.members.filter(({ isRunning }) => isRunning))
-      await slowly(`${member.name} knows that fast failover is armed`, async () => {
+      await slowly(`${member.name} knows that fast failover is active`, async () => {
         const state = await member.rest('GET', '/dashboard/state')
-        return state?.status === 200 && !state.text.includes('Fast failover is not armed')
+        return state?.status === 200 && !state.text.includes('Fast failover is not active')
       })
     return NOTHING
   }

@@ -1,3 +1,4 @@
+import { type MemberProblem } from '../cluster/reports/member-problem.ts'
 /** What a member finds in its own PostgreSQL. Each member checks itself, because a standby has the primary's catalogs but its own libraries. */
 export type ServerCheckup = {
   /** PostgreSQL's version, such as `17.4`. */
@@ -50,5 +51,5 @@ export type Checkup = {
   readonly rewind_refusal?: string | null
   /** These places, such as `ALTER ROLE app`, set the default of `synchronous_commit` to `off` or `local`. */
   readonly local_commit_sources: readonly string[]
-  readonly problems: readonly { readonly code: string; readonly text: string }[]
+  readonly problems: readonly MemberProblem[]
 }

@@ -1,3 +1,4 @@
+import { type Stall } from '../cluster/reports/progress.ts'
 import { type Instant, LONG_AGO } from '../cluster/time.ts'
 import type { Budget } from './clock.ts'
 
@@ -42,7 +43,7 @@ export interface ProbeReadings {
   /** The present series of failed logins. It is absent if the last login did not fail, or failed for a reason that other checks already detect. */
   readonly login?: LoginFailure
   /** New logins wait for a lock on a system catalog. The text says who holds it. */
-  readonly loginLock?: string
+  readonly loginLock?: LoginLock
   /** This is set only while the server starts. */
   readonly starting?: StartingProcesses
 }
@@ -118,3 +119,6 @@ export class Probe {
     this.#state = last.kind === 'failed' ? { ...this.#state, last } : { openSince: null, settledAt: this.#now(), last }
   }
 }
+
+/** Who holds the lock on a system catalog for which logins wait. */
+export type LoginLock = Pick<Stall, 'detail' | 'blocker'>

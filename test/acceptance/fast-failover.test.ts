@@ -49,7 +49,7 @@ async function assertReplaced(
   await until('a standby is synchronous', LIMIT_MS, async () =>
     (await cluster.rows()).some(({ role }) => role === 'sync_standby'),
   )
-  // Waits once more until fast failover is armed: on a loaded machine a late heartbeat may have disarmed it while the writer started.
+  // Waits once more until fast failover is active: on a loaded machine a late heartbeat may have disarmed it while the writer started.
   const loseArmed = async (): Promise<void> => {
     assert.equal(await armed(), old)
     await lose(old)
@@ -86,10 +86,10 @@ before(async () => {
 after(() => cluster?.destroy())
 
 told(
-  "status says that fast failover is armed, and replicas refuse a heartbeat that is sent without the REST API's password",
+  "status says that fast failover is active, and replicas refuse a heartbeat that is sent without the REST API's password",
   async () => {
     const primary = await armed()
-    await until('status says so', LIMIT_MS, async () => (await said('status')).includes('fast failover is armed'))
+    await until('status says so', LIMIT_MS, async () => (await said('status')).includes('fast failover is active'))
     await until('doctor shows the silences', LIMIT_MS, async () =>
       /longest silence [\d.]+ s in /.test(await said('doctor')),
     )

@@ -51,7 +51,7 @@ told('after a switchover, matriarchctl why says that it was requested, and from 
   assert.deepEqual([story?.kind, story?.leader_before, story?.leader_after], ['switchover', from.name, to?.name])
   // On a busy machine the shutdown of PostgreSQL may have to wait for a process, and then both the log and `why` say so.
   const waits = [...from.logSince().matchAll(/the shutdown of PostgreSQL waits for (.+)/g)].map(([, what]) => what)
-  const endings = ['', ...waits.map((what) => ` The shutdown of ${from.name} had to wait for ${what}.`)]
+  const endings = ['', ...waits.map((what) => ` ${from.name} reported: the shutdown of PostgreSQL waits for ${what}.`)]
   const expected = endings.map((ending) => `A switchover from ${from.name} to ${to?.name} was asked for.${ending}`)
   assert.ok(expected.includes(story?.why ?? ''), `"${story?.why}" is none of ${JSON.stringify(expected)}`)
   assert.equal(story?.rule?.rule, 'promote-by-acquiring')

@@ -34,15 +34,16 @@ const MEANS = [
 ]
 
 const ADVISES =
-  /matriarchctl reinit|delete their data|Delete them if|until you empty it|out of raft\.data_dir|reinitialize this member|proposeRemedy\(\s*'rejoin_site'/
+  /matriarchctl reinit|delete their data|Delete them if|until you empty it|out of raft\.data_dir|reinitialize this member|propose\(\s*'rejoin_site'/
 
 const ADVISERS: Readonly<Record<string, string>> = {
+  'cluster/problems/concluded/sites.ts': 'The DBA chooses the site, and a rejoin keeps the old data.',
+  'cluster/problems/reported/dcs.ts': 'A check comes first, and a rejoin keeps the old data.',
+  'cluster/problems/reported/replication.ts': 'A primary has answered in this run of `status`, or a check comes first.',
+  'cluster/problems/reported/server.ts': 'The data are half rewound, and the advice requires a leader.',
   'ctl/upgrade/prepare.ts': 'It names the condition, which only the DBA can check.',
   'diagnostics/status/advice/actions.ts':
     '`reinit` asks the source again, and sets the old data aside if there is room.',
-  'diagnostics/status/advice/advice.ts': 'A primary has answered in this run of `status`.',
-  'diagnostics/status/sites/closed-site.ts': 'A check comes first, and a rejoin keeps the old data.',
-  'diagnostics/status/sites/other-site.ts': 'The DBA chooses the site, and a rejoin keeps the old data.',
   'ha/data/dead-timeline.ts': "A comparison with the leader's server is repeated each minute.",
   'ha/rebuild/verdict.ts': "The leader's server has all its commits; otherwise the advice begins with a copy.",
   'postgres/bootstrap-marker.ts': 'These are the data of a failed bootstrap.',

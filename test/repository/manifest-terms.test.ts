@@ -1,12 +1,21 @@
 // The operator rewrites the agents' advice by its wording, so a reworded remedy has to be noticed.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { describe, unknownCircumstances } from '../../src/cluster/problems/table.ts'
 import type { ProblemCode } from '../../src/cluster/reports/member-problem.ts'
-import { remedyText } from '../../src/diagnostics/remedy.ts'
 import { healthConditions } from '../../src/operator/core/health.ts'
 
 function advised(code: ProblemCode, text: string): string {
-  const listed = [{ code, reason: code, member: '', text, advice: remedyText(code, text), cause: '' }]
+  const listed = [
+    {
+      code,
+      reason: code,
+      member: '',
+      text,
+      advice: describe({ code, text, reasons: ['wal_not_known_missing'] }, unknownCircumstances('s', 'n1')).todo,
+      cause: '',
+    },
+  ]
   return healthConditions({ listed }, {}).find(({ type }) => type === 'ProblemFree')?.message ?? ''
 }
 

@@ -2,6 +2,7 @@ import { repositoryAccess } from '../../backup/access.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
 import { TASKS } from '../../cluster/background-tasks.ts'
 import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { connectionRemedy } from '../../cluster/problems/known-errors.ts'
 import type { ProblemCode } from '../../cluster/reports/member-problem.ts'
 import { AMCHECK_SINCE, type CheckingProgram, missingProgramsText } from '../../cluster/reports/missing-program.ts'
 import { BY_ROLE, type RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
@@ -10,7 +11,6 @@ import { errorText } from '../../cluster/text/error-text.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import type { Config } from '../../config/types.ts'
 import { realHostProbes } from '../../config/validation/world.ts'
-import { remedyForError } from '../../diagnostics/remedy.ts'
 import type { Ha } from '../../ha/world.ts'
 import type { Checkup, LatentFault, ServerCheckup } from '../../ports/checkup.ts'
 import type { Insight } from '../../ports/insight.ts'
@@ -243,7 +243,7 @@ export class Checkups {
     const refused = (user: 'replication' | 'rewind', peer: string, error: string): LatentFault => {
       const when = peer === lockOwner(view) ? 'on a new connection' : 'after a change of leader'
       const text = `it could not ${user === 'rewind' ? 'be rewound' : 'replicate'} from ${peer} ${when}: ${error}`
-      const todo = remedyForError(error) ?? `Look for the cause in the PostgreSQL log of ${peer}.`
+      const todo = connectionRemedy(error) ?? `Look for the cause in the PostgreSQL log of ${peer}.`
       return { code: `${user}_login`, severity: 'warning', text, todo }
     }
     const faultsOf = async ({
@@ -254,7 +254,7 @@ export class Checkups {
     }: RehearsedLogin): Promise<readonly LatentFault[]> => {
       if (outcome === 'unanswered') {
         const text = `not checked: whether ${name} could replicate from ${peer} (${error})`
-        return [{ code: 'not_checked', severity: 'unknown', text, todo: remedyForError(error) ?? 'Check again.' }]
+        return [{ code: 'not_checked', severity: 'unknown', text, todo: connectionRemedy(error) ?? 'Check again.' }]
       }
       const member = memberNamed(view, peer)
       // `ageMs` is `null` if no replication login to that member was attempted. The rewind login to the leader is left to `#tryRewindLogin`.

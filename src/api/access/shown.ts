@@ -2,14 +2,10 @@
  * What a caller that may not write sees of the agent's reports. Numbers and flags are shown, and a text only in a field
  * that is listed here. So a program's output stays hidden, also in a new field or from a member of another release.
  */
+
 import type { ClusterView } from '../../cluster/keys/view.ts'
-import {
-  type MemberProblem,
-  PROBLEM_CODES,
-  PROBLEMS,
-  parseProblems,
-  problemsJson,
-} from '../../cluster/reports/member-problem.ts'
+import { REPORTED } from '../../cluster/problems/reported/index.ts'
+import { type MemberProblem, PROBLEM_CODES, parseProblems, problemsJson } from '../../cluster/reports/member-problem.ts'
 import { HIDDEN, isVisibleParameter, shownConfig } from '../../cluster/settings/harmless.ts'
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 
@@ -27,12 +23,12 @@ const PLAIN_FIELDS = new Set(
 
 /** The manual's sentence stands in for a problem's text, which may quote a program. */
 function sentenceFor(code: Json | undefined): string {
-  const { meaning } = PROBLEMS[PROBLEM_CODES.find((known) => known === code) ?? 'other']
+  const { meaning } = REPORTED[PROBLEM_CODES.find((known) => known === code) ?? 'other']
   return `${meaning.replaceAll(/\[([^\]]*)\]\([^)]*\)/g, '$1').replaceAll('`', '')} The details need the REST API's credentials.`
 }
 
 export function shownProblems(problems: readonly MemberProblem[]): readonly MemberProblem[] {
-  return problems.map((problem) => ({ ...problem, text: sentenceFor(problem.code) }))
+  return problems.map(({ code, reasons }) => ({ code, text: sentenceFor(code), ...(reasons && { reasons }) }))
 }
 
 function mapValues(object: JsonObject, map: (key: string, value: Json) => Json): JsonObject {

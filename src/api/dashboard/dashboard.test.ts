@@ -66,11 +66,11 @@ describe('GET /dashboard/state', () => {
     assert.match(item?.todo ?? '', /^Set restapi\.connect_address on n2/)
   })
 
-  test('says that fast failover is not armed as soon as the leader knows it', async () => {
+  test('says that fast failover is not active as soon as the leader knows it', async () => {
     const fastFailover = () => ({ armed: false, reason: 'the agent of n3 is stopping' }) as const
     const agent = agentWith({ ask: async () => answered(REPLICA), fastFailover })
     const state = readState(parseJson((await ask('GET /dashboard/state', undefined, { agent })).body))
-    assert.ok(state?.problems.some(({ text }) => text === 'Fast failover is not armed: the agent of n3 is stopping.'))
+    assert.ok(state?.problems.some(({ text }) => text === 'Fast failover is not active: the agent of n3 is stopping.'))
   })
 
   test('asks each member for its status at most once a second, however many clients request the state', async () => {

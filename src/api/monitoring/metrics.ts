@@ -259,9 +259,7 @@ export const METRICS: readonly Metric[] = [
     status.holdsLock && status.progress ? writeStall(status.progress) !== null : null,
   ),
   gauge('matriarch_problem', '1 for each problem of this member that needs manual action.', ({ status }) =>
-    (status.problems ?? [])
-      .filter(({ code }) => needsAction(code))
-      .map(({ code }) => ({ label: ['code', code], value: 1 })),
+    (status.problems ?? []).filter(needsAction).map(({ code }) => ({ label: ['code', code], value: 1 })),
   ),
   gauge(
     'matriarch_synchronous_standbys',

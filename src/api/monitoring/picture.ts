@@ -88,7 +88,7 @@ export function statusDocument(snapshot: MemberSnapshot): JsonObject {
     ...(isRestartPending(status)
       ? { pending_restart: true, pending_restart_reason: { ...status.pendingRestart } }
       : {}),
-    ...problemsJson(status.problems ?? []),
+    ...problemsJson(status.problems ?? [], { withFacts: true }),
     ...(status.ignoredSettings ? { ignored_settings: status.ignoredSettings } : {}),
     ...progressJson(status.progress ?? PROGRESSING),
     ...(status.silences ? { heartbeat_silences: status.silences } : {}),

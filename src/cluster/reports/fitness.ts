@@ -3,18 +3,12 @@
 
 import { agentKind } from '../agent-kind.ts'
 import { type ClusterView, leaderMember, memberNamed } from '../keys/view.ts'
+import { REPORTED } from '../problems/reported/index.ts'
 import { avoidObjections, type SuccessorCheck } from '../switchover-check.ts'
-import type { MemberProblem, ProblemCode } from './member-problem.ts'
-
-/** These problems do not stop a standby, but they break queries once it is the primary. */
-const DEFECTS: Readonly<Partial<Record<ProblemCode, string>>> = {
-  library_missing: 'lacks a library',
-  collation_mismatch: 'has other collation versions',
-  named_standby_missing: 'would wait for a missing standby',
-}
+import type { MemberProblem } from './member-problem.ts'
 
 export function isDefect({ code }: Pick<MemberProblem, 'code'>): boolean {
-  return code in DEFECTS
+  return REPORTED[code].defect !== undefined
 }
 
 /**
@@ -63,32 +57,13 @@ export function checkFitness(view: ClusterView, targets: readonly string[]): Suc
 }
 
 /**
- * Whether the leader's problem has every cause of this member's problem. The texts are not compared, because members check at different times,
- * and a database may have been created or dropped in between.
+ * Whether the leader's problem has every cause of this member's problem: each missing library, or each pair of collation versions. Texts are compared
+ * only for lack of those, because members check at different times, and a database may have been created or dropped in between.
  */
 function covers(leader: MemberProblem, own: MemberProblem): boolean {
   if (leader.code !== own.code) return false
-  const [theirs, ours] = [causesOf(leader), causesOf(own)]
-  const mayHideMore = ours.isCut && ours.count > theirs.count
-  return !mayHideMore && ours.causes.every((cause) => theirs.causes.includes(cause))
-}
-
-/**
- * Extracts the causes from a problem text of the form `what (count): item, item`. A cause is the name of a library, or the versions of a
- * collation, which stand in parentheses.
- */
-function causesOf({ code, text }: MemberProblem): {
-  readonly causes: readonly string[]
-  readonly count: number
-  readonly isCut: boolean
-} {
-  const [, count = '1', list = text] = /\((\d+)\): (.*)$/.exec(text) ?? []
-  const isTruncated = list.endsWith('…')
-  const causes =
-    code === 'collation_mismatch'
-      ? (list.match(/\([^()]*\)/g) ?? [])
-      : list.split(', ').slice(0, isTruncated ? -1 : undefined)
-  return { causes: causes.length > 0 ? causes : [list], count: Number(count), isCut: isTruncated }
+  const [theirs, ours] = [leader.subjects, own.subjects]
+  return theirs && ours ? ours.every((cause) => theirs.includes(cause)) : leader.text === own.text
 }
 
 /** @returns words that follow the member's name in a message, or `null` if no defect is known */
@@ -97,6 +72,6 @@ export function takeoverDefectsText(
   name: string,
   leaderProblems?: readonly MemberProblem[],
 ): string | null {
-  const words = defectsAsLeader(view, name, leaderProblems).map(({ code }) => DEFECTS[code])
+  const words = defectsAsLeader(view, name, leaderProblems).map(({ code }) => REPORTED[code].defect)
   return words.length === 0 ? null : words.join(' and ')
 }

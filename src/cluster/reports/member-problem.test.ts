@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MemberProblems, PROBLEM_CODES, PROBLEMS, parseProblems, problemsJson } from './member-problem.ts'
+import { MemberProblems, PROBLEM_CODES, parseProblems, problemsJson } from './member-problem.ts'
 
 test('a problem is listed once, a newer text replaces it, and it disappears when it is resolved', () => {
   const problems = new MemberProblems()
@@ -37,7 +37,18 @@ test('problems from the DCS are limited in number and length, and malformed ones
   assert.match(read[0]?.text ?? '', /^ \[31mx{295}…$/)
 })
 
-test('every code has a meaning and a remedy, in whole sentences', () => {
-  for (const [code, { meaning, remedy }] of Object.entries(PROBLEMS))
-    for (const text of [meaning, remedy]) assert.match(text, /^\S.+ .+\.$/, code)
+function received(...report: Parameters<MemberProblems['report']>): readonly string[] {
+  const problems = new MemberProblems()
+  problems.report(...report)
+  return parseProblems(problemsJson(problems.list)['problems']).flatMap(({ reasons = [] }) => reasons)
+}
+
+test('a problem has only the reasons that it publishes, whatever its text says', () => {
+  assert.deepEqual(received('cannot_rewind', { text: 'other words', reasons: ['new_copy_helps'] }), ['new_copy_helps'])
+  assert.deepEqual(received('cannot_rewind', 'A new copy helps: matriarchctl reinit'), [])
+})
+
+test('a reason that is unknown, malformed or of another code is left out', () => {
+  const reasons = ['of_a_later_release', 5, 'new_copy_helps', 'no_space']
+  assert.deepEqual(parseProblems([{ code: 'disk_full', text: 'x', reasons }])[0]?.reasons, ['no_space'])
 })

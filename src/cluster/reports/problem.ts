@@ -1,52 +1,107 @@
-import { type Action, CAN_LOSE_DATA } from './advice-codes.ts'
+/** A problem in the form in which `status` sends and prints it. `describe` (problems/table.ts) makes it from a code and its facts. */
+import * as v from 'valibot'
+import { type Action, HARMLESS_ACTIONS } from '../problems/actions.ts'
+import { WORDING } from '../problems/wording.ts'
+import {
+  atMost,
+  goodItems,
+  line,
+  listOf,
+  mark,
+  nonEmptyText,
+  number,
+  type Output,
+  object,
+  or,
+  orAbsent,
+  orNull,
+  type Schema,
+} from '../text/schema.ts'
 
-/** `note`: nothing is wrong now, but the DBA should know it. */
-export type Severity = 'error' | 'warning' | 'note'
+/** The worst comes first. `note`: nothing is wrong now, but the DBA should know it. */
+export const SEVERITIES = ['error', 'warning', 'note'] as const
+export type Severity = (typeof SEVERITIES)[number]
 
-/** What is lost by one remedy for a problem. */
-export interface Loss {
-  /** Words that complete the sentence "That gives up …". */
-  readonly what: string
-  /** How much WAL of existing commits is lost; `null`: unknown. */
-  readonly bytes: number | null
-  /** Whether `bytes` is a lower or an upper bound; `null` if `bytes` is `null`. */
-  readonly bound: 'at_least' | 'at_most' | null
-}
+const text = line(1000, nonEmptyText)
 
-/** One possible remedy for a problem. */
-export interface Remedy {
-  /** The kind of remedy as a code for scripts, such as `inspect` or `drop_slot`. */
-  readonly action: Action
+const UNKNOWN_LOSS = { what: 'an unknown amount of data', bytes: null, bound: null }
+
+const LOSS = v.pipe(
+  object({
+    /** Words that complete the sentence "That gives up …". */
+    what: or(text, UNKNOWN_LOSS.what),
+    /** How much WAL of existing commits is lost; `null`: unknown. */
+    bytes: orNull(number),
+    bound: orNull(v.picklist(['at_least', 'at_most'])),
+  }),
+  v.transform((loss) => (loss.bytes === null || loss.bound === null ? { ...loss, bytes: null, bound: null } : loss)),
+)
+export type Loss = Output<typeof LOSS>
+
+const REMEDY = object({
+  /** One that only a later release knows is passed on, because a script may know it. */
+  action: or(text as Schema<Action>, 'other'),
   /** The member to act on. It is `null` if the remedy concerns the whole cluster, or if `text` says which member is meant. */
-  readonly member: string | null
+  member: orNull(text),
   /** The remedy in whole sentences, including the condition under which it is the right one. */
-  readonly text: string
-  readonly command: string | null
-  /** `null` if the remedy loses nothing. */
-  readonly loses: Loss | null
+  text,
+  command: orNull(text),
+  /** `null`: it loses nothing. A missing or damaged loss is one of unknown size. */
+  loses: or(v.nullable(LOSS), UNKNOWN_LOSS),
+  /** The problem's own text says it already. */
+  isInText: mark,
+})
+export type Remedy = Output<typeof REMEDY>
+
+const FIELDS = {
+  code: or(text, 'status'),
+  /** The name of its entry in the table. Several share one `code`. */
+  reason: or(text, ''),
+  severity: or(v.picklist(SEVERITIES), 'error'),
+  /** `null` if the problem concerns the whole cluster. */
+  member: orNull(text),
+  /** One line that says what is wrong. It never contains a secret. */
+  text,
+  /** All of `ways` as one text. */
+  todo: or(text, ''),
+  /** A command that a script may run, because it loses no data. */
+  command: orNull(text),
+  /** The remedies in order, those without loss first. */
+  ways: atMost(1000, listOf(REMEDY)),
+  /** The parts of `text`. An agent of 5.6 sends none. */
+  wording: orAbsent(WORDING),
+  /** Identifies what it is about. */
+  subjects: orAbsent(v.array(text)),
+  /** The problem in the same list that has this one among its `consequences`. */
+  causedBy: orAbsent(object({ code: text, member: orNull(text) })),
 }
+
+type Fields = Output<ReturnType<typeof object<typeof FIELDS>>>
 
 /** Something that an operator has to fix or should know. Every report on a running cluster uses this type or a part of it. */
-export interface Problem<Code extends string = string, Level extends string = Severity> {
+export interface Problem<Code extends string = string, Level extends string = Severity>
+  extends Omit<Fields, 'code' | 'severity'> {
   readonly code: Code
-  /** A code that tells apart the problems which share one `code`. It is one of `STATUS_REASONS` (advice-codes.ts), or else equals `code`. */
-  readonly reason: string
   readonly severity: Level
-  /** `null` if the problem concerns the whole cluster. */
-  readonly member: string | null
-  /** One line that says what is wrong. It never contains a secret. */
-  readonly text: string
-  /** What to do about the problem: all of `ways` as one text. */
-  readonly todo: string
-  /** A command that a script may run, because it loses no data (`commandForScripts`). `null` if there is none. */
-  readonly command: string | null
-  /** The remedies in order, those without loss first. An agent up to release 5.3 sends none. */
-  readonly ways: readonly Remedy[]
-  /** Copies of the problems that this one causes, without the advice that cannot work until this one is fixed. Absent if it causes none. */
+  /** Copies of the problems that this one causes, without the advice that cannot work until this one is fixed. */
   readonly consequences?: readonly Problem[]
-  /** The problem in the same list that has this problem among its `consequences`. */
-  readonly causedBy?: { readonly code: string; readonly member: string | null }
 }
+
+/** An agent of 5.6 may put a command that loses data into `command`. */
+function completed<Read extends Fields>(problem: Read): Read {
+  return {
+    ...problem,
+    reason: problem.reason || problem.code,
+    command: commandForScripts(problem.command, problem.ways),
+  }
+}
+
+const CONSEQUENCE = v.pipe(object(FIELDS), v.transform(completed))
+
+export const PROBLEM: Schema<Problem> = v.pipe(
+  object({ ...FIELDS, consequences: orAbsent(v.pipe(atMost(1000, goodItems(CONSEQUENCE)), v.nonEmpty())) }),
+  v.transform(completed),
+)
 
 /**
  * Returns `command` only if its remedy loses no data. A command that belongs to no remedy counts as belonging to all, and
@@ -58,7 +113,7 @@ export function commandForScripts(
 ): string | null {
   const own = ways.filter((one) => one.command === command)
   const isHarmless = (own.length > 0 ? own : ways).every(
-    ({ action, loses }) => loses === null && Object.hasOwn(CAN_LOSE_DATA, action) && !CAN_LOSE_DATA[action],
+    ({ action, loses }) => loses === null && Object.hasOwn(HARMLESS_ACTIONS, action),
   )
   return isHarmless ? command : null
 }
@@ -68,21 +123,12 @@ export function rootCauses(problems: readonly Problem[]): readonly Problem[] {
   return problems.filter(({ causedBy }) => !causedBy)
 }
 
-/**
- * Returns the remedies for display, each with what it loses. A remedy's text is left out if the problem's own text contains it, and appears only
- * once if several members have the same remedy. An older agent's advice is shown as one remedy.
- */
-export function shownRemedies(
-  problem: Pick<Problem, 'text' | 'ways' | 'todo' | 'command'>,
-): readonly Pick<Remedy, 'text' | 'command'>[] {
-  const remedies = problem.ways.map(({ text, command, loses }) => {
-    const sentences = [
-      problem.text.includes(text.replace(/\.$/, '')) ? '' : text,
-      loses && `That gives up ${loses.what}.`,
-    ]
-    return { text: sentences.filter(Boolean).join(' '), command }
-  })
-  const all = remedies.length > 0 ? remedies : [{ text: problem.todo, command: problem.command }]
+/** The remedies for display, each with what it loses. One that several members share appears once. */
+export function shownRemedies({ ways }: Pick<Problem, 'ways'>): readonly Pick<Remedy, 'text' | 'command'>[] {
+  const all = ways.map(({ text, command, loses, isInText }) => ({
+    text: [!isInText && text, loses && `That gives up ${loses.what}.`].filter(Boolean).join(' '),
+    command,
+  }))
   return all.filter(
     (one, at) =>
       (one.text !== '' || one.command !== null) &&

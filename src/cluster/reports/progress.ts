@@ -45,6 +45,10 @@ export const Stall = s.lazy(() =>
     confirmed: s.flag,
     /** The evidence in one line, starting in lower case. */
     detail: s.or(s.line(300), ''),
+    /** The postmaster is stopped, or blocked in the kernel. */
+    isProcessHalted: s.optionalFlag,
+    /** The client session that makes logins wait. */
+    blocker: s.orAbsent(s.snakeCase({ pid: s.positiveCount, isActive: s.flag })),
   }),
 )
 

@@ -6,7 +6,7 @@
 
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
-import { commandLine } from '../../diagnostics/status/advice/command-line.ts'
+import { commandLine } from '../../cluster/text/command-line.ts'
 import { aborted, pollUntil, withBudget } from '../../ports/clock.ts'
 import { awaitLateSwitchover } from '../../ports/late-switchover.ts'
 import type { KeyTreeId } from '../dcs/reading.ts'

@@ -4,7 +4,7 @@
  */
 
 import type { StoryTime } from '../../diagnostics/incidents/reasons.ts'
-import type { Forecast } from '../../diagnostics/status/forecast/forecast.ts'
+import type { Forecast } from '../../diagnostics/status/reading/read-state.ts'
 import type { Findings, Outage } from './checker.ts'
 import type { DrillEvent } from './record.ts'
 

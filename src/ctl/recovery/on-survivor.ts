@@ -4,9 +4,9 @@
  */
 
 import { randomBytes } from 'node:crypto'
+import { byPlaybook } from '../../cluster/problems/remedies.ts'
 import { spanText } from '../../cluster/text/quantities.ts'
 import { later } from '../../cluster/time.ts'
-import { byPlaybook } from '../../diagnostics/remedy.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { CtlError } from '../errors.ts'
 import { callAt, hasStatus, QUICK_MS } from '../members/calls.ts'

@@ -7,7 +7,6 @@ import { hasLeaderChangedSince, leaderChangedText } from '../../diagnostics/inci
 import type { Incident } from '../../diagnostics/incidents/story.ts'
 import { otherLosses, roleCell, takeoverCell, witnessWords } from '../../diagnostics/status/forecast/takeover-cell.ts'
 import { byUrgency, isOutage } from '../../diagnostics/status/problems/items.ts'
-import { withVerdict } from '../../diagnostics/status/problems/problems.ts'
 import { databaseLine } from '../../diagnostics/status/reading/database.ts'
 import type { ClusterState, MemberState } from '../../diagnostics/status/state.ts'
 import { VERDICTS } from '../../diagnostics/status/verdict-codes.ts'
@@ -68,8 +67,7 @@ export function statusScreen(state: ClusterState, last: Incident | null, width =
 
 function screenLines(state: ClusterState, last: Incident | null, width: number, omitted: Omissions): readonly string[] {
   const { scope, verdict, members, ifLeaderIsLost, rehearsal, planned, lockOwner } = state
-  // An older agent may say that clients cannot write and yet list no problem, so the verdict is added as one.
-  const { urgent, later } = byUrgency({ verdict, problems: withVerdict(state.problems, verdict) })
+  const { urgent, later } = byUrgency(state)
   const wrapped = (text: string): string[] => wrap(text, width, '')
   // `teller` is the member whose agent has compiled this report.
   const seen = `Seen by ${state.teller}${dcsAgeText(state)}.`

@@ -45,8 +45,7 @@ test('the same note on several members is listed once in text, and once for each
     severity: 'note',
     member,
     text: 'is old',
-    todo: 'Restart.',
-    command,
+    ways: [{ text: 'Restart.', command, loses: null }],
   })
   const problems = [note('db1', 'roll'), note('db2', 'roll'), note('db3', 'other')]
   const { out } = await status({ problems })
@@ -55,7 +54,12 @@ test('the same note on several members is listed once in text, and once for each
 })
 
 test('status says whether clients can write, what to do, and who could take over', async () => {
-  const problem = { severity: 'warning', member: 'db2', text: 'is slow', todo: 'Look at it.', command: 'top' }
+  const problem = {
+    severity: 'warning',
+    member: 'db2',
+    text: 'is slow',
+    ways: [{ text: 'Look at it.', command: 'top', loses: null }],
+  }
   const { out } = await status({ problems: [problem] })
   assert.equal(
     out,
@@ -64,7 +68,7 @@ test('status says whether clients can write, what to do, and who could take over
 TO DO
  ! db2: is slow
      Look at it.
-     $ top
+     on those hosts $ top
 
 Member  Role     State      TL  Received  Replayed       Could take over
 db1     leader   running    4   all       1.2 MB behind
@@ -166,9 +170,14 @@ test('status does not present a failover from the journals as the last one if an
 })
 
 test('status lists the consequences of a problem beneath that problem', async () => {
-  const consequences = [{ severity: 'error', member: 'db1', text: 'commits wait', todo: 'Or:', command: 'x' }]
+  const consequences = [
+    { severity: 'error', member: 'db1', text: 'commits wait', ways: [{ text: 'Or:', command: 'x', loses: null }] },
+  ]
   const { out } = await status({ problems: [{ severity: 'error', member: 'db2', text: 'is down', consequences }] })
-  assert.match(out, /TO DO\n ! db2: is down\n {5}Consequences:\n {5}> db1: commits wait\n {9}Or:\n {9}\$ x\n\n/)
+  assert.match(
+    out,
+    /TO DO\n ! db2: is down\n {5}Consequences:\n {5}> db1: commits wait\n {9}Or:\n {9}on those hosts \$ x\n\n/,
+  )
 })
 
 test('status shows why a member declined to lead only while there is no primary', async () => {

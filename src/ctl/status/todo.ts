@@ -61,9 +61,8 @@ function adviceOf(problem: Problem | undefined): string {
   return JSON.stringify(problem && shownRemedies(problem))
 }
 
-/** Replaces a problem's remedies. `todo` and `command` are cleared, because they hold the same advice in the form that older agents send. */
 function withWays(problem: Problem, ways: readonly Remedy[]): Problem {
-  return { ...problem, ways, todo: '', command: null }
+  return { ...problem, ways }
 }
 
 /** Leaves out the advice to replace or remove a member, unless the problem has no other remedy. */

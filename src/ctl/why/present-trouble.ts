@@ -1,5 +1,6 @@
+import { stallWords } from '../../cluster/problems/concluded/stalls.ts'
 import { parseJson } from '../../cluster/text/json.ts'
-import { failoverWords, stallWords } from '../../diagnostics/status/problems/stalls.ts'
+import { failoverWords } from '../../diagnostics/status/problems/stalls.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
 import { callAt, QUICK_MS } from '../members/calls.ts'
 import type { Session } from '../session.ts'

@@ -2,11 +2,12 @@
 // the leader's, runs the checks in `CLUSTER_CHECKS` and `MEMBER_CHECKS`, and adds the problems that `status` shows.
 
 import { slotName } from '../../cluster/connections/slot-name.ts'
-import { needsAction, PROBLEM_CODES } from '../../cluster/reports/member-problem.ts'
+import { type DoctorFinding, doctorFinding, firstNames } from '../../cluster/problems/doctor.ts'
+import { plainText } from '../../cluster/problems/remedies.ts'
+import { textOf } from '../../cluster/problems/wording.ts'
+import { type MemberProblem, reportedKind, reportedWording, severityOf } from '../../cluster/reports/member-problem.ts'
 import type { Problem } from '../../cluster/reports/problem.ts'
-import { bytesText } from '../../cluster/text/quantities.ts'
 import type { Checkup, ServerCheckup } from '../../ports/checkup.ts'
-import { remedyText } from '../remedy.ts'
 import type { ClusterState, MemberState } from '../status/state.ts'
 import { VERDICTS } from '../status/verdict-codes.ts'
 import { faultText, sharedFaults } from './latent-faults.ts'
@@ -14,11 +15,8 @@ import { faultText, sharedFaults } from './latent-faults.ts'
 /** The worst comes first. `unknown` means that a check could not run. */
 const SEVERITIES = ['error', 'unknown', 'warning', 'note'] as const
 
-/** Scripts rely on `code`, which is a problem code, a code from docs/doctor.md, or the word `status`. The advice in `todo` includes its command. */
-export type Finding = Omit<
-  Problem<string, (typeof SEVERITIES)[number]>,
-  'reason' | 'command' | 'ways' | 'consequences' | 'causedBy'
->
+/** Scripts rely on `code`, which is a code of docs/problems.md or the word `status`. The advice in `todo` includes its command. */
+export type Finding = DoctorFinding & Pick<Problem, 'member'>
 
 export interface DoctorFacts {
   readonly state: Pick<ClusterState, 'problems' | 'settings' | 'verdict'> & {
@@ -43,13 +41,16 @@ interface Cluster {
   readonly model: ExaminedMember
 }
 
-type FindingWithoutMember = Omit<Finding, 'member'>
-
 /** A replica with less than this share of the leader's memory or disk is too small. */
 const MIN_SIZE_SHARE = 0.75
 /** A reporting replica never leads, so it may have another size and other settings. */
 const OF_SUCCESSORS = ['less_memory', 'less_disk', 'setting_differs']
-const NAMES_SHOWN = 5
+
+/** For a problem of `status`, the finding that says the same, unless it has the same code. */
+const REPEATS: Readonly<Record<string, string>> = {
+  login_refused: 'replication_login',
+  site_without_backups: 'no_backup',
+}
 
 /**
  * Lists for `matriarchctl doctor` what would spoil a failover or a restore, worst first. The list is empty only if every member has answered.
@@ -61,8 +62,9 @@ export function findingsOf(facts: DoctorFacts): readonly Finding[] {
   for (const member of state.members) {
     const checkup = checkups.get(member.name) ?? 'it was not asked'
     const server = typeof checkup === 'string' ? checkup : checkup.server
-    if (typeof checkup !== 'string') found.push(...checkup.problems.map((one) => fromMemberProblem(member.name, one)))
-    if (typeof server === 'string') found.push({ ...notChecked(`not checked: ${server}`), member: member.name })
+    if (typeof checkup !== 'string')
+      found.push(...checkup.problems.map((one) => fromMemberProblem(member.name, one, state)))
+    if (typeof server === 'string') found.push({ ...notChecked(server), member: member.name })
     else if (typeof checkup !== 'string') members.push({ ...member, ...checkup, server })
   }
   const model = members.find(({ isLeader }) => isLeader) ?? members[0]
@@ -80,10 +82,12 @@ export function findingsOf(facts: DoctorFacts): readonly Finding[] {
   const outage = outageOf(state)
   // A problem from `status` is left out if it would repeat a finding. The problems of a member that does not answer are normally left out too. They
   // are kept while clients cannot write, because one of them may say how to end the outage.
-  const isLeftOut = ({ member, reason, text }: Problem): boolean =>
-    (reason === 'login_refused' && found.some(({ code }) => code === 'replication_login')) ||
-    found.some((one) => one.text === text || (one.code === 'no_backup' && reason === 'site_without_backups')) ||
-    (outage ? text === state.verdict.sentence : state.members.some(({ name, answers }) => name === member && !answers))
+  const isRepeated = ({ member, reason }: Problem): boolean =>
+    found.some((one) => one.code === (REPEATS[reason] ?? reason) && (member ?? one.member) === one.member)
+  const isLeftOut = (one: Problem): boolean =>
+    isRepeated(one) ||
+    (one.reason === 'local_commits' && state.settings.sync !== 'off' && Boolean(model?.local_commit_sources.length)) ||
+    (outage ? one.reason === 'bad_verdict' : state.members.some(({ name, answers }) => name === one.member && !answers))
   return [
     ...(outage ? [outage] : []),
     ...found,
@@ -99,7 +103,7 @@ function outageOf({ verdict }: DoctorFacts['state']): Finding | null {
   const { word, canWrite } = VERDICTS[verdict.code]
   if (canWrite || verdict.code === 'follows') return null
   const severity = verdict.code === 'not-known' ? 'unknown' : 'error'
-  const todo = 'Repair this first. Run matriarchctl status, which names the ways out.'
+  const todo = 'Repair this first. Run matriarchctl status, which names the remedies.'
   return { code: 'status', severity, member: null, text: `${word}. ${verdict.sentence}`, todo }
 }
 
@@ -118,35 +122,25 @@ function latentFindings(members: readonly ExaminedMember[]): readonly Finding[] 
 function absentMembers({ state, expected, memberSlots }: DoctorFacts): Finding[] {
   const present = state.members.map(({ name }) => name)
   const named = [...present, ...expected].map(slotName)
-  const absent = (member: string, evidence: string, otherwise: string): Finding => ({
-    code: 'member_absent',
-    severity: 'warning',
+  const absent = (member: string, namedBy: 'option' | 'slot'): Finding => ({
+    ...doctorFinding('member_absent', { namedBy }),
     member,
-    text: `it is not in the DCS, so it cannot take over and was not checked; ${evidence}`,
-    todo: `Start its agent. If it was removed on purpose, ${otherwise}.`,
   })
   return [
-    ...expected
-      .filter((name) => !present.includes(name))
-      .map((name) => absent(name, '--members names it', 'take it out of --members')),
-    ...memberSlots
-      .filter((slot) => !named.includes(slot))
-      .map((slot) => absent(slot, 'the cluster keeps a slot of this name for it', 'this ends after member_slots_ttl')),
+    ...expected.filter((name) => !present.includes(name)).map((name) => absent(name, 'option')),
+    ...memberSlots.filter((slot) => !named.includes(slot)).map((slot) => absent(slot, 'slot')),
   ]
 }
 
-function fromMemberProblem(member: string, { code: reportedCode, text }: Checkup['problems'][number]): Finding {
-  const code = PROBLEM_CODES.find((known) => known === reportedCode) ?? 'other'
-  const todo = remedyText(code, text)
-  if (!needsAction(code)) return { code, severity: 'note', member, text, todo }
-  const isMild = [
-    'slot_unmanaged',
-    'certificate_expires',
-    'wraparound_near',
-    'ca_rotation_unfinished',
-    'program_missing',
-  ].includes(code)
-  return { code, severity: isMild ? 'warning' : 'error', member, text, todo }
+/** Where the remedy depends on the case, it is the one that `status` has chosen. */
+function fromMemberProblem(member: string, problem: MemberProblem, { problems }: DoctorFacts['state']): Finding {
+  const { code } = problem
+  const kind = reportedKind(code)
+  const severity = severityOf(problem)
+  const listed =
+    kind.remedies && problems.find((one) => one.code === code && (one.member ?? member) === member && one.todo !== '')
+  if (listed) return { ...fromStatus(listed), code, severity, member }
+  return { code, severity, member, text: textOf(reportedWording(problem)), todo: plainText(kind.remedy) }
 }
 
 function fromStatus({ reason, severity, member, text, todo, command, causedBy }: Problem): Finding {
@@ -161,188 +155,117 @@ function fromStatus({ reason, severity, member, text, todo, command, causedBy }:
   }
 }
 
-function notChecked(text: string): FindingWithoutMember {
-  const todo = 'Remove the cause and run doctor again, or compare this host with the others by hand.'
-  return { code: 'not_checked', severity: 'unknown', text, todo }
+function notChecked(what: string): DoctorFinding {
+  const advice = 'Remove the cause and run doctor again, or compare this host with the others by hand.'
+  return doctorFinding('not_checked', { what, advice })
 }
 
-function firstNames(names: readonly string[]): string {
-  return `${names.slice(0, NAMES_SHOWN).join(', ')}${names.length > NAMES_SHOWN ? ' and more' : ''}`
-}
-
-/**
- * Reports a repository in which no member finds a backup. It may only be out of reach: a share that is not mounted reads as empty, without an
- * error.
- */
-function emptyRepository(members: readonly ExaminedMember[]): FindingWithoutMember {
+function missingBackups({ members, model }: Cluster): DoctorFinding | false {
+  // A repository with a `problem` is reported for its member.
+  const isKnown = members.some(
+    ({ repository }) => repository && (repository.backups > 0 || repository.problem !== null),
+  )
+  if (model.is_standby_cluster || isKnown) return false
+  if (!model.repository)
+    return doctorFinding('no_backup', model.server.archives_wal ? 'only archiving' : 'no archiving')
   const mayBeUnreachable =
     members.every(({ repository }) => repository?.lacks_stanza) ||
     members.some(({ problems }) => problems.some(({ code }) => code === 'archive_fails'))
-  return mayBeUnreachable
-    ? {
-        code: 'no_backup',
-        severity: 'error',
-        text: 'the backup repository is out of reach or not set up, so it is unknown whether it has backups',
-        todo: 'Check that it is mounted, and that its path or bucket is right. For a new one, matriarchctl backups shows how far the first backup is.',
-      }
-    : {
-        code: 'no_backup',
-        severity: 'error',
-        text: 'the repository has no backup',
-        todo: 'Run matriarchctl backups: it shows whether the first one is under way, or why it fails.',
-      }
+  return doctorFinding('no_backup', mayBeUnreachable ? 'repository out of reach' : 'repository empty')
 }
 
-/** The checks of the whole cluster. Each returns a finding, or `false` if all is well. `model` is normally the leader. */
-const CLUSTER_CHECKS: readonly ((cluster: Cluster) => FindingWithoutMember | false)[] = [
-  ({ members, model }) =>
-    !model.is_standby_cluster &&
-    // A repository with a `problem` is reported for its member, by the last of `MEMBER_CHECKS`.
-    !members.some(({ repository }) => repository && (repository.backups > 0 || repository.problem !== null)) &&
-    (model.repository
-      ? emptyRepository(members)
-      : {
-          code: 'no_backup',
-          severity: model.server.archives_wal ? 'unknown' : 'error',
-          text: `no backups are scheduled${model.server.archives_wal ? ', and whether another tool takes any is unknown' : ', and WAL is not archived'}`,
-          todo: 'Replicas are not backups. Run matriarchctl backups --setup with a shared directory or s3://BUCKET/PATH (docs/backups.md).',
-        }),
-  ({ model: { server } }) =>
-    server.unlogged_tables.length > 0 && {
-      code: 'unlogged_tables',
-      severity: 'warning',
-      text: `unlogged tables are empty after a failover or a restore: ${firstNames(server.unlogged_tables)}`,
-      todo: 'Run ALTER TABLE ... SET LOGGED on those whose rows you need.',
+function slotsOnlyOnModel({ state, members, model }: Cluster): DoctorFinding | false {
+  const replicas = members.filter((one) => one !== model)
+  const known = [
+    ...state.members.map(({ name }) => slotName(name)),
+    ...replicas.flatMap(({ server }) => server.physical_slots),
+  ]
+  const slots = model.server.physical_slots.filter((slot) => !known.includes(slot))
+  return (
+    replicas.length > 0 && slots.length > 0 && doctorFinding('physical_slot_unmanaged', { model: model.name, slots })
+  )
+}
+
+const CLUSTER_CHECKS: readonly ((cluster: Cluster) => DoctorFinding | false)[] = [
+  missingBackups,
+  ({
+    model: {
+      server: { unlogged_tables: tables },
     },
-  ({ state, members, model }) => {
-    const replicas = members.filter((one) => one !== model)
-    const known = [
-      ...state.members.map(({ name }) => slotName(name)),
-      ...replicas.flatMap(({ server }) => server.physical_slots),
-    ]
-    const onlyOnModel = model.server.physical_slots.filter((slot) => !known.includes(slot))
-    return (
-      replicas.length > 0 &&
-      onlyOnModel.length > 0 && {
-        code: 'slot_unmanaged',
-        severity: 'warning',
-        text: `physical slots exist only on ${model.name}, and do not survive a failover: ${firstNames(onlyOnModel)}`,
-        todo: 'Add them to slots with matriarchctl edit-config, or drop those that are not needed.',
-      }
-    )
-  },
-  ({ state, model }) =>
+  }) => tables.length > 0 && doctorFinding('unlogged_tables', { tables }),
+  slotsOnlyOnModel,
+  ({ state, model: { local_commit_sources: sources } }) =>
     state.settings.sync !== 'off' &&
-    model.local_commit_sources.length > 0 && {
-      code: 'unsafe_setting',
-      severity: 'warning',
-      text: `synchronous_commit is off or local by ${model.local_commit_sources.join(', ')}`,
-      todo: 'Those commits wait for no standby, and a failover can lose them. Reset it unless that is intended.',
-    },
-  ({ state }) =>
-    state.members.length === 1 && {
-      code: 'no_replica',
-      severity: 'error',
-      text: 'the cluster has one member, so there is no failover',
-      todo: 'Start the other members, or add a host (docs/operations.md).',
-    },
+    sources.length > 0 &&
+    doctorFinding('unsafe_setting', { is: 'local commit', sources }),
+  ({ state }) => state.members.length === 1 && doctorFinding('no_replica', null),
 ]
 
 const DURABILITY = ['fsync', 'full_page_writes']
 
-/** The checks that run for each member. Several compare it with `model`, which is normally the leader. */
+function smallerThanModel(member: ExaminedMember, { model }: Cluster): readonly DoctorFinding[] {
+  return (['memory', 'data', 'wal'] as const).flatMap((what) => {
+    const [bytes, modelBytes] = [sizeOf(member, what), sizeOf(model, what)]
+    // WAL space is compared only if one of the two has a separate WAL disk. Otherwise the finding would repeat that of the data disk.
+    const isOwnDisk = what !== 'wal' || [member, model].some(({ disks }) => disks.some(({ of }) => of === 'wal'))
+    if (bytes === null || modelBytes === null || bytes >= modelBytes * MIN_SIZE_SHARE || !isOwnDisk) return []
+    const size = { bytes, model: model.name, modelBytes }
+    if (what === 'memory') return doctorFinding('less_memory', size)
+    return doctorFinding('less_disk', { ...size, of: what === 'wal' ? 'WAL' : what })
+  })
+}
+
+function unsafeSettings({ server: { settings } }: ExaminedMember): readonly DoctorFinding[] {
+  const value = settings['wal_sender_shutdown_timeout'] ?? '-1'
+  return [
+    ...DURABILITY.filter((name) => settings[name] === 'off').map((name) =>
+      doctorFinding('unsafe_setting', { is: 'durability', name }),
+    ),
+    ...(value === '-1' ? [] : [doctorFinding('unsafe_setting', { is: 'sender timeout', value })]),
+  ]
+}
+
+function differingSettings({ server }: ExaminedMember, { model }: Cluster): readonly DoctorFinding[] {
+  return Object.entries(model.server.settings).flatMap(([name, modelValue]) => {
+    const value = server.settings[name] ?? modelValue
+    if (value === modelValue || DURABILITY.includes(name)) return []
+    return doctorFinding('setting_differs', { name, value, model: model.name, modelValue })
+  })
+}
+
+function unusableRepository({ repository }: ExaminedMember, { members }: Cluster): DoctorFinding | false {
+  const finder = repository?.backups === 0 && members.find((one) => (one.repository?.backups ?? 0) > 0)
+  const error = repository?.problem ?? (finder ? `it finds no backup there, but ${finder.name} does` : null)
+  return error !== null && doctorFinding('archive_access', { error })
+}
+
 const MEMBER_CHECKS: readonly ((
   member: ExaminedMember,
   cluster: Cluster,
-) => FindingWithoutMember | readonly FindingWithoutMember[] | false)[] = [
-  ({ server }) => server.unchecked.length > 0 && notChecked(`not checked: ${firstNames(server.unchecked)}`),
-  ({ memory_bytes }) => memory_bytes === null && notChecked('not checked: the memory of its host'),
-  ({ server }, { model }) =>
-    server.version !== model.server.version && {
-      code: 'minor_version',
-      severity: 'warning',
-      text: `it runs PostgreSQL ${server.version}, and ${model.name} runs ${model.server.version}`,
-      todo: 'Install the same release on all hosts, and run matriarchctl restart --rolling.',
-    },
-  (member, { model }) =>
-    (['memory', 'data', 'wal'] as const).flatMap((what): readonly FindingWithoutMember[] => {
-      const [own, wanted] = [sizeOf(member, what), sizeOf(model, what)]
-      // WAL space is compared only if one of the two has a separate WAL disk. Otherwise the finding would repeat that of the data disk.
-      const isOwnDisk = what !== 'wal' || [member, model].some(({ disks }) => disks.some(({ of }) => of === 'wal'))
-      if (own === null || wanted === null || own >= wanted * MIN_SIZE_SHARE || !isOwnDisk) return []
-      const words = { memory: 'memory', data: 'disk for its data', wal: 'disk for its WAL' }[what]
-      const text = `it has ${bytesText(own)} of ${words}, and ${model.name} has ${bytesText(wanted)}`
-      const todo = 'Enlarge this host, or make sure that it can carry the load of the primary after a failover.'
-      return [{ code: what === 'memory' ? 'less_memory' : 'less_disk', severity: 'warning', text, todo }]
+) => DoctorFinding | readonly DoctorFinding[] | false)[] = [
+  ({ server }) => server.unchecked.length > 0 && notChecked(firstNames(server.unchecked)),
+  ({ memory_bytes }) => memory_bytes === null && notChecked('the memory of its host'),
+  ({ server: { version } }, { model }) =>
+    version !== model.server.version &&
+    doctorFinding('minor_version', { version, model: model.name, modelVersion: model.server.version }),
+  smallerThanModel,
+  unsafeSettings,
+  differingSettings,
+  ({ server: { unlisted_plugins: plugins } }) => plugins.length > 0 && doctorFinding('plugin_not_allowed', { plugins }),
+  ({ rewind_refusal: detail }) =>
+    typeof detail === 'string' &&
+    doctorFinding('rewind_login', {
+      headline: 'it could not rejoin after a failover with diverged WAL',
+      detail,
+      advice:
+        'Give that role a password, put it into postgresql.authentication on every member, and admit the role from the other members in pg_hba.conf.',
     }),
-  ({ server }) =>
-    DURABILITY.filter((name) => server.settings[name] === 'off').map((name) => ({
-      code: 'unsafe_setting',
-      severity: 'error',
-      text: `${name} is off, so a power failure can corrupt its data`,
-      todo: `Set ${name} to on in the dynamic configuration, the member's file or postgresql.auto.conf.`,
-    })),
-  ({ server: { settings } }) =>
-    (settings['wal_sender_shutdown_timeout'] ?? '-1') !== '-1' && {
-      code: 'unsafe_setting',
-      severity: 'warning',
-      text: `wal_sender_shutdown_timeout is ${settings['wal_sender_shutdown_timeout']}, so a switchover fails if the shutdown checkpoint takes longer`,
-      todo: 'Reset it. The agent itself ends a WAL sender that holds up a shutdown for retry_timeout.',
-    },
-  ({ server }, { model }) =>
-    Object.entries(model.server.settings)
-      .filter(([name, value]) => !DURABILITY.includes(name) && (server.settings[name] ?? value) !== value)
-      .map(([name, value]) => ({
-        code: 'setting_differs',
-        severity: 'warning',
-        text: `${name} is '${server.settings[name]}', and '${value}' on ${model.name}`,
-        todo: "Set it only with matriarchctl edit-config, not in a member's file or by ALTER SYSTEM. Then restart the members that show a pending restart.",
-      })),
-  ({ server }) =>
-    server.unlisted_plugins.length > 0 && {
-      code: 'plugin_not_allowed',
-      severity: 'warning',
-      text: `consumers of logical slots fail while it is the primary, because its output_plugin_libraries lacks ${firstNames(server.unlisted_plugins)}`,
-      todo: 'Add the plugin to output_plugin_libraries with matriarchctl edit-config, and remove any other value from this member.',
-    },
-  ({ rewind_refusal }) =>
-    typeof rewind_refusal === 'string' && {
-      code: 'rewind_login',
-      severity: 'warning',
-      text: `it could not rejoin after a failover with diverged WAL: ${rewind_refusal}`,
-      todo: 'Give that role a password, put it into postgresql.authentication on every member, and admit the role from the other members in pg_hba.conf.',
-    },
-  ({ is_fenced }) =>
-    !is_fenced && {
-      code: 'not_fenced',
-      severity: 'warning',
-      text: 'it has no lease guard and requires no watchdog, so a hung agent can cause split-brain',
-      todo: 'Set fence.mode to on, or watchdog.mode to required (docs/failover-timing.md).',
-    },
+  ({ is_fenced }) => !is_fenced && doctorFinding('not_fenced', null),
   ({ server, repository, is_standby_cluster }, { model }) =>
     !server.archives_wal &&
-    (model.server.archives_wal || (repository !== null && !is_standby_cluster)) && {
-      code: 'archive_access',
-      severity: 'error',
-      text: 'it is not set up to archive WAL, so PITR has a gap whenever it is the primary',
-      todo: 'Set archive_mode and archive_command with matriarchctl edit-config, and restart it.',
-    },
-  ({ repository }, { members }) => {
-    const memberWithBackups = members.find((one) => (one.repository?.backups ?? 0) > 0)
-    const missesBackups =
-      memberWithBackups && repository?.backups === 0
-        ? `it finds no backup there, but ${memberWithBackups.name} does`
-        : null
-    const problem = repository?.problem ?? missesBackups
-    return (
-      problem !== null && {
-        code: 'archive_access',
-        severity: 'error',
-        text: `it cannot use the backup repository: ${problem}`,
-        todo: "Give this host the backup tool, its configuration and its credentials, readable by the agent's user.",
-      }
-    )
-  },
+    (model.server.archives_wal || (repository !== null && !is_standby_cluster)) &&
+    doctorFinding('archive_access', { error: null }),
+  unusableRepository,
 ]
 
 /** The size of a member's memory or disk. Without a separate WAL disk, the WAL has the size of the data disk. */

@@ -1,12 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
+import { describe, type Found, unknownCircumstances } from '../../cluster/problems/table.ts'
+import { type Problem } from '../../cluster/reports/problem.ts'
 import type { CycleRecord, JournalEntry } from '../../ports/journal.ts'
-import { problemOf } from '../status/advice/ways.ts'
 import { divergedCommits, withHarmlessLossesAsNotes } from '../status/problems/diverged-commits.ts'
 import { readReport } from '../status/reading/report.ts'
 import { lostCommitLines } from './diverged-commits.ts'
 import { mergedEvents } from './events.ts'
 import { findIncidents } from './stories.ts'
+
+const problemOf = (member: string, one: Found): Problem => describe(one, unknownCircumstances('s', member))
 
 const HOUR = 3_600_000
 
@@ -80,7 +84,7 @@ test('diverged commits are reported as never acknowledged only if commits then w
     const report = readReport({ state: 'running', dashboard: { diverged_wal: [detail] } }) ?? assert.fail()
     const found = divergedCommits(
       { name: 'n1', apiUrl: null, report, silentBecause: null, silentForMs: null },
-      { at: 3 * HOUR },
+      { at: 3 * HOUR, view: EMPTY_VIEW },
     )
     const [problem] = withHarmlessLossesAsNotes({ problems: found.map((one) => problemOf('n1', one)), at: 0 }, stories)
     return `${stories.flatMap(lostCommitLines).join().split(':')[0]?.trim()}, ${problem?.severity}, repeat: ${problem?.todo.includes('repeat')}`
@@ -101,7 +105,7 @@ test('commits that a restore has undone on purpose are reported as a note, not a
   const detail = { found_at: 2 * HOUR, commits: 1, timeline: 4, first_commit_at: 5000, last_commit_at: 5000 }
   const report = readReport({ state: 'running', dashboard: { diverged_wal: [detail] } }) ?? assert.fail()
   const n2 = { name: 'n2', apiUrl: null, report, silentBecause: null, silentForMs: null }
-  const found = divergedCommits(n2, { at: 2 * HOUR }).map((one) => problemOf('n2', one))
+  const found = divergedCommits(n2, { at: 2 * HOUR, view: EMPTY_VIEW }).map((one) => problemOf('n2', one))
   const after = (purpose: string, at = 2 * HOUR): string | undefined => {
     const request = { kind: 'saw', what: 'REST request', detail: { request: 'POST /restart', for: purpose } } as const
     const events = mergedEvents([
@@ -119,8 +123,8 @@ test("commits that the leader's history shows as undone by a PITR are reported a
     const detail = { found_at: HOUR, commits: 1, timeline: 4, ...more }
     const report = readReport({ state: 'running', dashboard: { diverged_wal: [detail] } }) ?? assert.fail()
     const west = { name: 'west1', apiUrl: null, report, silentBecause: null, silentForMs: null }
-    return divergedCommits(west, { at }).flatMap((one) => [
-      one.severity,
+    return divergedCommits(west, { at, view: EMPTY_VIEW }).flatMap((one) => [
+      problemOf('west1', one).severity,
       problemOf('west1', one).todo.includes('repeat'),
     ])
   }
@@ -135,7 +139,7 @@ test('status leaves diverged commits out only if all of them are known to be in 
     const detail = { found_at: HOUR, commits: 2, timeline: 4, tables: [drill], ...more }
     const report = readReport({ state: 'running', dashboard: { diverged_wal: [detail] } }) ?? assert.fail()
     const n1 = { name: 'n1', apiUrl: null, report, silentBecause: null, silentForMs: null }
-    return divergedCommits(n1, { at: HOUR }).length
+    return divergedCommits(n1, { at: HOUR, view: EMPTY_VIEW }).length
   }
   assert.equal(shown({}), 0)
   for (const more of [

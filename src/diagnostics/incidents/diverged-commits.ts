@@ -1,3 +1,4 @@
+import { UNACKNOWLEDGED } from '../../cluster/problems/concluded/storage.ts'
 import {
   type DivergedWal,
   divergedCommitsText,
@@ -86,9 +87,6 @@ function wereSuccessorsSynchronous(save: JournalEvent, report: DivergedWal, inci
 
 /** `unacknowledged` is true if the journals prove that no client saw these commits succeed. False does not prove the opposite. */
 type ReportedWal = DivergedWal & { readonly member: string; readonly unacknowledged: boolean }
-
-export const UNACKNOWLEDGED =
-  'No client was told that they succeeded, unless its session turned synchronous_commit off or its wait was cancelled: they were still waiting for a synchronous standby.'
 
 /** Returns the reports of diverged WAL in an incident. If a member saved the same WAL several times, its last report counts. */
 export function divergedWalIn({ events, unacknowledged = [] }: Incident): readonly ReportedWal[] {

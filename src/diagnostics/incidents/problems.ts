@@ -4,20 +4,16 @@ import { causesOf } from './leader-changes.ts'
 import type { Incident, IncidentKind } from './story.ts'
 
 /** These problems can cost a member its role or stop its server. */
-const DISABLING: readonly string[] = [
-  'raft_storage',
-  'disk_full',
-  'data_unusable',
-  'cannot_start',
-] satisfies ProblemCode[]
+const DISABLING: readonly ProblemCode[] = ['raft_storage', 'disk_full', 'data_unusable', 'cannot_start']
 /** The kinds of incident (`Incident`) that `matriarchctl why` explains by such a problem. */
 const EXPLAINABLE_KINDS: readonly IncidentKind[] = ['failover', 'demotion', 'leaderless', 'crash']
 
-function disablingTexts(event: JournalEvent | undefined): readonly string[] {
-  if (!event || !isStep(event, 'saw', 'problems')) return []
+/** The texts of the problems with these codes, if the event is a member's list of problems. */
+export function reportedTexts(event: JournalEvent, wanted: readonly ProblemCode[]): readonly string[] {
+  if (!isStep(event, 'saw', 'problems')) return []
   const { codes, texts } = event.detail
   if (!Array.isArray(codes) || !Array.isArray(texts)) return []
-  return texts.flatMap((text, i) => (DISABLING.includes(textOf(codes[i]) ?? '') ? (textOf(text) ?? []) : []))
+  return texts.flatMap((text, i) => (wanted.some((code) => code === codes[i]) ? (textOf(text) ?? []) : []))
 }
 
 /**
@@ -36,7 +32,7 @@ export function withStandingProblems(
         one.at < story.from &&
         (isStep(one, 'saw', 'problems') || isStep(one, 'did', 'start agent')),
     )
-    const isNew = last && disablingTexts(last).length > 0 && !story.events.includes(last)
+    const isNew = last && reportedTexts(last, DISABLING).length > 0 && !story.events.includes(last)
     return isNew ? { ...story, events: [last, ...story.events] } : story
   })
 }
@@ -45,6 +41,6 @@ export function withStandingProblems(
 export function problemWords(story: Incident): readonly string[] {
   if (!EXPLAINABLE_KINDS.includes(story.kind) || story.request) return []
   const own = causesOf(story).filter(({ member }) => member === story.subject)
-  const texts = own.map(disablingTexts).findLast((found) => found.length > 0) ?? []
+  const texts = own.map((event) => reportedTexts(event, DISABLING)).findLast((found) => found.length > 0) ?? []
   return texts.map((text) => `${story.subject} reported: ${text}.`)
 }

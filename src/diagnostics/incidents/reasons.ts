@@ -1,12 +1,10 @@
-import { awaitedByShutdown } from '../../cluster/reports/problem-reason.ts'
-import type { Json } from '../../cluster/text/json.ts'
 import { namesText } from '../../cluster/text/quantities.ts'
 import { printSeconds } from '../../cluster/text/timestamp.ts'
 import { isStep, type JournalEvent, numberOf, textOf } from './events.ts'
 import { causesOf, isLockLoss, isLockTaking, isRelease, isStoreSilent } from './leader-changes.ts'
 import { isNotable, wasFollowing } from './notable.ts'
 import { plannedWorkOf } from './planned.ts'
-import { problemWords } from './problems.ts'
+import { problemWords, reportedTexts } from './problems.ts'
 import { revocationWords } from './revocation.ts'
 import { stallReason } from './stalls.ts'
 import { actionText, fromToPhrase, stepWords } from './step-words.ts'
@@ -30,15 +28,10 @@ export function reasonWords(story: Incident): string {
 
 /** Explains what blocked a stop or a promotion. A shutdown reports each thing that it waits for, and the last one is what delayed it. */
 function delaySentences({ events, subject }: Incident): readonly string[] {
-  const problems = events.flatMap((event) =>
-    event.member === subject && isStep(event, 'saw', 'problems') && Array.isArray(event.detail.texts)
-      ? (event.detail.texts as readonly Json[])
-      : [],
-  )
-  const waits = problems.flatMap((text) => awaitedByShutdown(textOf(text) ?? '') ?? [])
+  const waits = events.flatMap((event) => (event.member === subject ? reportedTexts(event, ['shutdown_waits']) : []))
   const unblocked = events.filter((event) => isStep(event, 'did', 'terminate sessions blocking replay'))
   return [
-    ...waits.slice(-1).map((what) => `The shutdown of ${subject} had to wait for ${what}.`),
+    ...waits.slice(-1).map((text) => `${subject} reported: ${text}.`),
     ...unblocked.slice(0, 1).map((event) => `${event.member} ${stepWords(event)}.`),
   ]
 }

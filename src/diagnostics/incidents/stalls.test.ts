@@ -71,10 +71,10 @@ test('the report on a restart says what the shutdown of PostgreSQL last had to w
     'n1',
     'saw',
     'problems',
-    { texts: [`the shutdown of PostgreSQL waits for ${what}`] },
+    { codes: ['shutdown_waits'], texts: [`the shutdown of PostgreSQL waits for ${what}`] },
   ]
   assert.deepEqual(told([10, 'n1', 'did', 'restart', {}], waits('a CHECKPOINT'), waits('the archiver')), [
-    'restart from 10: A restart of n1 was asked for. The shutdown of n1 had to wait for the archiver.',
+    'restart from 10: A restart of n1 was asked for. n1 reported: the shutdown of PostgreSQL waits for the archiver.',
   ])
 })
 

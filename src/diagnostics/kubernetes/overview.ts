@@ -54,7 +54,7 @@ export function readKubernetesOverview(document: Json | undefined): Overview {
       summary: one.text('summary') ?? '',
       poolers: one.list('poolers', (pooler) => ({ name: pooler.text('name') ?? '' })),
       steps: one.list('steps', (step) => ({ text: step.text('text') ?? '', isDone: step.flag('isDone') })),
-      members: one.list('members', readMember),
+      members: one.list('members', ({ whole }) => readMember(whole)),
     }),
   )
   return { context: all.text('context'), namespace: all.text('namespace'), clusters, warning: all.text('warning') }

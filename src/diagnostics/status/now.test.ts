@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { plainText } from '../../cluster/problems/remedies.ts'
+import { REPORTED } from '../../cluster/problems/reported/index.ts'
 import { type Problem, rootCauses } from '../../cluster/reports/problem.ts'
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { findingsOf } from '../doctor/findings.ts'
-import { remedyText } from '../remedy.ts'
 import { clusterActions, memberActions } from './advice/actions.ts'
-import { failoverDelay, fastFailoverNotArmed, fastFailoverStatistics } from './forecast/fast-failover.ts'
+import { failoverDelay, fastFailoverStatistics } from './forecast/fast-failover.ts'
 import { takeoverCell } from './forecast/takeover-cell.ts'
-import { Fields } from './reading/fields.ts'
 import { readMember, readState } from './reading/read-state.ts'
 import { clusterStateOf } from './state.ts'
 import { factsOf, leader, NOW, replica, type Scene, WAL } from './testing/scenes.ts'
@@ -19,7 +19,7 @@ const strictWith = (shown: JsonObject): Scene => ({
   members: { n1: leader({}, { commit_settings: shown }) },
 })
 
-test('status gives the reason why fast failover is not armed, and warns against resuming a suspended primary by hand', () => {
+test('status gives the reason why fast failover is not active, and warns against resuming a suspended primary by hand', () => {
   const { problems } = clusterStateOf(
     factsOf({
       config: { fast_failover: true },
@@ -27,7 +27,7 @@ test('status gives the reason why fast failover is not armed, and warns against 
       members: { n1: leader({}, { suspended: true }) },
     }),
   )
-  assert.ok(problems.some(({ text }) => text === 'Fast failover is not armed: n3 runs Patroni.'))
+  assert.ok(problems.some(({ text }) => text === 'Fast failover is not active: n3 runs Patroni.'))
   assert.match(problems.find(({ text }) => text.includes('suspended'))?.todo ?? '', /Do not resume it by hand/)
 })
 
@@ -170,8 +170,8 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
     'not-writable: n1 leads, and its data disk is full: no table can grow.',
   ],
   'the server of the leader refuses writes': [
-    { members: { n1: leader({ problems: [{ code: 'writes_refused', text: 'it is read-only. Turn that off' }] }) } },
-    'not-writable: n1 leads, but it is read-only.',
+    { members: { n1: leader({ problems: [{ code: 'writes_refused', text: 'x', facts: { limit: 'read-only' } }] }) } },
+    'not-writable: n1 leads, but default_transaction_read_only is on for the whole server.',
   ],
   'commits wait for a synchronous standby': [
     { members: { n1: leader({}, { stuck_ms: 8_000, stuck_on: 'standby' }) } },
@@ -298,7 +298,7 @@ describe('the verdict on whether clients can write', () => {
     assert.equal(delay({}), 'after about 1 s', 'an older leader has only its key')
   })
 
-  test('if fast failover is armed with the default timeout instead of a shorter configured one, status says so, with the reason', () => {
+  test('if fast failover is active with the default timeout instead of a shorter configured one, status says so, with the reason', () => {
     const fallback = { timeout: 1.5, reason: 'the guard is slow' }
     const facts = factsOf({
       config: { fast_failover: true, fast_failover_timeout: 1 },
@@ -306,10 +306,13 @@ describe('the verdict on whether clients can write', () => {
     })
     assert.equal(
       clusterStateOf(facts).ifLeaderIsLost,
-      'If n1 were lost now: n2 or n3 takes over, after about 2 s (fast failover is armed); commits of the last moments may be lost.',
+      'If n1 were lost now: n2 or n3 takes over, after about 2 s (fast failover is active); commits of the last moments may be lost.',
     )
-    assert.equal(clusterStateOf(facts).fastFailover, 'armed with a timeout of 1.5 s; voters: n2, n3')
-    assert.match(fastFailoverNotArmed(facts)?.text ?? '', /armed with a timeout of 1\.5 s for now: the guard is slow/)
+    assert.equal(clusterStateOf(facts).fastFailover, 'active with a timeout of 1.5 s; voters: n2, n3')
+    assert.match(
+      clusterStateOf(facts).problems[0]?.text ?? '',
+      /active with a timeout of 1\.5 s for now: the guard is slow/,
+    )
   })
 
   test('in strict mode without a standby, the verdict is "writable" if synchronous_standby_names is empty, and unknown if the leader does not report that setting', () => {
@@ -508,16 +511,13 @@ describe('the diagnosis of a sick cluster', () => {
   })
 
   test('status advises a search for processes in state T or D only if the agent has seen that state', () => {
-    const advises = (detail: string): boolean => {
+    const advises = (is_process_halted: boolean): boolean => {
       const n1 = leader({
-        progress: { stalls: [{ cause: 'not_responding', for_ms: 12_000, confirmed: true, detail }] },
+        progress: { stalls: [{ cause: 'not_responding', for_ms: 12_000, confirmed: true, is_process_halted }] },
       })
       return JSON.stringify(clusterStateOf(factsOf({ members: { n1 } })).problems).includes('T is stopped')
     }
-    assert.deepEqual(['its process is stopped (state T)', 'the other members get no answer either'].map(advises), [
-      true,
-      false,
-    ])
+    assert.deepEqual([true, false].map(advises), [true, false])
   })
 
   test('if no standby replies to the leader but nothing confirms that its port is unreachable, the verdict stays writable and only the silence is reported', () => {
@@ -677,7 +677,7 @@ test('a member that has exited on a system ID mismatch shows that problem, also 
   assert.notEqual(clusterStateOf(factsOf(scene)).ifLeaderIsLost, null)
   for (const state of [clusterStateOf(withKey), clusterStateOf({ ...withKey, view, members })]) {
     const said = state.problems.filter(({ member }) => member === 'n3').map(({ text, todo }) => `${text}. ${todo}`)
-    assert.deepEqual(said, [`system ID mismatch. ${remedyText('foreign_data')}`])
+    assert.deepEqual(said, [`system ID mismatch. ${plainText(REPORTED.foreign_data.remedy)}`])
     assert.equal(state.ifLeaderIsLost, null)
   }
 })
@@ -693,16 +693,16 @@ test('the problem raft_outsider is listed once for the whole cluster, however ma
 })
 
 test('the problem raft_outsider is dropped once every address that it names belongs to a member of the cluster', () => {
-  const said = (address: string): number => {
+  const said = (...subjects: string[]): number => {
     const facts = factsOf({
-      members: { n2: replica({ problems: [{ code: 'raft_outsider', text: `${address}: stays out` }] }) },
+      members: { n2: replica({ problems: [{ code: 'raft_outsider', text: 'stays out', subjects }] }) },
     })
     return clusterStateOf({
       ...facts,
       members: facts.members.map((one) => ({ ...one, raftAddress: `${one.name}:2380` })),
     }).problems.length
   }
-  assert.deepEqual([said('n3:2380'), said('n4:2380'), said('n3:2380, n4:2380')], [0, 1, 1])
+  assert.deepEqual([said('n3:2380'), said('n4:2380'), said('n3:2380', 'n4:2380')], [0, 1, 1])
 })
 
 test('while a bootstrap waits, matriarchctl bootstrap is advised only for the case that an absent host is gone for good, and not at all if a member has data', () => {
@@ -714,7 +714,7 @@ test('while a bootstrap waits, matriarchctl bootstrap is advised only for the ca
     todo('n3 is absent. Waiting for its agent to start', 'members_absent') ?? '',
     /Only if .* gone for good .*: matriarchctl bootstrap$/,
   )
-  assert.equal(todo('n3 has data'), 'Start the member that has the data.')
+  assert.equal(todo('n3 has data'), 'Start the member that has the data, or correct the named passwords.')
 })
 
 test('once one agent reports a member as outside the Raft group, the reports of other agents that this member is absent are dropped', () => {
@@ -1089,8 +1089,7 @@ describe('a standby cluster that gets no WAL', () => {
 })
 
 test('the caveat in "yes, but ..." about a takeover is read from the field "reservation"', () => {
-  const cell = (takeover: JsonObject): string =>
-    takeoverCell(readMember(new Fields({ name: 'n2', takeover })) ?? assert.fail())
+  const cell = (takeover: JsonObject): string => takeoverCell(readMember({ name: 'n2', takeover }) ?? assert.fail())
   assert.deepEqual(
     [
       cell({ can: true, words: 'other words', reservation: 'lacks logical slot a' }),

@@ -1,5 +1,7 @@
 import { lastLeaderOf } from '../../cluster/keys/last-leader.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
+import { stallWords } from '../../cluster/problems/concluded/stalls.ts'
+import { reportedWording } from '../../cluster/reports/member-problem.ts'
 import { writeStall } from '../../cluster/reports/progress.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
 import { namesText, spanText } from '../../cluster/text/quantities.ts'
@@ -17,7 +19,7 @@ import {
 } from './facts.ts'
 import { isDataDiskFull } from './problems/disks.ts'
 import { sharedProblem } from './problems/outsiders.ts'
-import { failoverWords, hasStall, stallWords } from './problems/stalls.ts'
+import { failoverWords, hasStall } from './problems/stalls.ts'
 import { outlookWords, waitWords } from './reading/waits.ts'
 import type { Verdict, VerdictCode } from './verdict-codes.ts'
 
@@ -157,7 +159,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   leaderRule('the server of the leader refuses writes', ({ name, report }) => {
     // Without free inodes PostgreSQL cannot create files, so that counts like wraparound or a read-only default.
     const refusal = report.problems.find((one) => one.code === 'writes_refused' || one.reasons?.includes('no_inodes'))
-    return refusal ? say('not-writable', `${name} leads, but ${refusal.text.split(/[.:] /)[0]}.`) : null
+    return refusal ? say('not-writable', `${name} leads, but ${reportedWording(refusal).headline}.`) : null
   }),
   leaderRule('commits wait for a synchronous standby', ({ name, report }) => {
     return report.stuck?.on === 'standby'
@@ -298,7 +300,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       const when = mayWait ? 'now, or within ttl if it has just started or reached the DCS again' : 'now'
       return next.length > 0
         ? say('no-primary', `No member has the lock. ${namesText(next, 'or')} can take over by itself ${when}.`)
-        : say('no-primary', 'No member has the lock, and no member may take over: see why below.')
+        : say('no-primary', 'No member has the lock, and no member may take over.')
     },
   },
   {
@@ -409,7 +411,7 @@ function afterLockExpiryText(facts: ClusterFacts, silentForMs: number | null): s
   const { settings } = facts
   if (settings.paused) return ''
   const next = successors(facts)
-  if (next.length === 0) return 'No other member could take over: see why below.'
+  if (next.length === 0) return 'No other member could take over.'
   const maxWaitMs = Math.max(0, settings.ttlMs - (silentForMs ?? 0))
   const when = maxWaitMs === 0 ? 'at any moment' : `within ${spanText(maxWaitMs)}`
   return `Its lock ends ${when} unless it comes back. Then ${namesText(next, 'or')} takes over by itself.`

@@ -133,7 +133,7 @@ test('logins that wait for a lock never stop the primary, whether or not its age
   for (const refusal of [null, { kind: 'unreachable', reason: 'no connection in time', silent: true } as const]) {
     const p = new Primary()
     await p.run(4)
-    Object.assign(p, { refusal, readings: { loginLock: 'session 7 holds it' }, seen: { walSenders: [] } })
+    Object.assign(p, { refusal, readings: { loginLock: { detail: 'session 7 holds it' } }, seen: { walSenders: [] } })
     p.peers.leader = 'failed'
     assert.equal(await p.run(700), null)
     assert.deepEqual(p.causes, ['logins_wait'])

@@ -6,14 +6,16 @@
  * A `Sample` is what one cycle has measured, and `Signals` say since when each kind of work has stood still. In the state of a probe, `openSince` is
  * when its current series of failed or unanswered attempts began, and `settledAt` is when an attempt last passed or could not run.
  */
+
 import type { StallCause } from '../../cluster/reports/progress.ts'
+import { type Stall } from '../../cluster/reports/progress.ts'
 import { namesText } from '../../cluster/text/quantities.ts'
 import { elapsedMs, type Instant, LONG_AGO, later } from '../../cluster/time.ts'
 import type { ProbeState } from '../../ports/postgres-probes.ts'
 import { lastedMs, observationIn, type Sample, type Signals, type Standstill } from './signals.ts'
 
 /** A stall as one cycle's readings show it. */
-export interface StallSign {
+export interface StallSign extends Pick<Stall, 'isProcessHalted' | 'blocker'> {
   readonly cause: StallCause
   readonly since: Instant
   readonly confirmed: boolean
@@ -160,6 +162,7 @@ export function findStalls(signals: Signals, sample: Sample, links: Links | null
   const unresponsive = noResponseStall(signals, sample, links !== null)
   const wait = observationIn(sample)?.activity?.startupWait
   const replay = `received WAL is not replayed${wait ? ` (the startup process waits for ${wait})` : ''}`
+  const loginsWait = stallIfLasting('logins_wait', signals.loginLock, STALL_MS, '')
   const full = answer?.kind === 'unreachable' ? answer.reason : 'too many clients for max_connections'
   return [
     disk,
@@ -169,7 +172,7 @@ export function findStalls(signals: Signals, sample: Sample, links: Links | null
     disk ? null : walStall(signals, sample),
     stallIfLasting('commits_wait', signals.syncStandby, STALL_MS, 'the confirmed WAL position does not advance'),
     disk ? null : stallIfLasting('replay_stuck', signals.replay, LONG_STALL_MS, replay),
-    stallIfLasting('logins_wait', signals.loginLock, STALL_MS, sample.loginLock ?? ''),
+    loginsWait && { ...loginsWait, ...sample.loginLock },
     stallIfLasting('connections_full', signals.slotsFull, answer?.kind === 'unreachable' ? 0 : PROBE_LATE_MS, full),
     unavailableProbe('disk', sample.disk) ?? (answer && unavailableProbe('connection', sample.connection)),
   ].filter((finding) => finding !== null)
@@ -228,7 +231,8 @@ function noResponseStall({ silence, connectionWait }: Signals, sample: Sample, p
     const detail = `the postmaster does not answer new connections${secondSign ? `, and ${secondSign}` : ''}`
     // The stall counts from the server's last sign of life, which may be a late answer to a test connection, or evidence of overload.
     const since = Math.max(connection.openSince, lateAnswerAt, excuse?.since ?? LONG_AGO) as Instant
-    return { cause, since, confirmed: secondSign !== null, detail, isOnlyLate: isOnlyLate && !secondSign }
+    const halted = (process === 'stopped' || process === 'blocked') && { isProcessHalted: true }
+    return { cause, since, confirmed: secondSign !== null, detail, isOnlyLate: isOnlyLate && !secondSign, ...halted }
   }
   if (silence === null || lastedMs(silence, at) < LONG_STALL_MS) return null
   return {

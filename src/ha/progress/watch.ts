@@ -86,11 +86,13 @@ export function progressVerdict({ memory, clock }: Pick<Ha, 'memory' | 'clock'>)
   const now = clock.now()
   const between = (from: Instant, to: Instant): number => Math.max(0, Math.round(elapsedMs(from, to)))
   return {
-    stalls: stalls.map(({ cause, beganAt, confirmed, detail }) => ({
+    stalls: stalls.map(({ cause, beganAt, confirmed, detail, isProcessHalted, blocker }) => ({
       cause,
       forMs: between(beganAt, now),
       confirmed,
       detail,
+      ...(isProcessHalted && { isProcessHalted }),
+      ...(blocker && { blocker }),
     })),
     failover: plan && { inMs: plan.at === null ? null : between(now, plan.at), blockedBy: plan.blockedBy },
   }

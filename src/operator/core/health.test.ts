@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type MemberProblem, PROBLEMS } from '../../cluster/reports/member-problem.ts'
+import { type MemberProblem, PROBLEM_CODES } from '../../cluster/reports/member-problem.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { backupSummary, parseReport } from './backups/report.ts'
 import { statusEvents } from './events.ts'
@@ -28,7 +28,7 @@ const states = (given: HealthFacts, backup: JsonObject): string =>
 
 test('each problem that an agent can report makes a condition false, but the note about ignored settings does not', () => {
   assert.equal(states(facts(), summary()), 'True True True True')
-  for (const code of Object.keys(PROBLEMS) as MemberProblem['code'][])
+  for (const code of PROBLEM_CODES)
     for (const configuration of [{ backup: {} }, {}, null]) {
       const unmet = healthConditions({ ...facts([code]), configuration }, { backup: summary() }).filter(
         ({ status }) => status === 'False',

@@ -64,9 +64,7 @@ export function publishedProblems(
   pods: readonly { readonly name: string; readonly problems: readonly MemberProblem[] }[],
 ): readonly ListedProblem[] {
   return pods.flatMap(({ name: member, problems }) =>
-    problems
-      .filter(({ code }) => needsAction(code))
-      .map(({ code, text }) => ({ code, reason: code, member, text, advice: '', cause: '' })),
+    problems.filter(needsAction).map(({ code, text }) => ({ code, reason: code, member, text, advice: '', cause: '' })),
   )
 }
 

@@ -5,6 +5,7 @@ import { defaultUser } from '../../config/system-user.ts'
 import { isGivenUp } from '../../http/failure.ts'
 import type { SessionList } from '../../ports/activity.ts'
 import { type Budget, budgetOf, withBudget } from '../../ports/clock.ts'
+import { type LoginLock } from '../../ports/postgres-probes.ts'
 import type {
   CommitSettings,
   Observation,
@@ -147,7 +148,7 @@ export class SqlSessions implements ServerSql {
    * Who keeps new logins waiting for a lock; `null`: nobody is known to. Meanwhile the agent tries as few logins as it can, because each would keep
    * its connection slot long after the agent has given it up.
    */
-  loginLock: string | null = null
+  loginLock: LoginLock | null = null
   /** A login or the cycle's query has timed out, so the next cycle keeps off the catalogs, and looks for a lock. */
   #suspectsCatalogLock = false
   /** What the last query that has read the catalogs found there. */
@@ -332,7 +333,7 @@ export class SqlSessions implements ServerSql {
     this.#suspectsCatalogLock = false
   }
 
-  async #readLock(signal: AbortSignal): Promise<string | null> {
+  async #readLock(signal: AbortSignal): Promise<LoginLock | null> {
     return readLoginLock((await this.rows(LOGIN_LOCK, [], signal)) ?? [])
   }
 

@@ -2,8 +2,10 @@
  * Every login reads a few system catalogs. While a session holds an exclusive lock on one, or queues for it as VACUUM FULL does behind a long dump,
  * all new logins wait. The server is healthy, and open sessions go on.
  */
+
 import { readFile } from 'node:fs/promises'
 import { inOneLine } from '../../cluster/text/values.ts'
+import { type LoginLock } from '../../ports/postgres-probes.ts'
 import { type SqlRow, textColumn } from '../connection/sql.ts'
 
 /** The catalogs that a login reads, with the fixed OIDs of each and of its indexes. A lookup by name could wait for the same lock. */
@@ -31,17 +33,27 @@ WHERE (granted OR exclusive) AND NOT is_login AND (database, relation) = (SELECT
 ORDER BY exclusive DESC, granted DESC, xact_start LIMIT 20`
 
 /** Says who keeps logins waiting, without the text of any statement. @returns `null`: nobody does */
-export function readLoginLock(rows: readonly SqlRow[]): string | null {
+export function readLoginLock(rows: readonly SqlRow[]): LoginLock | null {
   const [first] = rows
   if (first?.['exclusive'] !== true) return null
   const [catalog = 'a system catalog'] = Object.entries(CATALOGS).flatMap(([name, oids]) =>
     oids.includes(Number(first['relation'])) ? [name] : [],
   )
-  if (first['granted'] === true) return `${sessionText(first)} holds an exclusive lock on ${catalog}`
+  const blocker = blockerOf(first)
+  if (first['granted'] === true)
+    return { detail: `${sessionText(first)} holds an exclusive lock on ${catalog}`, ...blocker }
   const holders = rows.filter((row) => row['granted'] === true && row['pid'] !== first['pid'])
   const named = holders.slice(0, HOLDERS_MAX).map(sessionText).join(', ')
   const behind = holders.length === 0 ? '' : `, behind ${named}${holders.length > HOLDERS_MAX ? ' and others' : ''}`
-  return `${sessionText(first)} waits for an exclusive lock on ${catalog}${behind}`
+  return { detail: `${sessionText(first)} waits for an exclusive lock on ${catalog}${behind}`, ...blocker }
+}
+
+/** Only a client's session may be ended. */
+function blockerOf(row: SqlRow): Pick<LoginLock, 'blocker'> {
+  const state = textColumn(row, 'state')
+  if (row['backend_type'] !== 'client backend' || !(state === 'active' || state.startsWith('idle in transaction')))
+    return {}
+  return { blocker: { pid: Number(row['pid']), isActive: state === 'active' } }
 }
 
 function sessionText(row: SqlRow): string {
@@ -54,8 +66,8 @@ function sessionText(row: SqlRow): string {
   return `session ${pid} (${[textColumn(row, 'state'), application].filter(Boolean).join(', ')})`
 }
 
-/** The text for a lock that only the process titles show. */
-export const UNSEEN_LOCK = 'the agent has no session in which to see who holds it'
+/** A lock that only the process titles show. */
+export const UNSEEN_LOCK: LoginLock = { detail: 'the agent has no session in which to see who holds it' }
 
 /** Matches the process title of a login that waits for a lock. `[^:]` excludes the startup process, whose title is `postgres: startup waiting`. */
 const WAITING_LOGIN = /[^:] (?:authentication|startup) waiting[\0 ]*$/

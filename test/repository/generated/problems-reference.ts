@@ -1,22 +1,45 @@
-import { ACTIONS, STATUS_REASONS } from '../../../src/cluster/reports/advice-codes.ts'
-import { PROBLEMS } from '../../../src/cluster/reports/member-problem.ts'
-import { code, table } from './markdown.ts'
+import { HARMLESS_ACTIONS, RISKY_ACTIONS } from '../../../src/cluster/problems/actions.ts'
+import { DOCTOR } from '../../../src/cluster/problems/doctor.ts'
+import type { ManualEntry } from '../../../src/cluster/problems/kind.ts'
+import { REPORTED } from '../../../src/cluster/problems/reported/index.ts'
+import { CONCLUDED } from '../../../src/cluster/problems/table.ts'
+
+/** Each code is a heading, which gives it an anchor. */
+function entries(kinds: readonly (readonly [string, ManualEntry])[]): string {
+  return kinds
+    .toSorted(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, { meaning, remedy }]) => `### \`${name}\`\n\n${meaning} ${remedy}\n`)
+    .join('\n')
+}
+
+function actions(meanings: Readonly<Record<string, string>>): string {
+  return Object.entries(meanings)
+    .map(([name, meaning]) => `- \`${name}\`: ${meaning}\n`)
+    .join('')
+}
 
 export function problemsReference(): string {
-  const rows = Object.entries(PROBLEMS).map(([name, { meaning, remedy }]) => [code(name), meaning, remedy])
-  const meanings = (codes: Readonly<Record<string, string>>): string[][] =>
-    Object.entries(codes).map(([name, meaning]) => [code(name), meaning])
   return `## Codes
 
-${table(['Code', 'Meaning', 'Remedy'], rows)}
+Members report these.
+
+${entries(Object.entries(REPORTED))}
 ## Reasons
 
-Each item of \`matriarchctl status --json\` has a \`reason\`. It is one of these conclusions, or else the item's \`code\`. Later releases may add reasons.
+\`status\` concludes these. Its JSON has each name on this page as \`reason\`.
 
-${table(['Reason', 'Meaning'], meanings(STATUS_REASONS))}
+${entries(Object.entries(CONCLUDED))}
+## Findings
+
+Only \`doctor\` looks for these.
+
+${entries(Object.entries(DOCTOR).filter(([, { code }]) => code === undefined))}
 ## Actions
 
-Each of an item's [\`ways\`](monitoring.md#exit-codes-and-json) has one of these as its \`action\`. Later releases may add actions.
+Each remedy in \`ways\` has an \`action\`. Later releases may add actions and codes.
 
-${table(['Action', 'Meaning'], meanings(ACTIONS))}`
+${actions(HARMLESS_ACTIONS)}
+These can lose data:
+
+${actions(RISKY_ACTIONS)}`
 }

@@ -2,7 +2,7 @@
  * Compares what `matriarchctl status` says with what really happened. The output shows how old its information is, so a claim is false only if it was
  * false at every moment of that period. A missing statement is an error too, but only if the state has lasted long enough for the agents to know it.
  */
-import type { Action } from '../../../src/cluster/reports/advice-codes.ts'
+import type { Action } from '../../../src/cluster/problems/actions.ts'
 import { exitCode } from '../../../src/diagnostics/status/exit-code.ts'
 import type { ClusterState } from '../../../src/diagnostics/status/state.ts'
 import { unsafeAdvice } from '../../../src/diagnostics/status/testing/advice-rules.ts'

@@ -4,7 +4,7 @@
  */
 import { printStatus } from '../../../src/cluster/keys/status.ts'
 import { KEYS, viewFromKeys } from '../../../src/cluster/keys/view.ts'
-import type { Action } from '../../../src/cluster/reports/advice-codes.ts'
+import type { Action } from '../../../src/cluster/problems/actions.ts'
 import type { Problem, Remedy } from '../../../src/cluster/reports/problem.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../../src/cluster/settings/settings.ts'
 import { printJson } from '../../../src/cluster/text/json.ts'

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Forecast } from '../../../src/diagnostics/status/forecast/forecast.ts'
+import type { Forecast } from '../../../src/diagnostics/status/reading/read-state.ts'
 import { type ClusterState, clusterStateOf } from '../../../src/diagnostics/status/state.ts'
 import { Rng } from '../engine/random.ts'
 import { CATALOGUE } from '../faults/catalogue.ts'

@@ -1,7 +1,7 @@
+import { commandLine } from '../../../cluster/text/command-line.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { namesText } from '../../../cluster/text/quantities.ts'
 import type { ClusterState, MemberState } from '../state.ts'
-import { commandLine } from './command-line.ts'
 
 /* The dashboard's buttons: which actions make sense in the cluster's present state, and the REST request behind each. */
 

@@ -42,7 +42,16 @@ test('a strict pair is told how to accept its size before it is told to turn str
 })
 
 test('after a failover with a wrong replication password, the login error comes before the lost host', () => {
-  const n2 = replica({ ...IDLE, ...reports('cannot_reach_leader', `${NO_WAL}password authentication failed`) })
+  const n2 = replica({
+    ...IDLE,
+    problems: [
+      {
+        code: 'cannot_reach_leader',
+        text: `${NO_WAL}password authentication failed`,
+        reasons: ['wal_not_known_missing'],
+      },
+    ],
+  })
   const [first, second] = itemsOf(
     withRaft({ members: { n1: leader({}, WAITS), n2, n3: null }, config: STRICT, fit: [] }),
   )

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ACTIONS, type Action } from '../../../cluster/reports/advice-codes.ts'
-import { type Problem, type Remedy, rootCauses } from '../../../cluster/reports/problem.ts'
+import { type Action, HARMLESS_ACTIONS, RISKY_ACTIONS } from '../../../cluster/problems/actions.ts'
+import { propose, unknownLoss } from '../../../cluster/problems/remedies.ts'
+import { describe, unknownCircumstances } from '../../../cluster/problems/table.ts'
+import { commandForScripts, type Problem, type Remedy, rootCauses } from '../../../cluster/reports/problem.ts'
 import type { Json, JsonObject } from '../../../cluster/text/json.ts'
 import { roleCell } from '../forecast/takeover-cell.ts'
 import { readState } from '../reading/read-state.ts'
-import { replacedSiteAdvice } from '../sites/closed-site.ts'
 import { clusterStateOf } from '../state.ts'
 import { INCIDENTS } from '../testing/incidents.ts'
 import { factsOf, leader, replica, type Scene } from '../testing/scenes.ts'
-import { problemOf, proposeRemedy, unknownLoss } from './ways.ts'
 
 type Incident = keyof typeof INCIDENTS
 
@@ -88,11 +88,11 @@ const HARMLESS =
   )
 
 test('a problem\'s field "command" never holds a command that loses data, whatever the remedy, and whatever a check or another agent puts there', () => {
-  for (const action of [...Object.keys(ACTIONS), 'of_a_later_release'] as Action[])
+  for (const action of [...Object.keys({ ...HARMLESS_ACTIONS, ...RISKY_ACTIONS }), 'of_a_later_release'] as Action[])
     for (const loses of [null, unknownLoss('commits')]) {
-      const way = proposeRemedy(action, 'Do it.', { command: 'it', loses })
+      const way = propose(action, 'Do it.', { command: 'it', loses })
       const found = { reason: 'paused', severity: 'error', text: 'x', ways: [way] } as const
-      const afterCheck = [proposeRemedy('inspect', 'Look.'), way]
+      const afterCheck = [propose('inspect', 'Look.'), way]
       const sent = {
         at: 1,
         teller: 'n1',
@@ -101,22 +101,16 @@ test('a problem\'s field "command" never holds a command that loses data, whatev
         problems: [{ ...found, command: 'it' }],
       }
       const isHarmless = loses === null && HARMLESS.includes(action)
-      const problems = [
-        problemOf(null, found),
-        problemOf(null, { ...found, ways: afterCheck, command: 'it' }),
-        readState(JSON.parse(JSON.stringify(sent)))?.problems[0] ?? assert.fail(),
-      ]
-      for (const { command, ways } of problems) {
-        assert.equal(command, isHarmless ? 'it' : null, action)
-        assert.equal(ways.at(-1)?.command, 'it')
-      }
-      assert.equal(problemOf(null, { ...found, command: 'a variant' }).command, isHarmless ? 'a variant' : null, action)
+      const { command, ways } = readState(JSON.parse(JSON.stringify(sent)))?.problems[0] ?? assert.fail()
+      assert.equal(ways.at(-1)?.command, 'it')
+      for (const scripted of [command, commandForScripts('it', [way]), commandForScripts('it', afterCheck)])
+        assert.equal(scripted, isHarmless ? 'it' : null, action)
+      assert.equal(commandForScripts('a variant', [way]), isHarmless ? 'a variant' : null, action)
     }
 })
 
 test('a replaced site gives scripts no command, and people the rejoin after the check', () => {
-  const advice = replacedSiteAdvice({ scope: 'east' })
-  const { command, todo } = problemOf(null, { code: 'site_replaced', severity: 'error', text: 'x', ...advice })
+  const { command, todo } = describe({ code: 'site_replaced', text: 'x' }, unknownCircumstances('east', null))
   assert.equal(command, null)
   assert.match(todo, /^Find out which site.*demote-cluster east --rejoin/)
 })
@@ -216,20 +210,19 @@ test('the command to stop a second primary includes pg_ctl stop if stopping its 
 })
 
 test('if default_transaction_read_only is on, the advice is edit-config if the dynamic configuration sets it, and otherwise a query for where it is set', () => {
-  const commands = (text: string, parameters: JsonObject): unknown =>
+  const commands = (limit: string, parameters: JsonObject): unknown =>
     firstCommands({
-      members: { n1: leader({ problems: [{ code: 'writes_refused', text }] }) },
+      members: { n1: leader({ problems: [{ code: 'writes_refused', text: 'x', facts: { limit } }] }) },
       keys: { config: { postgresql: { parameters } } },
     })
-  const text = 'default_transaction_read_only is on for the whole server. Turn it off'
-  assert.deepEqual(commands(text, { default_transaction_read_only: 'on' }), [
+  assert.deepEqual(commands('read-only', { default_transaction_read_only: 'on' }), [
     'matriarchctl edit-config orders --pg default_transaction_read_only=off',
   ])
-  assert.deepEqual(commands(text, { default_transaction_read_only: 'off' }), [
+  assert.deepEqual(commands('read-only', { default_transaction_read_only: 'off' }), [
     "SELECT source, sourcefile FROM pg_settings WHERE name = 'default_transaction_read_only'",
     'ALTER SYSTEM RESET default_transaction_read_only',
   ])
-  assert.deepEqual(commands('PostgreSQL refuses writes to prevent wraparound. Run VACUUM', {}), [null])
+  assert.deepEqual(commands('wraparound', {}), [null])
 })
 
 test('the forecast is unknown while the leader is being promoted', () => {
@@ -239,7 +232,7 @@ test('the forecast is unknown while the leader is being promoted', () => {
   )
 })
 
-test('status of a standby cluster does not list "fast failover is not armed" as a problem', () => {
+test('status of a standby cluster does not list "fast failover is not active" as a problem', () => {
   const reasons = rootCauses(problemsIn('a standby cluster is being copied')).map(({ reason }) => reason)
   assert.deepEqual(reasons, ['no_redundancy', 'not_ready', 'not_ready'])
 })

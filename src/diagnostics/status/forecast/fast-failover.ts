@@ -1,7 +1,7 @@
 import { type FastFailoverState, parseFastFailoverState, votersText } from '../../../cluster/keys/peer-lease.ts'
 import { memberNamed } from '../../../cluster/keys/view.ts'
+import { type Found, found } from '../../../cluster/problems/table.ts'
 import { spanText } from '../../../cluster/text/quantities.ts'
-import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
 import { type ClusterFacts, leaderOf } from '../facts.ts'
 import type { NetworkDelay } from './network-delay.ts'
 
@@ -37,33 +37,11 @@ function stateOfLeader(facts: ClusterFacts): FastFailoverState | null {
  * Reports that fast failover is on but not armed, or armed with a longer timeout than configured. A standby cluster gets no such note: it inherits
  * the setting from its primary cluster, and needs it after a promotion.
  */
-export function fastFailoverNotArmed(facts: ClusterFacts): FoundProblem | null {
+export function fastFailoverNotArmed(facts: ClusterFacts): Found | null {
   const state = stateOfLeader(facts)
   if (!state || facts.settings.paused || facts.settings.standbyCluster) return null
-  if (state.armed) {
-    // `fallback` is the longer timeout that the leader uses for now in place of the configured one, with its reason.
-    if (!state.fallback) return null
-    return {
-      reason: 'fast_failover_slower',
-      severity: 'note',
-      text: `Fast failover is armed with a timeout of ${state.fallback.timeout} s for now: ${state.fallback.reason}.`,
-      ways: [
-        proposeRemedy('wait', 'The primary changes to the shorter fast_failover_timeout by itself when that can hold.'),
-      ],
-    }
-  }
-  return {
-    reason: 'fast_failover_unarmed',
-    severity: 'note',
-    text: `Fast failover is not armed: ${state.reason}.`,
-    ways: [proposeRemedy('wait', `Until it is, a failover waits for ttl (${spanText(facts.settings.ttlMs)}).`)],
-  }
-}
-
-/** Returns the advice for a suspended postmaster, which replaces the usual advice if fast failover is on. Returns `null` if it is off. */
-export function suspensionAdvice({ settings }: ClusterFacts): string | null {
-  if (settings.peerLeaseMs === null) return null
-  return 'Fast failover suspends a primary that reaches too few replicas and not the DCS: check its network, its storage and the log of its agent. Do not resume it by hand: another member may be the primary by now.'
+  if (state.armed) return state.fallback ? found('fast_failover_slower', state.fallback) : null
+  return found('fast_failover_unarmed', { because: state.reason, ttlMs: facts.settings.ttlMs })
 }
 
 /** Returns the timeout in force, or `null` if fast failover is not armed. */
@@ -81,7 +59,7 @@ export function failoverDelay(facts: ClusterFacts, { ms, caveat }: NetworkDelay 
   const timeoutMs = armedTimeoutMs(facts, stateOfLeader(facts))
   return timeoutMs === null
     ? `within about ${spanText(facts.settings.ttlMs + ms)}${caveat}`
-    : `after about ${(timeoutMs + TAKEOVER_MS + ms) / 1000} s (fast failover is armed)${caveat}`
+    : `after about ${(timeoutMs + TAKEOVER_MS + ms) / 1000} s (fast failover is active)${caveat}`
 }
 
 /** The timeout, the voters and the heartbeat statistics, for `doctor`. Returns `null` if fast failover is not armed. */
@@ -89,7 +67,7 @@ export function fastFailoverStatistics(facts: ClusterFacts): string | null {
   const state = stateOfLeader(facts)
   const timeoutMs = armedTimeoutMs(facts, state)
   if (!state?.armed || timeoutMs === null) return null
-  return `armed with a timeout of ${timeoutMs / 1000} s; ${votersText(state)}${silenceText(facts)}`
+  return `active with a timeout of ${timeoutMs / 1000} s; ${votersText(state)}${silenceText(facts)}`
 }
 
 /** Describes the longest gap between heartbeats (a silence) that the leader has observed, and the shortest timeout that is safe with such gaps. */

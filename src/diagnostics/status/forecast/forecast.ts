@@ -4,6 +4,8 @@
  * an earlier DCS outage. test/simulation/checks/forecast.test.ts compares the forecasts with simulated losses.
  */
 
+import { OWN_NAMES_REMEDY } from '../../../cluster/problems/remedies.ts'
+import { type Wording } from '../../../cluster/problems/wording.ts'
 import { namesText } from '../../../cluster/text/quantities.ts'
 import {
   type Layout,
@@ -11,22 +13,6 @@ import {
   obstacleText,
   outcomeOfHostLoss,
 } from '../../../ha/leadership/succession/outcome.ts'
-import { OWN_NAMES_REMEDY } from './own-standby-names.ts'
-
-/** The outcome for a running cluster, as it is published. */
-export interface Forecast {
-  /** A member's name, or a witness's Raft address. */
-  readonly host: string
-  /** With the present WAL positions, one of these leads afterwards. */
-  readonly leaders: readonly string[]
-  readonly writes: 'continue' | 'stop' | 'unknown'
-  /** Why writes stop, or why that is unknown. */
-  readonly because: string | null
-  /** The condition under which writes continue, if the agent cannot check it. */
-  readonly provided: string | null
-  /** The most WAL of acknowledged commits that is lost; `null`: unknown. */
-  readonly lostBytes: number | null
-}
 
 export const QUORUM_KEPT = 'the DCS keeps its quorum'
 
@@ -46,7 +32,7 @@ const REMEDIES: Readonly<Record<Obstacle, string>> = {
 /** Lists the hosts whose loss stops all writes, with one entry for each reason. */
 export function singlePointsOfFailure(
   layout: Layout,
-): readonly { readonly obstacle: Obstacle; readonly text: string; readonly todo: string }[] {
+): readonly { readonly obstacle: Obstacle; readonly text: Wording; readonly todo: string }[] {
   const hosts = new Map<Obstacle, readonly string[]>()
   for (const host of hostsOf(layout)) {
     const { obstacle } = outcomeOfHostLoss(layout, host)
@@ -54,7 +40,10 @@ export function singlePointsOfFailure(
   }
   return [...hosts].map(([obstacle, names]) => ({
     obstacle,
-    text: `the loss of one host can stop all writes: without ${namesText(names, 'or')}, ${obstacleText(layout, obstacle)}`,
+    text: {
+      headline: 'the loss of one host can stop all writes',
+      detail: `without ${namesText(names, 'or')}, ${obstacleText(layout, obstacle)}`,
+    },
     todo: REMEDIES[obstacle],
   }))
 }

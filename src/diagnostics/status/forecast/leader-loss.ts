@@ -3,6 +3,7 @@
  * commits would be lost. Where the facts do not settle that, the outcome is "unknown", and a "doubt" is the reason why. A "heard" member is one whose
  * agent has answered, and a "successor" is a standby that is fit to take over.
  */
+
 import { memberNamed } from '../../../cluster/keys/view.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { storeVoters } from '../../../cluster/store-servers.ts'
@@ -26,13 +27,14 @@ import {
 } from '../facts.ts'
 import { mayRealDataBeOutside } from '../problems/outsiders.ts'
 import { outdatedStandbyRisk } from '../problems/pending-restart.ts'
+import { type Forecast } from '../reading/read-state.ts'
 import { hostAt, votesOf } from '../store/raft-group.ts'
 import { dcsQuorumCaveat } from '../store/store-servers.ts'
 import { verdictOf } from '../verdict.ts'
 import { isAsIntended } from '../verdict-codes.ts'
 import { NO_LOSS, synchronousLossText } from './commit-safety.ts'
 import { failoverDelay } from './fast-failover.ts'
-import { type Forecast, hostsOf } from './forecast.ts'
+import { hostsOf } from './forecast.ts'
 import { networkDelay } from './network-delay.ts'
 import { lacksNamedStandby, ownNamesText } from './own-standby-names.ts'
 import { cannotFollow, lockedOutText, whyCommitsMayNotResume } from './rehearsal.ts'

@@ -3,9 +3,6 @@ import { wouldCommitsWait } from '../../../cluster/connections/standby-names.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { answeringMembers, type ClusterFacts, leaderOf } from '../facts.ts'
 
-export const OWN_NAMES_REMEDY =
-  'Remove synchronous_standby_names, and let the agents choose the standbys: matriarchctl edit-config --set synchronous_mode=quorum'
-
 function settingsOf(facts: ClusterFacts, member: string) {
   const found = answeringMembers(facts).find(({ name }) => name === member)?.report.commitSettings
   return syncMode(facts.settings) === 'off' && found?.standbyNames ? found : null

@@ -1,14 +1,13 @@
 /**
  * Reports missing redundancy in `status`. A cluster that is meant to survive the loss of one host is healthy only if it
- * would survive it now. Each problem comes with `ways`, the remedies that `status` proposes. A `Layout` describes the
+ * would survive it now. A `Layout` describes the
  * leader, standbys and DCS voters from which the loss of each host is forecast.
  */
 
+import { type Redundancy } from '../../../cluster/problems/concluded/redundancy.ts'
+import { type Found, found } from '../../../cluster/problems/table.ts'
 import type { Problem } from '../../../cluster/reports/problem.ts'
-import { namesText } from '../../../cluster/text/quantities.ts'
 import type { Layout, Obstacle } from '../../../ha/leadership/succession/outcome.ts'
-import { strictModeAdvice } from '../advice/advice.ts'
-import { type FoundProblem, type FoundWay, proposeRemedy } from '../advice/ways.ts'
 import {
   answeringMembers,
   type ClusterFacts,
@@ -18,7 +17,6 @@ import {
   type SeenMember,
   successors,
 } from '../facts.ts'
-import { awaitedStandbys } from '../problems/planned-work.ts'
 import { absentVoters } from '../store/raft-group.ts'
 import { storeProblems } from '../store/store-servers.ts'
 import { verdictOf } from '../verdict.ts'
@@ -27,37 +25,25 @@ import { singlePointsOfFailure } from './forecast.ts'
 import { layoutOf } from './leader-loss.ts'
 import { ownNamesText } from './own-standby-names.ts'
 import { lockedOutText, otherAccessRules, refusedLogins } from './rehearsal.ts'
-import { lateStandbysText, linkProblems } from './slow-failover.ts'
+import { brokenLinks, lateStandbysText } from './slow-failover.ts'
 import { candidateWords, takeoverOf } from './takeover.ts'
 
 /** Reports that no standby could take over from the leader. That is only a warning while the verdict on some candidate is uncertain. */
-export function noSuccessorProblem(facts: ClusterFacts): FoundProblem | null {
+export function noSuccessorProblem(facts: ClusterFacts): Found | null {
   const { members, settings, candidates } = facts
   if (members.length < 2 || leaderOf(facts) === null || settings.standbyCluster || successors(facts).length > 0)
     return null
-  const why = candidates.map((candidate) => `${candidate.member} ${candidateWords(facts, candidate)}`)
-  const reasons = why.length === 0 ? '' : ` ${why.join('; ')}.`
-  if (candidates.some((candidate) => takeoverOf(facts, candidate).unknown))
-    return {
-      code: 'no_successor',
-      severity: 'warning',
-      text: 'it is unknown whether a member could take over now',
-      ways: [proposeRemedy('inspect', reasons.trim())],
-    }
-  const todo = `If the leader is lost, there is no primary.${reasons}`
-  return {
-    code: 'no_successor',
-    severity: 'error',
-    text: 'no member could take over now',
-    ways: [awaitedStandbys(facts) ?? proposeRemedy('repair_standby', todo)],
-  }
+  return found('no_successor', {
+    objections: candidates.map((candidate) => `${candidate.member} ${candidateWords(facts, candidate)}`),
+    isUncertain: candidates.some((candidate) => takeoverOf(facts, candidate).unknown),
+  })
 }
 
 /**
  * Reports that no standby receives the primary's commits. It is only a note, because the standby's own problem decides the exit code. A cluster
  * that is meant to have one server gets no such note.
  */
-export function singleCopyProblem(facts: ClusterFacts): FoundProblem | null {
+export function singleCopyProblem(facts: ClusterFacts): Found | null {
   const { members, view, raftGroup, settings } = facts
   const leader = leaderOf(facts)
   if (!leader || !isPrimary(leader) || !VERDICTS[verdictOf(facts).code].canWrite) return null
@@ -68,19 +54,14 @@ export function singleCopyProblem(facts: ClusterFacts): FoundProblem | null {
   const hasAbsent = raftGroup ? absentVoters(facts) !== null : view.status.retainSlots.length > 1
   // For a single member, `expect_redundancy` decides. If it is not set, the note appears only if another member seems to be absent.
   if (members.length < 2 && !(settings.expectsRedundancy ?? hasAbsent)) return null
-  return {
-    code: 'single_copy',
-    severity: 'note',
-    text: `new commits have only one copy: no standby streams from ${leader.name}`,
-    ways: [proposeRemedy('repair_standby', `Until a standby streams, they are lost with the disk of ${leader.name}.`)],
-  }
+  return found('single_copy', { leader: leader.name })
 }
 
 /**
  * Lists what would make a failover fail: faults of the DCS, refused logins, single points of failure, blocked connections and differing pg_hba.conf
  * rules.
  */
-export function missingRedundancy(facts: ClusterFacts, memberProblems: readonly Problem[]): readonly FoundProblem[] {
+export function missingRedundancy(facts: ClusterFacts, memberProblems: readonly Problem[]): readonly Found[] {
   const rules = otherAccessRules(facts)
   const layout = layoutOf(facts)
   // `storeProblems` reports the quorum of an external DCS. That DCS is left out of the forecast for the hosts, where a lost quorum would hide another
@@ -90,7 +71,7 @@ export function missingRedundancy(facts: ClusterFacts, memberProblems: readonly 
     ...storeProblems(facts, layout),
     ...refusedLogins(facts),
     ...singlePointProblems(facts, layoutWithoutExternalDcs, memberProblems),
-    ...linkProblems(facts),
+    ...brokenLinks(facts).map((link) => found('link_broken', { link })),
     ...(rules ? [rules] : []),
   ]
 }
@@ -100,7 +81,7 @@ function singlePointProblems(
   facts: ClusterFacts,
   layout: Layout | null,
   memberProblems: readonly Problem[],
-): readonly FoundProblem[] {
+): readonly Found[] {
   // The forecast needs a current view of the DCS, and a cluster that serves its clients now (`isAsIntended`).
   if (!layout || !hasRecentDcsContact(facts) || !isAsIntended(verdictOf(facts))) return []
   const isBroken = ({ name, report }: SeenMember): boolean =>
@@ -112,10 +93,6 @@ function singlePointProblems(
   // intended.
   const isSmall = (layout.voters?.total ?? facts.members.length) < 3
   if (isSmall && !(facts.settings.expectsRedundancy ?? isMeantToFailOver(facts, layout))) return []
-  const acceptSmallCluster = proposeRemedy(
-    'edit_config',
-    'If the cluster is meant to be this small, set expect_redundancy to false.',
-  )
   // If a successor would lack a standby only because a login is refused, that refusal is already reported.
   const isLockedOut = lockedOutText(facts, layout.leader) !== ''
   const points = singlePointsOfFailure(layout).filter(({ obstacle }) => obstacle !== 'no standby' || !isLockedOut)
@@ -123,28 +100,23 @@ function singlePointProblems(
     const unready = memberProblems.flatMap(({ reason, member }) =>
       reason === 'not_ready' && member !== layout.leader ? (member ?? []) : [],
     )
-    const ways =
-      unready.length > 0 && obstacle !== 'no quorum'
-        ? [proposeRemedy('wait', `Wait until ${namesText(unready)} ${unready.length === 1 ? 'streams' : 'stream'}.`)]
-        : [...waysToRedundancy(facts, layout, obstacle, todo), ...(isSmall ? [acceptSmallCluster] : [])]
-    return { reason: 'no_redundancy', severity: 'warning', text, ways }
+    const isPassing = unready.length > 0 && obstacle !== 'no quorum'
+    const cure: Redundancy = isPassing
+      ? { needs: 'patience', unready }
+      : { ...cureFor(facts, layout, obstacle, todo), isSmall }
+    return found('no_redundancy', { risk: text, cure })
   })
 }
 
-function waysToRedundancy(
-  facts: ClusterFacts,
-  { leader }: Layout,
-  obstacle: Obstacle,
-  remedy: string,
-): readonly FoundWay[] {
+function cureFor(facts: ClusterFacts, { leader }: Layout, obstacle: Obstacle, advice: string) {
   if (obstacle === 'no named standby')
-    return [proposeRemedy('edit_config', `${ownNamesText(facts, leader) ?? 'A standby has its own list'}. ${remedy}`)]
-  if (obstacle !== 'no standby') return [proposeRemedy('add_member', remedy)]
-  const text = `${lateStandbysText(facts, leader)} Add or start a server that can be a synchronous standby.`.trimStart()
-  return [
-    proposeRemedy('add_member', text),
-    ...strictModeAdvice(facts).ways.filter(({ action }) => action === 'disable_strict_mode'),
-  ]
+    return {
+      needs: 'setting',
+      advice: `${ownNamesText(facts, leader) ?? 'A standby has its own list'}. ${advice}`,
+    } as const
+  if (obstacle !== 'no standby') return { needs: 'member', advice } as const
+  const add = 'Add or start a server that can be a synchronous standby.'
+  return { needs: 'standby', advice: `${lateStandbysText(facts, leader)} ${add}`.trimStart() } as const
 }
 
 /**

@@ -2,6 +2,8 @@
  * Each agent regularly tries (rehearses) the replication logins that it would need after a change of leader. This file turns the results into
  * the problems and the failover forecast of `status`. A login without a result is no problem, and is never called good.
  */
+
+import { type Found, found } from '../../../cluster/problems/table.ts'
 import {
   hasPassed,
   possibleUpstreams,
@@ -11,18 +13,10 @@ import {
 } from '../../../cluster/reports/rehearsal.ts'
 import { namesText, spanText } from '../../../cluster/text/quantities.ts'
 import { refusesAllStandbys } from '../../../ha/leadership/succession/hindrances.ts'
-import { remedyForError } from '../../remedy.ts'
-import { commandLine } from '../advice/command-line.ts'
-import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
 import { answeringMembers, type ClusterFacts, leaderOf, successors } from '../facts.ts'
+import { type ClusterState } from '../reading/read-state.ts'
 
-/** The result of all members' rehearsals. */
-export interface RehearsalState {
-  readonly result: 'passed' | 'failed' | 'unknown'
-  /** The age of the oldest login that decides the result. It is `null` if the result is unknown. */
-  readonly ageMs: number | null
-  readonly text: string
-}
+type RehearsalState = NonNullable<ClusterState['rehearsal']>
 
 interface LoginPair {
   readonly from: string
@@ -93,7 +87,7 @@ export function whyCommitsMayNotResume(facts: ClusterFacts, leader: string): str
 }
 
 /** Lists one problem for each error, because a wrong password fails between all members. */
-export function refusedLogins(facts: ClusterFacts): readonly FoundProblem[] {
+export function refusedLogins(facts: ClusterFacts): readonly Found[] {
   const leader = leaderOf(facts)?.name
   // A standby that does not stream reports the same error itself.
   const isReported = ({ from, to, login }: LoginPair): boolean =>
@@ -104,42 +98,19 @@ export function refusedLogins(facts: ClusterFacts): readonly FoundProblem[] {
       ),
     )
   const refused = neededLogins(facts).filter((pair) => pair.login?.outcome === 'refused' && !isReported(pair))
-  return [...new Set(refused.map(({ login }) => login?.error ?? ''))].map((error): FoundProblem => {
+  return [...new Set(refused.map(({ login }) => login?.error ?? ''))].map((error) => {
     const pairs = refused.filter(({ login }) => login?.error === error)
-    const names = (end: 'from' | 'to'): string => namesText([...new Set(pairs.map((pair) => pair[end]))].sort())
-    // The general remedy speaks of "this member" and "that server", so the members' names are put in.
-    const remedy = remedyForError(error)
-      ?.replace(/this (member|host)/, names('from'))
-      .replace('its agent', 'the agent there')
-      .replace('that server', names('to'))
-    const command = commandLine`matriarchctl doctor ${facts.scope}`
-    return {
-      reason: 'login_refused',
-      severity: 'warning',
-      text: `new replication connections from ${names('from')} to ${names('to')} fail, and a failover needs them: ${error}`,
-      ways: [
-        remedy
-          ? proposeRemedy('repair', remedy)
-          : proposeRemedy('inspect', `Look for the cause in the PostgreSQL log of ${names('to')}.`),
-        proposeRemedy('inspect', 'Then try the logins again.', { command }),
-      ],
-      command,
-    }
+    const names = (end: 'from' | 'to'): readonly string[] => [...new Set(pairs.map((pair) => pair[end]))].sort()
+    const ageMs = Math.min(...pairs.map(({ login }) => login?.ageMs ?? 0))
+    return found('login_refused', { from: names('from'), to: names('to'), error, ageMs })
   })
 }
 
 /** Reports members whose pg_hba.conf differs from the leader's. It has only the severity `note`, because the difference may be intended. */
-export function otherAccessRules(facts: ClusterFacts): FoundProblem | null {
+export function otherAccessRules(facts: ClusterFacts): Found | null {
   const [leader, others] = [leaderOf(facts), withOtherAccessRules(facts.view)]
   if (!leader || others.length === 0) return null
-  const todo =
-    'Compare the rules on these members, and add those that are missing. postgresql.pg_hba in the dynamic configuration keeps them equal.'
-  return {
-    reason: 'access_rules_differ',
-    severity: 'note',
-    text: `pg_hba.conf on ${namesText(others)} differs from that on ${leader.name}, so a failover may lock clients out`,
-    ways: [proposeRemedy('inspect', todo, { command: 'SELECT * FROM pg_hba_file_rules' })],
-  }
+  return found('access_rules_differ', { leader: leader.name, others })
 }
 
 /**

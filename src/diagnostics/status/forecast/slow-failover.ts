@@ -5,7 +5,6 @@
  */
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { bytesText, namesText, spanText } from '../../../cluster/text/quantities.ts'
-import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
 import { type AnsweringMember, answeringMembers, type ClusterFacts, leaderOf, successors } from '../facts.ts'
 
 /** A `recovery_min_apply_delay` of at most this is ignored, because it is over before any failover begins. */
@@ -78,14 +77,4 @@ export function brokenLinks(facts: ClusterFacts): readonly string[] {
       )
       .map(({ member, port }) => `${name} cannot reach the ${PORTS[port]} of ${member}`),
   )
-}
-
-export function linkProblems(facts: ClusterFacts): readonly FoundProblem[] {
-  const todo = 'A failover needs this connection. Check the firewall between them, and the connect_address.'
-  return brokenLinks(facts).map((text) => ({
-    reason: 'link_broken',
-    severity: 'warning',
-    text,
-    ways: [proposeRemedy('repair_network', todo)],
-  }))
 }

@@ -1,7 +1,7 @@
 /** The texts with which `status` and the dashboard forecast what would happen if a host were lost now. */
 import { namesText } from '../../../cluster/text/quantities.ts'
+import type { Witness } from '../reading/read-state.ts'
 import type { ClusterState, MemberState } from '../state.ts'
-import type { Witness } from '../store/raft-group.ts'
 
 /** A standby with this share of the primary's hot blocks is as fast as users expect, so its cache is not mentioned. */
 const WARM_ENOUGH_RATIO = 0.9

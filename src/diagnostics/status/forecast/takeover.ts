@@ -17,6 +17,7 @@ import {
   leaderOf,
   successors,
 } from '../facts.ts'
+import { type Takeover } from '../reading/read-state.ts'
 import { layoutOf, whyVerdictMayChange } from './leader-loss.ts'
 import { whyNoCommits } from './rehearsal.ts'
 
@@ -26,18 +27,6 @@ import { whyNoCommits } from './rehearsal.ts'
  */
 
 /** Whether this member could become the leader. Scripts read `can` before a switchover. */
-export interface Takeover {
-  readonly can: boolean
-  /** The verdict as a phrase, such as "could take over". */
-  readonly words: string
-  /** It could lead, but only while the present leader's host stays up. */
-  readonly onlyBySwitchover?: true
-  /** A caveat on a member that can take over: why only a switchover works, or which commits or logical slots it lacks. */
-  readonly reservation?: string
-  /** Why `can` is only an estimate. */
-  readonly unknown?: string
-}
-
 /** The reason why a failover would not work follows this prefix. */
 const ONLY_BY_SWITCHOVER = 'could take over, but only by a switchover; otherwise '
 

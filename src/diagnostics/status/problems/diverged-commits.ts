@@ -1,10 +1,12 @@
 import { DRILL_TABLE_PREFIX } from '../../../cluster/drill-table.ts'
+import { requiredSlots } from '../../../cluster/keys/logical-slots.ts'
+import { divergedWalId } from '../../../cluster/problems/concluded/storage.ts'
+import { describe, type Found, found, unknownCircumstances } from '../../../cluster/problems/table.ts'
 import type { Problem } from '../../../cluster/reports/problem.ts'
-import { type DivergedWal, divergedCommitsText, savedWalText } from '../../../cluster/wal/diverged-wal.ts'
-import { divergedWalIn, UNACKNOWLEDGED } from '../../incidents/diverged-commits.ts'
+import { type DivergedWal } from '../../../cluster/wal/diverged-wal.ts'
+import { divergedWalIn } from '../../incidents/diverged-commits.ts'
 import { isStep } from '../../incidents/events.ts'
 import type { Incident } from '../../incidents/story.ts'
-import { type FoundProblem, problemOf, proposeRemedy } from '../advice/ways.ts'
 import type { AnsweringMember, ClusterFacts } from '../facts.ts'
 
 /*
@@ -24,24 +26,8 @@ const WARNING_MS = 24 * 3_600_000
  */
 const UNDONE_NOTE_MS = 3_600_000
 
-const REPEAT = 'Check whether the application has to repeat these writes (docs/diverged-wal.md).'
-
-/** The note for diverged commits that no client saw acknowledged. */
-function unacknowledgedNote(wal: DivergedWal): FoundProblem {
-  const clear = wal.saved_bytes > 0 ? ' Move or delete the directory to clear this message.' : ''
-  const ways = [proposeRemedy('wait', `${UNACKNOWLEDGED} ${savedWalText(wal)}${clear}`)]
-  return { reason: 'diverged_commits', severity: 'note', text: divergedCommitsText(wal), ways }
-}
-
-/**
- * The note for commits that a PITR has undone, or none once it has expired. It names the directory in which the member saved that WAL before its
- * rewind.
- */
-function undoneNotes(wal: DivergedWal, now: number): readonly FoundProblem[] {
-  if (now - wal.found_at >= UNDONE_NOTE_MS) return []
-  const count = `${wal.read_error === null ? '' : 'at least '}${wal.commits} ${wal.commits === 1 ? 'commit' : 'commits'}`
-  const text = `a PITR has undone ${count} of timeline ${wal.timeline}`
-  return [{ reason: 'diverged_commits', severity: 'note', text, ways: [proposeRemedy('wait', savedWalText(wal))] }]
+function undoneNotes(wal: DivergedWal, now: number): readonly Found[] {
+  return now - wal.found_at < UNDONE_NOTE_MS ? [found('diverged_commits', { wal, are: 'undone' })] : []
 }
 
 const DRILL_TABLE = new RegExp(`\\.${DRILL_TABLE_PREFIX}[a-z\\d]+$`)
@@ -57,22 +43,24 @@ function isOfDrill({ tables, commits, prepared, more_tables: more, read_error: e
   return isComplete && !other && table?.commits === commits && DRILL_TABLE.test(table.name)
 }
 
-/** Reports the commits that a member had and that its leader lacks. */
+/** Reports the commits that a member had and that its leader lacks, and that the consumers of logical slots may have received them. */
 export function divergedCommits(
   { report }: AnsweringMember,
-  { at }: Pick<ClusterFacts, 'at'>,
-): readonly FoundProblem[] {
-  return report.divergedWal.flatMap((found): FoundProblem | readonly FoundProblem[] => {
-    if (isOfDrill(found)) return []
-    if (found.undone_by_pitr) return undoneNotes(found, report.wallMs ?? at)
-    const clear = found.saved_bytes > 0 ? ' Then move or delete the directory to clear this message.' : ''
-    return {
-      reason: 'diverged_commits',
-      severity: (report.wallMs ?? at) - found.found_at < WARNING_MS ? 'warning' : 'note',
-      text: divergedCommitsText(found),
-      ways: [proposeRemedy('inspect', `${savedWalText(found)} ${REPEAT}${clear}`)],
-    }
-  })
+  { at, view }: Pick<ClusterFacts, 'at' | 'view'>,
+): readonly Found[] {
+  const now = report.wallMs ?? at
+  const isRecent = (wal: DivergedWal): boolean => !wal.undone_by_pitr && now - wal.found_at < WARNING_MS
+  const listed = report.divergedWal.filter(
+    (wal) => !isOfDrill(wal) && !(wal.undone_by_pitr && undoneNotes(wal, now).length === 0),
+  )
+  const slots = requiredSlots(view.status.logicalSlots)
+  return [
+    ...listed.map((wal) =>
+      found('diverged_commits', { wal, are: wal.undone_by_pitr ? 'undone' : isRecent(wal) ? 'recent' : 'old' }),
+    ),
+    // The old primary may have sent those commits in its last moments, and no record would show that.
+    ...(listed[0] && slots.length > 0 ? [found('consumers_ahead', { slots, isRecent: isRecent(listed[0]) })] : []),
+  ]
 }
 
 export function isAboutDivergedCommits({ reason }: Problem): boolean {
@@ -96,12 +84,12 @@ export function withHarmlessLossesAsNotes(
     divergedWalIn(story).flatMap((wal) => {
       // Without the time of the last commit it is only a guess that the restore undid the commits, so the note does not expire.
       if (isRestore(story)) return [{ wal, notes: undoneNotes(wal, wal.last_commit_at === null ? wal.found_at : at) }]
-      return wal.unacknowledged ? [{ wal, notes: [unacknowledgedNote(wal)] }] : []
+      return wal.unacknowledged ? [{ wal, notes: [found('diverged_commits', { wal, are: 'unacknowledged' })] }] : []
     }),
   )
   const reworded = problems.flatMap((one): readonly Problem[] => {
-    const known = harmless.find(({ wal }) => wal.member === one.member && divergedCommitsText(wal) === one.text)
-    return known ? known.notes.map((note) => problemOf(one.member, note)) : [one]
+    const known = harmless.find(({ wal }) => wal.member === one.member && one.subjects?.includes(divergedWalId(wal)))
+    return known ? known.notes.map((note) => describe(note, unknownCircumstances('', one.member))) : [one]
   })
   // Notes go last, and the other problems keep their order.
   return reworded.toSorted((a, b) => Number(a.severity === 'note') - Number(b.severity === 'note'))

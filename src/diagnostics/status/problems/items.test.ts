@@ -1,81 +1,82 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { describe, type Found, found, unknownCircumstances } from '../../../cluster/problems/table.ts'
+import { memberProblem } from '../../../cluster/reports/member-problem.ts'
 import type { Problem } from '../../../cluster/reports/problem.ts'
 import { itemsOf } from './items.ts'
 
-function problem(member: string | null, text: string, more: Partial<Problem> = {}): Problem {
-  return {
-    code: 'status',
-    reason: 'status',
-    severity: 'error',
-    member,
-    text,
-    todo: 'Mend it.',
-    command: null,
-    ways: [],
-    ...more,
-  }
-}
+const on = (member: string | null, one: Found): Problem => describe(one, unknownCircumstances('orders', member))
+const noCopy = (detail: string): Found => memberProblem('cannot_copy', { headline: 'no copy', detail })
 
 const shown = (...problems: Problem[]): unknown =>
   itemsOf(problems).map(({ members, headline, details }) => [members.join(), headline, ...details])
 
-test('the headline of a problem is its text up to the first colon, semicolon or full stop, and the rest is shown beneath it', () => {
-  assert.deepEqual(shown(problem('n1', 'PostgreSQL does not start: FATAL: no space. Retrying')), [
-    ['n1', 'PostgreSQL does not start', 'FATAL: no space. Retrying'],
+test('the headline of a problem says what is wrong, and the evidence and the advice are shown beneath it', () => {
+  const failure = { headline: 'PostgreSQL does not start', detail: 'FATAL: no space. Really', advice: 'Make room' }
+  assert.deepEqual(shown(on('n1', memberProblem('cannot_start', failure))), [
+    ['n1', 'PostgreSQL does not start', 'FATAL: no space. Really. Make room'],
   ])
-  assert.deepEqual(shown(problem(null, 'no member could take over now')), [['', 'no member could take over now']])
 })
 
-test("a parenthesis at the end of a problem's text moves beneath the headline, but one in the middle of a sentence stays in the headline", () => {
-  assert.deepEqual(
-    shown(problem('n1', 'the disk of its WAL (pg_wal) is full: make room'), problem('n2', 'is silent (timed out)')),
-    [
-      ['n1', 'the disk of its WAL (pg_wal) is full', 'make room'],
-      ['n2', 'is silent', '(timed out)'],
-    ],
-  )
+test('a text without facts is shown as it came', () => {
+  assert.deepEqual(shown(on('n1', { code: 'cannot_start', text: 'no start: FATAL: x. Retrying' })), [
+    ['n1', 'no start: FATAL: x. Retrying'],
+  ])
 })
 
-test('a long problem text without punctuation is truncated in the headline, and continues beneath it', () => {
+test('a long headline is truncated, and continues beneath it', () => {
   for (const text of ['word '.repeat(60).trim(), 'x'.repeat(300)]) {
-    const [item] = itemsOf([problem('n1', text)])
+    const [item] = itemsOf([on('n1', { code: 'cannot_start', text })])
     assert.ok(item && item.headline.length <= 102)
     assert.equal([item.headline, ...item.details].join('').replaceAll(/[ …]/g, ''), text.replaceAll(' ', ''))
   }
 })
 
 test('the same problem on several members is one item, with each command once', () => {
-  const on = (member: string, command: string): Problem => problem(member, 'a restart is pending: 1 -> 2', { command })
-  const all = [on('n1', 'restart n1'), on('n2', 'restart all'), on('n3', 'restart all')]
-  assert.deepEqual(shown(...all), [['n1,n2,n3', 'a restart is pending', '1 -> 2']])
-  assert.deepEqual(itemsOf(all)[0]?.ways, [
-    { text: 'Mend it.', commands: ['restart n1', 'restart all'].map((command) => ({ command, place: null })) },
-  ])
+  const facts = { changes: ['a: 1 -> 2'], mayNotReconnect: false, hasFailed: false, revertedOn: null }
+  const pending = (name: string, how: 'alone' | 'rolling'): Problem =>
+    on(name, found('restart_pending', { ...facts, name, how }))
+  const all = [pending('n1', 'alone'), pending('n2', 'rolling'), pending('n3', 'rolling')]
+  assert.deepEqual(shown(...all), [['n1,n2,n3', 'a restart of PostgreSQL is pending', 'for a: 1 -> 2']])
+  assert.deepEqual(
+    itemsOf(all)[0]?.ways.map(({ commands }) => commands.map(({ command }) => command)),
+    [['matriarchctl restart orders n1 --pending', 'matriarchctl restart orders --rolling']],
+  )
 })
 
 test('details that differ between the members are shown for each member', () => {
-  assert.deepEqual(shown(problem('n1', 'no copy: refused'), problem('n2', 'no copy: timeout')), [
+  assert.deepEqual(shown(on('n1', noCopy('refused')), on('n2', noCopy('timeout'))), [
     ['n1,n2', 'no copy', 'n1: refused', 'n2: timeout'],
   ])
-  assert.deepEqual(shown(problem('n1', 'it is 5.0 MB behind'), problem('n2', 'it is 12 GB behind')), [
-    ['n1,n2', 'it is … behind', 'n1: 5.0 MB', 'n2: 12 GB'],
+})
+
+test('problems that differ in their figures get a whole sentence as their headline', () => {
+  const disk = (freeBytes: number): Found =>
+    found('disk_space', { of: 'data', freeBytes, totalBytes: 1e10, fullInMs: 3.6e6 })
+  assert.deepEqual(shown(on('n1', disk(2e8)), on('n2', disk(3e8))), [
+    [
+      'n1,n2',
+      'the disk of its data is running out of space',
+      'n1: the disk of its data has 200 MB free of 10 GB, and is full in 60 min at this rate',
+      'n2: the disk of its data has 300 MB free of 10 GB, and is full in 60 min at this rate',
+    ],
   ])
 })
 
 test('problems stay separate items if their advice or severity differs, or if they belong to the same member', () => {
-  const first = problem('n1', 'slot: a')
-  const others = [{ member: 'n2', todo: 'Wait.' }, { member: 'n2', severity: 'note' }, { text: 'slot: b' }] as const
-  for (const other of others)
+  const first = on('n1', noCopy('a'))
+  for (const other of [{ member: 'n2', ways: [] }, { member: 'n2', severity: 'note' }, on('n1', noCopy('b'))] as const)
     assert.equal(new Set(itemsOf([first, { ...first, ...other }]).map(({ key }) => key)).size, 2)
 })
 
 test('a consequence that several members have is listed once, beneath their shared cause', () => {
-  const on = (member: string): Problem =>
-    problem(member, 'disk full', { consequences: [problem(member, 'it is down')] })
-  const [item] = itemsOf([on('n1'), on('n2')])
+  const caused = (member: string): Problem => ({
+    ...on(member, noCopy('x')),
+    consequences: [on(member, found('no_answer', null))],
+  })
+  const [item] = itemsOf([caused('n1'), caused('n2')])
   assert.deepEqual(
     item?.consequences.map(({ members, headline }) => [members, headline]),
-    [[['n1', 'n2'], 'it is down']],
+    [[['n1', 'n2'], 'its PostgreSQL does not answer its agent']],
   )
 })

@@ -2,10 +2,10 @@
  * Turns the cluster's problems into the items that `status` and the dashboard show: one for each problem, however many members have it. A problem's
  * `ways` are its remedies, and its `consequences` are the problems that it has caused.
  */
-import type { StatusReason } from '../../../cluster/reports/advice-codes.ts'
+import type { ConcludedCode } from '../../../cluster/problems/table.ts'
+import type { Wording } from '../../../cluster/problems/wording.ts'
 import { type Problem, rootCauses, type Severity, shownRemedies } from '../../../cluster/reports/problem.ts'
 import type { ClusterState } from '../state.ts'
-import type { StatusCode } from '../status-code.ts'
 import { isAsIntended } from '../verdict-codes.ts'
 
 export interface Item {
@@ -23,7 +23,7 @@ export interface Item {
 
 export interface PlacedCommand {
   readonly command: string
-  /** Where to run it, as in `on db2`. It is `null` for `kubectl`, and if an older agent has not said whose remedy it is. */
+  /** Where to run it, as in `on db2`. It is `null` for `kubectl`. */
   readonly place: string | null
 }
 
@@ -33,25 +33,21 @@ const REDUNDANT_BESIDE: Readonly<Record<string, readonly string[]>> = {
   not_running: ['cannot_start'],
   commits_wait: ['no_standby', 'clients_not_admitted'],
   disk_full: ['unarchived_wal', 'retained_wal', 'checkpoint_wal'],
-} satisfies Partial<Record<StatusCode, readonly StatusCode[]>>
+}
 
 /** Problems of the severity `note` with these reasons stay urgent during an outage, because they can be why commits wait. */
-const URGENT_NOTES: readonly string[] = ['not_ready', 'replay_delayed'] satisfies StatusReason[]
+const URGENT_NOTES: readonly string[] = ['not_ready', 'replay_delayed'] satisfies ConcludedCode[]
 
 const HEADLINE_MAX = 100
-/** A colon, semicolon or full stop, or an opening parenthesis after whose end the sentence does not go on. */
-const END_OF_STATEMENT = /[:;.] | (?=\((?![^()]*\) [a-z]))/
-const QUANTITY = /\b\d[\d.]* (?:s|min|h|days|[kMGTP]?B)\b/g
 
 /**
  * The problems that a screen lists beneath its first line, the verdict. A problem that would only repeat the verdict gets another text, which says
  * that no member reports a cause.
  */
-export function listedProblems({ problems, verdict }: Pick<ClusterState, 'problems' | 'verdict'>): readonly Problem[] {
+export function listedProblems({ problems }: Pick<ClusterState, 'problems'>): readonly Problem[] {
+  const headline = 'no member reports a problem that explains this'
   return rootCauses(problems).map((one) =>
-    one.text === verdict.sentence
-      ? { ...one, text: 'no member reports a problem that explains this' }
-      : withoutRepetitions(one),
+    one.reason === 'bad_verdict' ? { ...one, text: headline, wording: { headline } } : withoutRepetitions(one),
   )
 }
 
@@ -68,8 +64,7 @@ function withoutRepetitions(cause: Problem): Problem {
     )
   const consequences = cause.consequences.filter(addsSomething).map((one) => {
     const ways = one.ways.filter(({ action }) => action !== 'repair_standby' || cause.ways.length === 0)
-    // `todo` and `command` summarize a problem's remedies, so they are cleared if one of those is left out.
-    return ways.length === one.ways.length ? one : { ...one, ways, todo: '', command: null }
+    return { ...one, ways }
   })
   return { ...cause, consequences }
 }
@@ -100,18 +95,18 @@ export function whereToRun({ ways }: Pick<Problem, 'ways'>, command: string): st
   return members.length === 0 ? 'on those hosts' : `on ${members.join(', ')}`
 }
 
-/** Groups the problems that differ only in their member and their quantities. */
+/** Groups the problems that differ only in their member and their figures. */
 export function itemsOf(problems: readonly Problem[]): readonly Item[] {
   const groups = new Map<string, readonly Problem[]>()
   for (const problem of problems) {
-    const { code, severity, member, text } = problem
-    const advice = shownRemedies(problem).map((one) => one.text)
+    const { reason, severity, member } = problem
+    const { headline, summary = headline } = partsOf(problem)
     const kind = JSON.stringify([
-      code,
+      reason,
       severity,
       member === null,
-      withoutQuantities(splitHeadline(text).headline),
-      advice,
+      summary,
+      shownRemedies(problem).map((one) => one.text),
     ])
     // If one member has two problems of the same kind, as for two slots, they become separate items.
     let nth = 0
@@ -121,19 +116,21 @@ export function itemsOf(problems: readonly Problem[]): readonly Item[] {
   return [...groups].flatMap(([key, [first, ...others]]) => (first ? [itemOf(key, first, others)] : []))
 }
 
-/** Merges a group of problems into one item. If their headlines differ, the quantities move from the headline into each member's detail. */
+/** Merges a group of problems into one item. If their headlines differ, each moves into its member's detail. */
 function itemOf(key: string, first: Problem, others: readonly Problem[]): Item {
   const all = [first, ...others]
-  const { headline, detail } = splitHeadline(first.text)
-  const hasOneHeadline = others.every(({ text }) => splitHeadline(text).headline === headline)
-  const details = others.every(({ text }) => text === first.text)
-    ? [detail]
-    : all.map(({ member, text }) => ownDetail(member, text, hasOneHeadline))
+  const { headline, summary = headline, detail } = partsOf(first)
+  const hasOneHeadline = others.every((one) => partsOf(one).headline === headline)
+  const ownDetail = (one: Problem): string => {
+    const own = hasOneHeadline ? partsOf(one).detail : one.text
+    return own && `${one.member}: ${own}`
+  }
+  const details = others.every(({ text }) => text === first.text) ? [detail] : all.map(ownDetail)
   return {
     key,
     severity: first.severity,
     members: all.flatMap(({ member }) => member ?? []),
-    headline: hasOneHeadline ? headline : withoutQuantities(headline),
+    headline: hasOneHeadline ? headline : summary,
     details: details.filter((one) => one !== ''),
     ways: shownRemedies(first).map(({ text }, at) => ({
       text,
@@ -146,27 +143,12 @@ function itemOf(key: string, first: Problem, others: readonly Problem[]): Item {
   }
 }
 
-/** What one member adds to a shared headline: the quantities that the headline leaves out, and the rest of its text. */
-function ownDetail(member: string | null, text: string, hasOneHeadline: boolean): string {
-  const { headline, detail } = splitHeadline(text)
-  const parts = [...(hasOneHeadline ? [] : (headline.match(QUANTITY) ?? [])), detail].filter((one) => one !== '')
-  return parts.length === 0 ? '' : `${member}: ${parts.join(', ')}`
-}
-
-function withoutQuantities(text: string): string {
-  return text.replaceAll(QUANTITY, '…')
-}
-
-/**
- * Splits a problem's text after its first statement into headline and detail. A statement that is too long is cut, and the detail goes on from the
- * cut.
- */
-function splitHeadline(text: string): { readonly headline: string; readonly detail: string } {
-  const end = END_OF_STATEMENT.exec(text)
-  if (end && end.index > 0 && end.index <= HEADLINE_MAX)
-    return { headline: text.slice(0, end.index), detail: text.slice(end.index + end[0].length) }
-  if (text.length <= HEADLINE_MAX) return { headline: text, detail: '' }
-  const space = text.lastIndexOf(' ', HEADLINE_MAX)
+/** A headline that is too long is cut, and the detail goes on from the cut. */
+function partsOf({ text, wording }: Problem): Pick<Wording, 'headline' | 'summary'> & { readonly detail: string } {
+  const { headline, summary, detail, advice } = wording ?? { headline: text }
+  const rest = { ...(summary && { summary }), detail: [detail, advice].filter(Boolean).join('. ') }
+  if (headline.length <= HEADLINE_MAX) return { ...rest, headline }
+  const space = headline.lastIndexOf(' ', HEADLINE_MAX)
   const cut = space > 0 ? space : HEADLINE_MAX
-  return { headline: `${text.slice(0, cut)} …`, detail: `… ${text.slice(cut).trimStart()}` }
+  return { ...rest, headline: `${headline.slice(0, cut)} …`, detail: `… ${text.slice(cut).trimStart()}` }
 }

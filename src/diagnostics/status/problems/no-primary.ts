@@ -1,16 +1,13 @@
-/**
- * Builds the problem that `status` lists when there is no primary and no member can take over. It says who led last, and names first the remedies
- * (`ways`) that lose no commits, and then the remedy that does, with the size of the loss.
- */
+/** Finds out why there is no primary and no member can take over, and which members could lead with what loss. */
+
 import { pendingRequest } from '../../../cluster/keys/failover-request.ts'
-import { lackWords, lastLeaderOf, provenLack, sharedEnd } from '../../../cluster/keys/last-leader.ts'
+import { lastLeaderOf, provenLack, sharedEnd } from '../../../cluster/keys/last-leader.ts'
 import { isNofailover } from '../../../cluster/keys/tags.ts'
 import { isSystemIdentifier, lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
+import { type Fallback } from '../../../cluster/problems/concluded/leadership.ts'
+import { type Found, found } from '../../../cluster/problems/table.ts'
 import type { ProblemCode } from '../../../cluster/reports/member-problem.ts'
 import { lockObstacle } from '../../../ha/leadership/succession/hindrances.ts'
-import { startMemberRemedy } from '../advice/advice.ts'
-import { commandLine } from '../advice/command-line.ts'
-import { commitLoss, type FoundProblem, type FoundWay, proposeRemedy, unknownLoss } from '../advice/ways.ts'
 import {
   type AnsweringMember,
   answeringMembers,
@@ -25,18 +22,24 @@ import { sharedProblem } from './outsiders.ts'
 
 const CANNOT_START: readonly ProblemCode[] = ['cannot_start', 'data_unusable']
 
-export function noPrimaryProblem(facts: ClusterFacts): FoundProblem | null {
+export function noPrimaryProblem(facts: ClusterFacts): Found | null {
   if (!needsPerson(facts)) return null
   const last = lastLeaderOf(facts.view)
-  const lastMember = facts.members.find(({ name }) => name === last)
-  // A member without a `report` has not answered. If another member answers at its REST address (`isMisaddressed`), it may well be running.
-  if (last !== null && !lastMember?.report)
-    return lastMember && isMisaddressed(facts, lastMember) ? null : absentLeader(facts, last)
-  if (facts.members.every(hasNoData)) return withoutAnyData(facts)
-  if (lastMember && hasNoData(lastMember)) return emptyLeader(facts, lastMember.name)
-  if (lastMember?.report?.problems.some(({ code }) => CANNOT_START.includes(code)))
-    return downLeader(facts, lastMember.name)
-  return noneEligible(facts, last)
+  const member = facts.members.find(({ name }) => name === last)
+  const fallback = fallbackOf(facts, last)
+  // If another member answers at the REST address of the last leader, that leader may well be running.
+  if (last !== null && !member?.report)
+    return member && isMisaddressed(facts, member) ? null : found('last_leader_absent', { last, ...fallback })
+  if (facts.members.every(hasNoData)) return found('data_missing', null)
+  if (member && hasNoData(member)) return found('data_missing', { last: member.name, ...fallback })
+  if (member?.report?.problems.some(({ code }) => CANNOT_START.includes(code)))
+    return found('last_leader_down', { last: member.name, ...fallback })
+  // A member that is still starting may yet become eligible.
+  const isSettled = (one: AnsweringMember): boolean =>
+    hasNoData(one) || (one.report.state === 'running' && one.report.action === null)
+  if (facts.candidates.length === 0 || !answeringMembers(facts).every(isSettled)) return null
+  const objections = facts.candidates.map((one) => `${one.member} ${candidateWords(facts, one)}`)
+  return found('no_eligible_member', { last, objections, ...fallback })
 }
 
 /**
@@ -57,87 +60,6 @@ function needsPerson(facts: ClusterFacts): boolean {
   return verdictOf(facts).code === 'no-primary'
 }
 
-function absentLeader(facts: ClusterFacts, last: string): FoundProblem {
-  return {
-    reason: 'last_leader_absent',
-    severity: 'error',
-    text: missingWalText(facts, last),
-    ways: [
-      startMemberRemedy(facts, last, 'That loses no commit.'),
-      ...fallbackRemedies(facts, last, `Only if ${last} is lost for good, make sure that it is off, and`),
-    ],
-  }
-}
-
-function downLeader(facts: ClusterFacts, last: string): FoundProblem {
-  return {
-    reason: 'last_leader_down',
-    severity: 'error',
-    text: missingWalText(facts, last),
-    ways: [
-      proposeRemedy('repair', `Repair what keeps PostgreSQL on ${last} from starting. That loses no commit.`, {
-        member: last,
-      }),
-      ...fallbackRemedies(facts, last, 'Only if it cannot be repaired,'),
-    ],
-  }
-}
-
-function emptyLeader(facts: ClusterFacts, last: string): FoundProblem {
-  return {
-    reason: 'data_missing',
-    severity: 'error',
-    text: `${last} led last, and its data directory is empty`,
-    ways: [
-      proposeRemedy('restore_mount', 'Check its mounts and postgresql.data_dir.', { member: last }),
-      ...fallbackRemedies(facts, last, 'Only if its data are lost for good,'),
-    ],
-  }
-}
-
-function withoutAnyData({ scope }: ClusterFacts): FoundProblem {
-  return {
-    reason: 'data_missing',
-    severity: 'error',
-    text: 'the DCS remembers a database that no running member has',
-    ways: [
-      proposeRemedy(
-        'restore_mount',
-        'Check the mounts and postgresql.data_dir, and start any host that still has the data.',
-      ),
-      proposeRemedy('restore_backup', 'Otherwise restore a backup: see docs/disaster-recovery.md.', {
-        loses: unknownLoss('the commits that the archive lacks'),
-      }),
-      proposeRemedy('remove_cluster', 'Only to begin again with an empty database, remove the cluster from the DCS.', {
-        command: commandLine`matriarchctl remove ${scope}`,
-        loses: unknownLoss('the whole database'),
-      }),
-    ],
-  }
-}
-
-/**
- * Reports that no member is eligible to lead. A member that is still starting may yet become eligible, so nothing is reported until every member
- * that answers has settled.
- */
-function noneEligible(facts: ClusterFacts, last: string | null): FoundProblem | null {
-  const isSettled = (one: AnsweringMember): boolean =>
-    hasNoData(one) || (one.report.state === 'running' && one.report.action === null)
-  if (facts.candidates.length === 0 || !answeringMembers(facts).every(isSettled)) return null
-  const why = facts.candidates.map((one) => `${one.member} ${candidateWords(facts, one)}`).join('; ')
-  return {
-    reason: 'no_eligible_member',
-    severity: 'error',
-    text: `${last === null ? 'no' : `${last} led last, and no`} member may take over by itself: ${why}`,
-    ways: fallbackRemedies(facts, last, 'If this lasts, make sure that no other host runs a primary, and'),
-  }
-}
-
-function missingWalText(facts: ClusterFacts, last: string): string {
-  const best = bestStandby(facts)
-  return lackWords(last, best?.name ?? 'every other member', best ? missingWalBytes(facts, best) : 0)
-}
-
 /** The running standby with the most of the cluster's WAL, among those that may be promoted. */
 function bestStandby(facts: ClusterFacts): AnsweringMember | undefined {
   const { view } = facts
@@ -156,25 +78,14 @@ function missingWalBytes({ view }: ClusterFacts, { report }: AnsweringMember): n
   return provenLack(view, { lsn: report.provenLsn ?? null, timeline: report.timeline })
 }
 
-/** The remedies if the last leader does not come back: first to start each member whose WAL position is unknown, and only then a failover. */
-function fallbackRemedies(facts: ClusterFacts, last: string | null, condition: string): readonly FoundWay[] {
+function fallbackOf(facts: ClusterFacts, last: string | null): Fallback {
   const best = bestStandby(facts)
   // The sync key also names members whose member keys expired before the reporting member's agent started.
   const unlisted = facts.view.sync.voters.filter(
     (voter) => !facts.members.some(({ name }) => name.toLowerCase() === voter.toLowerCase()),
   )
-  const others = [...facts.members, ...unlisted.map((name) => ({ name, report: null }))]
+  const unmeasured = [...facts.members, ...unlisted.map((name) => ({ name, report: null }))]
     .filter((one) => one.name !== last && (one.report?.lsn ?? null) === null && !hasNoData(one))
-    .map(({ name, report }) =>
-      proposeRemedy(report ? 'repair' : 'start_host', `Otherwise start ${name}, which may have more WAL.`, {
-        member: name,
-      }),
-    )
-  if (!best) return others
-  const failover = proposeRemedy('failover', `${condition} fail over to ${best.name}.`, {
-    member: best.name,
-    command: commandLine`matriarchctl failover ${facts.scope} --candidate ${best.name}`,
-    loses: commitLoss(`that ${best.name} lacks`, missingWalBytes(facts, best), 'at_least'),
-  })
-  return [...others, failover]
+    .map(({ name, report }) => ({ name, answers: report !== null }))
+  return { unmeasured, best: best ? { name: best.name, lackBytes: missingWalBytes(facts, best) } : null }
 }

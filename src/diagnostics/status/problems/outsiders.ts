@@ -1,6 +1,6 @@
 import { memberNamed } from '../../../cluster/keys/view.ts'
-import type { MemberProblem, ProblemCode } from '../../../cluster/reports/member-problem.ts'
-import { outsidersIn } from '../../../cluster/reports/problem-reason.ts'
+import { REPORTED } from '../../../cluster/problems/reported/index.ts'
+import { type MemberProblem, PROBLEM_CODES, type ProblemCode } from '../../../cluster/reports/member-problem.ts'
 import { answeringMembers, type ClusterFacts, type SeenMember } from '../facts.ts'
 
 /*
@@ -8,27 +8,15 @@ import { answeringMembers, type ClusterFacts, type SeenMember } from '../facts.t
  * and may hold the real data.
  */
 
-/** Every member reports these problems alike, and they concern the whole cluster. */
-export const SHARED_PROBLEMS: readonly ProblemCode[] = [
-  'raft_outsider',
-  'bootstrap_waits',
-  'site_replaced',
-  'site_held',
-]
-
-/** If all members report one of these problems with the same text, it has one cause in the DCS or in the dynamic configuration. */
-const OFTEN_SHARED: readonly ProblemCode[] = [
-  'dynamic_configuration',
-  'parameter_refused',
-  'access_file_refused',
-  'dcs_write_fails',
-]
+export const SHARED_PROBLEMS = PROBLEM_CODES.filter((code) => REPORTED[code].isShared === 'always')
 
 /** Returns the problems that are listed once for the cluster, and not for each member. */
 export function commonProblems(facts: ClusterFacts): readonly MemberProblem[] {
   const [first, ...others] = answeringMembers(facts).map(({ report }) => report.problems)
   const isReportedByAll = ({ code, text }: MemberProblem): boolean =>
-    OFTEN_SHARED.includes(code) && others.length > 0 && others.every((list) => list.some((one) => one.text === text))
+    REPORTED[code].isShared === 'if alike' &&
+    others.length > 0 &&
+    others.every((list) => list.some((one) => one.text === text))
   return [
     ...SHARED_PROBLEMS.flatMap((code) => sharedProblem(facts, code) ?? []),
     ...(first?.filter(isReportedByAll) ?? []),
@@ -53,21 +41,24 @@ export function sharedProblem(facts: ClusterFacts, code: ProblemCode): MemberPro
  * Whether the hosts that a `raft_outsider` problem names have joined the Raft group since, as they have if they answer as members. A Raft follower
  * goes on reporting them for a while.
  */
-function hasJoined(facts: ClusterFacts, { code, text }: MemberProblem): boolean {
+function hasJoined(facts: ClusterFacts, { code, subjects }: MemberProblem): boolean {
   const joined = answeringMembers(facts).map(({ raftAddress }) => raftAddress)
-  return code === 'raft_outsider' && outsidersIn(text).every((address) => joined.includes(address))
+  return code === 'raft_outsider' && subjects?.every((address) => joined.includes(address)) === true
 }
 
 /** An agent exits on a system ID mismatch, so only its last member key says why it does not answer. */
-export function foreignDataText({ view }: ClusterFacts, { name, report, lastProblems }: SeenMember): string | null {
+export function foreignDataProblem(
+  { view }: ClusterFacts,
+  { name, report, lastProblems }: SeenMember,
+): MemberProblem | null {
   const problems = report?.problems ?? memberNamed(view, name)?.data.problems ?? lastProblems ?? []
-  return problems.find(({ code }) => code === 'foreign_data')?.text ?? null
+  return problems.find(({ code }) => code === 'foreign_data') ?? null
 }
 
 /** If a host outside the cluster may hold the real data, the running cluster may be empty, and a forecast about its commits would mislead. */
 export function mayRealDataBeOutside(facts: ClusterFacts): boolean {
   return (
     sharedProblem(facts, 'raft_outsider') !== null ||
-    facts.members.some((member) => foreignDataText(facts, member) !== null)
+    facts.members.some((member) => foreignDataProblem(facts, member) !== null)
   )
 }

@@ -1,6 +1,5 @@
 /* The line of `status` with the database's version, size, last backup and WAL archiving. This file is bundled into the dashboard's page. */
 import { bytesText, spanText } from '../../../cluster/text/quantities.ts'
-import type { Fields } from './fields.ts'
 
 const ARCHIVE_WORDS = { off: 'off', working: 'works', failing: 'FAILS', 'standing still': 'STANDS STILL' } as const
 type ArchiveState = keyof typeof ARCHIVE_WORDS
@@ -20,14 +19,6 @@ interface DatabaseFacts {
 
 export function archiveStateOf(text: string | null): ArchiveState | null {
   return text !== null && Object.hasOwn(ARCHIVE_WORDS, text) ? (text as ArchiveState) : null
-}
-
-export function readDatabase(fields: Fields): DatabaseState {
-  return {
-    version: fields.text('version'),
-    sizeBytes: fields.number('sizeBytes'),
-    archive: archiveStateOf(fields.text('archive')),
-  }
 }
 
 /** `PostgreSQL 17.2, 1.2 GB. Last backup: 3 h ago. WAL archiving: works.` It is `null` if no leader reports these facts. */

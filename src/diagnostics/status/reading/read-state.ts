@@ -1,183 +1,182 @@
-import type { Action } from '../../../cluster/reports/advice-codes.ts'
-import {
-  commandForScripts,
-  type Loss,
-  type Problem,
-  type Remedy,
-  type Severity,
-} from '../../../cluster/reports/problem.ts'
-import type { RunningWork } from '../../../cluster/reports/work-progress.ts'
-import type { Json } from '../../../cluster/text/json.ts'
-import { readOtherSiteState } from '../sites/other-site-report.ts'
-import type { ClusterState, MemberState } from '../state.ts'
-import { verdictCode } from '../verdict-codes.ts'
-import { readDatabase } from './database.ts'
-import { Fields } from './fields.ts'
-import { readForecast, readTakeover, readWitness } from './read-forecast.ts'
-
 /**
- * Parses the cluster state that an agent compiles for `status` and the dashboard. The agent may be of any release, so a
- * missing or malformed field gets a default. `teller` is that agent's member. Returns `null` if the document is
- * something else.
+ * The cluster's state, which an agent compiles for `status`, the dashboard and the operator (`GET /dashboard/state`). That agent may be of another
+ * release, so a missing or damaged field gets a default. Positions and sizes are in bytes.
  */
-export function readState(document: Json | undefined): ClusterState | null {
-  const root = new Fields(document)
-  const [at, teller, scope] = [root.number('at'), root.text('teller'), root.text('scope')]
-  const sentence = root.in('verdict').text('sentence')
-  if (at === null || teller === null || scope === null || sentence === null) return null
-  const settings = root.in('settings')
-  const sync = root.in('sync')
-  const otherSite = readOtherSiteState(root.in('otherSite'))
-  const planned = root.in('planned')
-  const fastFailover = root.text('fastFailover')
-  const rehearsal = readRehearsal(root.in('rehearsal'))
-  const [syncLeader, plannedAt] = [sync.text('leader'), planned.text('at')]
-  return {
-    at,
-    teller,
-    scope,
-    verdict: { code: verdictCode(root.in('verdict').text('code')), sentence },
-    problems: root.list('problems', readProblemTree),
-    ifLeaderIsLost: root.text('ifLeaderIsLost'),
-    ...(fastFailover && { fastFailover }),
-    forecasts: root.list('forecasts', readForecast),
-    ...(rehearsal && { rehearsal }),
-    ...(root.flag('lacksFailover') && { lacksFailover: true }),
-    members: root.list('members', readMember),
-    witnesses: root.list('witnesses', readWitness),
-    ...(otherSite && { otherSite }),
-    lockOwner: root.text('lockOwner'),
-    storeHeardMsAgo: root.number('storeHeardMsAgo') ?? 0,
-    settings: {
-      ttlMs: settings.number('ttlMs') ?? 0,
-      paused: settings.flag('paused'),
-      sync: settings.text('sync') ?? 'off',
-      strict: settings.flag('strict'),
-      failsafe: settings.flag('failsafe'),
-      maximumLag: settings.number('maximumLag') ?? 0,
-    },
-    sync:
-      syncLeader === null
-        ? null
-        : { leader: syncLeader, voters: sync.texts('voters'), quorum: sync.number('quorum') ?? 0 },
-    planned: plannedAt === null ? null : { at: plannedAt, from: planned.text('from'), to: planned.text('to') },
-    recoveryWindow: root.texts('recoveryWindow'),
-    backups: root.has('backups') ? { lastMsAgo: root.in('backups').number('lastMsAgo') } : null,
-    routers: Array.isArray(root.json('routers')) ? root.texts('routers') : null,
-    ...(root.has('database') && { database: readDatabase(root.in('database')) }),
-  }
+import * as v from 'valibot'
+import { PROBLEM } from '../../../cluster/reports/problem.ts'
+import {
+  atMost,
+  flag,
+  goodItems,
+  line,
+  listOf,
+  mark,
+  nonEmptyText,
+  number,
+  type Output,
+  object,
+  or,
+  orAbsent,
+  orNull,
+  reader,
+  type Schema,
+} from '../../../cluster/text/schema.ts'
+import { VERDICTS, type VerdictCode } from '../verdict-codes.ts'
+
+const text = line(1000, nonEmptyText)
+const list = <S extends Schema>(item: S) => atMost(1000, listOf(item))
+const texts = list(line(1000))
+
+/** An object that has its defaults if it is missing or damaged. */
+function section<const E extends v.ObjectEntries>(entries: E): v.ObjectSchema<E, undefined> {
+  return or(object(entries), v.parse(object(entries), {}) as never)
 }
 
-function readRehearsal(fields: Fields): ClusterState['rehearsal'] {
-  const [result, text] = [fields.text('result'), fields.text('text')]
-  if (text === null) return undefined
-  return {
-    result: result === 'passed' || result === 'failed' ? result : 'unknown',
-    ageMs: fields.number('ageMs'),
-    text,
-  }
-}
+const TAKEOVER = object({
+  can: flag,
+  /** The verdict as a phrase, such as "could take over". */
+  words: text,
+  /** It could lead, but only while the present leader's host stays up. */
+  onlyBySwitchover: mark,
+  /** A caveat on a member that can take over: why only a switchover works, or which commits or logical slots it lacks. */
+  reservation: orAbsent(text),
+  /** Why `can` is only an estimate. */
+  unknown: orAbsent(text),
+})
+export type Takeover = Output<typeof TAKEOVER>
 
-/** Reads a problem together with the problems that it causes. */
-function readProblemTree(fields: Fields): Problem | null {
-  const [cause, consequences] = [readProblem(fields), fields.list('consequences', readProblem)]
-  return cause && consequences.length > 0 ? { ...cause, consequences } : cause
-}
-
-function readProblem(fields: Fields): Problem | null {
-  const text = fields.text('text')
-  if (text === null) return null
-  const severity = (['error', 'warning', 'note'] as const).find((one) => one === fields.text('severity'))
-  const cause = fields.in('causedBy')
-  const causeCode = cause.text('code')
-  const code = fields.text('code') ?? 'status'
-  const ways = fields.list('ways', readWay)
-  return {
-    code,
-    reason: fields.text('reason') ?? code,
-    severity: severity ?? ('error' satisfies Severity),
-    member: fields.text('member'),
-    text,
-    todo: fields.text('todo') ?? '',
-    // An agent of 5.6 puts commands that lose data there.
-    command: commandForScripts(fields.text('command'), ways),
-    ways,
-    ...(causeCode === null ? {} : { causedBy: { code: causeCode, member: cause.text('member') } }),
-  }
-}
-
-function readWay(fields: Fields): Remedy | null {
-  const [action, text] = [fields.text('action') ?? 'other', fields.text('text')]
-  if (text === null) return null
-  return {
-    // An `action` that only a later release knows is passed on unchanged, as an unknown `reason` is, because a script may know it.
-    action: action as Action,
-    member: fields.text('member'),
-    text,
-    command: fields.text('command'),
-    loses: fields.json('loses') === null ? null : readLoss(fields.in('loses')),
-  }
-}
-
-/** A missing or malformed description of a loss is read as a loss of unknown size, and never as no loss. */
-function readLoss(fields: Fields): Loss {
-  const bound = (['at_least', 'at_most'] as const).find((one) => one === fields.text('bound')) ?? null
-  const bytes = bound && fields.number('bytes')
-  return { what: fields.text('what') ?? 'an unknown amount of data', bytes, bound: bytes === null ? null : bound }
-}
-
-function readWork(fields: Fields): RunningWork | null {
-  const [operation, step] = [fields.text('operation'), fields.text('step')]
-  if (operation === null || step === null) return null
-  const [doneBytes, totalBytes] = [fields.in('amount').number('doneBytes'), fields.in('amount').number('totalBytes')]
-  return {
-    operation,
-    step,
-    elapsedMs: fields.number('elapsedMs') ?? 0,
-    amount: doneBytes === null ? null : { doneBytes, totalBytes },
-    bytesPerSecond: fields.number('bytesPerSecond'),
-  }
-}
-
-export function readMember(fields: Fields): MemberState | null {
-  const name = fields.text('name')
-  if (name === null) return null
-  return {
-    name,
-    apiUrl: fields.text('apiUrl'),
-    address: fields.text('address'),
-    version: fields.text('version'),
-    hasPage: fields.flag('hasPage'),
-    isLeader: fields.flag('isLeader'),
-    role: fields.text('role') ?? '',
-    ...(fields.flag('ledLast') && { ledLast: true }),
-    state: fields.text('state') ?? '',
-    answers: fields.flag('answers'),
-    silentForMs: fields.number('silentForMs'),
-    timeline: fields.number('timeline'),
-    lsn: fields.number('lsn'),
-    receivedBehind: fields.number('receivedBehind'),
-    replayedBehind: fields.number('replayedBehind'),
-    ...(fields.flag('hasDiverged') && { hasDiverged: true }),
-    isStreaming: fields.flag('isStreaming'),
-    upstream: fields.text('upstream'),
-    syncState: fields.text('syncState'),
-    stalls: fields.texts('stalls'),
-    work: fields.list('work', readWork),
-    leaseLeftMs: fields.number('leaseLeftMs'),
-    takeover: readTakeover(fields.in('takeover')),
-    warmRatio: fields.number('warmRatio'),
-    slots: fields.list('slots', (slot) => {
-      const slotName = slot.text('name')
-      const [heldBytes, walStatus] = [slot.number('heldBytes'), slot.text('walStatus')]
-      return slotName === null ? null : { name: slotName, isActive: slot.flag('isActive'), heldBytes, walStatus }
+const MEMBER = object({
+  name: text,
+  apiUrl: orNull(text),
+  /** `host:port` of its PostgreSQL. */
+  address: orNull(text),
+  version: orNull(text),
+  /** The agent serves the dashboard. */
+  hasPage: flag,
+  isLeader: flag,
+  role: or(text, ''),
+  /** No member leads, and this one, which is absent or stopped, was the last to. */
+  ledLast: mark,
+  state: or(text, ''),
+  answers: flag,
+  /** For how long its agent has not answered. It is `null` if the agent answers, or the time is unknown. */
+  silentForMs: orNull(number),
+  timeline: orNull(number),
+  lsn: orNull(number),
+  /** The lag behind the leader. It is `null` for the leader, for a diverged member, or if it is unknown. */
+  receivedBehind: orNull(number),
+  replayedBehind: orNull(number),
+  /** It has WAL that is not in the leader's history. */
+  hasDiverged: mark,
+  isStreaming: flag,
+  /** The member or the address from which it gets WAL. */
+  upstream: orNull(text),
+  /** `sync`, `quorum`, `potential` or `async`, as its upstream reports it. */
+  syncState: orNull(text),
+  /** A phrase for each stall, such as `disk stalled for 12 s`. */
+  stalls: texts,
+  /** Long operations in progress, such as a backup or a copy. */
+  work: list(
+    object({
+      operation: text,
+      step: text,
+      elapsedMs: or(number, 0),
+      amount: orNull(object({ doneBytes: number, totalBytes: orNull(number), unit: orAbsent(v.literal('files')) })),
+      bytesPerSecond: orNull(number),
     }),
-    disks: fields.list('disks', (disk) => {
-      const [of, freeBytes, totalBytes] = [disk.text('of'), disk.number('freeBytes'), disk.number('totalBytes')]
-      if (of === null || freeBytes === null || totalBytes === null) return null
-      return { of, freeBytes, totalBytes, fullInMs: disk.number('fullInMs') }
+  ),
+  /** The rest of its lease on the leader lock. */
+  leaseLeftMs: orNull(number),
+  /** It is `null` for the leader. */
+  takeover: orNull(TAKEOVER),
+  /** The share of the primary's hot blocks that this warm standby has read into its cache. */
+  warmRatio: orNull(number),
+  slots: list(object({ name: text, isActive: flag, heldBytes: orNull(number), walStatus: orNull(text) })),
+  disks: list(object({ of: text, freeBytes: number, totalBytes: number, fullInMs: orNull(number) })),
+  pendingRestart: texts,
+  scheduledRestart: orNull(text),
+})
+export type MemberState = Output<typeof MEMBER>
+
+/** What would happen if one host were lost. */
+const FORECAST = object({
+  /** A member's name, or a witness's Raft address. */
+  host: text,
+  /** With the present WAL positions, one of these leads afterwards. */
+  leaders: texts,
+  writes: or(v.picklist(['continue', 'stop', 'unknown']), 'unknown'),
+  /** Why writes stop, or why that is unknown. */
+  because: orNull(text),
+  /** The condition under which writes continue, if the agent cannot check it. */
+  provided: orNull(text),
+  /** The most WAL of acknowledged commits that is lost; `null`: unknown. */
+  lostBytes: orNull(number),
+})
+export type Forecast = Output<typeof FORECAST>
+
+export const CLUSTER_STATE = object({
+  /** When the state was collected, in milliseconds since 1970. */
+  at: number,
+  /** The member that has collected it. */
+  teller: text,
+  scope: text,
+  /** Whether the cluster takes writes. */
+  verdict: object({ code: or(v.picklist(Object.keys(VERDICTS) as VerdictCode[]), 'not-known'), sentence: text }),
+  problems: list(PROBLEM),
+  ifLeaderIsLost: orNull(text),
+  /** The timeout, the voters and the heartbeat statistics, while fast failover is active. */
+  fastFailover: orAbsent(text),
+  /** One for each member and witness that is up. */
+  forecasts: list(FORECAST),
+  /** The members' test logins to each possible leader. `ageMs` is that of the oldest login that decides the result. */
+  rehearsal: orAbsent(
+    object({ result: or(v.picklist(['passed', 'failed', 'unknown']), 'unknown'), ageMs: orNull(number), text }),
+  ),
+  /** The loss of the leader would stop writes, and `expect_redundancy: false` has not accepted that. */
+  lacksFailover: mark,
+  members: list(MEMBER),
+  /** The voters of the built-in Raft that are no members. One that is not connected may be a member whose agent was stopped. */
+  witnesses: list(object({ address: text, isConnected: flag })),
+  /** Only a cluster with `partner_site` has this. `text` sums the other fields up. */
+  otherSite: orAbsent(
+    object({
+      name: orNull(text),
+      role: or(v.picklist(['primary', 'standby', 'unknown']), 'unknown'),
+      leader: orNull(text),
+      lag: orNull(object({ bytes: number, ms: orNull(number), bound: orNull(v.picklist(['at_least', 'at_most'])) })),
+      text,
     }),
-    pendingRestart: fields.texts('pendingRestart'),
-    scheduledRestart: fields.text('scheduledRestart'),
-  }
-}
+  ),
+  lockOwner: orNull(text),
+  /** The time since the collecting member last read the DCS. */
+  storeHeardMsAgo: or(number, 0),
+  settings: section({
+    ttlMs: or(number, 0),
+    paused: flag,
+    sync: or(text, 'off'),
+    strict: flag,
+    failsafe: flag,
+    maximumLag: or(number, 0),
+  }),
+  /** The `sync` key, which says which members have every acknowledged commit. */
+  sync: orNull(object({ leader: text, voters: texts, quorum: or(number, 0) })),
+  /** A scheduled switchover. */
+  planned: orNull(object({ at: text, from: orNull(text), to: orNull(text) })),
+  /** A line for each interval and gap of the recovery window. It is empty without backups, or until a leader has checked them. */
+  recoveryWindow: texts,
+  /** The remaining fields come from the leader. */
+  backups: orNull(object({ lastMsAgo: orNull(number) })),
+  routers: orNull(atMost(1000, goodItems(line(1000)))),
+  database: orAbsent(
+    object({
+      version: orNull(text),
+      sizeBytes: orNull(number),
+      archive: orNull(v.picklist(['off', 'working', 'failing', 'standing still'])),
+    }),
+  ),
+})
+export type ClusterState = Output<typeof CLUSTER_STATE>
+export type Witness = ClusterState['witnesses'][number]
+
+export const readState = reader(CLUSTER_STATE)
+export const readMember = reader(MEMBER)

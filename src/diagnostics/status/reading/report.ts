@@ -94,6 +94,8 @@ export interface MemberReport {
   readonly problems: readonly MemberProblem[]
   /** `max_connections: 100 -> 200` */
   readonly pendingRestart: readonly string[]
+  /** The names in `pendingRestart`: parameters, `server_version` and `libraries`. */
+  readonly pendingNames: readonly string[]
   readonly scheduledRestart: string | null
   readonly slots: readonly SlotReport[]
   readonly disks: readonly DiskReport[]
@@ -212,6 +214,7 @@ export function readReport(document: Json | undefined): MemberReport | null {
       if (name === 'config_file') return `config_file: until then it reads ${textForm(change['old_value'])}`
       return `${name}: ${textForm(change['old_value'])} -> ${textForm(change['new_value'])}`
     }),
+    pendingNames: Object.keys(root.object('pending_restart_reason')),
     scheduledRestart: root.in('scheduled_restart').text('schedule'),
     slots: dashboard.list('slots', (slot) => {
       const name = slot.text('name')

@@ -2,10 +2,12 @@
  * With `partner_site`, the leader polls the cluster in the other site. This file writes and reads its report on that site, which travels in `GET
  * /dashboard/member`, and words the line "Other site" of `status`.
  */
+
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { bytesText, spanText } from '../../../cluster/text/quantities.ts'
 import { type OtherSiteReport, SITE_FAULTS, type SiteLag } from '../../../ports/other-site.ts'
 import type { Fields } from '../reading/fields.ts'
+import { type ClusterState } from '../reading/read-state.ts'
 
 export function otherSiteDocument({ name, role, leader, lag, fault, archives, closure }: OtherSiteReport): JsonObject {
   return {
@@ -55,16 +57,7 @@ function readCommonPart(fields: Fields): CommonPart {
   }
 }
 
-/** The field `otherSite` of `status --json`. */
-export interface OtherSiteState extends CommonPart {
-  /** A summary of the other fields in one line. */
-  readonly text: string
-}
-
-export function readOtherSiteState(fields: Fields): OtherSiteState | null {
-  const text = fields.text('text')
-  return text === null ? null : { ...readCommonPart(fields), text }
-}
+export type OtherSiteState = NonNullable<ClusterState['otherSite']>
 
 /** @param report `null`: this site has no leader, or its leader is of an older release or has not finished its first poll of the other site */
 export function otherSiteState(report: OtherSiteReport | null, isStandbySite: boolean): OtherSiteState {

@@ -2,9 +2,10 @@
  * The part of `status` about an external DCS, such as etcd. It reports DCS servers that are down or too few, and adds a caveat to the failover
  * forecast if the DCS might lose its quorum together with a member's host. `teller` is the member that has compiled the report.
  */
-import { namesText } from '../../../cluster/text/quantities.ts'
+
+import { type Found, found } from '../../../cluster/problems/table.ts'
+import { textOf } from '../../../cluster/problems/wording.ts'
 import type { Layout } from '../../../ha/leadership/succession/outcome.ts'
-import { type FoundProblem, proposeRemedy } from '../advice/ways.ts'
 import type { ClusterFacts } from '../facts.ts'
 import { QUORUM_KEPT, singlePointsOfFailure } from '../forecast/forecast.ts'
 
@@ -33,39 +34,22 @@ export function dcsQuorumCaveat(
 export function storeProblems(
   { storeServers, teller, settings }: ClusterFacts,
   layout: Layout | null,
-): readonly FoundProblem[] {
+): readonly Found[] {
   if (!storeServers) return []
   const those = (state: boolean | null): readonly string[] =>
     storeServers.flatMap(({ address, isUp }) => (isUp === state ? [address] : [])).sort()
   const [down, unknown] = [those(false), those(null)]
-  const named = (addresses: readonly string[]): string =>
-    `the DCS ${addresses.length === 1 ? 'server' : 'servers'} at ${namesText(addresses)}`
-  const quorumRisk = layout && singlePointsOfFailure(layout).find(({ obstacle }) => obstacle === 'no quorum')
-  if (down.length > 0) {
-    const silent = `${named(down)} ${down.length === 1 ? 'is' : 'are'} down or cut off from the others`
-    const count = `${those(true).length} of ${storeServers.length} are up, and its quorum is ${Math.floor(storeServers.length / 2) + 1}`
-    const todo = `Start the DCS there, or repair the network.${quorumRisk ? ' Until then, shut down no other host.' : ''}`
-    const text = `${silent}: ${count}${quorumRisk ? `, so ${quorumRisk.text}` : ''}`
+  const risk = layout && singlePointsOfFailure(layout).find(({ obstacle }) => obstacle === 'no quorum')?.text
+  if (down.length + unknown.length > 0)
     return [
-      {
-        code: 'dcs_server_absent',
-        severity: quorumRisk ? 'warning' : 'note',
-        text,
-        ways: [proposeRemedy('repair_dcs', todo)],
-      },
+      found('dcs_server_absent', {
+        teller,
+        down,
+        unknown,
+        total: storeServers.length,
+        risk: risk ? textOf(risk) : null,
+      }),
     ]
-  }
-  if (unknown.length > 0) {
-    const text = `the state of ${named(unknown)} is unknown: ${teller} gets no answer there, and no other server tells`
-    const ways = [proposeRemedy('repair_dcs', 'Check it with etcdctl endpoint health --cluster.')]
-    return [{ code: 'dcs_server_absent', severity: 'note', text, ways }]
-  }
-  if (!quorumRisk || !(settings.expectsRedundancy ?? layout.servers.length > 1)) return []
-  const ways = [
-    proposeRemedy('repair_dcs', 'Run the DCS on at least three hosts, with one server on each.'),
-    proposeRemedy('edit_config', 'If the DCS is meant to be this small, set expect_redundancy to false.'),
-  ]
-  return [
-    { reason: 'no_redundancy', severity: settings.expectsRedundancy ? 'warning' : 'note', text: quorumRisk.text, ways },
-  ]
+  if (!risk || !(settings.expectsRedundancy ?? layout.servers.length > 1)) return []
+  return [found('no_redundancy', { risk, cure: { needs: 'DCS servers' }, isTolerated: !settings.expectsRedundancy })]
 }

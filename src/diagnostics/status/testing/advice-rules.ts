@@ -1,5 +1,5 @@
 /* The rules that all advice of `status` must keep. They share no table with the code that orders the advice. */
-import type { Action } from '../../../cluster/reports/advice-codes.ts'
+import type { Action } from '../../../cluster/problems/actions.ts'
 import { type Problem, type Remedy, rootCauses } from '../../../cluster/reports/problem.ts'
 import type { ClusterState } from '../state.ts'
 

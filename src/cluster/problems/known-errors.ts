@@ -1,10 +1,18 @@
-/*
- * Gives the remedy for a member's problem, as `status` prints it. If the problem quotes a well-known error of PostgreSQL, a specific remedy replaces
- * the general one. In each table the first matching pattern wins.
- */
-import { PROBLEMS, type ProblemCode } from '../cluster/reports/member-problem.ts'
+/* Remedies for the well-known errors of PostgreSQL and of the system that a problem quotes. The first matching pattern wins. */
+
+import { commandLine } from '../text/command-line.ts'
+import type { Circumstances } from './kind.ts'
+import { type Proposal } from './kind.ts'
+import { propose, readLog } from './remedies.ts'
 
 type Remedies = readonly (readonly [error: RegExp, remedy: string])[]
+
+/** What a remedy calls the two ends of a connection. */
+interface Ends {
+  readonly client?: string
+  readonly server?: string
+  readonly password?: string
+}
 
 /** Remedies for PostgreSQL's well-known errors at a start. They are needed because a member reports only the error's line, without its hint. */
 const START_ERRORS: Remedies = [
@@ -31,22 +39,22 @@ const START_ERRORS: Remedies = [
   [/FATAL: directory ".*" does not exist/, "Create that directory on this host, for the agent's user."],
 ]
 
-const CONNECTION_ERRORS: Remedies = [
+const connectionErrors = ({ client, server = 'that server', password = "role's present password" }: Ends): Remedies => [
   [
     /could not fork new process|spawn \S+ EAGAIN/,
     "The server's host can start no process. Check its limits on tasks (TasksMax, ulimit -u, pids.max) and its free memory.",
   ],
   [
     /no pg_hba.conf entry for replication|pg_hba.conf rejects replication/,
-    'Add a replication rule for this host to postgresql.pg_hba, or else to pg_hba.conf on every member.',
+    `Add a replication rule for ${client ?? 'this host'} to postgresql.pg_hba, or else to pg_hba.conf on every member.`,
   ],
   [
     /no pg_hba.conf entry|pg_hba.conf rejects/,
-    'Admit that user and host in postgresql.pg_hba, or else in pg_hba.conf on that server.',
+    `Admit that user and host in postgresql.pg_hba, or else in pg_hba.conf on ${server}.`,
   ],
   [
     /password authentication failed|asks for the password|no password supplied/,
-    "Put the role's present password into postgresql.authentication on this member, and reload its agent. An expired VALID UNTIL gives the same error.",
+    `Put the ${password} into postgresql.authentication on ${client ?? 'this member'}, and reload ${client ? 'the agent there' : 'its agent'}. An expired VALID UNTIL gives the same error.`,
   ],
   [/certificate (has )?expired/, 'Renew the certificate, and reload the member that presents it.'],
   [
@@ -63,17 +71,17 @@ const CONNECTION_ERRORS: Remedies = [
   ],
   [
     /server does not support SSL/,
-    'Turn the parameter ssl on for that server, or lower sslmode in postgresql.authentication on this member.',
+    `Turn the parameter ssl on for ${server}, or lower sslmode in postgresql.authentication on ${client ?? 'this member'}.`,
   ],
   [/altnames|does not match host name/, 'Give the server a certificate for the address that is used, and reload it.'],
-  [/exceeds "?max_wal_senders/, 'End unused replication connections on that server, or raise max_wal_senders.'],
+  [/exceeds "?max_wal_senders/, `End unused replication connections on ${server}, or raise max_wal_senders.`],
   [
     /ECONNREFUSED|E(HOST|NET)UNREACH|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|no connection in time|Connection (refused|timed out)|No route to host|Network is unreachable|could not translate host name/,
-    'Check the address of that server, and the network and the firewall in front of it.',
+    `Check the address of ${server}, and the network and the firewall in front of it.`,
   ],
 ]
 
-/** Remedies for the errors that only a replication connection can meet. None of them advises a new copy, because a line of a log proves nothing. */
+/** Remedies for the errors that only a replication connection can meet. None of them advises reinitializing, because a line of a log proves nothing. */
 const STREAM_ERRORS: Remedies = [
   [
     /replication slot "[^"]*" is active for PID/,
@@ -89,7 +97,7 @@ const STREAM_ERRORS: Remedies = [
   ],
   [
     /has already been removed/,
-    'Wait for its agent, which looks for that WAL in the archive and compares the data. It then says here whether a new copy is needed.',
+    'Wait for its agent, which looks for that WAL in the archive and compares the data. It then says here whether it has to be reinitialized.',
   ],
   [
     /system identifier differs|highest timeline \d+ of the primary|forked off|is not a child|ahead of the WAL flush|not in this server's history/,
@@ -110,38 +118,29 @@ export function needsRestart(text: string): boolean {
   return /(could not (load library|access file)|incompatible library) "[^"]*libpqwalreceiver/.test(text)
 }
 
-/** Returns the remedy for the error of a connection to PostgreSQL that the text quotes, or `null` if that error is not a well-known one. */
-export function remedyForError(text: string): string | null {
-  return CONNECTION_ERRORS.find(([error]) => error.test(text))?.[1] ?? null
+function lookUp(remedies: Remedies, text: string): string | null {
+  return remedies.find(([error]) => error.test(text))?.[1] ?? null
 }
 
-/** Returns the remedy for the error that a problem quotes, or `null` if that error is not a well-known one. */
-export function knownRemedy(code: ProblemCode, text: string): string | null {
-  if (code === 'cannot_log_in') return remedyForError(text)
-  if (code === 'cannot_reach_leader') {
-    const known = STREAM_ERRORS.find(([error]) => error.test(text))?.[1] ?? remedyForError(text)
-    return known?.replace("role's present password", 'present replication password') ?? null
-  }
-  if (code !== 'cannot_start' && code !== 'cannot_copy') return null
-  const known = START_ERRORS.find(([error]) => error.test(text))?.[1] ?? remedyForError(text)
-  return known && `${known} The agent retries.`
+export function connectionRemedy(text: string, ends: Ends = {}): string | null {
+  return lookUp(connectionErrors(ends), text)
 }
 
-/**
- * Returns the remedy for a problem as plain text. It is the one in docs/problems.md, unless the problem quotes a well-known error.
- * @param text the member's description of the problem
- */
-export function remedyText(code: ProblemCode, text = ''): string {
-  const known = knownRemedy(code, text)
-  if (known) return known
-  // The general remedy is Markdown. Its links become paths in parentheses, and its backticks are dropped.
-  return PROBLEMS[code].remedy
-    .replaceAll(/\[([^\]]*)\]\((#[^)]*)\)/g, '$1 (docs/problems.md$2)')
-    .replaceAll(/\[([^\]]*)\]\(([^)]*)\)/g, '$1 (docs/$2)')
-    .replaceAll('`', '')
+export function startRemedy(text: string): Proposal | null {
+  const known = lookUp(START_ERRORS, text) ?? connectionRemedy(text)
+  return known === null ? null : propose('repair', `${known} The agent retries.`)
 }
 
-/** A host that is replaced by hand stays in the inventory and in the routers' lists. No agent knows who made its cluster. */
-export function byPlaybook(lostHost: string): string {
-  return `If the playbook made this cluster, replace a lost host in the inventory, and run cluster.yml with -e matriarch_remove=${lostHost}.`
+/** For an unknown error the remedy is only to read the log. */
+export function streamRemedy(text: string, around: Circumstances): Proposal {
+  if (needsRestart(text))
+    return propose(
+      'restart',
+      'PostgreSQL was updated while it ran, or its installation is damaged. Restart this standby.',
+      {
+        command: commandLine`matriarchctl restart ${around.scope} ${around.member ?? ''}`,
+      },
+    )
+  const known = lookUp(STREAM_ERRORS, text) ?? connectionRemedy(text, { password: 'present replication password' })
+  return known === null ? readLog(around) : propose('repair_network', known)
 }

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { remedyText } from './remedy.ts'
+import type { ProblemCode } from '../reports/member-problem.ts'
+import { describe, unknownCircumstances } from './table.ts'
+
+const remedyText = (code: ProblemCode, text = 'x'): string =>
+  describe({ code, text }, unknownCircumstances('s', 'n1')).todo
 
 test('each well-known error from the first start of PostgreSQL gets a specific remedy, such as the setting to change', () => {
   for (const [error, remedy] of [

@@ -1,0 +1,225 @@
+/* What a member reports about starting, stopping and querying its PostgreSQL. */
+
+import * as v from 'valibot'
+import { commandLine } from '../../text/command-line.ts'
+import { CANNOT_RUN } from '../causes.ts'
+import { type Circumstances, line, lines, type Proposal, reported, worded } from '../kind.ts'
+import { connectionRemedy, startRemedy } from '../known-errors.ts'
+import { awaitStandbys, logCommand, propose, readLog } from '../remedies.ts'
+
+const READ_ONLY = 'default_transaction_read_only'
+const FREEZE =
+  'Look for an old transaction, prepared transaction or replication slot that holds back VACUUM, then run VACUUM in the databases with the greatest age(datfrozenxid) or mxid_age(datminmxid)'
+
+/** Of the places that can set the parameter, only the dynamic configuration is known here. */
+function readOnlyRemedies({ scope, isOnKubernetes, isConfiguredReadOnly }: Circumstances): readonly Proposal[] {
+  if (!isConfiguredReadOnly)
+    return [
+      propose('inspect', 'Ask that server which file sets it.', {
+        command: `SELECT source, sourcefile FROM pg_settings WHERE name = '${READ_ONLY}'`,
+      }),
+      propose('repair', 'If that is postgresql.auto.conf, reset it there, and then run SELECT pg_reload_conf().', {
+        command: `ALTER SYSTEM RESET ${READ_ONLY}`,
+      }),
+    ]
+  if (isOnKubernetes)
+    return [
+      propose('edit_config', 'The dynamic configuration sets it. With the operator, turn it off in the manifest.'),
+    ]
+  const command = commandLine`matriarchctl edit-config ${scope} --pg ${READ_ONLY}=off`
+  return [propose('edit_config', 'The dynamic configuration sets it, so turn it off there.', { command })]
+}
+
+export const SERVER = {
+  manual_recovery: reported(
+    {},
+    {
+      meaning: 'The agent [leaves a recovery alone](by-hand.md#pause) that it did not start.',
+      remedy: 'Let the recovery finish before you resume the cluster.',
+      say: () => ({
+        headline: 'it is in a recovery that the agent did not start',
+        advice:
+          'The agent leaves it alone, and applies configuration changes afterwards. Let it finish before you resume the cluster',
+      }),
+    },
+  ),
+  recovery_target_ignored: reported(
+    { target: line },
+    {
+      meaning: 'The agent started restored data without your recovery target.',
+      remedy:
+        'Use [`matriarchctl restore` or `clone`](backups.md#pitr-of-the-whole-cluster), or [restore in a pause](by-hand.md#pitr-in-a-pause).',
+      say: ({ target }) => ({
+        headline: `its data were restored with ${target}, but the agent does not use that target, so the data are newer`,
+        advice: 'For a PITR, run matriarchctl restore --at, or matriarchctl clone --at',
+      }),
+    },
+  ),
+  cannot_log_in: reported(
+    { user: line, error: line, isRefused: v.boolean() },
+    {
+      meaning: 'The agent cannot log in to its PostgreSQL.',
+      remedy: 'Check `postgresql.authentication.superuser`, the certificates and `pg_hba.conf`.',
+      causes: { own: ['login_fails', 'connections_full', 'disk_full'] },
+      say: ({ user, error, isRefused }) => ({
+        headline: `the agent cannot log in to its own PostgreSQL as ${user}`,
+        detail: error,
+        ...(isRefused && { advice: 'See postgresql.authentication.superuser in its file, and pg_hba.conf' }),
+      }),
+      remedies({ text }, around) {
+        const known = connectionRemedy(text)
+        return [known === null ? readLog(around) : propose('repair', known)]
+      },
+    },
+  ),
+  cannot_query: reported(
+    { error: line },
+    {
+      meaning: "The agent's monitoring query fails.",
+      remedy: 'Correct what the error names, and check that `postgresql.authentication.superuser` is a superuser.',
+      say: ({ error }) => ({ headline: 'the agent cannot query its own PostgreSQL', detail: `ERROR: ${error}` }),
+    },
+  ),
+  cannot_start: worded({
+    meaning: 'PostgreSQL does not start, which alone proves no damage.',
+    remedy: 'Correct what the text or the PostgreSQL log names. The agent retries.',
+    reasons: ['half_rewound_immovable', 'cause_in_log'],
+    causes: { own: [...CANNOT_RUN, 'disk_stalled', 'processes_hang'] },
+    remedies({ text, reasons, advice, usual }, around) {
+      // Half-rewound data are of no use, so nothing is lost with them.
+      if (reasons.includes('half_rewound_immovable'))
+        return [
+          propose(
+            'reinit',
+            'pg_rewind did not finish, so these data cannot be started. Once another member leads, reinitialize it.',
+            {
+              command: commandLine`matriarchctl reinit ${around.scope} ${around.member ?? ''}`,
+            },
+          ),
+        ]
+      const known = reasons.includes('cause_in_log') ? null : (advice ?? startRemedy(text))
+      return [known ?? { ...usual, command: logCommand(around) }]
+    },
+  }),
+  foreign_data: worded({
+    meaning: 'The data have another system identifier, so the agent exits.',
+    remedy:
+      'This member may hold the real data. [Find out which cluster is the right one](raft.md#another-system-identifier) before you remove anything.',
+  }),
+  data_unusable: worded({
+    meaning: 'The data directory is unreadable or holds no database.',
+    remedy:
+      'Check the mount, the permissions, `postgresql.bin_dir` and the kernel log. [Reinitialize](#before-you-reinitialize) only if the data are damaged.',
+  }),
+  shutdown_waits: reported(
+    { awaited: line },
+    {
+      meaning: 'A shutdown is taking long.',
+      remedy: 'Repair what it waits for. Do not kill PostgreSQL, whose last WAL may not have reached a replica.',
+      // Every shutdown waits for a moment. That is published too, so that `why` can explain the delay.
+      reasons: ['brief'],
+      severity: (reasons) => (reasons.includes('brief') ? 'note' : 'error'),
+      say: ({ awaited }) => `the shutdown of PostgreSQL waits for ${awaited}`,
+      remedies: ({ reasons, usual }) => [
+        reasons.includes('brief') ? propose('wait', 'That is normal for some seconds.') : usual,
+      ],
+    },
+  ),
+  processes_hang: reported(
+    { pids: lines },
+    {
+      meaning: 'Killed PostgreSQL processes hang in I/O.',
+      remedy: 'Check the storage, or reboot the host.',
+      say: ({ pids }) => ({
+        headline: 'PostgreSQL was killed, but some of its processes hang in I/O (state D)',
+        advice: `They accept no writes. PostgreSQL is not started or rewound until they exit: check the storage, or reboot the host. PIDs: ${pids.join(', ')}`,
+      }),
+    },
+  ),
+  writes_refused: reported(
+    { limit: v.picklist(['wraparound', 'read-only']) },
+    {
+      meaning: 'Transaction ID wraparound or `default_transaction_read_only` stops writes.',
+      remedy: 'Follow the text. A failover does not cure wraparound: connect to the primary directly for the `VACUUM`.',
+      say: ({ limit }) =>
+        limit === 'wraparound'
+          ? { headline: 'PostgreSQL refuses writes to prevent transaction ID wraparound', advice: FREEZE }
+          : {
+              headline: `${READ_ONLY} is on for the whole server`,
+              advice: 'Turn it off where it is set, unless that is intended',
+            },
+      remedies: ({ facts, usual }, around) => (facts?.limit === 'read-only' ? readOnlyRemedies(around) : [usual]),
+      // The setting may be intended, so a script must not turn it off.
+      command: () => null,
+    },
+  ),
+  wraparound_near: reported(
+    {},
+    {
+      severity: 'warning',
+      meaning: 'A database is 1.5 billion transaction IDs old.',
+      remedy: 'Remove what holds back `VACUUM`, and vacuum the oldest databases.',
+      say: () => ({
+        headline:
+          'a database is over 1.5 billion transaction IDs or multixact IDs old, and PostgreSQL refuses writes at 2.1 billion',
+        advice: FREEZE,
+      }),
+    },
+  ),
+  checksum_failures: reported(
+    {},
+    {
+      meaning: 'PostgreSQL has read damaged pages.',
+      remedy: 'Reinitialize no member from this one. After the repair, `pg_stat_reset()` clears the count.',
+      say: () => ({
+        headline: 'PostgreSQL has read pages with a wrong checksum here, and its log names the files',
+        advice: 'Another member may have the only intact copy of them: do not reinitialize one from this member',
+      }),
+    },
+  ),
+  backend_crashed: worded({
+    severity: 'note',
+    meaning: 'A PostgreSQL process crashed in the last 4 minutes.',
+    remedy: 'The PostgreSQL log names its query. Signal 9 usually means the OOM killer.',
+    remedies: (_, around) => [readLog(around)],
+  }),
+  way_back: reported(
+    { major: line },
+    {
+      meaning: 'The stopped member keeps the old data for a rollback.',
+      remedy: 'Test the new version. Then `matriarchctl upgrade finish` ends the [upgrade](upgrade.md) for good.',
+      say: ({ major }) => ({
+        headline: `it keeps the data of PostgreSQL ${major} as the way back, and cannot take over`,
+        advice: 'When you have tested the new version: matriarchctl upgrade finish',
+      }),
+      overrulesAdvice: () => true,
+      remedies: (_, around) => [
+        ...[awaitStandbys(around) ?? []].flat(),
+        propose('repair', 'When you have tested the new version, finish the upgrade.', {
+          command: commandLine`matriarchctl upgrade finish ${around.scope}`,
+          loses: { what: 'the rollback to the old version', bytes: 0, bound: 'at_most' },
+        }),
+      ],
+    },
+  ),
+  upgrade_stuck: reported(
+    { error: line },
+    {
+      meaning: 'An in-place upgrade keeps failing.',
+      remedy: 'Correct that, and the agent retries. Delete neither data directory during the [upgrade](upgrade.md).',
+      say: ({ error }) => ({ headline: 'the in-place upgrade is blocked', detail: error }),
+    },
+  ),
+  upgrade_unfollowed: worded({
+    meaning: "An [upgrade's](upgrade.md) other cluster does not replicate, and retains WAL here.",
+    remedy: 'Start or repair the other cluster, and watch the free disk space.',
+  }),
+  router_fails: worded({
+    meaning: 'Clients may be unable to connect.',
+    remedy: 'Check the service and the log of the [router](routing.md) and of its PgBouncer.',
+  }),
+  citus_nodes: worded({
+    meaning: 'The coordinator cannot update its nodes.',
+    remedy: "Check that the coordinator can log in to that [group's](citus.md) primary.",
+  }),
+}
