@@ -54,11 +54,12 @@ export async function returnReplica({ stage, primary, measure }: Turn): Promise<
   })
 }
 
-/** The standbys have the WAL, but replay it only once the lost primary's leader lock is gone. So no time for detection is counted. */
+/** The standbys have the WAL, but replay it only once the killed primary's leader lock is deleted. So no time for detection is counted. */
 export function failOverWithBacklog({ stage, primary, measure }: Turn): Promise<void> {
   const { bench, cluster } = stage
   const onStandbys = (sql: string): Promise<unknown> =>
     Promise.allSettled(stage.standbysOf(primary).map((one) => one.sql(sql)))
+  const lock = cluster.key('leader')
   let [rows, failoverMs] = [0, Number.NaN]
   return measure('agent', async () => {
     const figures = await probe(bench, {
@@ -69,13 +70,12 @@ export function failOverWithBacklog({ stage, primary, measure }: Turn): Promise<
         await stage.archived(old)
         await flushDisk()
       },
-      act: async (old, { repair, clients }) => {
-        repair(await bench.silence(old))
-        await until(
-          'the leader lock is gone',
-          HEAL_MS,
-          async () => (await cluster.store.get(cluster.key('leader'))) !== old.name,
-        )
+      act: async (old, { clients }) => {
+        await old.killHost()
+        await until('the leader lock is gone', HEAL_MS, async () => {
+          if ((await cluster.store.get(lock)) === old.name) await cluster.store.delete(lock)
+          return true
+        })
         const since = performance.now()
         await onStandbys('SELECT pg_wal_replay_resume()')
         const first = await until('commits resume', HEAL_MS, () =>

@@ -1,15 +1,18 @@
 // What an agent costs a server that has many databases and connections.
-import { processTree, resourceUse } from '../../test/harness/processes.ts'
+import type { Member } from '../../test/harness/member.ts'
+import { cpuMsWithChildren, processTitle, processTree } from '../../test/harness/processes.ts'
 import { Session } from '../../test/harness/sql.ts'
 import { sleep } from '../../test/harness/wait.ts'
 import { HEAL_MS } from '../bench.ts'
+import { median } from '../rows.ts'
 import { expect, psql } from './programs.ts'
 import type { StagePlan } from './stage.ts'
 import type { Turn } from './task.ts'
 
 export const CROWD = { databases: 100, connections: 500 }
-const CYCLES = 15
-const REQUESTS = 100
+const WINDOWS = 7
+/** In each window. */
+const CYCLES = 2
 
 export const CROWDED: Omit<StagePlan, 'agent'> = {
   members: 2,
@@ -18,7 +21,7 @@ export const CROWDED: Omit<StagePlan, 'agent'> = {
   parameters: { max_connections: CROWD.connections + 100, autovacuum: 'off', fsync: 'off', shared_buffers: '128MB' },
 }
 
-/** The CPU time is that of the agent and the whole server, which does nothing else. */
+/** The CPU time is that of the agent, its sessions and the postmaster. */
 export async function monitor({ stage, primary, measure }: Turn): Promise<void> {
   const databases = Array.from({ length: CROWD.databases }, (_, i) => `tenant${i}`)
   await psql(
@@ -28,36 +31,37 @@ export async function monitor({ stage, primary, measure }: Turn): Promise<void> 
     'CHECKPOINT',
   )
   const sessions: Session[] = []
-  const cpuMs = (): number => {
-    const pids = new Set(
-      [primary.agentPid, primary.postmasterPid()].flatMap((pid) => (pid === null ? [] : processTree(pid))),
-    )
-    return [...pids].map(resourceUse).reduce((sum, use) => sum + use.cpuMs + use.reapedCpuMs, 0)
-  }
-  const during = async (
-    work: () => Promise<unknown>,
-  ): Promise<{ readonly usedMs: number; readonly seconds: number }> => {
-    const [before, startedAt] = [cpuMs(), performance.now()]
-    await work()
-    const seconds = (performance.now() - startedAt) / 1000
-    return { usedMs: cpuMs() - before, seconds }
-  }
   try {
     for (let i = 0; i < CROWD.connections; i++)
       sessions.push(await Session.open({ ...primary.server, database: databases[i % databases.length] ?? '' }, HEAL_MS))
     await stage.settle()
     await measure('agent', async () => {
-      const cycleCpuMs = (await during(() => sleep(CYCLES * 1000))).usedMs / CYCLES
-      const cpuMsOf = async (path: string): Promise<number> => {
-        const { usedMs, seconds } = await during(async () => {
-          for (let i = 0; i < REQUESTS; i++)
-            expect(`the status of ${path}`, String((await primary.rest('GET', path))?.status), '200')
-        })
-        return (usedMs - seconds * cycleCpuMs) / REQUESTS
+      const idleMs = await cpuMsOfWindow(primary, null)
+      const cpuMsOf = async (path: string): Promise<number> => (await cpuMsOfWindow(primary, path)) - idleMs
+      return {
+        cycleCpuMs: idleMs / CYCLES,
+        metricsCpuMs: await cpuMsOf('/metrics'),
+        clusterCpuMs: await cpuMsOf('/cluster'),
       }
-      return { cycleCpuMs, metricsCpuMs: await cpuMsOf('/metrics'), clusterCpuMs: await cpuMsOf('/cluster') }
     })
   } finally {
     for (const session of sessions) session.destroy()
   }
+}
+
+/** A window has one request, so that no answer comes from a cache. The median leaves out the rare tasks of an agent. */
+async function cpuMsOfWindow(primary: Member, path: string | null): Promise<number> {
+  const roots = [primary.agentPid, primary.postmasterPid()].filter((pid) => pid !== null)
+  const pids = [...new Set(roots.flatMap(processTree))].filter(
+    (pid) => !/^postgres: .*(tenant|writer)/.test(processTitle(pid)),
+  )
+  const total = (): number => pids.reduce((sum, pid) => sum + cpuMsWithChildren(pid), 0)
+  const windows: number[] = []
+  for (let i = 0; i < WINDOWS; i++) {
+    const before = total()
+    const [answer] = await Promise.all([path === null ? null : primary.rest('GET', path), sleep(CYCLES * 1000)])
+    if (path !== null) expect(`the status of ${path}`, String(answer?.status), '200')
+    windows.push(total() - before)
+  }
+  return median(windows)
 }

@@ -175,7 +175,7 @@ ${sizes.map((size) => sizeSection(all, size)).join('\n\n')}
 
 ## Many databases and connections
 
-A primary with ${CROWD.databases} databases and ${CROWD.connections} idle connections, on etcd, with a \`loop_wait\` of 1 s. The time is that of the agent and PostgreSQL together.
+A primary with ${CROWD.databases} databases and ${CROWD.connections} idle connections, on etcd, with a \`loop_wait\` of 1 s. The time is that of the agent and its sessions together. Requests come two seconds apart.
 
 ${cpuTable(all)}
 
@@ -189,7 +189,7 @@ A cell has the median, and in brackets the worst and the number of runs. A run f
 |---|---|
 | Switchover, lost host | The longest time without a commit, as in [the failover benchmark](failover.md). Backups are those of \`backups --setup\`, without restore tests. Patroni archives and fetches with pgBackRest by hand, as below. All later tasks but the upgrades have backups. |
 | A replica's return | From the start of its agent until it streams and has replayed ${backlogMb({ sizeMb: sizes[0] ?? 0 })} MB of WAL, which the primary still has. |
-| Failover with a backlog, rejoin | The standbys have not replayed that much WAL. From the end of the leader lock until the first commit; from the start of the former primary's agent until it streams. |
+| Failover with a backlog, rejoin | The standbys have not replayed that much WAL. The primary is killed. From the deletion of its leader lock until the first commit; from the start of the former primary's agent until it streams. |
 | Archiving | That much WAL. By hand, pgBackRest works asynchronously with ${PROCESSES} processes, zstd and bundles, also in backups and restores. |
 | Getting back one table | \`dropped-tables\` until it shows the commit, \`clone --database\` and \`dump-missing\`, for a table with a tenth of one database. Applying the script is not counted. By hand: a restore of everything to a known LSN. |
 | \`clone\`, \`restore\` | The command, with WAL of ${CHANGED_SHARE * 100} % of the size to replay. \`restore\` includes the return of both replicas, while by hand only one server is restored. |

@@ -185,8 +185,6 @@ function workingDirectory(pid: number): string | null {
 
 export interface ResourceUse {
   readonly cpuMs: number
-  /** Of its children that have ended. */
-  readonly reapedCpuMs: number
   readonly pssKb: number
   readonly rssKb: number
   readonly anonymousKb: number
@@ -202,14 +200,26 @@ export function resourceUse(pid: number): ResourceUse {
     const ticks = Number(fields[11]) + Number(fields[12])
     return {
       cpuMs: ticks * TICK_MS,
-      reapedCpuMs: (Number(fields[13]) + Number(fields[14])) * TICK_MS,
       pssKb: kb('Pss'),
       rssKb: kb('Rss'),
       anonymousKb: kb('Anonymous'),
       privateKb: kb('Private_Clean') + kb('Private_Dirty'),
     }
   } catch {
-    return { cpuMs: 0, reapedCpuMs: 0, pssKb: 0, rssKb: 0, anonymousKb: 0, privateKb: 0 }
+    return { cpuMs: 0, pssKb: 0, rssKb: 0, anonymousKb: 0, privateKb: 0 }
+  }
+}
+
+/** The CPU time of a process's threads, which is finer than a tick, and of its children that have ended; 0 for one that has ended. */
+export function cpuMsWithChildren(pid: number): number {
+  try {
+    const fields = statFields(`/proc/${pid}/stat`)
+    const nanoseconds = (id: string): number =>
+      Number.parseInt(readFileSync(`/proc/${pid}/task/${id}/schedstat`, 'utf8'), 10)
+    const ownMs = readdirSync(`/proc/${pid}/task`).reduce((sum, id) => sum + nanoseconds(id) / 1e6, 0)
+    return ownMs + (Number(fields[13]) + Number(fields[14])) * TICK_MS
+  } catch {
+    return 0
   }
 }
 
