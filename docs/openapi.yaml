@@ -3971,6 +3971,13 @@ components:
                   for_ms: {type: integer, minimum: 0}
                   confirmed: {type: boolean, description: 'A second check has confirmed the stall, or this cause needs none'}
                   detail: {type: string}
+                  is_process_halted: {type: boolean}
+                  blocker:
+                    type: object
+                    required: [pid, is_active]
+                    properties:
+                      pid: {type: integer}
+                      is_active: {type: boolean}
             failover:
               type: object
               description: Present on a primary whose stall leads to a failover

@@ -105,6 +105,11 @@ export interface MemberStatus {
       /** A second check has confirmed the stall, or this cause needs none */
       readonly confirmed: boolean
       readonly detail: string
+      readonly is_process_halted?: boolean
+      readonly blocker?: {
+        readonly pid: number
+        readonly is_active: boolean
+      }
     }>
     /** Present on a primary whose stall leads to a failover */
     readonly failover?: {

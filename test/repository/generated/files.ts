@@ -44,7 +44,7 @@ export const GENERATED_FILES: readonly GeneratedFile[] = [
   },
   page('docs/development/rules.md', rulesReference),
   page('docs/development/situations.md', situationsReference),
-  page('docs/waits.md', waitsReference),
+  page('docs/development/waits.md', waitsReference),
   page('docs/cli.md', cliReference),
   page('docs/rest-api.md', restReference),
   page('docs/metrics.md', metricsReference),
