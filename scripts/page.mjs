@@ -28,7 +28,10 @@ export async function buildPage(root, { entry, styles }) {
     platform: 'browser',
     cwd: root,
     // Otherwise the page gets the tables of every module that one of its imports imports, such as all settings and problems.
-    treeshake: { moduleSideEffects: (id) => id.startsWith(folder) || id.includes('/node_modules/') },
+    treeshake: {
+      moduleSideEffects: (id) => id.startsWith(folder) || id.includes('/node_modules/'),
+      propertyReadSideEffects: false,
+    },
     tsconfig: join(folder, 'tsconfig.json'),
   })
   const { output } = await bundle.generate({ format: 'iife', minify: true, codeSplitting: false })

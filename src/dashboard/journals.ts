@@ -1,9 +1,8 @@
-import { parseJson } from '../cluster/text/json.ts'
-import * as s from '../cluster/text/schema.ts'
+import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
 import { type MemberJournal, mergedEvents } from '../diagnostics/incidents/events.ts'
 import { laneOf } from '../diagnostics/incidents/lanes.ts'
 import { findIncidents } from '../diagnostics/incidents/stories.ts'
-import { JournalPage } from '../ports/journal-records.ts'
+import { parseRecord } from '../ports/journal-records.ts'
 import { ask } from './ask.ts'
 import { currentModel, updateModel } from './model.ts'
 
@@ -51,10 +50,11 @@ async function journalOf(member: string, sinceMs: number): Promise<MemberJournal
     const before = records[0] ? `&before=${records[0].number}` : ''
     const path = `dashboard/journal?member=${encodeURIComponent(member)}&limit=1000&since=${sinceMs}${before}`
     const answer = await ask(path, { limitMs: LIMIT_MS })
-    const page = answer?.status === 200 ? s.read(JournalPage, parseJson(answer.text)) : null
-    if (!page) break
-    records = [...page.records, ...records]
-    if (!page.earlier || page.records.length === 0) break
+    const document = answer?.status === 200 ? parseJson(answer.text) : undefined
+    if (!isObject(document) || !Array.isArray(document['records'])) break
+    const earlier = (document['records'] as readonly Json[]).flatMap((one) => parseRecord(one) ?? [])
+    records = [...earlier, ...records]
+    if (document['earlier'] !== true || earlier.length === 0) break
   }
   return { member, records }
 }
