@@ -5,12 +5,14 @@ import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { publishedTags } from '../../cluster/keys/tags.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
 import { problemsJson } from '../../cluster/reports/member-problem.ts'
+import { StatusDocument } from '../../cluster/reports/member-status.ts'
 import { printPartnerRecord } from '../../cluster/reports/partner-record.ts'
-import { PROGRESSING, progressJson } from '../../cluster/reports/progress.ts'
-import { printVote, voteOf } from '../../cluster/reports/vote.ts'
+import { type Vote, voteOf } from '../../cluster/reports/vote.ts'
 import { isSyncBarred, syncMode } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { parseTimestamp, printTimestamp } from '../../cluster/text/timestamp.ts'
+import { type Lsn } from '../../cluster/wal/lsn.ts'
 import type { MemberStatus } from '../../ports/control.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
 
@@ -72,37 +74,39 @@ function standbyKind({ name, settings, view }: MemberStatus): MemberSnapshot['st
   return mode === 'quorum' ? 'quorum_standby' : 'sync_standby'
 }
 
-/** Builds the document of `GET /patroni` and of health checks, with the keys and their order as in spec rest-api.md 5. */
+/** Builds the document of `GET /patroni` and of health checks. */
 export function statusDocument(snapshot: MemberSnapshot): JsonObject {
-  const { status, observation } = snapshot
-  const tags = publishedTags(status.effectiveTags)
-  return {
-    state: snapshot.state,
-    ...(observation ? serverPart(snapshot, observation) : { role: snapshot.role }),
-    ...flag('pause', status.settings.paused),
-    ...flag('cluster_unlocked', !status.view || lockOwner(status.view) === null),
-    ...flag('failsafe_mode_is_active', status.failsafeActive),
+  const { status, state, role, observation } = snapshot
+  const { progress, scheduledRestart, partnerRecord, cloneProgress: copy, logQueue } = status
+  return s.print(StatusDocument, {
+    state,
+    role,
+    ...(observation && serverPart(snapshot, observation)),
+    pause: status.settings.paused,
+    cluster_unlocked: !status.view || lockOwner(status.view) === null,
+    failsafe_mode_is_active: status.failsafeActive,
     dcs_last_seen: status.dcsLastSeen,
-    ...(Object.keys(tags).length > 0 ? { tags } : {}),
-    ...(status.systemIdentifier === null ? {} : { database_system_identifier: status.systemIdentifier }),
-    ...(isRestartPending(status)
-      ? { pending_restart: true, pending_restart_reason: { ...status.pendingRestart } }
-      : {}),
+    tags: publishedTags(status.effectiveTags),
+    database_system_identifier: status.systemIdentifier ?? undefined,
+    pending_restart: isRestartPending(status),
+    pending_restart_reason: { ...status.pendingRestart },
     ...problemsJson(status.problems ?? [], { withFacts: true }),
-    ...(status.ignoredSettings ? { ignored_settings: status.ignoredSettings } : {}),
-    ...progressJson(status.progress ?? PROGRESSING),
-    ...(status.silences ? { heartbeat_silences: status.silences } : {}),
+    ignored_settings: status.ignoredSettings ?? undefined,
+    progress: progress?.stalls.length ? progress : undefined,
+    heartbeat_silences: status.silences ?? undefined,
     patroni: { version: status.version, scope: status.scope, name: status.name },
-    ...(status.site === undefined ? {} : { site: status.site }),
-    ...(status.scheduledRestart ? { scheduled_restart: withoutStartTime(status.scheduledRestart) } : {}),
-    ...flag('watchdog_failed', status.watchdogFailed),
-    ...flag('lacks_standby', observation !== null && lacksStandby(status, observation)),
-    ...(observation ? votePart(status, observation) : walOnDiskPart(status)),
-    ...(!observation && status.heardTimeline ? { heard_timeline: status.heardTimeline } : {}),
-    ...(status.partnerRecord ? { partner_record: printPartnerRecord(status.partnerRecord) } : {}),
-    ...clonePart(status),
-    ...logPart(status),
-  }
+    site: status.site,
+    scheduled_restart: scheduledRestart ? withoutStartTime(scheduledRestart) : undefined,
+    watchdog_failed: status.watchdogFailed,
+    lacks_standby: observation !== null && lacksStandby(status, observation),
+    ...(observation
+      ? { vote: ownVote(status, observation) }
+      : { wal_on_disk: walOnDiskOf(status), heard_timeline: status.heardTimeline }),
+    partner_record: partnerRecord ? printPartnerRecord(partnerRecord) : undefined,
+    clone: copy ? { done_bytes: copy.doneBytes, total_bytes: copy.totalBytes ?? undefined } : undefined,
+    // A queue of one or two records is normal, and is not reported.
+    ...(logQueue && logQueue.size > 2 && { logger_queue_size: logQueue.size, logger_records_lost: logQueue.lost }),
+  })
 }
 
 /** Whether commits on this leader wait, or will after its promotion, until another standby streams from it. */
@@ -120,36 +124,27 @@ function lacksStandby({ name, view, settings }: MemberStatus, seen: Observation)
 }
 
 /** A standby's `vote` gives a candidate in an election what it needs to compare itself with this member, above all where this member's WAL ends. */
-function votePart(
+function ownVote(
   { view, walProof = null, isIncomplete, heardTimeline, promotionFailed, seesPrimary }: MemberStatus,
   seen: Observation,
-): JsonObject {
-  if (!seen.inRecovery || isIncomplete === undefined) return {}
-  return {
-    vote: printVote(voteOf(seen, { view, proof: walProof, isIncomplete, heardTimeline, promotionFailed, seesPrimary })),
-  }
+): Vote | undefined {
+  if (!seen.inRecovery || isIncomplete === undefined) return undefined
+  return voteOf(seen, { view, proof: walProof, isIncomplete, heardTimeline, promotionFailed, seesPrimary })
 }
 
 /**
  * A member whose server is stopped reports how far its WAL on disk goes, so that a member with less WAL does not take over just before this server is
  * up. The field is `null` while that WAL is unread, and absent if no start is pending.
  */
-function walOnDiskPart({ walOnDisk }: MemberStatus): JsonObject {
-  if (!walOnDisk) return {}
-  if (walOnDisk === 'unread') return { wal_on_disk: null }
-  const { lsn: location, timeline, isMeasuring } = walOnDisk
-  return { wal_on_disk: { location, timeline, ...(isMeasuring ? { measuring: true } : {}) } }
-}
-
-function clonePart({ cloneProgress }: MemberStatus): JsonObject {
-  if (!cloneProgress) return {}
-  const { doneBytes, totalBytes } = cloneProgress
-  return { clone: { done_bytes: doneBytes, ...(totalBytes === null ? {} : { total_bytes: totalBytes }) } }
+function walOnDiskOf({ walOnDisk }: MemberStatus): StatusDocument['wal_on_disk'] {
+  if (!walOnDisk) return undefined
+  if (walOnDisk === 'unread') return null
+  return { location: walOnDisk.lsn, timeline: walOnDisk.timeline, measuring: walOnDisk.isMeasuring === true }
 }
 
 /** The fields that only a server that has answered can give: its start time, WAL positions, timeline and WAL senders. */
-function serverPart(snapshot: MemberSnapshot, observation: Observation): JsonObject {
-  const { status, role, standby, replicationState } = snapshot
+function serverPart(snapshot: MemberSnapshot, observation: Observation): Partial<StatusDocument> {
+  const { status, standby, replicationState } = snapshot
   const senders = observation.walSenders.map((sender) => ({
     usename: sender.userName,
     application_name: sender.applicationName,
@@ -160,7 +155,6 @@ function serverPart(snapshot: MemberSnapshot, observation: Observation): JsonObj
   }))
   return {
     postmaster_start_time: sqlTimestamp(observation.postmasterStartTime),
-    role,
     server_version: status.serverVersion,
     xlog: observation.inRecovery
       ? {
@@ -170,15 +164,16 @@ function serverPart(snapshot: MemberSnapshot, observation: Observation): JsonObj
           paused: observation.replayPaused,
         }
       : { location: observation.primaryLsn },
-    ...(standby ? { [standby]: true } : {}),
+    sync_standby: standby === 'sync_standby',
+    quorum_standby: standby === 'quorum_standby',
     timeline: observation.inRecovery ? status.localTimeline : observation.timeline,
-    ...(replicationState ? { replication_state: replicationState } : {}),
-    ...(senders.length > 0 ? { replication: senders } : {}),
+    replication_state: replicationState ?? undefined,
+    replication: senders,
   }
 }
 
 /** A standby that has never streamed reports its replayed position as received. */
-export function receivedLocation({ receivedLsn, replayedLsn }: Observation): number {
+export function receivedLocation({ receivedLsn, replayedLsn }: Observation): Lsn {
   return receivedLsn || replayedLsn
 }
 
@@ -192,18 +187,8 @@ export function isRestartPending({ pendingRestart }: MemberStatus): boolean {
   return Object.keys(pendingRestart).length > 0
 }
 
-function flag(name: string, on: boolean): JsonObject {
-  return on ? { [name]: true } : {}
-}
-
 function withoutStartTime(scheduled: JsonObject): JsonObject {
   return Object.fromEntries(Object.entries(scheduled).filter(([key]) => key !== 'postmaster_start_time'))
-}
-
-/** A queue of one or two records is normal, and is not reported. */
-function logPart({ logQueue }: MemberStatus): JsonObject {
-  if (!logQueue || logQueue.size <= 2) return {}
-  return { logger_queue_size: logQueue.size, ...(logQueue.lost > 0 ? { logger_records_lost: logQueue.lost } : {}) }
 }
 
 /** Prints `YYYY-MM-DD HH:MM:SS[.ffffff]+HH:MM`. Any other output of PostgreSQL, such as `infinity`, stays as it is. */

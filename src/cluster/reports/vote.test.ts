@@ -3,10 +3,11 @@ import { test } from 'node:test'
 import { version } from '../keys/stored.ts'
 import { viewFromKeys } from '../keys/view.ts'
 import { printJson } from '../text/json.ts'
+import * as s from '../text/schema.ts'
 import { lsn, ZERO_LSN } from '../wal/lsn.ts'
 import { timeline } from '../wal/timeline.ts'
 import { runOf, walEnd } from '../wal/wal-end.ts'
-import { parseVote, printVote, voteOf } from './vote.ts'
+import { parseVote, Vote, voteOf } from './vote.ts'
 
 const RESTARTED = {
   receivedLsn: ZERO_LSN,
@@ -69,7 +70,7 @@ test('a standby that still points at the old primary does not claim to follow th
 
 test('a vote is read back as it was printed, and a malformed position is unknown', () => {
   const vote = voteOf(RESTARTED, VOTER)
-  assert.deepEqual(parseVote(printVote(vote)), vote)
+  assert.deepEqual(parseVote(s.print(Vote, vote)), vote)
   assert.equal(parseVote({ wal_end: -1 })?.walEnd, null)
   assert.equal(parseVote(undefined), null)
 })
@@ -77,11 +78,12 @@ test('a vote is read back as it was printed, and a malformed position is unknown
 test('a vote includes the replayed position with its timeline, but not after the server has restarted', () => {
   const replayed = { lsn: lsn(800), timeline: timeline(1) }
   const voter = { ...VOTER, proof: { ...VOTER.proof, replayed } }
-  assert.deepEqual(parseVote(printVote(voteOf(RESTARTED, voter)))?.replayed, replayed)
+  assert.deepEqual(parseVote(s.print(Vote, voteOf(RESTARTED, voter)))?.replayed, replayed)
   assert.equal(voteOf({ ...RESTARTED, postmasterStartTime: 'later' }, voter).replayed, undefined)
 })
 
 test("a vote carries a timeline that the standby's agent knows of but the DCS lacks, as after a restore of the DCS, and otherwise omits that field", () => {
-  const heard = (voter: Parameters<typeof voteOf>[1]) => parseVote(printVote(voteOf(RESTARTED, voter)))?.heardTimeline
+  const heard = (voter: Parameters<typeof voteOf>[1]) =>
+    parseVote(s.print(Vote, voteOf(RESTARTED, voter)))?.heardTimeline
   assert.deepEqual([heard({ ...VOTER, heardTimeline: timeline(3) }), heard(VOTER)], [3, undefined])
 })

@@ -105,7 +105,5 @@ function followedLeader({ walReceiver, configuredSender }: Standby, view: Cluste
   return isSafeUpstream(configuredSender) && isSafeUpstream(walReceiver?.sender) ? leader : null
 }
 
-export const printVote = s.printer(Vote)
-
 /** Reads `null` for Patroni, which sends none. */
 export const parseVote = s.reader(Vote)

@@ -258,8 +258,9 @@ function printed(schema: Layout, value: unknown): Json {
   if (item) return (value as readonly unknown[]).map((one) => printed(item, one))
   if (!entries) return value as Json
   const document: Record<string, Json> = {}
-  for (const [key, field] of Object.entries(entries)) {
+  for (const key in entries) {
     const part = (value as JsonObject)[names?.get(key) ?? key]
+    const field = entries[key] as Layout
     if (part !== undefined && (!field.isSparse || isTruthy(part))) document[key] = printed(field, part)
   }
   return document
