@@ -1,33 +1,42 @@
 // The documents that `kubectl matriarch ui` sends to its web page, and the functions with which the page parses them.
 
+import * as v from 'valibot'
 import type { Json } from '../../cluster/text/json.ts'
-import { Fields } from '../status/reading/fields.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { readMember } from '../status/reading/read-state.ts'
-import type { MemberState } from '../status/state.ts'
+
+const text = s.line(1000, s.nonEmptyText)
+const words = s.or(text, '')
 
 /** A cluster of the operator, as `kubectl matriarch ui` lists it. */
-export interface ManagedCluster {
-  readonly name: string
-  /** The resource's `PostgresClusterStatus`. */
-  readonly status: string
-  readonly tone: 'good' | 'bad' | 'unsure'
-  readonly reason: string
-  /** `PostgreSQL 17, 2 of 3 instances ready, 10Gi` */
-  readonly summary: string
-  /** Each pooler has a Service of the same name. */
-  readonly poolers: readonly { readonly name: string }[]
-  /** The steps from a new manifest to a running cluster. */
-  readonly steps: readonly { readonly text: string; readonly isDone: boolean }[]
-  readonly members: readonly MemberState[]
-}
+export type ManagedCluster = s.Output<typeof ManagedCluster>
+export const ManagedCluster = s.lazy(() =>
+  s.object({
+    name: words,
+    /** The resource's `PostgresClusterStatus`. */
+    status: words,
+    tone: s.or(v.picklist(['good', 'bad', 'unsure']), 'unsure'),
+    reason: words,
+    /** `PostgreSQL 17, 2 of 3 instances ready, 10Gi` */
+    summary: words,
+    /** Each pooler has a Service of the same name. */
+    poolers: s.listOf(s.object({ name: words })),
+    /** The steps from a new manifest to a running cluster. */
+    steps: s.listOf(s.object({ text: words, isDone: s.flag })),
+    members: s.listOf(s.parsed(s.json, readMember)),
+  }),
+)
 
-export interface Overview {
-  readonly context: string | null
-  readonly namespace: string | null
-  readonly clusters: readonly ManagedCluster[]
-  /** Why the overview lacks the pods. */
-  readonly warning: string | null
-}
+export type Overview = s.Output<typeof Overview>
+export const Overview = s.lazy(() =>
+  s.object({
+    context: s.orNull(text),
+    namespace: s.orNull(text),
+    clusters: s.listOf(ManagedCluster),
+    /** Why the overview lacks the pods. */
+    warning: s.orNull(text),
+  }),
+)
 
 /** The major versions in the operator's image. */
 export interface ImageVersions {
@@ -38,24 +47,10 @@ export interface ImageVersions {
 }
 
 export function readImageVersions(document: Json | undefined): ImageVersions {
-  const all = new Fields(document)
-  return { versions: all.text('versions')?.match(/\d+/g) ?? [], reason: all.text('reason') ?? '' }
+  const { versions, reason } = s.readFields(s.object({ versions: words, reason: words }), document)
+  return { versions: versions.match(/\d+/g) ?? [], reason }
 }
 
 export function readKubernetesOverview(document: Json | undefined): Overview {
-  const all = new Fields(document)
-  const clusters = all.list(
-    'clusters',
-    (one): ManagedCluster => ({
-      name: one.text('name') ?? '',
-      status: one.text('status') ?? '',
-      tone: (['good', 'bad'] as const).find((tone) => tone === one.text('tone')) ?? 'unsure',
-      reason: one.text('reason') ?? '',
-      summary: one.text('summary') ?? '',
-      poolers: one.list('poolers', (pooler) => ({ name: pooler.text('name') ?? '' })),
-      steps: one.list('steps', (step) => ({ text: step.text('text') ?? '', isDone: step.flag('isDone') })),
-      members: one.list('members', ({ whole }) => readMember(whole)),
-    }),
-  )
-  return { context: all.text('context'), namespace: all.text('namespace'), clusters, warning: all.text('warning') }
+  return s.readFields(Overview, document)
 }
