@@ -4242,8 +4242,8 @@ components:
         unreadable: {type: array, description: Errors of the files in /proc whose figures are missing, items: {type: string}}
     ClusterState:
       type: object
-      description: 'Positions and sizes are in bytes, and times in milliseconds. `at` counts from 1970'
-      required: [at, teller, scope, verdict, problems, members, storeHeardMsAgo, settings]
+      description: Positions and sizes are in bytes, and times in milliseconds. `at` counts from 1970
+      required: [at, teller, scope, verdict, problems, ifLeaderIsLost, forecasts, members, witnesses, lockOwner, storeHeardMsAgo, settings, recoveryWindow, backups, routers]
       properties:
         at: {type: number}
         teller: {type: string, description: The member whose view this is}
@@ -4252,16 +4252,14 @@ components:
           type: object
           required: [code, sentence]
           properties:
-            code:
-              type: string
-              enum: [writable, writable-without-store, follows, commits-wait, not-writable, no-primary, two-primaries, not-known]
+            code: {type: string, enum: [writable, writable-without-store, follows, commits-wait, not-writable, no-primary, two-primaries, not-known]}
             sentence: {type: string}
         problems:
           type: array
           description: All problems and notices, worst first
           items:
             type: object
-            required: [severity, text, todo]
+            required: [code, reason, severity, member, text, todo, command, ways]
             properties:
               code: {type: string}
               reason: {type: string, description: 'A stable code for the conclusion, or else the same as `code`. More may be added'}
@@ -4301,7 +4299,7 @@ components:
                 description: Summaries of the items that this one causes
                 items:
                   type: object
-                  required: [code, severity, text, todo]
+                  required: [code, reason, severity, member, text, todo, command, ways]
                   properties:
                     code: {type: string}
                     reason: {type: string}
@@ -4309,8 +4307,8 @@ components:
                     member: {type: [string, 'null']}
                     text: {type: string}
                     todo: {type: string}
-                    ways: {type: array, items: {type: object}, description: 'As above; empty unless a way ends the outage while the cause lasts'}
                     command: {type: [string, 'null']}
+                    ways: {type: array, description: As above; empty unless a way ends the outage while the cause lasts, items: {type: object}}
         ifLeaderIsLost: {type: [string, 'null']}
         fastFailover: {type: string, description: 'While fast failover is armed: its timeout, its voters and the heartbeat statistics, for people'}
         forecasts:
@@ -4318,10 +4316,10 @@ components:
           description: What the loss of each member and witness would mean now
           items:
             type: object
-            required: [host, leaders, writes]
+            required: [host, leaders, writes, because, provided, lostBytes]
             properties:
               host: {type: string, description: A member's name or a witness's Raft address}
-              leaders: {type: array, items: {type: string}, description: The members of which one would become the leader}
+              leaders: {type: array, description: The members of which one would become the leader, items: {type: string}}
               writes: {type: string, enum: [continue, stop, unknown]}
               because: {type: [string, 'null'], description: Why writes would stop or why that is unknown}
               provided: {type: [string, 'null'], description: A condition for continued writes that the agent cannot check}
@@ -4334,7 +4332,27 @@ components:
             result: {type: string, enum: [passed, failed, unknown]}
             ageMs: {type: [number, 'null'], description: The age of the oldest login that decides the result; null if that is unknown}
             text: {type: string}
-        lacksFailover: {type: boolean, description: "The loss of the leader would stop writes, and expect_redundancy is not false"}
+        lacksFailover: {type: boolean, description: 'The loss of the leader would stop writes, and expect_redundancy is not false'}
+        members:
+          type: array
+          items:
+            type: object
+            required: [name, isLeader, role, state, answers, takeover]
+            properties:
+              name: {type: string}
+              isLeader: {type: boolean}
+              role: {type: string}
+              state: {type: string}
+              answers: {type: boolean}
+              takeover:
+                type: [object, 'null']
+                required: [can, words]
+                properties:
+                  can: {type: boolean, description: It could become the leader}
+                  words: {type: string}
+                  onlyBySwitchover: {type: boolean, description: Writes would stop if the leader's host were lost}
+                  reservation: {type: string, description: 'Why only a switchover works, or which logical slots it lacks'}
+                  unknown: {type: string, description: Why `can` is only an estimate}
         witnesses:
           type: array
           description: The Raft voters that run no PostgreSQL
@@ -4354,37 +4372,17 @@ components:
             leader: {type: [string, 'null'], description: 'The member name of a standby leader, or host:port of a primary'}
             lag: {oneOf: [{$ref: '#/components/schemas/SiteLag'}, {type: 'null'}]}
             text: {type: string, description: All of this in one line}
-        recoveryWindow: {type: array, items: {type: string}, description: A line for each interval and gap}
+        lockOwner: {type: [string, 'null']}
+        storeHeardMsAgo: {type: number}
+        settings: {type: object}
+        recoveryWindow: {type: array, description: A line for each interval and gap, items: {type: string}}
         backups:
           type: [object, 'null']
           description: null if no leader reports on managed backups
           required: [lastMsAgo]
           properties:
             lastMsAgo: {type: [number, 'null'], description: Since the last usable backup finished; null if there is none}
-        routers: {type: [array, 'null'], items: {type: string}, description: The routers that are connected to the leader; null if unknown}
-        members:
-          type: array
-          items:
-            type: object
-            required: [name, role, state, answers, isLeader]
-            properties:
-              name: {type: string}
-              role: {type: string}
-              state: {type: string}
-              answers: {type: boolean}
-              isLeader: {type: boolean}
-              takeover:
-                type: [object, 'null']
-                required: [can, words]
-                properties:
-                  can: {type: boolean, description: It could become the leader}
-                  words: {type: string}
-                  onlyBySwitchover: {type: boolean, description: Writes would stop if the leader's host were lost}
-                  reservation: {type: string, description: "Why only a switchover works, or which logical slots it lacks"}
-                  unknown: {type: string, description: Why `can` is only an estimate}
-        lockOwner: {type: [string, 'null']}
-        storeHeardMsAgo: {type: number}
-        settings: {type: object}
+        routers: {type: [array, 'null'], description: The routers that are connected to the leader; null if unknown, items: {type: string}}
     MemberReport:
       type: object
       required: [state, role, patroni, dashboard]

@@ -339,16 +339,16 @@ export interface ClusterState {
   }
   /** All problems and notices, worst first */
   readonly problems: ReadonlyArray<{
-    readonly code?: string
+    readonly code: string
     /** A stable code for the conclusion, or else the same as `code`. More may be added */
-    readonly reason?: string
+    readonly reason: string
     readonly severity: 'error' | 'warning' | 'note'
-    readonly member?: string | null
+    readonly member: string | null
     readonly text: string
     readonly todo: string
-    readonly command?: string | null
+    readonly command: string | null
     /** The ways out, in order, those without loss first */
-    readonly ways?: ReadonlyArray<{
+    readonly ways: ReadonlyArray<{
       /** A stable code, such as `start_host`, `failover` or `reinit`. More may be added */
       readonly action: string
       /** The member to act on */
@@ -372,32 +372,32 @@ export interface ClusterState {
     /** Summaries of the items that this one causes */
     readonly consequences?: ReadonlyArray<{
       readonly code: string
-      readonly reason?: string
+      readonly reason: string
       readonly severity: 'error' | 'warning' | 'note'
-      readonly member?: string | null
+      readonly member: string | null
       readonly text: string
       readonly todo: string
+      readonly command: string | null
       /** As above; empty unless a way ends the outage while the cause lasts */
-      readonly ways?: ReadonlyArray<Readonly<Record<string, unknown>>>
-      readonly command?: string | null
+      readonly ways: ReadonlyArray<Readonly<Record<string, unknown>>>
     }>
   }>
-  readonly ifLeaderIsLost?: string | null
+  readonly ifLeaderIsLost: string | null
   /** While fast failover is armed: its timeout, its voters and the heartbeat statistics, for people */
   readonly fastFailover?: string
   /** What the loss of each member and witness would mean now */
-  readonly forecasts?: ReadonlyArray<{
+  readonly forecasts: ReadonlyArray<{
     /** A member's name or a witness's Raft address */
     readonly host: string
     /** The members of which one would become the leader */
     readonly leaders: readonly string[]
     readonly writes: 'continue' | 'stop' | 'unknown'
     /** Why writes would stop or why that is unknown */
-    readonly because?: string | null
+    readonly because: string | null
     /** A condition for continued writes that the agent cannot check */
-    readonly provided?: string | null
+    readonly provided: string | null
     /** The most WAL of acknowledged commits that would be lost; null if unknown */
-    readonly lostBytes?: number | null
+    readonly lostBytes: number | null
   }>
   /** Whether the members' last new replication logins to each possible leader worked. Absent without a leader or a second running member */
   readonly rehearsal?: {
@@ -408,8 +408,26 @@ export interface ClusterState {
   }
   /** The loss of the leader would stop writes, and expect_redundancy is not false */
   readonly lacksFailover?: boolean
+  readonly members: ReadonlyArray<{
+    readonly name: string
+    readonly isLeader: boolean
+    readonly role: string
+    readonly state: string
+    readonly answers: boolean
+    readonly takeover: {
+      /** It could become the leader */
+      readonly can: boolean
+      readonly words: string
+      /** Writes would stop if the leader's host were lost */
+      readonly onlyBySwitchover?: boolean
+      /** Why only a switchover works, or which logical slots it lacks */
+      readonly reservation?: string
+      /** Why `can` is only an estimate */
+      readonly unknown?: string
+    } | null
+  }>
   /** The Raft voters that run no PostgreSQL */
-  readonly witnesses?: ReadonlyArray<{
+  readonly witnesses: ReadonlyArray<{
     readonly address: string
     readonly isConnected: boolean
   }>
@@ -424,36 +442,18 @@ export interface ClusterState {
     /** All of this in one line */
     readonly text: string
   }
+  readonly lockOwner: string | null
+  readonly storeHeardMsAgo: number
+  readonly settings: Readonly<Record<string, unknown>>
   /** A line for each interval and gap */
-  readonly recoveryWindow?: readonly string[]
+  readonly recoveryWindow: readonly string[]
   /** null if no leader reports on managed backups */
-  readonly backups?: {
+  readonly backups: {
     /** Since the last usable backup finished; null if there is none */
     readonly lastMsAgo: number | null
   } | null
   /** The routers that are connected to the leader; null if unknown */
-  readonly routers?: readonly string[] | null
-  readonly members: ReadonlyArray<{
-    readonly name: string
-    readonly role: string
-    readonly state: string
-    readonly answers: boolean
-    readonly isLeader: boolean
-    readonly takeover?: {
-      /** It could become the leader */
-      readonly can: boolean
-      readonly words: string
-      /** Writes would stop if the leader's host were lost */
-      readonly onlyBySwitchover?: boolean
-      /** Why only a switchover works, or which logical slots it lacks */
-      readonly reservation?: string
-      /** Why `can` is only an estimate */
-      readonly unknown?: string
-    } | null
-  }>
-  readonly lockOwner?: string | null
-  readonly storeHeardMsAgo: number
-  readonly settings: Readonly<Record<string, unknown>>
+  readonly routers: readonly string[] | null
 }
 
 export interface MemberReport {

@@ -47,7 +47,9 @@ const isSchema = (value: unknown): value is Shape => isObject(value) && value['k
 
 const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
   .filter((file) => file.endsWith('.ts') && !file.endsWith('.test.ts'))
-  .filter((file) => /^export const \w+[^=\n]* = (s\.)?lazy\(/m.test(readFileSync(`src/${file}`, 'utf8')))
+  .filter((file) =>
+    /^export const \w+[^=\n]* = (s\.)?(lazy|object|snakeCase)\(/m.test(readFileSync(`src/${file}`, 'utf8')),
+  )
 
 test('the schemas are found', () => {
   assert.ok(files.includes('cluster/keys/member.ts') && files.includes('raft/core/types.ts'))

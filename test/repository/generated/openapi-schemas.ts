@@ -16,6 +16,7 @@ import { RehearsedLogin } from '../../../src/cluster/reports/rehearsal.ts'
 import { Arrival, HoldAnswer, RoutingState } from '../../../src/cluster/reports/routing.ts'
 import * as s from '../../../src/cluster/text/schema.ts'
 import { RecoveryWindow } from '../../../src/cluster/wal/recovery-window.ts'
+import { CLUSTER_STATE } from '../../../src/diagnostics/status/reading/read-state.ts'
 import { Activity } from '../../../src/ports/activity.ts'
 import { WalSample } from '../../../src/ports/insight.ts'
 import { CycleRecord } from '../../../src/ports/journal.ts'
@@ -31,6 +32,7 @@ const DERIVED: Readonly<Record<string, s.Schema>> = {
   ReplicationEntry: built(ReplicationEntry),
   ReplicationLogin: built(RehearsedLogin),
   Activity: s.object({ member: s.text, access: v.picklist(['open', 'guarded']), ...built(Activity).entries }),
+  ClusterState: CLUSTER_STATE,
   WalHistory: s.object({ name: s.text, samples: v.array(WalSample) }),
   Journal: built(JournalPage),
   CycleRecord: built(CycleRecord),
@@ -40,6 +42,9 @@ const DERIVED: Readonly<Record<string, s.Schema>> = {
   WorkerEvent: built(WorkerEvent),
   RecoveryWindow: built(RecoveryWindow),
 }
+
+/** These also have fields for our own screens, which scripts must not rely on. A field is published once docs/openapi.yaml names it. */
+const PARTLY_PUBLISHED = ['ClusterState']
 
 /** What a hand may add to a derived schema: words, and promises about written values that the readers do not rely on. */
 const NOTES = ['description', 'examples', 'minimum', 'minItems', 'pattern', 'additionalProperties'] as const
@@ -57,7 +62,8 @@ export function withDerivedSchemas(current: string): string {
     const block = new RegExp(`^    ${name}:\\n(?:     .*\\n)+`, 'm')
     const start = text.indexOf('\n  schemas:\n')
     const schema = described(definitions[name] as JsonSchema, published[name] ?? {}, definitions)
-    return text.slice(0, start) + text.slice(start).replace(block, () => yamlBlock(name, schema))
+    const shown = PARTLY_PUBLISHED.includes(name) ? withoutNewFields(schema, published[name]) : schema
+    return text.slice(0, start) + text.slice(start).replace(block, () => yamlBlock(name, shown))
   }, current)
 }
 
@@ -85,6 +91,7 @@ function described(derived: JsonSchema, published: JsonSchema, definitions: Reco
   if (name) return name in DERIVED ? { $ref: `#/components/schemas/${name}` } : inner(definitions[name], published)
   if (withoutNull(derived) !== derived) {
     const value = inner(withoutNull(derived), published)
+    if (published.oneOf) return published
     if (value.$ref) return { ...notes, oneOf: [value, { type: 'null' }] }
     return { ...value, type: [...new Set([value.type ?? [], 'null'].flat())] as never }
   }
@@ -108,6 +115,21 @@ function described(derived: JsonSchema, published: JsonSchema, definitions: Reco
       ),
     }),
     ...(values && values.type && { additionalProperties: values }),
+  }
+}
+
+function withoutNewFields(schema: JsonSchema, published: JsonSchema = {}): JsonSchema {
+  const { items, properties, required = [], ...rest } = schema
+  const inner = (shape: unknown, known: unknown): JsonSchema =>
+    withoutNewFields(shape as JsonSchema, known as JsonSchema)
+  if (items) return { ...rest, items: inner(items, published.items) }
+  const known = published.properties
+  if (!properties || !known) return rest
+  const kept = Object.entries(properties).filter(([key]) => key in known)
+  return {
+    ...rest,
+    required: required.filter((key) => key in known),
+    properties: Object.fromEntries(kept.map(([key, field]) => [key, inner(field, known[key])])),
   }
 }
 
