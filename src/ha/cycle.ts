@@ -9,6 +9,7 @@ import { publishMember } from './member-key.ts'
 import { type CycleResult, result } from './messages.ts'
 import { beginProgressWatch, mustLetLockExpire, watchProgress } from './progress/watch.ts'
 import { clearUnreadWalEnd } from './recovery/start.ts'
+import { informArchiveWatch } from './retention/archive-need.ts'
 import { DUTIES } from './situation/duties.ts'
 import { endExpiredState } from './situation/lifetimes.ts'
 import { situationOf } from './situation/situation.ts'
@@ -56,6 +57,7 @@ async function cycle(ha: Ha, signal: AbortSignal): Promise<CycleResult> {
   beginProgressWatch(ha)
   const view = await loadView(ha, signal)
   const c = newCycle(ha, view ?? EMPTY_VIEW, signal)
+  informArchiveWatch(c)
   // The DCS does not answer, or this member's Raft log fails and it must behave as if so.
   if (!view || mustLetLockExpire(ha)) {
     const outcome = await doDuty(c, await surveyOutage(c))

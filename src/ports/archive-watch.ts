@@ -30,12 +30,23 @@ export type ClusterTimelines =
 export interface ArchiveFacts {
   readonly need: () => ArchiveNeed
   readonly timelines: () => ClusterTimelines
+  /** The owner of the leader lock. */
+  readonly leader: () => string | null
 }
 
 /** Keeps a `restore_command` that hangs or fails from blocking a standby. It also looks for newer timelines in the archive, as a promotion would. */
 export interface ArchiveWatch {
   /** Works beside the cycle until the signal aborts. Never throws. */
   run(facts: ArchiveFacts, signal: AbortSignal): Promise<void>
+  /** The agent has read the DCS, so the facts may have changed. */
+  notice(): void
+  /** Asks the archive now for the history file of a promotion that may follow. */
+  expectSwitchover(timeline: Timeline): void
+  /**
+   * This standby is about to begin `timeline`. The promotion does without the archive as soon as that is known to lack both files.
+   * @param lastSegment the segment in which its WAL ends; `null`: no later WAL was written
+   */
+  expectPromotion(timeline: Timeline, lastSegment: string | null): void
   /** The highest timeline beyond this standby's own that the archive was seen to have. */
   newestTimeline(): Timeline | null
   /** Begins to archive, from this standby's `pg_wal`, the segments that the last primary may have left unarchived. */

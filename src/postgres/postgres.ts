@@ -1,5 +1,6 @@
 /* Assembles the PostgreSQL adapter: it creates each part of this folder once, and connects the parts to each other. */
 import { roleClass } from '../cluster/instance.ts'
+import { walFolder } from '../pg-tools/history-files.ts'
 import type { ArchiveWatch } from '../ports/archive-watch.ts'
 import type { NodeTable } from '../ports/citus.ts'
 import type { SiteServers } from '../ports/other-site.ts'
@@ -27,6 +28,7 @@ import { StartGuard } from './rewind/start-guard.ts'
 import { UnrecordedSlotTracker } from './slots/slot-witness.ts'
 import { ServerSlots } from './slots/slots.ts'
 import { CallbackRunner } from './tools/callbacks.ts'
+import { markForkLeftovers } from './wal/fork-leftovers.ts'
 import { finishOrUndoWalMove } from './wal/wal-place.ts'
 import { WalKeeper } from './wal-space/keeper.ts'
 
@@ -110,28 +112,35 @@ function createPorts(context: Context) {
   // These three watch a standby's use of the archive. `timelineLimit` keeps it from following a timeline that its cluster never had, `restoreCalls`
   // ends a `restore_command` that hangs, and `timelines` looks in the archive for timelines beyond the cluster's own.
   const timelineLimit = new TimelineLimit({ ...context, server, dataDirectory, files })
-  const restoreCalls = new RestoreWatch({ ...context, server, sql, dataDirectory })
+  const restoreCalls = new RestoreWatch({ ...context, server, sql, dataDirectory, files })
   const timelines = new ArchivedTimelines({ ...context, server, files })
   // `backlog` archives the WAL that a former primary has left unarchived.
   const backlog = new ArchiveBacklog({ ...context, server, dataDirectory, files })
   const archiveWatch: ArchiveWatch = {
     async run(facts, signal) {
       await Promise.all([
-        restoreCalls.run(facts.need, signal),
+        restoreCalls.run(facts, signal),
         timelines.run(facts.timelines, signal),
         timelineLimit.run(facts.timelines, signal),
       ])
     },
+    notice: () => restoreCalls.notice(),
+    expectSwitchover: (timeline) => restoreCalls.shortcuts.expectSwitchover(timeline),
+    expectPromotion: (timeline, lastSegment) => restoreCalls.shortcuts.expectPromotion(timeline, lastSegment),
     newestTimeline: () => timelines.newest,
     // A standby that is promoted archives, from its own `pg_wal`, the segments that the last primary may have left unarchived.
     inherit: (unarchived) => void backlog.archiveFormerPrimaryWal(unarchived),
   }
   const hooks: LifecycleHooks = {
     beforeFollowing: (signal, hasUpstream) => backlog.beforeFollowing(signal, hasUpstream),
-    beforeStart: (signal) => timelineLimit.beforeStart(signal),
+    beforeStart: (signal) => timelineLimit.beforeStart(signal).then(restoreCalls.wake),
     async beforePromotion(signal) {
       slots.beforePromotion()
-      if (roleClass(server.role) !== 'primary') await restoreCalls.check(signal)
+      if (roleClass(server.role) === 'primary') return
+      await markForkLeftovers(walFolder(dataDirectory.path)).catch((error: unknown) =>
+        context.log.warning(`The segments of earlier timelines cannot be kept from the archiver: ${errorText(error)}`),
+      )
+      await restoreCalls.check(signal)
     },
   }
   const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files }, hooks)

@@ -10,6 +10,7 @@ import { maxLsn } from '../../cluster/wal/lsn.ts'
 import { highestCredible, type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
 import { lastLsnAfterElection } from '../leadership/gathering/own-position.ts'
 import { observeServer, type ServerScope, walPosition } from '../local-server.ts'
+import { lastSegmentOf } from '../retention/archive-need.ts'
 import { asLastLeader, currentSlotRecords, type StatusScope } from '../status.ts'
 import { type Cycle, journalAction, withDcsBudget } from '../world.ts'
 import { updatePromotion } from './attempt.ts'
@@ -39,6 +40,7 @@ export async function reserveTimeline(
     ...published,
   ])
   const next = timeline(highestUsed + 1)
+  await askArchiveAhead(c, own, next)
   const status = {
     ...view.status,
     ...withSlotRecords(currentSlotRecords(c, null)),
@@ -68,4 +70,16 @@ async function inheritArchiveBacklog(
   if (!seen?.archiver) return
   const at = { primary: lastLsn, own: maxLsn(walPosition(seen), c.memory.position.proof?.end) }
   c.archiveWatch?.inherit(backlogAt(oldest, at, seen.archiver.segmentBytes))
+}
+
+async function askArchiveAhead(
+  c: ServerScope & Pick<Cycle, 'view' | 'archiveWatch'>,
+  own: Timeline,
+  next: Timeline,
+): Promise<void> {
+  const seen = c.archiveWatch && (await observeServer(c))
+  if (!seen?.archiver) return
+  const end = maxLsn(walPosition(seen), c.memory.position.proof?.end)
+  const segment = lastSegmentOf(c.view, { timeline: own, end, segmentBytes: seen.archiver.segmentBytes })
+  if (segment !== 'unknown') c.archiveWatch?.expectPromotion(next, segment.name)
 }

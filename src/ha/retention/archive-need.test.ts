@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/text/json.ts'
+import { lsn } from '../../cluster/wal/lsn.ts'
+import { timeline } from '../../cluster/wal/timeline.ts'
 import { Scene } from '../testing/scene.ts'
-import { archiveFacts, archiveNeed } from './archive-need.ts'
+import { archiveFacts, archiveNeed, lastSegmentOf } from './archive-need.ts'
 
 const LAST_LEADER = { name: 'b', conn_url: '', api_url: '', version: '4.1.0', lease_ms: 0 }
 
@@ -73,4 +75,20 @@ test('a standby cluster and a paused cluster keep using the archive', async () =
   assert.equal((await needOf('b', 5000))[0], 'beside a leader')
   assert.equal((await needOf('b', 1000, { standby_cluster: { restore_command: 'fetch' } }))[0], 'only source')
   assert.equal((await needOf('b', 1000, { pause: true }))[0], 'only source')
+})
+
+test("a winner looks for its last segment in the archive, unless it has the WAL up to the last primary's shutdown", async () => {
+  const segmentOf = async (status: JsonObject, own = 2): Promise<unknown> => {
+    const s = new Scene().leader('b')
+    s.keys.set('status', JSON.stringify(status))
+    s.keys.set('history', JSON.stringify([[1, 500, '']]))
+    await s.cycle()
+    const view = s.ha.memory.store.view ?? assert.fail()
+    return lastSegmentOf(view, { timeline: timeline(own), end: lsn(2 ** 24 + 100), segmentBytes: 2 ** 24 })
+  }
+  const stoppedAt = (at: number): JsonObject => ({ optime: at, shutdown_lsn: at })
+  assert.deepEqual(await segmentOf(stoppedAt(2 ** 24)), { name: null })
+  for (const status of [{ optime: 1000 }, stoppedAt(2 ** 25)])
+    assert.deepEqual(await segmentOf(status), { name: '000000020000000000000001' })
+  assert.equal(await segmentOf(stoppedAt(1000), 1), 'unknown')
 })

@@ -6,9 +6,10 @@
 import { pendingRequest } from '../../cluster/keys/failover-request.ts'
 import { clusterTimeline, parentTimeline } from '../../cluster/keys/history.ts'
 import { isNostream } from '../../cluster/keys/tags.ts'
-import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
-import { maxLsn } from '../../cluster/wal/lsn.ts'
-import { timeline } from '../../cluster/wal/timeline.ts'
+import { type ClusterView, leaderMember, lockOwner } from '../../cluster/keys/view.ts'
+import { type Lsn, maxLsn } from '../../cluster/wal/lsn.ts'
+import { type Timeline, timeline, timelineHex } from '../../cluster/wal/timeline.ts'
+import { segmentName } from '../../cluster/wal/wal-segment.ts'
 import type { ArchiveFacts, ArchiveNeed, ClusterTimelines } from '../../ports/archive-watch.ts'
 import { isSyncActive } from '../leadership/facts/facts.ts'
 import { acknowledgedEnd } from '../leadership/facts/lost-bytes.ts'
@@ -33,7 +34,30 @@ export function rememberPrimaryRecord(c: ViewFacts, isPrimary: boolean): void {
 }
 
 export function archiveFacts(ha: AgentFacts): ArchiveFacts {
-  return { need: () => archiveNeed(ha), timelines: () => clusterTimelines(ha) }
+  const leader = (): string | null => (ha.memory.store.view ? lockOwner(ha.memory.store.view) : null)
+  return { need: () => archiveNeed(ha), timelines: () => clusterTimelines(ha), leader }
+}
+
+/** Tells the archive watch of a new view. A possible successor in a switchover looks for its timeline while the leader still shuts down. */
+export function informArchiveWatch({ name, view, archiveWatch }: Pick<Cycle, 'name' | 'view' | 'archiveWatch'>): void {
+  archiveWatch?.notice()
+  const request = view.failover
+  if (request?.leader && request.leader !== name && !request.scheduledAt && (request.candidate ?? name) === name)
+    archiveWatch?.expectSwitchover(timeline(Math.max(1, clusterTimeline(view.history), view.status.timeline ?? 0) + 1))
+}
+
+/**
+ * The segment in which a winner's WAL ends. If the archive lacks it, the archive has no commit that the winner lacks.
+ * @returns no name if the winner has the WAL up to the last primary's shutdown. `unknown` if it is on an older timeline than the cluster, whose later
+ * WAL has other names.
+ */
+export function lastSegmentOf(
+  { history, status }: Pick<ClusterView, 'history' | 'status'>,
+  own: { readonly timeline: Timeline; readonly end: Lsn; readonly segmentBytes: number },
+): { readonly name: string | null } | 'unknown' {
+  if (own.timeline < clusterTimeline(history)) return 'unknown'
+  if (status.shutdownLsn !== undefined && own.end >= status.shutdownLsn) return { name: null }
+  return { name: segmentName(timelineHex(own.timeline), Math.floor(own.end / own.segmentBytes), own.segmentBytes) }
 }
 
 /** The timelines that belong to this cluster. A number that is only reserved for a promotion does not count: PostgreSQL may yet find it in use. */

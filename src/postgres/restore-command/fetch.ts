@@ -13,6 +13,13 @@ const NOT_FOUND_CODE_MAX = 125
 
 export type FetchParts = Pick<Context, 'config' | 'commands' | 'clock'>
 
+interface FetchRequest {
+  readonly command: string
+  readonly name: string
+  /** Names the scratch folder. Callers that may fetch the same file at the same time need different ones. */
+  readonly caller?: string
+}
+
 /** `absent` does not prove that the archive lacks the file, because most commands give the same answer during an outage. */
 export type Fetched<T> =
   | { readonly kind: 'delivered'; readonly value: T }
@@ -25,12 +32,12 @@ export type Fetched<T> =
  */
 export async function fetchFromArchive<T>(
   { config, commands, clock }: FetchParts,
-  { command, name }: { readonly command: string; readonly name: string },
+  { command, name, caller = 'matriarch' }: FetchRequest,
   read: (path: string) => Promise<T>,
   signal: AbortSignal,
 ): Promise<Fetched<T>> {
   const { dataDir } = config().postgresql
-  const folder = `${TEMPORARY_DIRECTORY}/matriarch_${name}`
+  const folder = `${TEMPORARY_DIRECTORY}/${caller}_${name}`
   const scratch = join(dataDir, folder)
   await rm(scratch, { recursive: true, force: true })
   // The mkdir is not recursive, or it would create a data directory that has just been moved aside.

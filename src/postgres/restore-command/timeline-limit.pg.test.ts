@@ -58,7 +58,7 @@ const on = (id: number, hasPrimary: boolean): ClusterTimelines => ({
 
 function watch(t: TestContext, member: TestMember, timelines: () => ClusterTimelines): void {
   const end = new AbortController()
-  const ended = member.archiveWatch.run({ need: () => 'only source', timelines }, end.signal)
+  const ended = member.archiveWatch.run({ need: () => 'only source', timelines, leader: () => null }, end.signal)
   t.after(() => (end.abort(), ended))
 }
 

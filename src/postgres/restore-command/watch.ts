@@ -2,7 +2,7 @@ import { readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
-import type { ArchiveNeed } from '../../ports/archive-watch.ts'
+import type { ArchiveFacts, ArchiveNeed } from '../../ports/archive-watch.ts'
 import { nextTick, withBudget } from '../../ports/clock.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
@@ -29,16 +29,19 @@ import {
   type RestoreSample,
   SKIP_MS,
 } from './patience.ts'
+import { type ShortcutParts, Shortcuts } from './shortcuts.ts'
 import { SKIP_FILE } from './wrapper.ts'
 
-export interface RestoreWatchParts extends Pick<Context, 'settings' | 'clock' | 'log' | 'problems'> {
-  readonly server: Pick<WatchedServer, 'role' | 'current'>
+export interface RestoreWatchParts extends ShortcutParts, Pick<Context, 'log' | 'problems'> {
+  readonly server: Pick<WatchedServer, 'role' | 'state' | 'current' | 'reload' | 'watchSignal'>
   readonly sql: Pick<SqlSessions, 'observeNow'>
   readonly dataDirectory: Pick<LocalDataDirectory, 'path' | 'hasBackupLabel'>
 }
 
 const IDLE_POLL_MS = 500
 const BUSY_POLL_MS = 100
+/** A new startup process is looked for this often, because its first calls follow at once. */
+const START_POLL_MS = 20
 /** A primary calls no restore_command, so it is only polled for a change of role. */
 const PRIMARY_POLL_MS = 2000
 const QUERY_LIMIT_MS = 1000
@@ -52,6 +55,7 @@ interface StartupState {
   readonly startup: ProcessIdentity
   readonly watched: WatchedProcess
   readonly skipFile: string
+  hasSkipFile: boolean
   /** The agent's patience with the archive: how long the calls have delivered nothing, and whether the archive is being skipped. */
   patience: ArchiveSkipState
   /** The time of the last sample. */
@@ -76,10 +80,15 @@ interface FetchProgress {
  * they have delivered nothing for too long (`nextSkipState` decides), it creates the skip file and kills the call. While that file exists, the
  * agent's wrapper around the command (wrapper.ts) tells PostgreSQL that the archive lacks the WAL.
  * The time limit depends on how much the standby needs the archive (`ArchiveNeed`). With `only source` the archive is never skipped.
+ * The same file lets a standby pass by an archive that works, but has nothing to offer (`Shortcuts`).
  */
 export class RestoreWatch {
+  readonly shortcuts: Shortcuts
   readonly #parts: RestoreWatchParts
-  #clusterNeed: () => ArchiveNeed = () => 'only source'
+  #facts: ArchiveFacts = { need: () => 'only source', timelines: () => 'unknown', leader: () => null }
+  #noticed = ''
+  /** Aborts the sleep between two checks. */
+  #sleeper = new AbortController()
   #startup: StartupState | null = null
   #checkQueue: Promise<void> = Promise.resolve()
   #reportedAt: Instant = LONG_AGO
@@ -87,17 +96,34 @@ export class RestoreWatch {
 
   constructor(parts: RestoreWatchParts) {
     this.#parts = parts
+    this.shortcuts = new Shortcuts(parts, this.wake)
   }
 
-  async run(need: () => ArchiveNeed, signal: AbortSignal): Promise<void> {
-    const { clock } = this.#parts
-    this.#clusterNeed = need
+  readonly wake = (): void => this.#sleeper.abort('woken')
+
+  /** Checks at once if the facts have changed. */
+  notice(): void {
+    const { need, timelines, leader } = this.#facts
+    const facts = JSON.stringify([need(), timelines(), leader()])
+    if (facts !== this.#noticed) this.wake()
+    this.#noticed = facts
+  }
+
+  async run(facts: ArchiveFacts, signal: AbortSignal): Promise<void> {
+    const { clock, server } = this.#parts
+    this.#facts = facts
+    signal.addEventListener('abort', this.wake, { once: true })
     while (!signal.aborted) {
+      const wasWoken = this.#sleeper.signal.aborted
+      if (wasWoken) this.#sleeper = new AbortController()
       await this.check(signal)
-      const { waitedMs, skip } = this.#startup?.patience ?? INITIAL_SKIP_STATE
-      const idleMs = this.#startup === null && this.#parts.server.role === 'primary' ? PRIMARY_POLL_MS : IDLE_POLL_MS
-      // The samples come more often while calls have delivered nothing, or the archive is skipped.
-      await (waitedMs > 0 || skip ? clock.sleep(BUSY_POLL_MS, signal) : nextTick(clock, idleMs, signal))
+      const state = this.#startup
+      const sleep = this.#sleeper.signal
+      const isStarting = server.state === 'starting'
+      // The samples come more often during a start, while calls have delivered nothing, and while the archive is skipped.
+      const isBusy = state ? isStarting || state.patience.waitedMs > 0 || state.hasSkipFile : isStarting || wasWoken
+      if (isBusy) await clock.sleep(state ? BUSY_POLL_MS : START_POLL_MS, sleep)
+      else await nextTick(clock, state === null && server.role === 'primary' ? PRIMARY_POLL_MS : IDLE_POLL_MS, sleep)
     }
     await this.#forget().catch(() => undefined)
   }
@@ -115,30 +141,44 @@ export class RestoreWatch {
   }
 
   async #check(signal: AbortSignal): Promise<void> {
-    const { clock, problems, log } = this.#parts
+    const { clock, problems, server } = this.#parts
     if (elapsedMs(this.#reportedAt, clock.now()) >= REPORT_FOR_MS) problems.report('restore_hangs', null)
     const startupState = await this.#currentStartup()
     if (!startupState) return
-    // No call was seen, the archive still has its full time limit (`isFull`), and the startup process has no child. This is the state of a standby
-    // that streams, in which a sample would change nothing.
-    if (startupState.last === null && isFull(startupState.patience) && !startupState.watched.mayHaveChildren()) {
-      startupState.at = clock.now()
-      return
-    }
-    const call = restoreCall(startupState.startup)
+    const { startup, watched, skipFile } = startupState
+    // This is the state of a standby that streams, in which a sample would change nothing.
+    const isQuiet = startupState.last === null && isFull(startupState.patience) && !watched.mayHaveChildren()
+    const call = isQuiet ? null : restoreCall(startup)
+    if (isQuiet) startupState.at = clock.now()
+    else await this.#weighPatience(startupState, call, signal)
+    const shortcut = await this.shortcuts.judge(this.#facts, {
+      startup,
+      isCalling: call !== null,
+      need: () => this.#archiveNeed(call),
+      isStreaming: () => this.#isStreaming(signal),
+    })
+    const isSkipped = startupState.patience.skip !== null || shortcut === 'skip'
+    if (isSkipped !== startupState.hasSkipFile)
+      await (isSkipped ? writeFile(skipFile, '') : rm(skipFile, { force: true }))
+    startupState.hasSkipFile = isSkipped
+    // The call is looked for anew, because one may have begun just before the file was written.
+    const running = isSkipped ? restoreCall(startup) : null
+    if (running) killRestoreCommand(running)
+    // PostgreSQL would sleep for `wal_retrieve_retry_interval` before it asks the archive again. A reload wakes it.
+    if (shortcut === 'cannot stream') server.reload()
+  }
+
+  async #weighPatience(startupState: StartupState, call: RestoreCall | null, signal: AbortSignal): Promise<void> {
     const sample = await this.#sample(startupState, call, signal)
     const before = startupState.patience
     const after = nextSkipState(before, sample)
     if (call && isRetrying(call)) startupState.failingPid = call.pid
     if (call && !before.skip) this.#reportSlowCall(startupState, call, sample, after)
-    if (call && after.skip && !before.skip) {
-      await writeFile(startupState.skipFile, '')
+    if (after.skip && !before.skip) {
       const waited = `has delivered no WAL for ${Math.round(after.skip.limitMs / 1000)} s`
-      log.warning(`restore_command ${waited}: PostgreSQL goes on without the archive for now`)
+      this.#parts.log.warning(`restore_command ${waited}: PostgreSQL goes on without the archive for now`)
     }
-    if (before.skip && !after.skip) await rm(startupState.skipFile, { force: true })
     startupState.patience = after
-    if (call && after.skip) killRestoreCommand(call)
   }
 
   /**
@@ -155,7 +195,7 @@ export class RestoreWatch {
     for (const name of await readdir(dataDirectory.path))
       if (name.startsWith(SKIP_FILE)) await rm(join(dataDirectory.path, name), { force: true })
     const skipFile = join(dataDirectory.path, `${SKIP_FILE}${startup.pid}`)
-    const unseen = { segment: null, failingPid: null, last: null }
+    const unseen = { segment: null, failingPid: null, last: null, hasSkipFile: false }
     const watched = new WatchedProcess(startup)
     this.#startup = { startup, watched, skipFile, patience: INITIAL_SKIP_STATE, at: clock.now(), ...unseen }
     return this.#startup
@@ -165,7 +205,7 @@ export class RestoreWatch {
     const startupState = this.#startup
     this.#startup = null
     startupState?.watched.close()
-    if (startupState?.patience.skip) await rm(startupState.skipFile, { force: true })
+    if (startupState?.hasSkipFile) await rm(startupState.skipFile, { force: true })
   }
 
   async #sample(startupState: StartupState, call: RestoreCall | null, signal: AbortSignal): Promise<RestoreSample> {
@@ -180,7 +220,7 @@ export class RestoreWatch {
     return {
       // A call that is seen for the first time may have begun just now, so only a short part of the interval counts.
       elapsedMs: call && !skip && waitedMs === 0 ? Math.min(passedMs, BUSY_POLL_MS) : passedMs,
-      need: call || skip ? await this.#archiveNeed(call) : this.#clusterNeed(),
+      need: call || skip ? await this.#archiveNeed(call) : this.#facts.need(),
       timeoutMs: settings().restoreCommandTimeoutMs,
       isCalling: call !== null,
       hasDelivered: await this.#detectDelivery(startupState, call),
@@ -195,7 +235,7 @@ export class RestoreWatch {
     // Outside standby mode, "no such file" would end the recovery early.
     const isStandby = server.role === 'promoted' || (await exists(join(dataDirectory.path, 'standby.signal')))
     // A call without a `file` runs without the agent's wrapper, and so cannot be ended.
-    const need = call?.file === null || !isStandby ? 'only source' : this.#clusterNeed()
+    const need = call?.file === null || !isStandby ? 'only source' : this.#facts.need()
     // A restored backup gets the longer time limit of `missing WAL`, because it learns from the archive which timeline to follow.
     return need !== 'only source' && (await dataDirectory.hasBackupLabel()) ? 'missing WAL' : need
   }

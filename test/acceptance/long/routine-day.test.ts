@@ -1,17 +1,14 @@
 // Routine work leaves no problem behind: each test runs `status` once, as soon as the work is done, and expects a clean result.
 import assert from 'node:assert/strict'
-import { mkdirSync } from 'node:fs'
-import { join } from 'node:path'
 import { after, before } from 'node:test'
 import { Cluster } from '../../harness/cluster.ts'
 import { ctl } from '../../harness/ctl.ts'
-import { THIS_HOST } from '../../harness/host.ts'
-import { Member } from '../../harness/member.ts'
-import { giveTo, serverUser } from '../../harness/server-user.ts'
+import type { Member } from '../../harness/member.ts'
 import { command as shell } from '../../harness/shell.ts'
 import { until } from '../../harness/wait.ts'
 import { Writer } from '../../harness/writer.ts'
 import { assertNothingLost } from '../../support/looks.ts'
+import { folderIn, onOwnHost } from '../../support/own-host.ts'
 import { withoutPgBackRest } from '../../support/pgbackrest.ts'
 import { healed, namesFirst, readStatus } from '../../support/single-faults.ts'
 import { story } from '../../support/story.ts'
@@ -21,28 +18,7 @@ const LIMIT_MS = 240_000
 let cluster: Cluster
 let writer: Writer
 
-function folder(name: string): string {
-  const path = join(cluster.folder, name)
-  mkdirSync(path, { recursive: true })
-  giveTo(serverUser(), path)
-  return path
-}
-
-/** Simulates separate hosts: `backups --setup` writes to the same path on every host, so each member is given its own directory at that path. */
-function onOwnHost(member: Member): Member {
-  const { name, config, pgPort, apiPort } = member
-  const { uid, gid } = serverUser() ?? assert.fail('only root gives each member its own directories')
-  const enter = `mount --bind "$0" "$1" && shift && exec setpriv --reuid=${uid} --regid=${gid} --clear-groups "$@"`
-  const directories = [folder(`etc-${name}`), folder('etc-n1')]
-  const agentCommand = ['unshare', '--mount', 'sh', '-c', enter, ...directories, cluster.programs.agent, '{cfg}']
-  Object.assign(config['restapi'] as object, { authentication: { username: 'admin', password: 'rest' } })
-  member.writeConfig()
-  const env = { MATRIARCH_NODE: cluster.programs.node, HOME: member.folder }
-  const place = { name, scope: cluster.scope, folder: member.folder, host: THIS_HOST, pgPort, apiPort, user: null }
-  const moved = new Member({ ...place, agentCommand, env }, config)
-  cluster.members[cluster.members.indexOf(member)] = moved
-  return moved
-}
+const folder = (name: string): string => folderIn(cluster, name)
 
 before(async () => {
   assert.equal(withoutPgBackRest(process.env['PGBIN']), false)
@@ -55,7 +31,7 @@ before(async () => {
     purpose: 'routine-day',
     dcs: { synchronous_mode: 'quorum', synchronous_mode_strict: true },
   })
-  cluster.members.forEach(onOwnHost)
+  for (const member of cluster.members) onOwnHost(cluster, member)
   await cluster.bootstrap(LIMIT_MS)
   await healed(cluster)
   writer = await Writer.start(cluster)
@@ -99,7 +75,7 @@ routine('no problem is reported after a rolling restart', async () => {
 })
 
 routine('no problem is reported after a member is added', async () => {
-  await onOwnHost(await cluster.addMember('n4')).start()
+  await onOwnHost(cluster, await cluster.addMember('n4')).start()
   await cluster.healthy(LIMIT_MS)
 })
 
