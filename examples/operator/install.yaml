@@ -9,8 +9,8 @@ spec:
   scope: Namespaced
   names:
     kind: postgresql
-    listKind: postgresqlList
     plural: postgresqls
+    listKind: postgresqlList
     singular: postgresql
     shortNames:
       - pg
@@ -83,8 +83,6 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     version:
-                      type: string
-                      maxLength: 32
                       enum:
                         - "12"
                         - "13"
@@ -94,6 +92,8 @@ spec:
                         - "17"
                         - "18"
                         - "19"
+                      type: string
+                      maxLength: 32
                     parameters:
                       type: object
                       additionalProperties:
@@ -106,14 +106,14 @@ spec:
                   properties:
                     size:
                       type: string
-                      maxLength: 32
                       pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                      maxLength: 32
                     storageClass:
                       type: string
                     maxSize:
                       type: string
-                      maxLength: 32
                       pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                      maxLength: 32
                     growAtPercent:
                       type: integer
                       minimum: 50
@@ -126,14 +126,14 @@ spec:
                   properties:
                     size:
                       type: string
-                      maxLength: 32
                       pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                      maxLength: 32
                     storageClass:
                       type: string
                     maxSize:
                       type: string
-                      maxLength: 32
                       pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                      maxLength: 32
                     growAtPercent:
                       type: integer
                       minimum: 50
@@ -145,10 +145,10 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     tool:
-                      type: string
                       enum:
                         - pgbackrest
                         - wal-g
+                      type: string
                     schedule:
                       type: string
                     keepFull:
@@ -293,24 +293,24 @@ spec:
                       properties:
                         cpu:
                           type: string
-                          maxLength: 32
                           pattern: ^(\d+m|\d+(\.\d{1,3})?)$
+                          maxLength: 32
                         memory:
                           type: string
-                          maxLength: 32
                           pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                          maxLength: 32
                     limits:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         cpu:
                           type: string
-                          maxLength: 32
                           pattern: ^(\d+m|\d+(\.\d{1,3})?)$
+                          maxLength: 32
                         memory:
                           type: string
-                          maxLength: 32
                           pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                          maxLength: 32
                 patroni:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
@@ -476,10 +476,10 @@ spec:
                       minimum: 1
                       maximum: 100
                     mode:
-                      type: string
                       enum:
                         - session
                         - transaction
+                      type: string
                     maxDBConnections:
                       type: integer
                       minimum: 1
@@ -504,24 +504,24 @@ spec:
                           properties:
                             cpu:
                               type: string
-                              maxLength: 32
                               pattern: ^(\d+m|\d+(\.\d{1,3})?)$
+                              maxLength: 32
                             memory:
                               type: string
-                              maxLength: 32
                               pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                              maxLength: 32
                         limits:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                           properties:
                             cpu:
                               type: string
-                              maxLength: 32
                               pattern: ^(\d+m|\d+(\.\d{1,3})?)$
+                              maxLength: 32
                             memory:
                               type: string
-                              maxLength: 32
                               pattern: ^(\d+(e\d+)?|\d+(\.\d+)?(e\d+)?[EPTGMK]i?)$
+                              maxLength: 32
                 tls:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
@@ -667,8 +667,8 @@ spec:
   scope: Namespaced
   names:
     kind: Backup
-    singular: backup
     plural: backups
+    singular: backup
     shortNames:
       - pgbackup
   versions:
@@ -707,28 +707,28 @@ spec:
                   maxLength: 200
             spec:
               type: object
-              required:
-                - cluster
               properties:
                 cluster:
-                  description: A postgresql in the same namespace.
                   type: object
-                  required:
-                    - name
                   properties:
                     name:
                       type: string
-                      maxLength: 58
                       pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                      maxLength: 58
+                  required:
+                    - name
                   x-kubernetes-validations:
                     - rule: self == oldSelf
                       message: cannot be changed
+                  description: A postgresql in the same namespace.
                 type:
-                  type: string
                   enum:
                     - full
                     - incremental
+                  type: string
                   default: full
+              required:
+                - cluster
               x-kubernetes-validations:
                 - rule: self == oldSelf
                   message: cannot be changed
@@ -745,8 +745,8 @@ spec:
   scope: Namespaced
   names:
     kind: ScheduledBackup
-    singular: scheduledbackup
     plural: scheduledbackups
+    singular: scheduledbackup
     shortNames:
       - pgschedule
   versions:
@@ -788,39 +788,39 @@ spec:
                   maxLength: 63
             spec:
               type: object
-              required:
-                - cluster
-                - schedule
               properties:
                 cluster:
-                  description: A postgresql in the same namespace.
                   type: object
-                  required:
-                    - name
                   properties:
                     name:
                       type: string
-                      maxLength: 58
                       pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                      maxLength: 58
+                  required:
+                    - name
                   x-kubernetes-validations:
                     - rule: self == oldSelf
                       message: cannot be changed
+                  description: A postgresql in the same namespace.
                 type:
-                  type: string
                   enum:
                     - full
                     - incremental
+                  type: string
                   default: full
                 schedule:
-                  description: 'In UTC: "0 2 * * *", "daily 02:00" or "every 6 hours".'
                   type: string
                   maxLength: 200
+                  description: 'In UTC: "0 2 * * *", "daily 02:00" or "every 6 hours".'
                 immediate:
+                  type: boolean
                   description: The first backup is made at once.
-                  type: boolean
                 suspend:
-                  description: No more backups are made.
                   type: boolean
+                  description: No more backups are made.
+              required:
+                - cluster
+                - schedule
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true
@@ -834,8 +834,8 @@ spec:
   scope: Namespaced
   names:
     kind: Database
-    singular: database
     plural: databases
+    singular: database
     shortNames:
       - pgdatabase
   versions:
@@ -865,46 +865,46 @@ spec:
           properties:
             spec:
               type: object
-              required:
-                - cluster
               properties:
                 cluster:
-                  description: A postgresql, by default in the same namespace
                   type: object
-                  required:
-                    - name
                   properties:
                     name:
                       type: string
-                      maxLength: 52
                       pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                      maxLength: 52
                     namespace:
                       type: string
-                      maxLength: 63
                       pattern: ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$
+                      maxLength: 63
+                  required:
+                    - name
                   x-kubernetes-validations:
                     - rule: self == oldSelf
                       message: cannot be changed
+                  description: A postgresql, by default in the same namespace
                 schemas:
-                  description: By default one, named data
                   type: object
-                  maxProperties: 32
                   additionalProperties:
                     type: object
-                    nullable: true
                     properties:
                       defaultRoles:
+                        type: boolean
                         description: default true
-                        type: boolean
                       defaultUsers:
-                        description: default false
                         type: boolean
+                        description: default false
+                    nullable: true
+                  maxProperties: 32
+                  description: By default one, named data
                 extensions:
                   description: The schema of each
                   type: object
                   additionalProperties:
                     type: string
                     nullable: true
+              required:
+                - cluster
             status:
               type: object
               x-kubernetes-preserve-unknown-fields: true

@@ -3,10 +3,16 @@
  * the manifest or a Backup object. The command then watches for the result.
  */
 
-import { isObject, type JsonObject } from '../cluster/text/json.ts'
-import { BACKUP } from '../operator/core/backups/kinds.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { isBackupUnfinished, oldestFirst, phaseOf } from '../operator/core/backups/progress.ts'
-import { isGenerationObserved, listAt, mapAt, textAt, valueAt } from '../operator/core/fields.ts'
+import {
+  annotationOf,
+  isGenerationObserved,
+  nameOf,
+  objectOf,
+  type Pod,
+  selectorText,
+} from '../operator/core/kubernetes.ts'
 import { printMoment } from '../operator/core/moments.ts'
 import { ordinalOf, RESTARTED_AT } from '../operator/core/names.ts'
 import {
@@ -15,7 +21,7 @@ import {
   SWITCHOVER_REQUEST,
   type SwitchoverAnswer,
 } from '../operator/core/steps/switchover-request.ts'
-import { BACKUPS, CLUSTERS, type Kubectl } from './kubectl.ts'
+import type { Kubectl } from './kubectl.ts'
 import { statusText } from './status.ts'
 
 /** Every command gets this context. A command that fails rejects with a sentence for the user. */
@@ -29,33 +35,27 @@ export interface Invocation {
   readonly waiting: AbortSignal | null
 }
 
+export const OF_STATEFUL_SETS = '--selector=statefulset.kubernetes.io/pod-name'
+
 /** Lists the pods of the cluster's StatefulSet, which are named `NAME-0`, `NAME-1` and so on. */
-export async function memberPods(kubectl: Kubectl, name: string): Promise<readonly JsonObject[]> {
-  const found = await kubectl.get('pods', '--selector=statefulset.kubernetes.io/pod-name')
-  return listAt(found, 'items')
-    .filter(isObject)
-    .filter((pod) => ordinalOf(textAt(pod, 'metadata', 'name'), name) >= 0)
+export async function memberPods(kubectl: Kubectl, name: string): Promise<readonly Pod[]> {
+  const pods = await kubectl.list('Pod', OF_STATEFUL_SETS)
+  return pods.filter((pod) => ordinalOf(nameOf(pod), name) >= 0)
 }
 
 export async function status({ kubectl, name, nowMs, say }: Invocation): Promise<void> {
-  const cluster = await kubectl.get(CLUSTERS, name)
+  const cluster = await kubectl.get('postgresql', name)
   // A user who may not list pods or Backups still gets the rest of the status.
-  const reportAndSkip = (error: Error): readonly JsonObject[] => {
+  const reportAndSkip = (error: Error): readonly never[] => {
     say(error.message)
     return []
   }
   const [pods, backups] = await Promise.all([
     memberPods(kubectl, name).catch(reportAndSkip),
-    kubectl.get(BACKUPS).then((found) => listAt(found, 'items').filter(isObject), reportAndSkip),
+    kubectl.list('Backup').catch(reportAndSkip),
   ])
-  say(
-    statusText({
-      cluster,
-      pods,
-      backups: oldestFirst(backups.filter((one) => textAt(one, 'spec', 'cluster', 'name') === name)),
-      nowMs,
-    }),
-  )
+  const own = oldestFirst(backups.filter((one) => one.spec?.cluster.name === name))
+  say(statusText({ cluster, pods, backups: own, nowMs }))
 }
 
 /** Asks the operator for a switchover to `to` by an annotation, and waits for its answer in a second annotation. */
@@ -64,14 +64,14 @@ export async function promoteMember(
   to: string,
   { allowSlotLoss, allowUnfit }: { readonly allowSlotLoss?: true; readonly allowUnfit?: true } = {},
 ): Promise<void> {
-  const cluster = await kubectl.get(CLUSTERS, name)
-  const from = textAt(cluster, 'status', 'currentPrimary')
-  const members = listAt(cluster, 'status', 'instances').map((one) => textAt(one, 'name'))
+  const cluster = await kubectl.get('postgresql', name)
+  const from = cluster.status?.currentPrimary ?? ''
+  const members = (cluster.status?.instances ?? []).map((one) => one.name ?? '')
   if (from === '')
     throw new Error(`${name} has no leader that could hand over. See why: kubectl exec ${to} -- matriarchctl status`)
   if (!members.includes(to)) throw new Error(`${to} is no member of ${name}: expected one of ${members.join(', ')}`)
   const setRequest = (request: string | null): Promise<JsonObject> =>
-    kubectl.patch(CLUSTERS, name, {
+    kubectl.patch('postgresql', name, {
       metadata: { annotations: { [SWITCHOVER_REQUEST]: request, [SWITCHOVER_ANSWER]: null } },
     })
   await setRequest(JSON.stringify({ from, to, allowSlotLoss, allowUnfit }))
@@ -79,13 +79,13 @@ export async function promoteMember(
   if (!waiting) return
   let answer: SwitchoverAnswer | null = null
   try {
-    for await (const now of kubectl.follow(CLUSTERS, name, waiting)) {
-      answer = parseSwitchoverAnswer(textAt(now, 'metadata', 'annotations', SWITCHOVER_ANSWER))
+    for await (const now of kubectl.follow('postgresql', name, waiting)) {
+      answer = parseSwitchoverAnswer(annotationOf(now, SWITCHOVER_ANSWER))
       if (!answer) continue
       if (answer.isDone) return say(answer.text)
       // `isUnknown` means that the old leader has not reported a result. The cluster's status then shows who leads. Any other answer is a failure.
       if (!answer.isUnknown) throw new Error(answer.text)
-      const leader = textAt(now, 'status', 'currentPrimary')
+      const leader = now.status?.currentPrimary ?? ''
       if (leader === to) return say(`${to} is the leader`)
       if (leader !== '' && leader !== from) throw new Error(`${leader} has become the leader instead of ${to}`)
       say(`${from} has not told the result. Waiting until ${to} is the leader`)
@@ -103,9 +103,9 @@ export async function promoteMember(
 /** Turns a standby cluster into a primary cluster by removing `spec.standby`. */
 export async function promoteStandby(invocation: Invocation): Promise<void> {
   const { kubectl, name, say } = invocation
-  if (valueAt(await kubectl.get(CLUSTERS, name), 'spec', 'standby') === undefined)
+  if ((await kubectl.get('postgresql', name)).spec?.standby === undefined)
     throw new Error(`${name} is no standby cluster`)
-  await kubectl.patch(CLUSTERS, name, { spec: { standby: null } })
+  await kubectl.patch('postgresql', name, { spec: { standby: null } })
   say(`spec.standby of ${name} is removed. Remove it from your own file too`)
   await awaitCondition(invocation, 'Writable')
 }
@@ -113,9 +113,7 @@ export async function promoteStandby(invocation: Invocation): Promise<void> {
 /** Changes an annotation of the pod template, so that the operator replaces all pods. */
 export async function restart(invocation: Invocation): Promise<void> {
   const { kubectl, name, nowMs, say } = invocation
-  await kubectl.patch(CLUSTERS, name, {
-    spec: { podAnnotations: { [RESTARTED_AT]: printMoment(nowMs) } },
-  })
+  await kubectl.patch('postgresql', name, { spec: { podAnnotations: { [RESTARTED_AT]: printMoment(nowMs) } } })
   say(`The pods of ${name} are replaced one by one, the leader last`)
   await awaitCondition(invocation, 'Ready')
 }
@@ -126,13 +124,12 @@ async function awaitCondition(
   condition: 'Ready' | 'Writable',
 ): Promise<void> {
   if (!waiting) return
-  for await (const cluster of kubectl.follow(CLUSTERS, name, waiting)) {
-    const reason = textAt(cluster, 'status', 'reason')
-    if (textAt(cluster, 'status', 'PostgresClusterStatus') === 'Invalid')
+  for await (const cluster of kubectl.follow('postgresql', name, waiting)) {
+    const reason = cluster.status?.reason ?? ''
+    if (cluster.status?.PostgresClusterStatus === 'Invalid')
       throw new Error(`nothing happens until the manifest is corrected: ${reason}`)
-    const found = listAt(cluster, 'status', 'conditions').find((one) => textAt(one, 'type') === condition)
-    if (isGenerationObserved(cluster) && textAt(found, 'status') === 'True')
-      return say(`Success: ${textAt(found, 'message')}`)
+    const found = cluster.status?.conditions?.find((one) => (one.type ?? '') === condition)
+    if (isGenerationObserved(cluster) && found?.status === 'True') return say(`Success: ${found?.message ?? ''}`)
     say(isGenerationObserved(cluster) ? reason : 'waits for the operator')
   }
   throw notDone(name)
@@ -144,14 +141,14 @@ export async function backup(
   backupName?: string,
 ): Promise<void> {
   // This fails if the cluster does not exist.
-  await kubectl.get(CLUSTERS, name)
+  await kubectl.get('postgresql', name)
   const metadata = { name: backupName ?? `${name}-${printMoment(nowMs).replace(/\D/g, '')}` }
-  await kubectl.create({ ...BACKUP, metadata, spec: { cluster: { name }, type } })
+  await kubectl.create(objectOf('Backup', { metadata, spec: { cluster: { name }, type } }))
   say(`The Backup ${metadata.name} is created`)
   if (!waiting) return
-  for await (const now of kubectl.follow(BACKUPS, metadata.name, waiting)) {
-    if (phaseOf(now) === 'Completed') return say(`Success: the repository has it as ${textAt(now, 'status', 'label')}`)
-    const phaseText = [phaseOf(now), textAt(now, 'status', 'reason')].filter(Boolean).join(': ')
+  for await (const now of kubectl.follow('Backup', metadata.name, waiting)) {
+    if (phaseOf(now) === 'Completed') return say(`Success: the repository has it as ${now.status?.label ?? ''}`)
+    const phaseText = [phaseOf(now), now.status?.reason ?? ''].filter(Boolean).join(': ')
     if (!isBackupUnfinished(now)) throw new Error(phaseText)
     say(phaseText)
   }
@@ -173,15 +170,9 @@ export async function logs(
 ): Promise<number> {
   const command = ['logs', '--container=postgres', ...flags]
   if (pod !== undefined) return kubectl.show([...command, pod])
-  const labels = mapAt(await kubectl.get('statefulsets', name), 'spec', 'selector', 'matchLabels')
-  const selector = Object.keys(labels).map((key) => `${key}=${textAt(labels, key)}`)
-  return kubectl.show([
-    ...command,
-    `--selector=${selector.join(',')}`,
-    '--prefix',
-    '--ignore-errors',
-    `--max-log-requests=${PODS_MAX}`,
-  ])
+  const { spec } = await kubectl.get('StatefulSet', name)
+  const selector = `--selector=${selectorText(spec?.selector.matchLabels ?? {})}`
+  return kubectl.show([...command, selector, '--prefix', '--ignore-errors', `--max-log-requests=${PODS_MAX}`])
 }
 
 function notDone(name: string): Error {

@@ -1,9 +1,13 @@
 import { execFile, spawn } from 'node:child_process'
 import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
+import { asKind, itemsOf, type Kind, type Kinds, type Patch, pluralOf, typeOf } from '../operator/core/kubernetes.ts'
 import { systemClock } from '../system/clock.ts'
 
-export const CLUSTERS = 'postgresqls.acid.zalan.do'
-export const BACKUPS = 'backups.operator.matriarch'
+/** Names a kind as kubectl needs it. Custom resources get their group, because other operators have kinds of the same names. */
+export function resourceOf(kind: Kind): string {
+  const [, group] = typeOf(kind).apiVersion.split('/').toReversed()
+  return group && /zalan|matriarch/.test(group) ? `${pluralOf(kind)}.${group}` : pluralOf(kind)
+}
 
 const CALL_MS = 60_000
 const POLL_MS = 1000
@@ -18,13 +22,17 @@ export class Kubectl {
     this.#flags = flags
   }
 
-  /** @param name an object's name or an option such as `--selector`; without it, all objects are listed */
-  get(resource: string, name?: string): Promise<JsonObject> {
-    return this.#object(['get', resource, ...(name === undefined ? [] : [name])])
+  async get<K extends Kind>(kind: K, name: string): Promise<Kinds[K]> {
+    return asKind(kind, await this.#object(['get', resourceOf(kind), name]))
   }
 
-  patch(resource: string, name: string, changes: JsonObject): Promise<JsonObject> {
-    return this.#object(['patch', resource, name, '--type=merge', `--patch=${JSON.stringify(changes)}`])
+  /** @param options such as `--selector` */
+  async list<K extends Kind>(kind: K, ...options: readonly string[]): Promise<readonly Kinds[K][]> {
+    return itemsOf(await this.#object(['get', resourceOf(kind), ...options])).map((item) => asKind(kind, item))
+  }
+
+  patch<K extends Kind>(kind: K, name: string, changes: Patch<Kinds[K]>): Promise<JsonObject> {
+    return this.#object(['patch', resourceOf(kind), name, '--type=merge', `--patch=${JSON.stringify(changes)}`])
   }
 
   create(object: JsonObject): Promise<JsonObject> {
@@ -37,9 +45,9 @@ export class Kubectl {
   }
 
   /** Yields the object now, and again each second until the signal aborts. */
-  async *follow(resource: string, name: string, signal: AbortSignal): AsyncGenerator<JsonObject> {
+  async *follow<K extends Kind>(kind: K, name: string, signal: AbortSignal): AsyncGenerator<Kinds[K]> {
     while (!signal.aborted) {
-      yield await this.get(resource, name)
+      yield await this.get(kind, name)
       await systemClock.sleep(POLL_MS, signal)
     }
   }

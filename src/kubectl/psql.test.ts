@@ -17,7 +17,7 @@ const pod = (name: string, role: string, ready = 'True', metadata: JsonObject = 
 async function run(items: readonly JsonObject[], request: Partial<PsqlRequest> = {}, hasTerminal = false) {
   let shown: readonly string[] = []
   const kubectl = Object.assign(new Kubectl([]), {
-    get: () => Promise.resolve({ items }),
+    capture: () => Promise.resolve({ out: JSON.stringify({ items }), complaint: null }),
     show: (args: readonly string[]) => {
       shown = args
       return Promise.resolve(3)

@@ -1,8 +1,6 @@
-import type { JsonObject } from '../cluster/text/json.ts'
-import { listAt, textAt } from '../operator/core/fields.ts'
-import { memberKeyOf } from '../operator/core/member-key.ts'
+import { memberKeyOf } from '../operator/core/agent-answers.ts'
+import { isDeleted, isPodReady, nameOf, type Pod } from '../operator/core/kubernetes.ts'
 import { type Invocation, memberPods } from './commands.ts'
-import { CLUSTERS } from './kubectl.ts'
 
 export interface PsqlRequest {
   /** The pod to run psql in. If this is `undefined`, the command chooses the leader, or with `isForReplica` a replica. */
@@ -40,7 +38,7 @@ const SCRIPT = [...PASSWORD_FILE, PSQL].join('; ')
 export async function psql({ kubectl, name }: Invocation, request: PsqlRequest, hasTerminal: boolean): Promise<number> {
   let { pod } = request
   if (pod === undefined) {
-    await kubectl.get(CLUSTERS, name)
+    await kubectl.get('postgresql', name)
     pod = chosenPod(name, await memberPods(kubectl, name), request.isForReplica)
   }
   const exec = ['exec', '--stdin', ...(hasTerminal ? ['--tty'] : []), '--container=postgres', pod]
@@ -50,18 +48,13 @@ export async function psql({ kubectl, name }: Invocation, request: PsqlRequest, 
 const LEADING = ['primary', 'master', 'standby_leader']
 
 /** Chooses by the member keys in the pods, which are current even while the operator is down. */
-function chosenPod(cluster: string, pods: readonly JsonObject[], isForReplica: boolean): string {
+function chosenPod(cluster: string, pods: readonly Pod[], isForReplica: boolean): string {
   const roles = isForReplica ? ['replica'] : LEADING
-  const fitting = pods.filter(
-    (pod) =>
-      roles.includes(textAt(memberKeyOf(pod), 'role')) &&
-      textAt(memberKeyOf(pod), 'state') === 'running' &&
-      textAt(pod, 'metadata', 'deletionTimestamp') === '' &&
-      listAt(pod, 'status', 'conditions').some(
-        (one) => textAt(one, 'type') === 'Ready' && textAt(one, 'status') === 'True',
-      ),
-  )
-  const [first, ...others] = fitting.map((pod) => textAt(pod, 'metadata', 'name'))
+  const fitting = pods.filter((pod) => {
+    const { role, state } = memberKeyOf(pod)
+    return roles.includes(role ?? '') && state === 'running' && !isDeleted(pod) && isPodReady(pod)
+  })
+  const [first, ...others] = fitting.map(nameOf)
   const advice = `Name a POD, or see why: kubectl matriarch status ${cluster}`
   if (first === undefined) throw new Error(`${cluster} has no ready ${isForReplica ? 'replica' : 'leader'}. ${advice}`)
   // Two pods can claim to lead, because one on a lost node keeps its last state for a while.

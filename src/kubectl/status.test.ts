@@ -32,7 +32,7 @@ test('two primaries on one timeline are both shown', () => {
 test('the output shows the conditions Writable and NodesHealthy with their messages when they are Unknown', () => {
   const conditions = ['Writable', 'NodesHealthy'].map((type) => ({ type, status: 'Unknown', message: 'why' }))
   const status = { PostgresClusterStatus: 'Running', observedGeneration: 1, phase: 'Healthy', conditions }
-  const cluster = { metadata: { name: 'db', generation: 1 }, status }
+  const cluster: JsonObject = { metadata: { name: 'db', generation: 1 }, status }
   assert.match(
     statusText({ cluster, pods: [], backups: [], nowMs: 0 }),
     /^Writable is unknown: why\nNodesHealthy is unknown: why$/m,

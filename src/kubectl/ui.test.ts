@@ -5,7 +5,8 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import { BACKUP_STORAGES, manifestOf, manifestText, readForm } from '../diagnostics/kubernetes/cluster-form.ts'
 import { readKubernetesOverview } from '../diagnostics/kubernetes/overview.ts'
 import { mapAt, valueAt } from '../operator/core/fields.ts'
-import { NAME_MAX } from '../operator/core/manifest/manifest.ts'
+import { NAME_MAX } from '../operator/core/kinds/cluster.ts'
+import { asKind, type Kind, type Kinds } from '../operator/core/kubernetes.ts'
 import { parseManifest } from '../operator/core/manifest/parse-manifest.ts'
 import { IMAGE_VERSIONS } from '../operator/core/names.ts'
 import { services } from '../operator/core/objects/services.ts'
@@ -34,11 +35,10 @@ function page(
 ) {
   const created: JsonObject[] = []
   const kubectl = {
-    async get(resource: string): Promise<JsonObject> {
-      if (resource === 'leases') return { items: leases }
-      if (resource !== 'pods') return { items: clusters }
-      if (pods instanceof Error) throw pods
-      return { items: pods }
+    async list<K extends Kind>(kind: K): Promise<readonly Kinds[K][]> {
+      const items = kind === 'Lease' ? leases : kind === 'Pod' ? pods : clusters
+      if (items instanceof Error) throw items
+      return items.map((item) => asKind(kind, item))
     },
     async create(object: JsonObject): Promise<JsonObject> {
       created.push(object)

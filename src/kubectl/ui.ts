@@ -1,12 +1,15 @@
 /** `kubectl matriarch ui` serves a local web page that lists the clusters of a namespace and creates new ones. */
 
-import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
+import * as v from 'valibot'
+import { parseJson } from '../cluster/text/json.ts'
+import { listOf, object, orNull, read } from '../cluster/text/schema.ts'
 import { formProblems, manifestOf, readForm } from '../diagnostics/kubernetes/cluster-form.ts'
 import type { ImageVersions } from '../diagnostics/kubernetes/overview.ts'
 import { type LocalAnswer, type LocalRequest, serveLocally } from '../http/local-server.ts'
-import { listAt, textAt } from '../operator/core/fields.ts'
+import { annotationOf, nameOf } from '../operator/core/kubernetes.ts'
 import { IMAGE_VERSIONS } from '../operator/core/names.ts'
-import { CLUSTERS, Kubectl } from './kubectl.ts'
+import { OF_STATEFUL_SETS } from './commands.ts'
+import { Kubectl } from './kubectl.ts'
 import { listedCluster } from './ui-overview.ts'
 
 /** The page acts in this context and namespace. They are `null` if kubectl has no kubeconfig, as in a pod. */
@@ -28,7 +31,7 @@ export async function ui(
   const pinned = Object.entries(target).flatMap(([name, value]) => (value === null ? [] : `--${name}=${value}`))
   const kubectl = new Kubectl([...flags, ...pinned])
   // A missing CRD or permission ends the command with the message of kubectl.
-  await kubectl.get(CLUSTERS)
+  await kubectl.list('postgresql')
   await serveLocally(
     {
       port,
@@ -41,14 +44,15 @@ export async function ui(
   )
 }
 
+const KUBECONFIG = object({
+  contexts: listOf(object({ name: v.string(), context: orNull(object({ namespace: v.string() })) })),
+})
+
 async function targetOf(flags: readonly string[]): Promise<Target> {
   const given = flags.find((flag) => flag.startsWith('--namespace='))?.replace('--namespace=', '')
-  const [context] = listAt(await new Kubectl(flags).configuration().catch(() => undefined), 'contexts')
-  if (!context) return { context: null, namespace: given ?? null }
-  return {
-    context: textAt(context, 'name'),
-    namespace: given ?? (textAt(context, 'context', 'namespace') || 'default'),
-  }
+  const [current] = read(KUBECONFIG, await new Kubectl(flags).configuration().catch(() => null))?.contexts ?? []
+  if (!current) return { context: null, namespace: given ?? null }
+  return { context: current.name, namespace: given ?? (current.context?.namespace || 'default') }
 }
 
 /**
@@ -56,7 +60,7 @@ async function targetOf(flags: readonly string[]): Promise<Target> {
  * page shows.
  */
 export async function answerPage(
-  kubectl: Pick<Kubectl, 'get' | 'create'>,
+  kubectl: Pick<Kubectl, 'list' | 'create'>,
   { operatorNamespace, ...target }: Target & { readonly operatorNamespace: string },
   { method, path, body }: LocalRequest,
 ): Promise<LocalAnswer> {
@@ -79,14 +83,14 @@ export async function answerPage(
  * Reads the image's major versions from the operator's Lease. The Lease that was renewed last counts, because an earlier installation of the
  * operator may have left its own Lease behind.
  */
-async function imageVersions(kubectl: Pick<Kubectl, 'get'>, namespace: string): Promise<ImageVersions> {
-  const list = await kubectl.get('leases', `--namespace=${namespace}`).catch((error: Error) => error.message)
+async function imageVersions(kubectl: Pick<Kubectl, 'list'>, namespace: string): Promise<ImageVersions> {
+  const list = await kubectl.list('Lease', `--namespace=${namespace}`).catch((error: Error) => error.message)
   if (typeof list === 'string') return { versions: [], reason: list }
-  const leases = listAt(list, 'items').filter((one) => textAt(one, 'metadata', 'name').startsWith('postgres-operator-'))
+  const leases = list.filter((one) => nameOf(one).startsWith('postgres-operator-'))
   const versionLists = leases
-    .filter((one) => textAt(one, 'spec', 'holderIdentity') !== '')
-    .toSorted((a, b) => textAt(b, 'spec', 'renewTime').localeCompare(textAt(a, 'spec', 'renewTime')))
-    .map((one) => textAt(one, 'metadata', 'annotations', IMAGE_VERSIONS))
+    .filter((one) => Boolean(one.spec?.holderIdentity))
+    .toSorted((a, b) => (b.spec?.renewTime ?? '').localeCompare(a.spec?.renewTime ?? ''))
+    .map((one) => annotationOf(one, IMAGE_VERSIONS))
   const versions = (versionLists.find(Boolean)?.match(/\d+/g) ?? []).toSorted().toReversed()
   if (versions.length > 0) return { versions, reason: '' }
   return {
@@ -99,11 +103,10 @@ async function imageVersions(kubectl: Pick<Kubectl, 'get'>, namespace: string): 
 }
 
 /** Lists the clusters with their pods. If the pods cannot be read, the clusters are listed without them, and `warning` has the error. */
-async function overview(kubectl: Pick<Kubectl, 'get'>): Promise<object> {
-  const items = (list: JsonObject): readonly JsonObject[] => listAt(list, 'items').filter(isObject)
+async function overview(kubectl: Pick<Kubectl, 'list'>): Promise<object> {
   const [clusters, pods] = await Promise.all([
-    kubectl.get(CLUSTERS).then(items),
-    kubectl.get('pods', '--selector=statefulset.kubernetes.io/pod-name').then(items, (error: Error) => error.message),
+    kubectl.list('postgresql'),
+    kubectl.list('Pod', OF_STATEFUL_SETS).catch((error: Error) => error.message),
   ])
   const [found, warning] = typeof pods === 'string' ? [null, pods] : [pods, null]
   return { clusters: clusters.map((cluster) => listedCluster(cluster, found)), warning }

@@ -1,41 +1,43 @@
-import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
+import * as v from 'valibot'
+import { isObject, type Json, type JsonObject, parseJson } from '../cluster/text/json.ts'
+import { read } from '../cluster/text/schema.ts'
 import type { Gateway, Meaning, Request } from '../http/gateway.ts'
 import { classifyKubernetesAnswer } from '../kubernetes/gateway.ts'
 import type { Budget } from '../ports/clock.ts'
-import { listAt, mapAt, textAt } from './core/fields.ts'
+import { asMap } from './core/kinds/field.ts'
+import type { ListMetadata, Texts } from './core/kinds/parts.ts'
+import {
+  type AnyObject,
+  asKind,
+  type Kind,
+  type Kinds,
+  type Patch,
+  pluralOf,
+  type Reference,
+  referenceOf,
+  selectorText,
+  typeOf,
+} from './core/kubernetes.ts'
 
-/** Identifies one object in the Kubernetes API. */
-export interface Reference {
-  readonly apiVersion: string
-  readonly kind: string
+/** `failure` describes any other outcome than `done` for the status or the log. */
+export type ApiOutcome<T = AnyObject> =
+  | { readonly kind: 'done'; readonly object: T; readonly failure: null; readonly failureUnlessAbsent: null }
+  | { readonly kind: 'absent'; readonly object: null; readonly failure: string; readonly failureUnlessAbsent: null }
+  | ApiFailure
+
+/** `refused`: the API server has rejected the request, and `reason` is its message. */
+export type ApiFailure = ({ readonly kind: 'refused'; readonly status: number } | { readonly kind: 'unknown' }) &
+  Readonly<Record<'reason' | 'failure' | 'failureUnlessAbsent', string>> & { readonly object: null }
+
+export const isForbidden = (outcome: object): boolean => 'status' in outcome && outcome.status === 403
+
+/** Says which objects to list or watch. An empty namespace means all namespaces. */
+export interface Selection<K extends Kind = Kind> {
+  readonly kind: K
   readonly namespace: string
-  readonly name: string
-}
-
-export type ApiOutcome =
-  | { readonly kind: 'done'; readonly object: JsonObject }
-  | { readonly kind: 'absent' }
-  /** The API server has rejected the request, and `reason` is its message. */
-  | { readonly kind: 'refused'; readonly status: number; readonly reason: string }
-  | { readonly kind: 'unknown'; readonly reason: string }
-
-export type ApiFailure = Extract<ApiOutcome, { readonly reason: string }>
-
-export type WatchedKind = Pick<Reference, 'apiVersion' | 'kind'> & { readonly isMetadataOnly?: boolean }
-
-interface Listed {
-  readonly items: readonly JsonObject[]
-  readonly revision: string
-}
-
-/** The resource names of kinds. Any other kind gets an `s`. */
-const PLURALS: Readonly<Record<string, string>> = {
-  postgresql: 'postgresqls',
-  OperatorConfiguration: 'operatorconfigurations',
-  CustomResourceDefinition: 'customresourcedefinitions',
-  Endpoints: 'endpoints',
-  NetworkPolicy: 'networkpolicies',
-  PodDisruptionBudget: 'poddisruptionbudgets',
+  readonly labels?: Texts
+  /** A list or watch of all Secrets must not transfer their data. */
+  readonly isMetadataOnly?: boolean
 }
 
 /** Lists come in pages of this size, because all pods of a large site would exceed the size limit of one response. */
@@ -44,11 +46,6 @@ const PAGE = 250
 /** The API server records this field manager as the owner of the fields that the operator applies. */
 const MANAGER = 'matriarch-operator'
 
-/** Asks for metadata alone, because a list or watch of all Secrets must not transfer their data. */
-const metadataOnly = (as: string): Pick<Request, 'headers'> => ({
-  headers: { accept: `application/json;as=${as};g=meta.k8s.io;v=v1,application/json` },
-})
-
 /**
  * The API server answers with status 500 for an unknown field and for a failing webhook. An immediate retry would fix neither, so such an answer is
  * `settled`: the gateway passes it on and does not retry.
@@ -56,7 +53,7 @@ const metadataOnly = (as: string): Pick<Request, 'headers'> => ({
 export function classifyApiAnswer(
   answer: Parameters<typeof classifyKubernetesAnswer>[0] & { readonly body: string },
 ): Meaning {
-  const message = answer.status === 500 ? textAt(parseJson(answer.body), 'message') : ''
+  const message = answer.status === 500 ? errorMessage(parseJson(answer.body)) : ''
   return /typed patch object|webhook/.test(message) ? 'settled' : classifyKubernetesAnswer(answer, [])
 }
 
@@ -68,53 +65,68 @@ export class KubernetesApi {
     this.#gateway = gateway
   }
 
-  get(reference: Reference, budget: Budget): Promise<ApiOutcome> {
-    return this.#call({ method: 'GET', path: pathOf(reference) }, budget)
+  get<K extends Kind>(reference: Reference<K>, budget: Budget): Promise<ApiOutcome<Kinds[K]>> {
+    return this.#call(reference, { method: 'GET', path: pathOf(reference) }, budget)
   }
 
-  /** Lists the resources of an API group with their verbs. Every authenticated account may ask that. */
-  discover(apiVersion: string, budget: Budget): Promise<ApiOutcome> {
-    return this.#call({ method: 'GET', path: `/apis/${apiVersion}` }, budget)
+  /** Lists the verbs that the API server offers for a kind. Every authenticated account may ask that. */
+  async verbsOf(kind: Kind, budget: Budget): Promise<readonly string[] | ApiFailure> {
+    const path = `/apis/${typeOf(kind).apiVersion}`
+    const group = await this.#call<Kind, { resources?: readonly { name: string; verbs: readonly string[] }[] }>(
+      { kind, name: '' },
+      { method: 'GET', path },
+      budget,
+    )
+    return 'reason' in group
+      ? group
+      : (group.object?.resources?.find(({ name }) => name === pluralOf(kind))?.verbs ?? [])
   }
 
   /**
    * Applies `wanted`, and creates the object if it is missing.
    * @param manager the API server removes the fields that this manager applied earlier and that `wanted` lacks
    */
-  apply(wanted: JsonObject, budget: Budget, manager = MANAGER): Promise<ApiOutcome> {
-    const request = patch(pathOf(referenceOf(wanted)), 'apply-patch+yaml', wanted)
-    return this.#call({ ...request, query: { fieldManager: manager, force: 'true' } }, budget)
+  apply<T extends AnyObject>(wanted: T, budget: Budget, manager = MANAGER): Promise<ApiOutcome<T>> {
+    const reference = referenceOf(wanted)
+    const request = withBody('PATCH', pathOf(reference), wanted, 'apply-patch+yaml')
+    return this.#call(reference, { ...request, query: { fieldManager: manager, force: 'true' } }, budget)
   }
 
   /** If the object exists already, this returns it unchanged. */
-  async create(object: JsonObject, budget: Budget): Promise<ApiOutcome> {
+  async create<T extends AnyObject>(object: T, budget: Budget): Promise<ApiOutcome<T>> {
     const reference = referenceOf(object)
-    const path = collectionOf(reference)
-    const outcome = await this.#call({ method: 'POST', path, ...json(object) }, budget)
-    return outcome.kind === 'refused' && outcome.status === 409 ? this.get(reference, budget) : outcome
+    const outcome = await this.#call<Kind, T>(reference, withBody('POST', collectionOf(reference), object), budget)
+    const exists = outcome.kind === 'refused' && outcome.status === 409
+    return exists ? (this.get(reference, budget) as Promise<ApiOutcome<T>>) : outcome
   }
 
   /** Asks in a dry run whether the API server would create the object. It uses another name, because the object may exist. */
-  dryRunCreate(object: JsonObject, budget: Budget): Promise<ApiOutcome> {
-    const trial = { ...object, metadata: { ...mapAt(object, 'metadata'), name: `${MANAGER}-trial` } }
-    const path = collectionOf(referenceOf(object))
-    return this.#call(
-      { method: 'POST', path, query: { dryRun: 'All', fieldValidation: 'Strict' }, ...json(trial) },
-      budget,
-    )
+  dryRunCreate(object: AnyObject, budget: Budget): Promise<ApiOutcome> {
+    const reference = referenceOf(object)
+    const trial = { ...object, metadata: { ...object.metadata, name: `${MANAGER}-trial` } }
+    const query = { dryRun: 'All', fieldValidation: 'Strict' }
+    return this.#call(reference, { ...withBody('POST', collectionOf(reference), trial), query }, budget)
   }
 
-  /** @param part a subresource, such as `status` */
-  merge(reference: Reference, changes: JsonObject, budget: Budget, part = ''): Promise<ApiOutcome> {
-    return this.#call(
-      patch(`${pathOf(reference)}${part === '' ? '' : `/${part}`}`, 'merge-patch+json', changes),
-      budget,
+  /** @param mode `status` changes that subresource, and `dry run` only asks whether the API server would accept the changes */
+  merge<K extends Kind>(
+    reference: Reference<K>,
+    changes: Patch<Kinds[K]>,
+    budget: Budget,
+    mode?: 'status' | 'dry run',
+  ): Promise<ApiOutcome<Kinds[K]>> {
+    const request = withBody(
+      'PATCH',
+      pathOf(reference) + (mode === 'status' ? '/status' : ''),
+      changes,
+      'merge-patch+json',
     )
+    return this.#call(reference, { ...request, ...(mode === 'dry run' && { query: { dryRun: 'All' } }) }, budget)
   }
 
-  /** Asks in a dry run whether the API server would accept these changes. */
-  dryRunMerge(reference: Reference, changes: JsonObject, budget: Budget): Promise<ApiOutcome> {
-    return this.#call({ ...patch(pathOf(reference), 'merge-patch+json', changes), query: { dryRun: 'All' } }, budget)
+  /** @returns what went wrong */
+  async annotate(reference: Reference, annotations: Patch<Texts>, budget: Budget): Promise<string | null> {
+    return (await this.merge(reference, { metadata: { annotations } }, budget)).failure
   }
 
   /** @param options `uid` makes the deletion fail if another object has taken the name, and `orphan` keeps the objects that this one owns */
@@ -125,41 +137,35 @@ export class KubernetesApi {
       propagationPolicy: options.orphan ? 'Orphan' : 'Background',
       ...(options.uid === undefined ? {} : { preconditions: { uid: options.uid } }),
     }
-    return this.#call({ method: 'DELETE', path: pathOf(reference), ...json(body) }, budget)
+    return this.#call(reference, withBody('DELETE', pathOf(reference), body), budget)
   }
 
-  /**
-   * @param namespace an empty name means all namespaces
-   * @returns the objects, or the reason for a failure
-   */
-  async list(
-    kind: WatchedKind,
-    namespace: string,
-    selector: Readonly<Record<string, string>>,
-    budget: Budget,
-  ): Promise<Listed | string> {
-    const listed = await this.listOrFailure(kind, namespace, selector, budget)
-    return 'items' in listed ? listed : listed.reason
+  /** @returns the objects, or the reason for a failure */
+  async list<K extends Kind>(selection: Selection<K>, budget: Budget): Promise<readonly Kinds[K][] | string> {
+    const listed = await this.listOrFailure(selection, budget)
+    return 'items' in listed ? listed.items : listed.reason
   }
 
-  /** Like `list`, but a failure keeps its kind and HTTP status. `revision` is the resource version from which a watch can go on. */
-  async listOrFailure(
-    kind: WatchedKind,
-    namespace: string,
-    selector: Readonly<Record<string, string>>,
+  /** Like `list`, but a failure keeps its kind and HTTP status. A watch can go on from `revision`. */
+  async listOrFailure<K extends Kind>(
+    selection: Selection<K>,
     budget: Budget,
-  ): Promise<Listed | ApiFailure> {
-    const path = collectionOf({ ...kind, namespace })
-    const items: JsonObject[] = []
+  ): Promise<{ readonly items: readonly Kinds[K][]; readonly revision: string } | ApiFailure> {
+    const { kind } = selection
+    const about = { kind, name: '' }
+    const items: Kinds[K][] = []
     for (let next = ''; ; ) {
-      const query = { ...selectorQuery(selector), limit: String(PAGE), continue: next }
-      const form = kind.isMetadataOnly ? metadataOnly('PartialObjectMetadataList') : {}
-      const outcome = await this.#call({ method: 'GET', path, query, ...form }, budget)
-      if (outcome.kind === 'absent') return { kind: 'refused', status: 404, reason: `there is no kind ${kind.kind}` }
-      if (outcome.kind !== 'done') return outcome
-      items.push(...listAt(outcome.object, 'items').filter(isObject).map(withoutManagedFields))
-      next = textAt(outcome.object, 'metadata', 'continue')
-      if (next === '') return { items, revision: textAt(outcome.object, 'metadata', 'resourceVersion') }
+      const request = selecting(selection, 'PartialObjectMetadataList', { limit: String(PAGE), continue: next })
+      const page = await this.#call<K, { items?: readonly JsonObject[]; metadata?: ListMetadata }>(
+        about,
+        request,
+        budget,
+      )
+      if (page.kind === 'absent') return failureAt(about, `there is no kind ${kind}`, 404)
+      if (page.kind !== 'done') return page
+      items.push(...(page.object.items ?? []).map((item) => listedAs(kind, item)))
+      next = page.object.metadata?.continue ?? ''
+      if (next === '') return { items, revision: page.object.metadata?.resourceVersion ?? '' }
     }
   }
 
@@ -167,90 +173,91 @@ export class KubernetesApi {
    * Passes each change after `revision` to `onChange`, until the server ends the watch. The caller then has to list again.
    * @returns the reason why the watch has ended
    */
-  async watch(
-    kind: WatchedKind,
-    at: { readonly namespace: string; readonly selector: Readonly<Record<string, string>>; readonly revision: string },
-    onChange: (object: JsonObject, isGone: boolean) => void,
+  async watch<K extends Kind>(
+    selection: Selection<K>,
+    revision: string,
+    onChange: (object: Kinds[K], isGone: boolean) => void,
     signal: AbortSignal,
   ): Promise<string> {
-    const query = { ...selectorQuery(at.selector), watch: 'true', resourceVersion: at.revision, timeoutSeconds: '600' }
-    const path = collectionOf({ ...kind, namespace: at.namespace })
-    const form = kind.isMetadataOnly ? metadataOnly('PartialObjectMetadata') : {}
-    const stream = await this.#gateway.stream({ method: 'GET', path, query, ...form }, signal)
+    const query = { watch: 'true', resourceVersion: revision, timeoutSeconds: '600' }
+    const stream = await this.#gateway.stream(selecting(selection, 'PartialObjectMetadata', query), signal)
     if (typeof stream === 'string') return stream
     let rest = ''
     for await (const chunk of stream.chunks) {
       const lines = (rest + chunk).split('\n')
       rest = lines.pop() ?? ''
       for (const line of lines) {
-        const event = parseJson(line)
-        if (!isObject(event) || !isObject(event['object']) || event['type'] === 'ERROR') return 'the watch has expired'
-        onChange(event['object'], event['type'] === 'DELETED')
+        const { type, object } = asMap(parseJson(line))
+        if (!isObject(object) || type === 'ERROR') return 'the watch has expired'
+        onChange(listedAs(selection.kind, object), type === 'DELETED')
       }
       if (rest.length > EVENT_MAX) return 'the watch was answered with an event that never ends'
     }
     return 'the watch has ended'
   }
 
-  async #call(request: Request, budget: Budget): Promise<ApiOutcome> {
+  async #call<K extends Kind, T>(
+    about: Omit<Reference<K>, 'namespace'>,
+    request: Request,
+    budget: Budget,
+  ): Promise<ApiOutcome<T>> {
     const answer = await this.#gateway.call(request, budget, 'persist')
-    if (answer.kind === 'unreachable') return { kind: 'unknown', reason: answer.reason }
+    if (answer.kind === 'unreachable') return failureAt(about, answer.reason)
+    const { status } = answer
     const object = parseJson(answer.body)
-    if (answer.status === 404) return { kind: 'absent' }
-    if (answer.status >= 300 || !isObject(object)) {
-      const message = textAt(object, 'message')
-      return {
-        kind: 'refused',
-        status: answer.status,
-        reason: message.slice(0, REASON_MAX) || `status ${answer.status}`,
-      }
-    }
-    return { kind: 'done', object }
+    if (status === 404) return absent(about)
+    if (status >= 300 || !isObject(object))
+      return failureAt(about, errorMessage(object).slice(0, REASON_MAX) || `status ${status}`, status)
+    return succeeded(asKind(about.kind, object) as T)
   }
 }
 
 const EVENT_MAX = 8 * 1024 * 1024
 const REASON_MAX = 500
 
-/** Managed fields are most of an object's size, and a list may have thousands of objects. */
-function withoutManagedFields(object: JsonObject): JsonObject {
-  const { managedFields: _, ...metadata } = mapAt(object, 'metadata')
-  return { ...object, metadata }
+const errorMessage = (answer: Json | undefined): string =>
+  read(v.object({ message: v.string() }), answer)?.message ?? ''
+
+export function succeeded<T>(object: T): ApiOutcome<T> {
+  return { kind: 'done', object, failure: null, failureUnlessAbsent: null }
 }
 
-function patch(path: string, type: string, body: JsonObject): Request {
-  return { method: 'PATCH', path, body: JSON.stringify(body), headers: { 'content-type': `application/${type}` } }
+export function absent({ kind, name }: Omit<Reference, 'namespace'>): ApiOutcome<never> {
+  return { kind: 'absent', object: null, failure: `${kind} ${name}: not found`, failureUnlessAbsent: null }
 }
 
-function json(body: JsonObject): Pick<Request, 'body' | 'headers'> {
-  return { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
+/** @param status is missing if the API server has not answered */
+export function failureAt({ kind, name }: Omit<Reference, 'namespace'>, reason: string, status?: number): ApiFailure {
+  const failure = `${kind} ${name}: ${reason}`
+  const texts = { object: null, reason, failure, failureUnlessAbsent: failure }
+  return status === undefined ? { kind: 'unknown', ...texts } : { kind: 'refused', status, ...texts }
 }
 
-function selectorQuery(selector: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
-  const parts = Object.entries(selector).map(([key, value]) => `${key}=${value}`)
-  return parts.length === 0 ? {} : { labelSelector: parts.join(',') }
+/** The items of a list lack their kind. Managed fields are most of an object's size, and a list may have thousands of objects. */
+function listedAs<K extends Kind>(kind: K, item: JsonObject): Kinds[K] {
+  const { managedFields: _, ...metadata } = asMap(item['metadata'])
+  return asKind(kind, { ...item, ...typeOf(kind), metadata })
 }
 
-export function referenceOf(object: JsonObject): Reference {
+function withBody(method: Request['method'], path: string, body: unknown, type = 'json'): Request {
+  return { method, path, body: JSON.stringify(body), headers: { 'content-type': `application/${type}` } }
+}
+
+function selecting(selection: Selection, metadataKind: string, query: Texts): Request {
+  const labelSelector = selectorText(selection.labels ?? {})
+  const accept = `application/json;as=${metadataKind};g=meta.k8s.io;v=v1,application/json`
   return {
-    apiVersion: textAt(object, 'apiVersion'),
-    kind: textAt(object, 'kind'),
-    namespace: textAt(object, 'metadata', 'namespace'),
-    name: textAt(object, 'metadata', 'name'),
+    method: 'GET',
+    path: collectionOf(selection),
+    query: { ...(labelSelector && { labelSelector }), ...query },
+    ...(selection.isMetadataOnly && { headers: { accept } }),
   }
 }
 
-/** Describes a failed request for the status or the log. */
-export function apiFailureText({ kind, name }: Reference, outcome: Exclude<ApiOutcome, { kind: 'done' }>): string {
-  return `${kind} ${name}: ${outcome.kind === 'absent' ? 'not found' : outcome.reason}`
-}
-
-function collectionOf({ apiVersion, kind, namespace }: Omit<Reference, 'name'>): string {
+function collectionOf({ kind, namespace }: Omit<Reference, 'name'>): string {
+  const { apiVersion } = typeOf(kind)
   const root = apiVersion.includes('/') ? `/apis/${apiVersion}` : `/api/${apiVersion}`
-  const plural = PLURALS[kind] ?? `${kind.toLowerCase()}s`
-  return `${root}${namespace === '' ? '' : `/namespaces/${encodeURIComponent(namespace)}`}/${plural}`
+  return `${root}${namespace === '' ? '' : `/namespaces/${encodeURIComponent(namespace)}`}/${pluralOf(kind)}`
 }
 
-function pathOf(reference: Reference): string {
-  return `${collectionOf(reference)}/${encodeURIComponent(reference.name)}`
-}
+const pathOf = (reference: Reference): string => `${collectionOf(reference)}/${encodeURIComponent(reference.name)}`

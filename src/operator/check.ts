@@ -1,7 +1,8 @@
-import { isObject, type Json, type JsonObject, parseJson } from '../cluster/text/json.ts'
+import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
 import { readAtMost, TooLargeError } from '../files/read.ts'
 import { adoptionReport } from './core/adoption/report.ts'
-import { listAt, mapAt, textAt } from './core/fields.ts'
+import { asMap } from './core/kinds/field.ts'
+import { itemsOf } from './core/kubernetes.ts'
 import { parseSettings } from './core/settings.ts'
 import { yamlValue } from './parts/yaml-value.ts'
 
@@ -22,9 +23,7 @@ export async function checkAdoption(settingsFile: string | undefined): Promise<n
   if (!isObject(document)) return refuse(`${settingsFile}: expected one YAML or JSON mapping`)
   const input = process.stdin.isTTY ? '' : await readInput()
   const parsed = parseJson(input) ?? yamlValue(input)
-  const objects = (textAt(parsed, 'kind').endsWith('List') ? listAt(parsed, 'items') : [parsed as Json]).filter(
-    isObject,
-  )
+  const objects = itemsOf(asMap(parsed))
   if (!objects.some(({ kind }) => kind === 'postgresql'))
     return refuse(
       'standard input has no cluster: expected the output of kubectl get postgresql,statefulset,service -A -o json',
@@ -35,8 +34,8 @@ export async function checkAdoption(settingsFile: string | undefined): Promise<n
 }
 
 function settingsIn(document: JsonObject): JsonObject {
-  if ('kind' in document) return mapAt(document, document['kind'] === 'ConfigMap' ? 'data' : 'configuration')
-  return 'settings' in document ? { docker_image: textAt(document, 'image'), ...mapAt(document, 'settings') } : document
+  if ('kind' in document) return asMap(document[document['kind'] === 'ConfigMap' ? 'data' : 'configuration'])
+  return 'settings' in document ? { docker_image: document['image'] ?? '', ...asMap(document['settings']) } : document
 }
 
 async function readInput(): Promise<string> {

@@ -3,9 +3,9 @@ import { type TestContext, test } from 'node:test'
 import { ManualClock } from '../../test/support/manual-clock.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import { aborted } from '../ports/clock.ts'
-import type { KubernetesApi } from './api.ts'
+import { type KubernetesApi, succeeded } from './api.ts'
 import { Controller } from './controller.ts'
-import { API_VERSION } from './core/manifest/manifest.ts'
+import { asKind } from './core/kubernetes.ts'
 import { DEFAULT_SETTINGS as settings } from './core/settings.ts'
 import { Vitals } from './health/vitals.ts'
 import { Predecessors } from './origin/predecessors.ts'
@@ -33,19 +33,19 @@ async function afterPowerLoss(t: TestContext) {
   ]
   const poolers = ['shop-pooler-repl', 'foreign-pooler'].flatMap((name) => [pooler(name, 'lost'), pooler(name, 'up')])
   const api: Partial<KubernetesApi> = {
-    listOrFailure: async ({ kind, apiVersion }, _, { application }) => {
-      const pods = application === 'db-connection-pooler' ? poolers : members
-      const isClusters = kind === 'postgresql' && apiVersion === API_VERSION
-      return { revision: '1', items: kind === 'Pod' ? pods : isClusters ? clusters : [] }
+    listOrFailure: async ({ kind, labels }) => {
+      const pods = labels?.['application'] === 'db-connection-pooler' ? poolers : members
+      const items = kind === 'Pod' ? pods : kind === 'postgresql' ? clusters : []
+      return { revision: '1', items: items.map((item) => asKind(kind, item)) }
     },
     watch: (_kind, _at, _tell, signal) => aborted(signal).then(String),
     delete: async ({ name }, _, options) => {
       done.deleted.push([name, options?.uid])
-      return { kind: 'done', object: {} }
+      return succeeded({})
     },
     create: async (object) => {
       done.events.push(object)
-      return { kind: 'done', object }
+      return succeeded(object)
     },
   }
   const reconciler: Partial<Reconciler> = {

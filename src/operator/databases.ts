@@ -16,15 +16,16 @@ import { poolerLookup, poolerOutOfTemplate, shadowPrivilege } from './core/datab
 import { preparedProvisions } from './core/databases/prepared-provisions.ts'
 import { roleSteps, usersOf } from './core/databases/roles.ts'
 import { copyUserAttributes, isLoginOf, loginProvisions } from './core/databases/rotation.ts'
+import { fullName, referenceTo } from './core/kubernetes.ts'
 import type { ClusterSpec } from './core/manifest/manifest.ts'
 import { secretOf } from './core/names.ts'
+import { hasHealthyLeader } from './core/steps/rollout.ts'
 import { keepBounds, loginsByDatabase, releaseFormerLogins, sessionsOnMembers } from './database-objects/bounds.ts'
 import type { Observation } from './observation.ts'
 import { dropInheritedExtension } from './parts/inherited-extension.ts'
 import { inDatabase, type LeaderLogin, withLeader } from './parts/leader-access.ts'
 import { shadowReaders } from './parts/pooler-lookup.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
-import { secretReference } from './secrets.ts'
 
 type Scope = Omit<ReconcileScope, 'recent'>
 
@@ -43,8 +44,7 @@ export async function ensureUsersAndDatabases(
   passwords: ReadonlyMap<string, string>,
 ): Promise<string | null> {
   const { manifest, settings, log, recent } = scope
-  const isReady = members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true
-  if (!isReady || !leader || manifest.spec.standby || !settings.enable_database_access) return null
+  if (!hasHealthyLeader(members) || !leader || manifest.spec.standby || !settings.enable_database_access) return null
   const readers = await shadowReaders(scope).catch(errorText)
   if (typeof readers === 'string') return readers
   // The work is skipped if it has succeeded with the same input within the last minute.
@@ -54,8 +54,7 @@ export async function ensureUsersAndDatabases(
     await work.attempt('', () =>
       withLeader(scope, leader, passwords, (access) => syncDatabases(scope, access, { passwords, readers }, work)),
     )
-    if (work.changes > 0)
-      log.info(`${manifest.namespace}/${manifest.name}: ${work.changes} changes to users and databases`)
+    if (work.changes > 0) log.info(`${fullName(manifest)}: ${work.changes} changes to users and databases`)
     return work.failures.length === 0 ? null : `users and databases: ${work.failures.slice(0, FAILURES_MAX).join('; ')}`
   })
 }
@@ -138,7 +137,7 @@ async function syncDatabases(
       const login = rotatedLoginOf(user)
       if (login) await work.attempt(`user ${user}`, () => applyProvisions(client, copyUserAttributes(user, login)))
     }
-    const about = `${manifest.namespace}/${manifest.name}`
+    const about = fullName(manifest)
     await client.query(SHORT_LOCK_TIMEOUT)
     await repairs.attempt('former logins of Databases', () => releaseFormerLogins(client, facts))
     const mostSessions = sessionsOnMembers(scope, access)
@@ -219,6 +218,6 @@ async function isPoolerUser(scope: Scope, spec: ClusterSpec, user: string): Prom
   if (usersOf(spec).has(user)) return user === spec.pooler?.user
   if (spec.clone && user === 'pooler') return true
   const { manifest, settings, api, budget } = scope
-  const found = await api.get(secretReference(manifest, secretOf(manifest, user, settings)), budget)
+  const found = await api.get(referenceTo('Secret', manifest, secretOf(manifest, user, settings)), budget)
   return found.kind === 'done'
 }

@@ -2,8 +2,8 @@ import { readFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import type { Budget } from '../ports/clock.ts'
 import type { KubernetesApi } from './api.ts'
-import { listAt, textAt } from './core/fields.ts'
-import { listOf, type Settings } from './core/settings.ts'
+import { entriesOf } from './core/kinds/field.ts'
+import type { Settings } from './core/settings.ts'
 
 const MAJORS = '/usr/lib/matriarch-image/majors'
 
@@ -17,12 +17,12 @@ export async function imageVersions(
   namespace: string,
   budget: Budget,
 ): Promise<readonly string[]> {
-  if (settings.docker_image_versions !== '') return listOf(settings.docker_image_versions)
+  if (settings.docker_image_versions !== '') return entriesOf(settings.docker_image_versions)
   const majors = (await readFile(MAJORS, 'utf8').catch(() => '')).match(/\d+/g) ?? []
   if (majors.length === 0) return []
   // An operator that is limited to other namespaces may not read its own pod.
   const named = process.env['OPERATOR_IMAGE']
-  const pod = named ? null : await api.get({ apiVersion: 'v1', kind: 'Pod', namespace, name: hostname() }, budget)
-  const own = pod?.kind === 'done' ? textAt(listAt(pod.object, 'spec', 'containers')[0], 'image') : named
+  const pod = named ? null : await api.get({ kind: 'Pod', namespace, name: hostname() }, budget)
+  const own = pod?.object?.spec?.containers[0]?.image ?? named
   return own === settings.docker_image ? majors : []
 }

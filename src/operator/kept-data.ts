@@ -3,11 +3,10 @@
  * which says who has the last commits and that no empty member may bootstrap, and the number of pods. The DCS is marked
  * with the UIDs of those claims, because without them it would make a new cluster of that name wait for ever.
  */
-import { apiFailureText, type Reference } from './api.ts'
 import { resumedEvent } from './core/events.ts'
-import { textAt, valueAt } from './core/fields.ts'
+import { isDeleted, type Reference, referenceTo, uidOf } from './core/kubernetes.ts'
 import type { ClusterSpec } from './core/manifest/manifest.ts'
-import { podsService } from './core/names.ts'
+import { dcsKind, podsService, recordHolderOf, statefulSetOf } from './core/names.ts'
 import { changeableNames } from './core/objects/access.ts'
 import { done, failed, type Outcome } from './core/outcome.ts'
 import { readClaim } from './core/storage/claims.ts'
@@ -15,7 +14,6 @@ import { takesWrites } from './parts/configuration.ts'
 import { deleteObjects } from './parts/objects.ts'
 import type { ReconcileScope, ScopeByName } from './parts/reconcile-scope.ts'
 import type { Report } from './parts/report.ts'
-import { statefulSetOf } from './parts/stateful-set.ts'
 import { recordStoppedSize } from './parts/stopped-size.ts'
 import { type DcsConfigObject, KEPT_CLAIMS, readStore } from './store.ts'
 
@@ -23,18 +21,17 @@ type Scope = ScopeByName & Pick<ReconcileScope, 'settings'>
 
 /** The objects that stay with the claims. `NAME-config` is last, because it has the mark. */
 export function keptObjects({ manifest, settings }: Pick<Scope, 'manifest' | 'settings'>): readonly Reference[] {
-  const { namespace, name } = manifest
+  const { name } = manifest
   const config = `${name}-config`
-  const kind = settings.kubernetes_use_configmaps ? 'ConfigMap' : 'Endpoints'
+  const kind = dcsKind(settings)
+  const keys = changeableNames(name, settings, 0).dcsObjects.filter((key) => key !== config && key !== name)
+  // Kubernetes deletes Endpoints together with their Service.
+  const services = [podsService(name), ...(kind === 'Endpoints' ? [config] : [])]
   return [
-    ...changeableNames(name, settings, 0)
-      .keys.filter((key) => key !== config && key !== name)
-      .map((key) => ({ kind, name: key })),
-    { kind: 'Service', name: podsService(name) },
-    // Kubernetes deletes Endpoints together with their Service.
-    ...(kind === 'Endpoints' ? [{ kind: 'Service', name: config }] : []),
-    { kind, name: config },
-  ].map((one) => ({ apiVersion: 'v1', namespace, ...one }))
+    ...keys.map((key) => referenceTo(kind, manifest, key)),
+    ...services.map((one) => referenceTo('Service', manifest, one)),
+    referenceTo(kind, manifest, config),
+  ]
 }
 
 /**
@@ -49,16 +46,13 @@ export async function markKeptData(scope: Scope): Promise<Outcome<boolean>> {
   if (claims.kind !== 'done') return claims
   if (store.value.system === '' || claims.value.length === 0) return done(false)
   const set = await api.get(statefulSetOf(manifest), budget)
-  if ('reason' in set) return failed(apiFailureText(statefulSetOf(manifest), set))
-  const pods = set.kind === 'done' ? Number(valueAt(set.object, 'spec', 'replicas')) : 0
+  if ('reason' in set) return failed(set.failure)
+  const pods = set.object?.spec?.replicas ?? 0
   // The garbage collector may already have deleted the Service that holds the number.
-  const service = await api.get(
-    { apiVersion: 'v1', kind: 'Service', ...manifest, name: podsService(manifest.name) },
-    budget,
-  )
+  const service = await api.get(recordHolderOf(manifest), budget)
   const failure =
     (pods > 0 && service.kind !== 'absent' ? await recordStoppedSize(scope, pods) : null) ??
-    (await mark(scope, store.value, claims.value.join()))
+    (await api.annotate(store.value.reference, { [KEPT_CLAIMS]: claims.value.join() }, budget))
   return failure === null ? done(true) : failed(failure)
 }
 
@@ -72,7 +66,7 @@ export async function readStoreOfClaims(scope: ReconcileScope): Promise<Outcome<
   if (claims.value.some((uid) => kept.includes(uid))) return store
   // An operator of 5.6 starts kept data without removing the mark, and the claims may have been replaced since.
   const set = await scope.api.get(statefulSetOf(scope.manifest), scope.budget)
-  if ('reason' in set) return failed(apiFailureText(statefulSetOf(scope.manifest), set))
+  if ('reason' in set) return failed(set.failure)
   if (set.kind === 'done') return store
   for (const reference of keptObjects(scope)) {
     const [failure] = await deleteObjects(scope, [reference])
@@ -94,30 +88,18 @@ export function whyKeptDataDoNotFit({ clone, standby }: ClusterSpec, store: DcsC
 /** Says that a new manifest has found data, and removes their mark. @returns what went wrong */
 export async function announceKeptData(scope: Scope, store: DcsConfigObject, report: Report): Promise<string | null> {
   // A cluster that has outlived its CRD or its finalizer still runs, and so has no mark.
-  const isAdopted = store.system !== '' && textAt(report.status, 'PostgresClusterStatus') === ''
+  const isAdopted = store.system !== '' && !report.status.PostgresClusterStatus
   if (store.keptClaims === null && !isAdopted) return null
   await report.createEvent(resumedEvent(store.system), scope.budget)
-  return store.keptClaims === null ? null : mark(scope, store, null)
-}
-
-async function mark(
-  { api, budget }: Scope,
-  { reference }: DcsConfigObject,
-  uids: string | null,
-): Promise<string | null> {
-  const outcome = await api.merge(reference, { metadata: { annotations: { [KEPT_CLAIMS]: uids } } }, budget)
-  return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
+  return store.keptClaims === null ? null : scope.api.annotate(store.reference, { [KEPT_CLAIMS]: null }, scope.budget)
 }
 
 /** The UIDs of the members' claims, including those made by hand without the labels, but none that is being deleted. */
 async function claimUids({ api, manifest, budget }: Scope): Promise<Outcome<readonly string[]>> {
-  const kind = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', isMetadataOnly: true }
-  const listed = await api.list(kind, manifest.namespace, {}, budget)
-  if (typeof listed === 'string') return failed(`the PersistentVolumeClaims cannot be listed: ${listed}`)
-  return done(
-    listed.items
-      .filter((one) => readClaim(one, manifest.name)?.kind === 'data')
-      .filter((one) => textAt(one, 'metadata', 'deletionTimestamp') === '')
-      .map((one) => textAt(one, 'metadata', 'uid')),
+  const listed = await api.list(
+    { kind: 'PersistentVolumeClaim', namespace: manifest.namespace, isMetadataOnly: true },
+    budget,
   )
+  if (typeof listed === 'string') return failed(`the PersistentVolumeClaims cannot be listed: ${listed}`)
+  return done(listed.filter((one) => readClaim(one, manifest.name)?.kind === 'data' && !isDeleted(one)).map(uidOf))
 }

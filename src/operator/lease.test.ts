@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { JsonObject } from '../cluster/text/json.ts'
 import type { Instant } from '../cluster/time.ts'
 import { systemClock } from '../system/clock.ts'
-import type { ApiOutcome } from './api.ts'
+import { failureAt, succeeded } from './api.ts'
 import { mapAt, textAt } from './core/fields.ts'
 import { Lease } from './lease.ts'
 
@@ -27,15 +27,16 @@ test('only the operator that holds the Lease works, and when it is cut off from 
   let cutOff = ''
   const story: string[] = []
   for (const identity of ['a', 'b']) {
-    const get = async (): Promise<ApiOutcome> =>
-      cutOff === identity ? { kind: 'unknown', reason: 'cut off' } : { kind: 'done', object: stored }
-    const merge = async (_: unknown, changes: JsonObject): Promise<ApiOutcome> => {
+    const reference = { kind: 'Lease', namespace: 'n', name: 'l' } as const
+    const get = async () => (cutOff === identity ? failureAt(reference, 'cut off') : succeeded(stored as never))
+    const merge = async (_: unknown, patch: unknown) => {
+      const changes = patch as JsonObject
       const version = textAt(changes, 'metadata', 'resourceVersion')
-      if (version !== stored.metadata.resourceVersion) return { kind: 'refused', status: 409, reason: 'conflict' }
+      if (version !== stored.metadata.resourceVersion) return failureAt(reference, 'conflict', 409)
       stored = { metadata: { resourceVersion: `${version}+` }, spec: mapAt(changes, 'spec') }
       return get()
     }
-    const lease = new Lease({ api: { get, create: get, merge }, clock, log, identity }, { namespace: 'n', name: 'l' })
+    const lease = new Lease({ api: { get, create: get, merge }, clock, log, identity }, reference)
     void lease.whileHeld(async (held) => {
       story.push(`${identity} works`)
       held.addEventListener('abort', () => story.push(`${identity} stops`))

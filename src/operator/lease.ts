@@ -1,8 +1,9 @@
 import { elapsedMs, type Instant, later } from '../cluster/time.ts'
 import { budgetOf, type Clock } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
-import { apiFailureText, type KubernetesApi, type Reference } from './api.ts'
-import { textAt } from './core/fields.ts'
+import type { KubernetesApi } from './api.ts'
+import type { Texts } from './core/kinds/parts.ts'
+import { type ObjectName, objectOf, type Patch, type Reference } from './core/kubernetes.ts'
 import type { Vitals } from './health/vitals.ts'
 
 interface Deps {
@@ -12,7 +13,7 @@ interface Deps {
   /** The name of this operator's pod. */
   readonly identity: string
   /** The holder publishes these on the Lease. A `null` removes an entry. */
-  readonly annotations?: Readonly<Record<string, string | null>>
+  readonly annotations?: Patch<Texts>
   /** Receives each attempt's error from the API server, for the operator's health check. */
   readonly vitals?: Pick<Vitals, 'recordLeaseAttempt'>
 }
@@ -29,15 +30,15 @@ const RENEW_EVERY_MS = 3000
  */
 export class Lease {
   readonly #deps: Deps
-  readonly #reference: Reference
+  readonly #reference: Reference<'Lease'>
   /**
    * The Lease's `resourceVersion`, and when this operator first saw it. Expiry is measured from then, so the clocks of two operators need not agree.
    */
   #seen: { readonly version: string; readonly since: Instant } | null = null
 
-  constructor(deps: Deps, names: Pick<Reference, 'namespace' | 'name'>) {
+  constructor(deps: Deps, names: ObjectName) {
     this.#deps = deps
-    this.#reference = { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', ...names }
+    this.#reference = { kind: 'Lease', ...names }
   }
 
   /**
@@ -87,13 +88,13 @@ export class Lease {
       vitals?.recordLeaseAttempt(trouble)
       return trouble
     }
-    const { apiVersion, kind, ...metadata } = this.#reference
+    const { kind, ...metadata } = this.#reference
     const budget = { deadline, signal }
     const read = await api.get(this.#reference, budget)
-    const found = read.kind === 'absent' ? await api.create({ apiVersion, kind, metadata }, budget) : read
-    if (found.kind !== 'done') return reportToHealth(apiFailureText(this.#reference, found))
-    const version = textAt(found.object, 'metadata', 'resourceVersion')
-    const holder = textAt(found.object, 'spec', 'holderIdentity')
+    const found = read.kind === 'absent' ? await api.create(objectOf(kind, { metadata }), budget) : read
+    if (found.kind !== 'done') return reportToHealth(found.failure)
+    const version = found.object.metadata?.resourceVersion ?? ''
+    const holder = found.object.spec?.holderIdentity ?? ''
     if (this.#seen?.version !== version) this.#seen = { version, since: clock.now() }
     // The Lease can be taken if it has no holder, is this operator's own, or has not changed for `LEASE_MS`.
     const isFree = holder === '' || holder === identity || elapsedMs(this.#seen.since, clock.now()) > LEASE_MS
@@ -109,7 +110,7 @@ export class Lease {
       { metadata: { resourceVersion: version, ...(annotations && { annotations }) }, spec },
       budget,
     )
-    return reportToHealth(written.kind === 'done' ? null : apiFailureText(this.#reference, written))
+    return reportToHealth(written.failure)
   }
 
   /** Releases the Lease at shutdown, so that the next operator need not wait for it to expire. */
@@ -117,8 +118,8 @@ export class Lease {
     const { api, clock, identity } = this.#deps
     const budget = budgetOf(clock, RENEW_EVERY_MS, new AbortController().signal)
     const found = await api.get(this.#reference, budget)
-    if (found.kind !== 'done' || textAt(found.object, 'spec', 'holderIdentity') !== identity) return
-    const metadata = { resourceVersion: textAt(found.object, 'metadata', 'resourceVersion') }
+    if (found.kind !== 'done' || (found.object.spec?.holderIdentity ?? '') !== identity) return
+    const metadata = { resourceVersion: found.object.metadata?.resourceVersion ?? '' }
     await api.merge(this.#reference, { metadata, spec: { holderIdentity: null } }, budget)
   }
 }

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto'
 import { hostname } from 'node:os'
 import { errorText } from '../cluster/text/error-text.ts'
-import { isObject, type JsonObject } from '../cluster/text/json.ts'
+import type { JsonObject } from '../cluster/text/json.ts'
 import { VERSION } from '../cluster/version.ts'
 import { EARLY_LOG } from '../config/sections/section-log.ts'
 import { Gateway, NO_ACCESS } from '../http/gateway.ts'
@@ -20,8 +20,9 @@ import { systemRandom } from '../system/random.ts'
 import { classifyApiAnswer, KubernetesApi } from './api.ts'
 import { checkAdoption } from './check.ts'
 import { Controller } from './controller.ts'
-import { definitions } from './core/definitions.ts'
-import { API_VERSION } from './core/manifest/manifest.ts'
+import { definitions } from './core/kinds/definitions.ts'
+import { asMap } from './core/kinds/field.ts'
+import { API_VERSION, fullName, referenceTo } from './core/kubernetes.ts'
 import { IMAGE_VERSIONS } from './core/names.ts'
 import { DEFAULT_SETTINGS, parseSettings, type Settings } from './core/settings.ts'
 import { serveVitals } from './health/server.ts'
@@ -179,16 +180,18 @@ async function readSettings(
       : [ownNamespace, configMapName]
     const reference =
       configurationName === ''
-        ? { apiVersion: 'v1', kind: 'ConfigMap', namespace, name }
-        : { apiVersion: API_VERSION, kind: 'OperatorConfiguration', namespace: ownNamespace, name: configurationName }
-    const found = await api.get(reference, budgetOf(systemClock, START_MS, signal))
+        ? referenceTo('ConfigMap', { namespace }, name)
+        : referenceTo('OperatorConfiguration', { namespace: ownNamespace }, configurationName)
+    const found = await api.get<'ConfigMap' | 'OperatorConfiguration'>(
+      reference,
+      budgetOf(systemClock, START_MS, signal),
+    )
     if (found.kind !== 'done') {
       const reason = found.kind === 'absent' ? 'not found' : found.reason
-      log.critical(`Settings cannot be read from ${reference.kind} ${reference.namespace}/${reference.name}: ${reason}`)
+      log.critical(`Settings cannot be read from ${reference.kind} ${fullName(reference)}: ${reason}`)
       return null
     }
-    const part = found.object[configurationName === '' ? 'data' : 'configuration']
-    document = isObject(part) ? part : {}
+    document = asMap((found.object as JsonObject)[configurationName === '' ? 'data' : 'configuration'])
   }
   const { settings, problems, unknown, refusals } = parseSettings(document, yamlValue)
   for (const refusal of refusals) log.critical(`Protective setting ${refusal}. The operator does not start.`)

@@ -3,8 +3,7 @@
  * seconds before it empties such a namespace. The operator removes the finalizers in that time, since the clusters' objects go anyway.
  */
 import { budgetOf } from '../ports/clock.ts'
-import type { Reference } from './api.ts'
-import { textAt } from './core/fields.ts'
+import { isDeleted, type ObjectName } from './core/kubernetes.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
 import { releaseWithNamespace } from './removal.ts'
 
@@ -23,15 +22,15 @@ const REQUEST_MS = 10_000
 export async function followNamespace(
   deps: Deps,
   name: string,
-  { clusters, terminating }: { readonly clusters: () => readonly Reference[]; readonly terminating: Set<string> },
+  { clusters, terminating }: { readonly clusters: () => readonly ObjectName[]; readonly terminating: Set<string> },
   signal: AbortSignal,
 ): Promise<void> {
   const { api, clock } = deps
   while (!signal.aborted) {
     const budget = budgetOf(clock, REQUEST_MS, signal)
-    const reference = { apiVersion: 'v1', kind: 'Namespace', namespace: '', name }
-    const found = clusters().length > 0 ? await api.get(reference, budget) : null
-    if (found?.kind === 'done' && textAt(found.object, 'metadata', 'deletionTimestamp') !== '') {
+
+    const found = clusters().length > 0 ? await api.get({ kind: 'Namespace', namespace: '', name }, budget) : null
+    if (found?.kind === 'done' && isDeleted(found.object)) {
       terminating.add(name)
       await Promise.all(clusters().map((cluster) => releaseWithNamespace({ ...deps, budget }, cluster)))
     } else if (found?.kind !== 'unknown') terminating.delete(name)

@@ -6,17 +6,28 @@
 import { type ClusterTopology, MatriarchClient, type TopologyMember, UnreachableError } from '../client/client.ts'
 import { isDefect } from '../cluster/reports/fitness.ts'
 import { type MemberProblem, parseProblems } from '../cluster/reports/member-problem.ts'
-import type { OverloadSign } from '../cluster/reports/overload.ts'
-import { parseOverload } from '../cluster/reports/overload.ts'
+import { type OverloadSign, parseOverload } from '../cluster/reports/overload.ts'
 import { errorText } from '../cluster/text/error-text.ts'
-import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
+import { isObject, type JsonObject } from '../cluster/text/json.ts'
+import { read } from '../cluster/text/schema.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import type { Budget } from '../ports/clock.ts'
-import { apiFailureText, type KubernetesApi } from './api.ts'
+import type { KubernetesApi } from './api.ts'
+import { AGENT_STATE, type AgentState, memberKeyOf } from './core/agent-answers.ts'
 import { failoverCondition, fitnessOf } from './core/failover-ready.ts'
-import { isPodReady, listAt, textAt, valueAt } from './core/fields.ts'
-import type { Condition } from './core/health.ts'
-import { memberKeyOf } from './core/member-key.ts'
+import type { Condition } from './core/kinds/status.ts'
+import {
+  annotationOf,
+  containerStatusesOf,
+  isDeleted,
+  isPodReady,
+  type Kinds,
+  labelOf,
+  nameOf,
+  type Pod,
+  serverStatusOf,
+  uidOf,
+} from './core/kubernetes.ts'
 import { AGENT_USER, authoritySecret, ordinalOf, podsService, restSecret } from './core/names.ts'
 import { type NodeFacts, readNode } from './core/nodes.ts'
 import { selectingDisruptionBudget } from './core/objects/budgets.ts'
@@ -24,13 +35,13 @@ import { hasRestTls } from './core/objects/connections.ts'
 import { type ListedProblem, listedProblems } from './core/problems.ts'
 import { podTrouble, presentCrash, recentCrash } from './core/steps/pod-trouble.ts'
 import type { WaitingMember } from './core/steps/restart-order.ts'
-import type { Member, Pod } from './core/steps/rollout.ts'
+import type { Member, MemberPod } from './core/steps/rollout.ts'
 import { type WriteVerdict, writeVerdict } from './core/writable.ts'
 import { readData, type Scope } from './origin/variables.ts'
 import { hasOwnCertificate } from './parts/leader-access.ts'
 import type { ReconcileScope, ScopeByName } from './parts/reconcile-scope.ts'
 
-export interface ReachablePod extends Pod {
+export interface ReachablePod extends MemberPod {
   readonly ip: string
   /** The pod mounts the certificate of the cluster's own CA. A pod from before an adoption, or with `spec.tls`, has another. */
   readonly hasOwnCertificate: boolean
@@ -91,7 +102,7 @@ const HEALTHY = new Set(['running', 'streaming', 'in archive recovery'])
 
 interface ObserveInput {
   /** The cluster's pods, as the Kubernetes API returns them. */
-  readonly pods: readonly JsonObject[]
+  readonly pods: readonly Pod[]
   /** Pods of these revisions need no replacement. It is `null` if they are not known. */
   readonly revisions: readonly string[] | null
   /** The password of the agents' REST API. */
@@ -105,11 +116,11 @@ export async function observe(
   { pods: items, revisions, password }: ObserveInput,
 ): Promise<Observation> {
   const { signal } = budget
-  // `workedMs` is how long this operator has held its Lease. No node counts as steady just after that began, because the API server may have been
+  // No node counts as steady just after that began, because the API server may have been
   // down.
   const workedMs = workingSince === undefined ? Number.POSITIVE_INFINITY : elapsedMs(workingSince, clock.now())
-  const read = (node: JsonObject): NodeFacts => readNode(node, settings, clock.wallMs(), workedMs)
-  const { nodes, unreadNodes } = await readNodes(api, items, read, budget)
+  const factsOf = (node: Kinds['Node']): NodeFacts => readNode(node, settings, clock.wallMs(), workedMs)
+  const { nodes, unreadNodes } = await readNodes(api, items, factsOf, budget)
   const pods = items
     .map((item) => ({
       ...readPod(item, manifest.name, revisions, nodes),
@@ -150,7 +161,7 @@ export async function observe(
       agent.configuration({ signal }).catch(() => null),
       agent.status({ signal }).catch(() => null),
       silent.has(leader?.name ?? '') ? null : dashboardStateOf(leaderAgent, signal),
-      api.get({ apiVersion: 'v1', kind: 'Endpoints', namespace: manifest.namespace, name: manifest.name }, budget),
+      api.get({ kind: 'Endpoints', namespace: manifest.namespace, name: manifest.name }, budget),
     ])
     // The problems and the verdict on writes come from the leader's agent if it answers, and otherwise from the agent that has answered.
     const state = leaderState ?? (agent === leaderAgent ? null : await dashboardStateOf(agent, signal))
@@ -173,9 +184,9 @@ export async function observe(
       verdict: writeVerdict({
         state,
         leader: members.find(({ isLeader }) => isLeader),
-        leaderKey: memberKeyOf(items.find((one) => textAt(one, 'metadata', 'name') === leader?.name)),
+        leaderKey: memberKeyOf(items.find((one) => nameOf(one) === leader?.name)),
         leaderIp: leader?.ip ?? '',
-        endpoints: endpoints.kind === 'done' ? endpoints.object : null,
+        endpoints: endpoints.object,
       }),
     }
   }
@@ -228,63 +239,53 @@ export function agentAt(ip: string, password: string, tls: RestTrust | null): Ma
 }
 
 export function readPod(
-  pod: JsonObject,
+  pod: Pod,
   cluster: string,
   revisions: ObserveInput['revisions'],
   nodes: ReadonlyMap<string, NodeFacts>,
 ): ReachablePod {
-  const name = textAt(pod, 'metadata', 'name')
-  const nodeName = textAt(pod, 'spec', 'nodeName')
+  const name = nameOf(pod)
+  const nodeName = pod.spec?.nodeName ?? ''
   const node = nodes.get(nodeName)
+  const key = memberKeyOf(pod)
   return {
     name,
-    uid: textAt(pod, 'metadata', 'uid'),
+    uid: uidOf(pod),
     ordinal: ordinalOf(name, cluster),
     isCurrent:
       revisions === null ||
-      (revisions.includes(textAt(pod, 'metadata', 'labels', 'controller-revision-hash')) &&
-        textAt(pod, 'metadata', 'annotations', UPDATE_REQUIRED) !== 'true'),
+      (revisions.includes(labelOf(pod, 'controller-revision-hash')) && annotationOf(pod, UPDATE_REQUIRED) !== 'true'),
     isReady: isPodReady(pod),
-    isServerReady: listAt(pod, 'status', 'containerStatuses').some(
-      (one) => textAt(one, 'name') === 'postgres' && valueAt(one, 'ready') === true,
-    ),
-    isEnding: textAt(pod, 'metadata', 'deletionTimestamp') !== '',
+    isServerReady: serverStatusOf(pod)?.ready === true,
+    isEnding: isDeleted(pod),
     isOnDrainedNode: node?.isDrained ?? false,
     ...(nodeName === '' ? {} : { nodeName }),
     ...(node ? { node } : {}),
-    site: textAt(memberKeyOf(pod), 'site'),
+    site: key.site ?? '',
     trouble: podTrouble(pod),
-    hasRestarted: ['initContainerStatuses', 'containerStatuses']
-      .flatMap((key) => listAt(pod, 'status', key))
-      .some(
-        (one) =>
-          Number(valueAt(one, 'restartCount')) > 0 || Number(valueAt(one, 'state', 'terminated', 'exitCode')) > 0,
-      ),
-    ip: textAt(pod, 'status', 'podIP'),
+    hasRestarted: containerStatusesOf(pod).some(
+      (one) => one.restartCount > 0 || (one.state?.terminated?.exitCode ?? 0) > 0,
+    ),
+    ip: pod.status?.podIP ?? '',
     hasRestTls: hasRestTls(pod),
-    problems: publishedProblems(pod),
-    overload: parseOverload(valueAt(memberKeyOf(pod), 'overload')),
-    isBestEffort: textAt(pod, 'status', 'qosClass') === 'BestEffort',
-    agentVersion: textAt(memberKeyOf(pod), 'version'),
+    // An agent's topology has the problems too, but is as old as its last cycle.
+    problems: parseProblems(key.problems),
+    overload: parseOverload(key.overload),
+    isBestEffort: pod.status?.qosClass === 'BestEffort',
+    agentVersion: key.version ?? '',
     hasOwnCertificate: hasOwnCertificate(pod, cluster),
   }
 }
 
-/** Reads the problems from the pod's member key, because an agent's topology is as old as its last cycle, up to `loop_wait`. */
-function publishedProblems(pod: JsonObject): readonly MemberProblem[] {
-  return parseProblems(valueAt(memberKeyOf(pod), 'problems'))
-}
-
-async function dashboardStateOf(agent: MatriarchClient | undefined, signal: AbortSignal): Promise<Json> {
-  const state: unknown = await agent?.state({ signal }).catch(() => null)
-  return isObject(state) ? state : null
+async function dashboardStateOf(agent: MatriarchClient | undefined, signal: AbortSignal): Promise<AgentState | null> {
+  return read(AGENT_STATE, await agent?.state({ signal }).catch(() => null))
 }
 
 /** Adds what the leader reports about a member, such as whether it answers. `state` is the leader's answer to `GET /dashboard/state`. */
-function withLeadersReport(member: Member, state: Json, pods: readonly Pod[]): Member {
+function withLeadersReport(member: Member, state: AgentState | null, pods: readonly MemberPod[]): Member {
   const { name, isLeader, isHealthy } = member
-  const reported = listAt(state, 'members').find((one) => textAt(one, 'name') === name)
-  const isSilent = valueAt(reported, 'answers') === false
+  const reported = state?.members?.find((one) => (one.name ?? '') === name)
+  const isSilent = reported?.answers === false
   // The member key of a lost node says "streaming" until its pod is evicted.
   const isGone = isSilent && pods.some((pod) => pod.name === name && !pod.isReady)
   return {
@@ -293,7 +294,7 @@ function withLeadersReport(member: Member, state: Json, pods: readonly Pod[]): M
     isSilent,
     fitness: fitnessOf(state, name),
     // The leader's agent has not answered, or its verdict says that it takes writes without the DCS.
-    isOutOfReach: isLeader && (state === null || textAt(state, 'verdict', 'code') === 'writable-without-store'),
+    isOutOfReach: isLeader && (state === null || state.verdict?.code === 'writable-without-store'),
   }
 }
 
@@ -301,11 +302,12 @@ export const leads = (role: TopologyMember['role']): boolean => role === 'leader
 
 /** @param hasRunningLeader whether a leader runs, from which replicas can stream */
 function readMember(member: TopologyMember, hasRunningLeader: boolean): Member {
-  const { name, role, state, lag, problems, tags, unready_slots: slots } = member
+  const { name, role, state, lag, tags, unready_slots: slots } = member
+  const problems = parseProblems(member.problems)
   const isLeader = leads(role)
   const getsNoWal =
     state === 'in archive recovery' ||
-    (state === 'running' && parseProblems(problems).some(({ code }) => code === 'cannot_reach_leader'))
+    (state === 'running' && problems.some(({ code }) => code === 'cannot_reach_leader'))
   const isCutOff = hasRunningLeader && !isLeader && getsNoWal && !tags?.['nostream']
   return {
     name,
@@ -316,11 +318,11 @@ function readMember(member: TopologyMember, hasRunningLeader: boolean): Member {
     // A replica that is only `running`, and not known to stream, counts as healthy only if its lag is known.
     isHealthy: HEALTHY.has(state) && !isCutOff && (isLeader || state !== 'running' || typeof lag === 'number'),
     lagBytes: typeof lag === 'number' ? lag : null,
-    problem: parseProblems(problems).find(({ code }) => BLOCKING_PROBLEM.test(code))?.text ?? '',
-    fallback: parseProblems(problems).find(({ code }) => code === 'parameters_reverted')?.text ?? '',
-    defects: parseProblems(problems).filter(isDefect),
+    problem: problems.find(({ code }) => BLOCKING_PROBLEM.test(code))?.text ?? '',
+    fallback: problems.find(({ code }) => code === 'parameters_reverted')?.text ?? '',
+    defects: problems.filter(isDefect),
     unreadySlots: Array.isArray(slots) ? slots.map(String) : [],
-    areSlotsOverdue: parseProblems(problems).some(({ code }) => code === 'slot_not_ready'),
+    areSlotsOverdue: problems.some(({ code }) => code === 'slot_not_ready'),
   }
 }
 
@@ -341,21 +343,13 @@ function waitingMembers({ members }: ClusterTopology): readonly WaitingMember[] 
 /** Reads the pods' nodes by name. Without RBAC for nodes the map is empty. */
 async function readNodes(
   api: KubernetesApi,
-  pods: readonly JsonObject[],
-  read: (node: JsonObject) => NodeFacts,
+  pods: readonly Pod[],
+  factsOf: (node: Kinds['Node']) => NodeFacts,
   budget: Budget,
 ): Promise<{ readonly nodes: ReadonlyMap<string, NodeFacts> } & Pick<Observation, 'unreadNodes'>> {
-  const names = new Set(pods.map((pod) => textAt(pod, 'spec', 'nodeName')))
+  const names = new Set(pods.map((pod) => pod.spec?.nodeName ?? ''))
   names.delete('')
-  const references = [...names].map((name) => ({ apiVersion: 'v1', kind: 'Node', namespace: '', name }))
-  const found = await Promise.all(
-    references.map(async (reference) => ({ reference, outcome: await api.get(reference, budget) })),
-  )
-  const nodes = found.flatMap(({ reference, outcome }) =>
-    outcome.kind === 'done' ? [[reference.name, read(outcome.object)] as const] : [],
-  )
-  const [trouble = null] = found.flatMap(({ reference, outcome }) =>
-    'reason' in outcome ? apiFailureText(reference, outcome) : [],
-  )
-  return { nodes: new Map(nodes), unreadNodes: trouble }
+  const found = await Promise.all([...names].map((name) => api.get({ kind: 'Node', namespace: '', name }, budget)))
+  const nodes = [...names].flatMap((name, i) => (found[i]?.object ? [[name, factsOf(found[i].object)] as const] : []))
+  return { nodes: new Map(nodes), unreadNodes: found.find((one) => 'reason' in one)?.failure ?? null }
 }

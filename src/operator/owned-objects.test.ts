@@ -4,7 +4,7 @@ import { OwnedObjects } from './owned-objects.ts'
 
 test('edits and deletions are reported, even a deletion between two watches, but an object that is listed again unchanged is not', () => {
   const told: string[] = []
-  const objects = new OwnedObjects('Secret', 'cluster-name', ({ cluster, name }) => told.push(`${cluster} ${name}`))
+  const objects = new OwnedObjects('Secret', 'cluster-name', ({ owner, name }) => told.push(`${owner} ${name}`))
   const secret = (name: string, resourceVersion: string) => ({
     metadata: { namespace: 'a', name, resourceVersion, labels: { 'cluster-name': 'shop' } },
   })

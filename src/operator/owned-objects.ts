@@ -1,47 +1,29 @@
-import type { JsonObject } from '../cluster/text/json.ts'
-import type { WatchedKind } from './api.ts'
-import { textAt } from './core/fields.ts'
+import { type AnyObject, fullName, type Kind, labelOf, type Reference, referenceOf } from './core/kubernetes.ts'
 
 /** The operator watches these kinds, so that it notices at once when such an object of a cluster is deleted. */
-export const OWNED_KINDS: readonly WatchedKind[] = [
-  { apiVersion: 'v1', kind: 'Service' },
-  { apiVersion: 'v1', kind: 'Secret' },
-  { apiVersion: 'apps/v1', kind: 'StatefulSet' },
-  { apiVersion: 'apps/v1', kind: 'Deployment' },
-  { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' },
-].map((kind) => ({ ...kind, isMetadataOnly: true }))
+export const OWNED_KINDS = ['Service', 'Secret', 'StatefulSet', 'Deployment', 'PodDisruptionBudget'] as const
 
-export interface OwnedObject {
-  readonly kind: string
-  readonly namespace: string
-  readonly name: string
-  readonly cluster: string
-}
+/** `owner` is the name of its cluster or its Database. */
+export type OwnedObject = Reference & { readonly owner: string }
 
 /** Reports changes and deletions among the objects of one kind, including those that happen between two watches. */
 export class OwnedObjects {
-  readonly #kind: string
-  readonly #clusterLabel: string
+  readonly #kind: Kind
+  readonly #ownerLabel: string
   readonly #changed: (object: OwnedObject) => void
-  readonly #known = new Map<string, OwnedObject & { readonly version: string }>()
+  readonly #known = new Map<string, OwnedObject & { readonly version: string | undefined }>()
 
-  constructor(kind: string, clusterLabel: string, changed: (object: OwnedObject) => void) {
+  constructor(kind: Kind, ownerLabel: string, changed: (object: OwnedObject) => void) {
     this.#kind = kind
-    this.#clusterLabel = clusterLabel
+    this.#ownerLabel = ownerLabel
     this.#changed = changed
   }
 
-  onEvent(object: JsonObject, isGone: boolean): void {
-    const field = (...path: readonly string[]): string => textAt(object, 'metadata', ...path)
+  onEvent(object: AnyObject, isGone: boolean): void {
     // Edits are noticed only for these two kinds, because the others have a status that changes all the time.
     const isEditNoticed = this.#kind === 'Secret' || this.#kind === 'Service'
-    const now = {
-      kind: this.#kind,
-      namespace: field('namespace'),
-      name: field('name'),
-      cluster: field('labels', this.#clusterLabel),
-      version: isEditNoticed ? field('resourceVersion') : field('uid'),
-    }
+    const version = isEditNoticed ? object.metadata?.resourceVersion : object.metadata?.uid
+    const now = { ...referenceOf(object), kind: this.#kind, owner: labelOf(object, this.#ownerLabel), version }
     const before = this.#known.get(keyOf(object))
     if (isGone) this.#known.delete(keyOf(object))
     else this.#known.set(keyOf(object), now)
@@ -49,7 +31,7 @@ export class OwnedObjects {
   }
 
   /** Reports each known object that is missing from `all`, the list of the objects that exist now. */
-  detectDeletions(all: readonly JsonObject[]): void {
+  detectDeletions(all: readonly AnyObject[]): void {
     const present = new Set(all.map(keyOf))
     for (const [key, object] of this.#known) {
       if (present.has(key)) continue
@@ -59,5 +41,4 @@ export class OwnedObjects {
   }
 }
 
-const keyOf = (object: JsonObject): string =>
-  `${textAt(object, 'metadata', 'namespace')}/${textAt(object, 'metadata', 'name')}`
+const keyOf = (object: AnyObject): string => fullName(referenceOf(object))

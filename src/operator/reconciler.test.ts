@@ -7,8 +7,8 @@ import type { Gateway, Request } from '../http/gateway.ts'
 import { type Budget, budgetOf } from '../ports/clock.ts'
 import { systemClock as clock } from '../system/clock.ts'
 import { newAuthority } from '../system/x509.ts'
-import { KubernetesApi, referenceOf } from './api.ts'
-import { API_VERSION } from './core/manifest/manifest.ts'
+import { KubernetesApi } from './api.ts'
+import { API_VERSION, referenceOf } from './core/kubernetes.ts'
 import { parseManifest } from './core/manifest/parse-manifest.ts'
 import { dynamicConfiguration } from './core/objects/pod-environment.ts'
 import { statefulSet } from './core/objects/stateful-set.ts'
@@ -239,10 +239,12 @@ test('a cluster in strict mode is upgraded once the user has set the upgrade ann
   const configuration = dynamicConfiguration(site(spec).manifest(), settings)
   const { objects } = members(t, configuration)
   const outcomeWith = async (versions: readonly string[], annotations: JsonObject = {}): Promise<string> => {
-    const items = objects.pods.items.map((pod, i) => ({
-      ...pod,
-      metadata: { ...pod.metadata, annotations: { status: JSON.stringify({ version: versions[i] }) } },
-    }))
+    const items = objects.pods.items.map(
+      (pod, i): JsonObject => ({
+        ...pod,
+        metadata: { ...pod.metadata, annotations: { status: JSON.stringify({ version: versions[i] }) } },
+      }),
+    )
     const { deps, manifest } = site(spec, { 'configmaps/shop-config': {} }, { annotations })
     const scope = {
       ...deps,
@@ -251,7 +253,7 @@ test('a cluster in strict mode is upgraded once the user has set the upgrade ann
       recent: new RecentWork(clock),
     }
     const seen = await observe(scope, { pods: items, revisions: null, password: '' })
-    const reference = { apiVersion: 'v1', kind: 'ConfigMap', namespace: 'a', name: 'shop-config' }
+    const reference = { kind: 'ConfigMap', namespace: 'a', name: 'shop-config' } as const
     const store = { reference, resourceVersion: '1', system: '1', isClaimed: true, keptClaims: null, configuration }
     return JSON.stringify(
       await reconcileMajorVersion(scope, { store, seen, step: { kind: 'nothing' }, passwords: new Map() }),

@@ -4,9 +4,7 @@
  * the manifest.
  */
 import { errorText } from '../cluster/text/error-text.ts'
-import type { JsonObject } from '../cluster/text/json.ts'
 import { budgetOf } from '../ports/clock.ts'
-import type { Reference } from './api.ts'
 import { whyBackupSpecUnusable } from './backups/needs.ts'
 import { ensureCertificates } from './certificates/certificates.ts'
 import { BOUNDS_RECHECK_MS } from './core/database-objects/bounds.ts'
@@ -15,13 +13,13 @@ import { chooseImage, type ImageChoice, ImageTurns } from './core/default-image.
 import { unmetDeletionConditions } from './core/deletion-guard.ts'
 import { stepEvent } from './core/events.ts'
 import { failoverRecheckMs } from './core/failover-ready.ts'
-import { textAt, valueAt } from './core/fields.ts'
 import { problemsRecheckMs } from './core/health.ts'
+import { fullName, isDeleted, type ObjectName, type Pod, type Reference, referenceTo } from './core/kubernetes.ts'
 import { parseManifest } from './core/manifest/parse-manifest.ts'
 import { applyOperatorPolicy } from './core/manifest/policy.ts'
 import { refusedFields } from './core/manifest/refused-fields.ts'
 import { isInWindow } from './core/manifest/windows.ts'
-import { EXPORTER_USER, labelsOf, podCount } from './core/names.ts'
+import { EXPORTER_USER, podCount } from './core/names.ts'
 import { isNotReady } from './core/nodes.ts'
 import { nodesCondition } from './core/nodes-condition.ts'
 import { access } from './core/objects/access.ts'
@@ -56,7 +54,7 @@ import { type Connections, reconcileConnections } from './parts/connections.ts'
 import { ensureDisruptionBudgets } from './parts/disruption-budgets.ts'
 import { withUnknownDynamicKeys } from './parts/dynamic-fields.ts'
 import { addInfrastructureRoles } from './parts/infrastructure-roles.ts'
-import { applyObjects, findNameConflict, workKey } from './parts/objects.ts'
+import { applyObjects, findNameConflict, listMembers, workKey } from './parts/objects.ts'
 import { keepOptionalObjects } from './parts/optional-objects.ts'
 import { keepPoolers } from './parts/poolers.ts'
 import { observeWithEither } from './parts/previous-password.ts'
@@ -125,23 +123,20 @@ export class Reconciler {
     for (const work of ['certificates', 'REST certificate']) this.#recent.forget(`${uid} ${work}`)
   }
 
-  async reconcile(reference: Reference, signal: AbortSignal): Promise<AgainMs> {
+  async reconcile(reference: ObjectName, signal: AbortSignal): Promise<AgainMs> {
     const { api, clock, log, settings } = this.#deps
     const scope = { ...this.#deps, recent: this.#recent, budget: budgetOf(clock, RECONCILE_MS, signal) }
-    const found = await api.get(reference, scope.budget)
+    const found = await api.get(referenceTo('postgresql', reference, reference.name), scope.budget)
     if (found.kind === 'absent') return null
     if (found.kind !== 'done') {
-      log.warning(`${reference.namespace}/${reference.name}: ${found.reason}`)
+      log.warning(`${fullName(reference)}: ${found.reason}`)
       return RETRY_MS
     }
     if (this.terminating.has(reference.namespace)) return RETRY_MS
     const { object } = found
     const report = new Report(scope, object)
     // The deletion comes before the parsing, so that an invalid manifest can be deleted too. A protected cluster is reconciled as before.
-    if (
-      textAt(object, 'metadata', 'deletionTimestamp') !== '' &&
-      unmetDeletionConditions(object, settings).length === 0
-    ) {
+    if (isDeleted(object) && unmetDeletionConditions(object, settings).length === 0) {
       const obstacle = await removeCluster(scope, object, report)
       if (obstacle === null) return null
       await report.writeStatus(() => deletingStatus(obstacle))
@@ -150,7 +145,7 @@ export class Reconciler {
     const read = parseManifest(object, settings)
     const parsed =
       read.kind === 'manifest' ? applyOperatorPolicy(withUnknownDynamicKeys(read.manifest), settings) : read
-    const generation = Number(valueAt(object, 'metadata', 'generation'))
+    const generation = object.metadata?.generation ?? 0
     if (parsed.kind === 'invalid') {
       await report.writeStatus((previous, now) => invalidStatus({ generation, previous }, parsed.problems, now))
       // The members that already run are still looked after, although the manifest cannot be used.
@@ -189,7 +184,7 @@ function withImage(scope: ReconcileScope, { image }: ImageChoice): ReconcileScop
 interface Foundation {
   /** The state of the cluster's DCS. Its `system` is the system identifier, which is empty until the cluster has data. */
   readonly store: DcsConfigObject
-  readonly pods: readonly JsonObject[]
+  readonly pods: readonly Pod[]
   /** The members' StatefulSet. */
   readonly set: StatefulSetState
   readonly image: ImageChoice
@@ -218,13 +213,10 @@ async function keepFoundation(
   turns: ImageTurns,
   report: Pick<Report, 'createEvent' | 'status'>,
 ): Promise<Outcome<Foundation> | Wait> {
-  const { api, manifest, settings, budget } = scope
-  const { namespace, name, spec } = manifest
-  const [applied, pods] = await Promise.all([
-    readApplied(scope),
-    api.listOrFailure({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf(manifest, settings), budget),
-  ])
-  if ('reason' in pods) return failed(pods.reason)
+  const { manifest, settings } = scope
+  const { name, spec } = manifest
+  const [applied, pods] = await Promise.all([readApplied(scope), listMembers(scope)])
+  if (typeof pods === 'string') return failed(pods)
   const [secrets, agentPasswords, certificateFailure] = await Promise.all([
     // No restore will bring Secrets that were deleted with the manifest, so kept data get new passwords.
     reconcileUserSecrets(scope, { applied, hasData: store.system !== '' && store.keptClaims === null }, report),
@@ -234,52 +226,47 @@ async function keepFoundation(
   if (secrets.kind !== 'done') return secrets
   const known = secrets.value.passwords
   if (agentPasswords.kind !== 'done') return agentPasswords
-  const obstacle = certificateFailure ?? whyPodsUseOtherDcs(pods.items, settings)
+  const obstacle = certificateFailure ?? whyPodsUseOtherDcs(pods, settings)
   if (obstacle !== null) return failed(obstacle)
-  const stoppedWith = pods.items.length === 0 && spec.instances > 0 ? await readStoppedSize(scope) : done(0)
+  const stoppedWith = pods.length === 0 && spec.instances > 0 ? await readStoppedSize(scope) : done(0)
   if (stoppedWith.kind !== 'done') return stoppedWith
   // A cluster that was scaled to 0 starts again with at least as many pods as it had then.
   const size = Math.max(spec.instances, stoppedWith.value)
   const [trouble] = await applyObjects(scope, [
-    ...access(manifest, settings, Math.max(size, podCount(pods.items, name))),
-    ...services(manifest, settings, pods.items),
+    ...access(manifest, settings, Math.max(size, podCount(pods, name))),
+    ...services(manifest, settings, pods),
   ])
   if (trouble !== undefined) return failed(trouble)
   const found = await findStatefulSet(scope)
   if (found.kind !== 'done') return found
-  const before = templateOf(found.value, pods.items)
-  const connections = await reconcileConnections(scope, {
-    before,
-    pods: pods.items,
-    hasData: store.system !== '',
-    applied,
-  })
+  const before = templateOf(found.value, pods)
+  const connections = await reconcileConnections(scope, { before, pods, hasData: store.system !== '', applied })
   if (connections.kind !== 'done') return connections
   const system = {
     ...agentPasswords.value,
     superuser: known.get(settings.super_username) ?? '',
     replication: known.get(settings.replication_username) ?? '',
     pooler: known.get(spec.pooler?.user ?? '') ?? '',
-    exporter: (spec.monitoring.exporter && known.get(EXPORTER_USER)) ?? '',
+    exporter: (spec.monitoring.exporterImage && known.get(EXPORTER_USER)) ?? '',
   }
   // The pods read their passwords from the Secret `NAME.applied`, so it is created first if it is missing. `makeRoomForWal` returns why the pods must
   // not get a WAL volume yet.
-  const unrecorded = applied === null ? await recordFirstPasswords(scope, system, pods.items) : null
-  const hindrance = unrecorded ?? (await makeRoomForWal(scope, pods.items, known, report))
+  const unrecorded = applied === null ? await recordFirstPasswords(scope, system, pods) : null
+  const hindrance = unrecorded ?? (await makeRoomForWal(scope, pods, known, report))
   if (hindrance !== null) return failed(hindrance)
   const { status } = report
   const image = chooseImage({ manifest, settings, set: found.value, status, nowMs: scope.clock.wallMs() }, turns)
   // The pods get the major version that the data have, which is the older one until an upgrade has finished.
-  const manifestForData = withVersionOfData(connections.value.manifest, store, textAt(status, 'majorVersion'))
+  const manifestForData = withVersionOfData(connections.value.manifest, store, status.majorVersion ?? '')
   // Bootstrap settings may still be changed only while no member has claimed the bootstrap (`isClaimed`), and the cluster has never run.
-  const isCorrectable = mayCorrectBootstrap({ isClaimed: store.isClaimed, status, pods: pods.items })
+  const isCorrectable = mayCorrectBootstrap({ isClaimed: store.isClaimed, status, pods })
   const facts = { size, passwordChanges: applied?.memberChanges ?? 0, isCorrectable }
   const statefulSetScope = withImage({ ...scope, manifest: manifestForData }, image)
-  const set = await reconcileStatefulSet(statefulSetScope, found.value, pods.items, facts, report)
+  const set = await reconcileStatefulSet(statefulSetScope, found.value, pods, facts, report)
   if (set.kind !== 'done') return set
   return done({
     store,
-    pods: pods.items,
+    pods,
     set: set.value,
     image,
     connections: connections.value,
@@ -319,7 +306,7 @@ async function followManifest(
     (await planBootstrapSql(given, store.system !== '', report))
   if (obstacle !== null) return failed(obstacle)
   const { manifest, failures } = await addInfrastructureRoles(withDeadline(given, APPLY_OBJECTS_MS))
-  const lastVersion = textAt(report.status, 'majorVersion')
+  const lastVersion = report.status.majorVersion ?? ''
   const foundation = await keepFoundation(withDeadline({ ...given, manifest }, APPLY_OBJECTS_MS), store, turns, report)
   if (foundation.kind !== 'done') return foundation
   const unannounced = await announceKeptData(withDeadline(given, APPLY_OBJECTS_MS), store, report)
@@ -364,7 +351,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   if (parts === 'new password') return done(0)
   // `seen.restarts` are the members with a pending restart. `judged` leaves out those whose earlier restarts, as the status records them, were
   // futile.
-  const judged = judgeRestarts(seen.restarts, report.status['restarts'], {
+  const judged = judgeRestarts(seen.restarts, report.status.restarts ?? [], {
     generation: manifest.generation,
     nowMs: clock.wallMs(),
   })
@@ -412,7 +399,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   const isAnnounced = await announceRemovals(stepScope, seen, { replicas: state.set.replicas, step })
   const isTaken = await takeStep(stepScope, report, state, step, judged)
   if (!isTaken || failures.length > 0) return done(RETRY_MS)
-  if (textAt(report.status, 'PostgresClusterStatus') !== 'Running') return done(SOON_MS)
+  if (report.status.PostgresClusterStatus !== 'Running') return done(SOON_MS)
   if (!isAnnounced || parts.status.slowQuery) return done(RETRY_MS)
   // Passwords rotate only in a healthy cluster, so that a new one works at once.
   const rotated = await rotatePasswords(stepScope, state.secrets.references)
@@ -548,7 +535,7 @@ function rolloutStep(
 ): RolloutStep {
   if (set.revision === null) return { kind: 'wait', reason: 'Kubernetes has not observed the new template yet' }
   const { replicas } = set
-  const isOrdered = textAt(set.wanted, 'spec', 'podManagementPolicy') === 'OrderedReady'
+  const isOrdered = set.wanted?.spec?.podManagementPolicy === 'OrderedReady'
   const facts = { ...members, wanted, replicas, isOrdered, stoppedWith, hold, protects, restarts }
   // `isSettling`: a member has just restarted, and may not have published yet whether a restart is still pending.
   return nextStep({ ...facts, isConfigPropagating: isConfigPropagating || isSettling })

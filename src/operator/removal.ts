@@ -2,24 +2,33 @@
  * Deletes a cluster's objects when its `postgresql` object is deleted. A finalizer keeps that object until the work is done.
  * Claims and Secrets go only if the settings say so, and nothing goes if the object is deleted with its CRD.
  */
-import type { Json, JsonObject } from '../cluster/text/json.ts'
-import { apiFailureText, type Reference, referenceOf } from './api.ts'
 import { usersOf } from './core/databases/roles.ts'
 import { isGuarded } from './core/deletion-guard.ts'
 import { keptEvent, leftoversEvent } from './core/events.ts'
-import { listAt, textAt } from './core/fields.ts'
-import { API_VERSION, type Manifest } from './core/manifest/manifest.ts'
+import {
+  API_VERSION,
+  type Cluster,
+  fullName,
+  hasLabels,
+  isDeleted,
+  type Kind,
+  nameOf,
+  type ObjectName,
+  type Reference,
+  referenceOf,
+  referenceTo,
+} from './core/kubernetes.ts'
+import type { Manifest } from './core/manifest/manifest.ts'
 import { parseManifest } from './core/manifest/parse-manifest.ts'
 import { labelsOf, secretNamespaceOf, secretOf } from './core/names.ts'
-import { POD_MONITOR } from './core/objects/monitoring.ts'
-import { NETWORK_POLICY } from './core/objects/network-policy.ts'
 import { originSecretOf } from './core/origin/clone.ts'
 import { done, failed, type Outcome } from './core/outcome.ts'
 import { databaseSecretLabels } from './database-objects/secrets.ts'
 import { keptObjects, markKeptData } from './kept-data.ts'
+import { listMembers } from './parts/objects.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
 import type { Report } from './parts/report.ts'
-import { foreignSecretLabels, secretReference } from './secrets.ts'
+import { foreignSecretLabels } from './secrets.ts'
 
 /** Kubernetes keeps an object with this finalizer until the operator has removed what belongs to the cluster. */
 const FINALIZER = 'postgres-operator.acid.zalan.do'
@@ -28,14 +37,13 @@ const FINALIZER = 'postgres-operator.acid.zalan.do'
 const DISCOVERY_LAG_MS = 5000
 
 type Scope = Pick<ReconcileScope, 'api' | 'log' | 'settings' | 'budget'>
-type Kind = readonly [apiVersion: string, kind: string]
 
 /** Adds the finalizer to a `postgresql` object if `enable_finalizers` or deletion protection (`isGuarded`) needs it. @returns what went wrong */
-export async function ensureFinalizer(scope: Scope, object: JsonObject): Promise<string | null> {
-  const finalizers = listAt(object, 'metadata', 'finalizers')
-  const isDeleted = textAt(object, 'metadata', 'deletionTimestamp') !== ''
+export async function ensureFinalizer(scope: Scope, object: Cluster): Promise<string | null> {
+  const finalizers = object.metadata?.finalizers ?? []
+
   const isNeeded = scope.settings.enable_finalizers || isGuarded(object, scope.settings)
-  if (!isNeeded || isDeleted || finalizers.includes(FINALIZER)) return null
+  if (!isNeeded || isDeleted(object) || finalizers.includes(FINALIZER)) return null
   return setFinalizers(scope, object, [...finalizers, FINALIZER])
 }
 
@@ -45,12 +53,12 @@ export async function ensureFinalizer(scope: Scope, object: JsonObject): Promise
  */
 export async function removeCluster(
   scope: Scope & Pick<ReconcileScope, 'clock'>,
-  object: JsonObject,
+  object: Cluster,
   report: Pick<Report, 'createEvent'>,
 ): Promise<string | null> {
-  const { api, log, settings, budget } = scope
+  const { log, settings, budget } = scope
   const { namespace, name } = referenceOf(object)
-  const finalizers = listAt(object, 'metadata', 'finalizers')
+  const finalizers = object.metadata?.finalizers ?? []
   if (!finalizers.includes(FINALIZER)) return null
   const others = finalizers.filter((finalizer) => finalizer !== FINALIZER)
   // Without `enable_finalizers`, the finalizer was there only for deletion protection or from earlier settings. It is removed, and nothing is
@@ -59,7 +67,7 @@ export async function removeCluster(
   const manifest = { namespace, name }
   const deletesData = settings.enable_persistent_volume_claim_deletion || settings.enable_secrets_deletion
   // The StatefulSet may take its claims along, so the answer has to be certain before anything is deleted.
-  const ageMs = Math.abs(scope.clock.wallMs() - Date.parse(textAt(object, 'metadata', 'deletionTimestamp')))
+  const ageMs = Math.abs(scope.clock.wallMs() - Date.parse(object.metadata?.deletionTimestamp ?? ''))
   if (deletesData && ageMs < DISCOVERY_LAG_MS) return 'the operator checks that the CRD is not deleted too'
   const isUninstalled = await isDefinitionDeleted(scope)
   if (isUninstalled.kind !== 'done') return isUninstalled.reason
@@ -71,26 +79,16 @@ export async function removeCluster(
     ? done(false)
     : await markKeptData({ ...scope, manifest })
   if (keepsData.kind !== 'done') return keepsData.reason
-  const workloadError = await deleteAll(scope, object, [
-    ...(settings.logical_backup_docker_image === '' ? [] : [['batch/v1', 'CronJob'] as const]),
-    ['apps/v1', 'Deployment'],
-    ['apps/v1', 'StatefulSet'],
-    ['v1', 'Pod'],
-  ])
+  const jobs = settings.logical_backup_docker_image === '' ? [] : (['CronJob'] as const)
+  const workloadError = await deleteAll(scope, object, [...jobs, 'Deployment', 'StatefulSet', 'Pod'])
   if (workloadError !== null) return workloadError
-  const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf({ name }, settings), budget)
+  const pods = await listMembers({ ...scope, manifest })
   if (typeof pods === 'string') return pods
-  if (pods.items.length > 0) return `${pods.items.length} pods are terminating`
+  if (pods.length > 0) return `${pods.length} pods are terminating`
   const rest: readonly Kind[] = [
-    ...(settings.enable_persistent_volume_claim_deletion ? [['v1', 'PersistentVolumeClaim'] as const] : []),
-    ...(settings.enable_secrets_deletion ? [['v1', 'Secret'] as const] : []),
-    ['policy/v1', 'PodDisruptionBudget'],
-    ['v1', 'Service'],
-    ['v1', 'Endpoints'],
-    ['v1', 'ConfigMap'],
-    ['rbac.authorization.k8s.io/v1', 'RoleBinding'],
-    ['rbac.authorization.k8s.io/v1', 'Role'],
-    ['v1', 'ServiceAccount'],
+    ...(settings.enable_persistent_volume_claim_deletion ? (['PersistentVolumeClaim'] as const) : []),
+    ...(settings.enable_secrets_deletion ? (['Secret'] as const) : []),
+    ...(['PodDisruptionBudget', 'Service', 'Endpoints', 'ConfigMap', 'RoleBinding', 'Role', 'ServiceAccount'] as const),
   ]
   const obstacle =
     (await deleteAll(scope, object, rest, keepsData.value ? keptObjects({ manifest, settings }) : [])) ??
@@ -104,24 +102,21 @@ export async function removeCluster(
 
 /** Kubernetes stops offering `create` for a kind whose CRD is being deleted. Reading the CRD would need a ClusterRole. */
 async function isDefinitionDeleted({ api, budget }: Scope): Promise<Outcome<boolean>> {
-  const group = await api.discover(API_VERSION, budget)
-  if ('reason' in group) return failed(`the API group ${API_VERSION}: ${group.reason}`)
-  const resources = group.kind === 'done' ? listAt(group.object, 'resources') : []
-  const clusters = resources.find((one) => textAt(one, 'name') === 'postgresqls')
-  return done(!listAt(clusters, 'verbs').includes('create'))
+  const verbs = await api.verbsOf('postgresql', budget)
+  return 'reason' in verbs ? failed(`the API group ${API_VERSION}: ${verbs.reason}`) : done(!verbs.includes('create'))
 }
 
 /**
  * Removes the finalizer of a cluster whose namespace is being deleted. Kubernetes deletes its objects there, regardless of deletion
  * protection.
  */
-export async function releaseWithNamespace(scope: Scope, reference: Reference): Promise<void> {
-  const found = await scope.api.get(reference, scope.budget)
-  const finalizers = found.kind === 'done' ? listAt(found.object, 'metadata', 'finalizers') : []
+export async function releaseWithNamespace(scope: Scope, reference: ObjectName): Promise<void> {
+  const found = await scope.api.get(referenceTo('postgresql', reference, reference.name), scope.budget)
+  const finalizers = found.object?.metadata?.finalizers ?? []
   if (found.kind !== 'done' || !finalizers.includes(FINALIZER)) return
   const others = finalizers.filter((finalizer) => finalizer !== FINALIZER)
   const trouble = (await setFinalizers(scope, found.object, others)) ?? (await deleteOptional(scope, found.object))
-  const about = `${reference.namespace}/${reference.name} goes with its namespace`
+  const about = `${fullName(reference)} goes with its namespace`
   if (trouble === null) scope.log.info(about)
   else scope.log.warning(`${about}: ${trouble}`)
 }
@@ -130,36 +125,30 @@ export async function releaseWithNamespace(scope: Scope, reference: Reference): 
  * Deletes the PodMonitor, the NetworkPolicy, a clone's copy of its source's credentials and, if the settings permit it, the cluster's Secrets in other namespaces.
  * The operator may lack a CRD or RBAC for these objects. That is no error, because it has then created none of them.
  */
-async function deleteOptional({ api, settings, budget }: Scope, object: JsonObject): Promise<string | null> {
+async function deleteOptional({ api, settings, budget }: Scope, object: Cluster): Promise<string | null> {
   const manifest = referenceOf(object)
-  const references: Reference[] = [POD_MONITOR, NETWORK_POLICY].map((kind) => ({ ...manifest, ...kind }))
-  references.push(secretReference(manifest, originSecretOf(manifest.name)))
+  const references: Reference[] = (['PodMonitor', 'NetworkPolicy'] as const).map((kind) => ({ ...manifest, kind }))
+  references.push(referenceTo('Secret', manifest, originSecretOf(manifest.name)))
   const parsed = settings.enable_secrets_deletion ? parseManifest(object, settings) : null
   if (parsed?.kind === 'manifest') {
     for (const user of usersOf(parsed.manifest.spec).keys()) {
       const namespace = secretNamespaceOf(parsed.manifest, user, settings)
       // The user's Secret may have the default name, or the one that the manifest gives it. Both are tried.
+      const names = [secretOf(manifest, user, settings), parsed.manifest.spec.userSecrets.get(user)?.name ?? []].flat()
       if (namespace !== manifest.namespace)
-        references.push(
-          ...[secretOf(manifest, user, settings), parsed.manifest.spec.userSecrets.get(user)?.name ?? []]
-            .flat()
-            .map((name) => secretReference({ namespace }, name)),
-        )
+        references.push(...names.map((name) => referenceTo('Secret', { namespace }, name)))
     }
     const trouble = await deleteDatabaseSecrets({ api, budget }, parsed.manifest)
     if (trouble !== null) return trouble
   }
   for (const reference of references) {
     const found = await api.get(reference, budget)
-    if (found.kind === 'unknown') return apiFailureText(reference, found)
+    if (found.kind === 'unknown') return found.failure
     // An object of that name is deleted only if its labels show that the operator created it for this cluster.
     const labels =
       reference.namespace === manifest.namespace ? labelsOf(manifest, settings) : foreignSecretLabels(manifest)
-    const isOurs =
-      found.kind === 'done' &&
-      Object.entries(labels).every(([key, value]) => textAt(found.object, 'metadata', 'labels', key) === value)
-    const outcome = isOurs ? await api.delete(reference, budget) : null
-    if (outcome && 'reason' in outcome) return apiFailureText(reference, outcome)
+    const outcome = hasLabels(found.object, labels) ? await api.delete(reference, budget) : null
+    if (outcome && 'reason' in outcome) return outcome.failure
   }
   return null
 }
@@ -172,14 +161,13 @@ async function deleteDatabaseSecrets(
   { api, budget }: Pick<Scope, 'api' | 'budget'>,
   manifest: Manifest,
 ): Promise<string | null> {
-  const kind = { apiVersion: 'v1', kind: 'Secret', isMetadataOnly: true }
+  const labels = databaseSecretLabels(manifest)
   for (const namespace of manifest.spec.databaseObjects.namespaces) {
-    const listed = await api.listOrFailure(kind, namespace, databaseSecretLabels(manifest), budget)
+    const listed = await api.listOrFailure({ kind: 'Secret', namespace, labels, isMetadataOnly: true }, budget)
     if ('reason' in listed && listed.kind === 'unknown') return `the Secrets of ${namespace}: ${listed.reason}`
     for (const item of 'items' in listed ? listed.items : []) {
-      const reference = secretReference({ namespace }, textAt(item, 'metadata', 'name'))
-      const outcome = await api.delete(reference, budget)
-      if ('reason' in outcome) return apiFailureText(reference, outcome)
+      const outcome = await api.delete(referenceTo('Secret', { namespace }, nameOf(item)), budget)
+      if ('reason' in outcome) return outcome.failure
     }
   }
   return null
@@ -188,19 +176,19 @@ async function deleteDatabaseSecrets(
 /** Deletes the objects of these kinds that have the cluster's labels, except for `kept`. */
 async function deleteAll(
   { api, settings, budget }: Scope,
-  object: JsonObject,
+  object: Cluster,
   kinds: readonly Kind[],
   kept: readonly Reference[] = [],
 ): Promise<string | null> {
   const { namespace, name } = referenceOf(object)
-  for (const [apiVersion, kind] of kinds) {
-    const found = await api.list({ apiVersion, kind }, namespace, labelsOf({ name }, settings), budget)
+  for (const kind of kinds) {
+    const found = await api.list({ kind, namespace, labels: labelsOf({ name }, settings) }, budget)
     if (typeof found === 'string') return found
-    for (const item of found.items) {
-      const reference = { ...referenceOf(item), apiVersion, kind }
+    for (const item of found) {
+      const reference = referenceOf(item)
       if (kept.some((one) => one.kind === kind && one.name === reference.name)) continue
       const outcome = await api.delete(reference, budget)
-      if ('reason' in outcome) return apiFailureText(reference, outcome)
+      if ('reason' in outcome) return outcome.failure
     }
   }
   return null
@@ -208,8 +196,8 @@ async function deleteAll(
 
 async function setFinalizers(
   { api, budget }: Scope,
-  object: JsonObject,
-  finalizers: readonly Json[],
+  object: Cluster,
+  finalizers: readonly string[],
 ): Promise<string | null> {
   const outcome = await api.merge(referenceOf(object), { metadata: { finalizers } }, budget)
   return 'reason' in outcome ? `finalizer: ${outcome.reason}` : null

@@ -6,9 +6,8 @@
  * only while at least half of the nodes answer, and another pod of the same pooler answers too.
  */
 import { connect } from 'node:net'
-import type { JsonObject } from '../cluster/text/json.ts'
 import { aborted, type Clock, withBudget } from '../ports/clock.ts'
-import { isPodReady, textAt } from './core/fields.ts'
+import { isDeleted, isPodReady, nameOf, namespaceOf, type Pod, uidOf } from './core/kubernetes.ts'
 
 export interface ScheduledPod {
   readonly namespace: string
@@ -142,16 +141,14 @@ export class SilentNodes {
 }
 
 /** @param pooler the name of the pod's Deployment, or `null` for a member */
-export function scheduledPodOf(pod: JsonObject, cluster: string, pooler: string | null): ScheduledPod {
-  const field = (key: string): string => textAt(pod, 'metadata', key)
-  const isReady = isPodReady(pod)
+export function scheduledPodOf(pod: Pod, cluster: string, pooler: string | null): ScheduledPod {
   return {
-    namespace: field('namespace'),
-    name: field('name'),
+    namespace: namespaceOf(pod),
+    name: nameOf(pod),
     cluster,
-    node: textAt(pod, 'spec', 'nodeName'),
-    ip: isReady && field('deletionTimestamp') === '' ? textAt(pod, 'status', 'podIP') : '',
-    pooler: pooler === null ? null : { name: pooler, uid: field('uid') },
+    node: pod.spec?.nodeName ?? '',
+    ip: isPodReady(pod) && !isDeleted(pod) ? (pod.status?.podIP ?? '') : '',
+    pooler: pooler === null ? null : { name: pooler, uid: uidOf(pod) },
   }
 }
 

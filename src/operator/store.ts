@@ -1,6 +1,7 @@
 import { type JsonObject, parseJson } from '../cluster/text/json.ts'
-import { apiFailureText, type Reference } from './api.ts'
-import { mapAt, textAt } from './core/fields.ts'
+import { asMap } from './core/kinds/field.ts'
+import { type Reference, referenceTo } from './core/kubernetes.ts'
+import { dcsKind } from './core/names.ts'
 import { done, failed, type Outcome } from './core/outcome.ts'
 import type { ReconcileScope, ScopeByName } from './parts/reconcile-scope.ts'
 
@@ -20,25 +21,22 @@ export interface DcsConfigObject {
   readonly keptClaims: readonly string[] | null
 }
 
-export async function readStore({
-  api,
-  manifest,
-  settings,
-  budget,
-}: ScopeByName & Pick<ReconcileScope, 'settings'>): Promise<Outcome<DcsConfigObject>> {
-  const kind = settings.kubernetes_use_configmaps ? 'ConfigMap' : 'Endpoints'
-  const reference = { apiVersion: 'v1', kind, namespace: manifest.namespace, name: `${manifest.name}-config` }
+export async function readStore(
+  scope: ScopeByName & Pick<ReconcileScope, 'settings'>,
+): Promise<Outcome<DcsConfigObject>> {
+  const { api, manifest, settings, budget } = scope
+  const reference = referenceTo(dcsKind(settings), manifest, `${manifest.name}-config`)
   const found = await api.get(reference, budget)
-  if ('reason' in found) return failed(apiFailureText(reference, found))
-  const metadata = found.kind === 'done' ? mapAt(found.object, 'metadata') : {}
-  const kept = textAt(metadata, 'annotations', KEPT_CLAIMS)
+  if ('reason' in found) return failed(found.failure)
+  const { resourceVersion = '', annotations = {} } = found.object?.metadata ?? {}
+  const { initialize, config = '', [KEPT_CLAIMS]: kept } = annotations
   return done({
     reference,
-    resourceVersion: textAt(metadata, 'resourceVersion'),
-    system: textAt(metadata, 'annotations', 'initialize'),
-    isClaimed: 'initialize' in mapAt(metadata, 'annotations'),
-    configuration: mapAt(parseJson(textAt(metadata, 'annotations', 'config'))),
-    keptClaims: kept === '' ? null : kept.split(','),
+    resourceVersion,
+    system: initialize ?? '',
+    isClaimed: initialize !== undefined,
+    configuration: asMap(parseJson(config)),
+    keptClaims: kept ? kept.split(',') : null,
   })
 }
 
@@ -51,10 +49,6 @@ export async function writeConfiguration(
   { reference, resourceVersion }: DcsConfigObject,
   configuration: JsonObject,
 ): Promise<string | null> {
-  const outcome = await api.merge(
-    reference,
-    { metadata: { resourceVersion, annotations: { config: JSON.stringify(configuration) } } },
-    budget,
-  )
-  return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
+  const metadata = { resourceVersion, annotations: { config: JSON.stringify(configuration) } }
+  return (await api.merge(reference, { metadata }, budget)).failure
 }

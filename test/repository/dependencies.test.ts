@@ -34,6 +34,7 @@ test('the runtime dependencies are exactly the chosen ones, and koffi is the onl
   assert.deepEqual(Object.keys(manifest.dependencies).sort(), [
     '@mongodb-js/saslprep',
     '@peculiar/x509',
+    '@valibot/to-json-schema',
     'commander',
     'croner',
     'diff',

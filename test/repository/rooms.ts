@@ -131,7 +131,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   },
   'src/router/core': { rooms: PURE, packages: [] },
   'src/router': { rooms: [...BORDER, 'system', 'pg-client', 'router/core'], packages: ['node:', 'pg'] },
-  'src/operator/core': { rooms: [...PURE, 'upgrade/core'], packages: [] },
+  'src/operator/core': { rooms: [...PURE, 'upgrade/core'], packages: ['kubernetes-types/', '@valibot/to-json-schema'] },
   'src/operator': {
     rooms: [...BORDER, 'system', 'client', 'kubernetes', 'pg-client', 'postgres', 'upgrade/core', 'operator/core'],
     packages: ['node:', 'pg'],
@@ -206,7 +206,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
 }
 
 /** What tests may import on top of what their room may. */
-const TEST_PACKAGES = ['node:', 'fast-check', 'yaml', 'pg']
+const TEST_PACKAGES = ['node:', 'fast-check', 'yaml', 'pg', '@valibot/to-json-schema']
 
 export interface Violation {
   readonly file: string
@@ -252,7 +252,7 @@ export function importCycles(sources: ReadonlyMap<string, string>): readonly str
 function refusal(file: string, room: string, rule: RoomRule, specifier: string): string | null {
   if (!specifier.startsWith('.')) {
     const allowed = [...rule.packages, ...PACKAGES_OF_ALL, ...(file.endsWith('.test.ts') ? TEST_PACKAGES : [])]
-    const named = allowed.some((name) => specifier === name || (name === 'node:' && specifier.startsWith(name)))
+    const named = allowed.some((name) => specifier === name || (/[:/]$/.test(name) && specifier.startsWith(name)))
     return named ? null : `${room}/ may not import ${specifier}`
   }
   if (!specifier.endsWith('.ts')) return 'imports of own files end in .ts'

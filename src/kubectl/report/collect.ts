@@ -3,9 +3,22 @@
  * else.
  */
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
-import { listAt, mapAt, textAt, valueAt } from '../../operator/core/fields.ts'
+import { asMap } from '../../operator/core/kinds/field.ts'
+import type { Container } from '../../operator/core/kinds/parts.ts'
+import {
+  type AnyObject,
+  containerStatusesOf,
+  itemsOf,
+  type Kind,
+  type Kinds,
+  nameOf,
+  namespaceOf,
+  type Pod,
+  pluralOf,
+  serverStatusOf,
+} from '../../operator/core/kubernetes.ts'
 import { poolerName } from '../../operator/core/names.ts'
-import { BACKUPS, CLUSTERS, type Kubectl } from '../kubectl.ts'
+import { type Kubectl, resourceOf } from '../kubectl.ts'
 
 export interface ReportRequest {
   /** The path of the report. If this is `undefined`, the file gets a name with the current time. */
@@ -27,17 +40,17 @@ export interface Collected {
 }
 
 const LABELLED_KINDS = [
-  'statefulsets',
-  'deployments',
-  'services',
-  'endpoints',
-  'configmaps',
-  'persistentvolumeclaims',
-  'poddisruptionbudgets',
-  'cronjobs',
-  'networkpolicies',
-  'serviceaccounts',
-]
+  'StatefulSet',
+  'Deployment',
+  'Service',
+  'Endpoints',
+  'ConfigMap',
+  'PersistentVolumeClaim',
+  'PodDisruptionBudget',
+  'CronJob',
+  'NetworkPolicy',
+  'ServiceAccount',
+] as const
 const DIAGNOSES = [['status'], ['doctor'], ['why', '--since=7d'], ['history']] as const
 const CALLS_AT_ONCE = 4
 
@@ -60,7 +73,7 @@ export class Collector {
   }
 
   async collect(): Promise<Collected> {
-    const cluster = await this.#kubectl.get(CLUSTERS, this.#name)
+    const cluster = await this.#kubectl.get('postgresql', this.#name)
     this.#objects.set('postgresql', [cluster])
     const { pods, selector } = await this.#readObjects()
     const { variables, isComplete } = await this.#readSecrets(selector)
@@ -69,31 +82,33 @@ export class Collector {
       this.#gaps.push(
         'logs and diagnoses are left out: without the Secrets and ConfigMaps of the pods, their values cannot be removed. Check the messages in events and statuses for them',
       )
-    else if (this.#request.tail > 0) await this.#readTexts(pods, operators, textAt(cluster, 'metadata', 'namespace'))
+    else if (this.#request.tail > 0) await this.#readTexts(pods, operators, namespaceOf(cluster))
     return { objects: this.#objects, texts: this.#texts, variables, gaps: this.#gaps }
   }
 
-  async #readObjects(): Promise<{ readonly pods: readonly JsonObject[]; readonly selector: string }> {
+  async #readObjects(): Promise<{ readonly pods: readonly Pod[]; readonly selector: string }> {
     const name = this.#name
     // The cluster's label depends on the operator's settings, so it is taken from the StatefulSet's selector.
-    const [set] = (await this.#list('statefulsets', [name])) ?? []
-    const labels = Object.entries(mapAt(set, 'spec', 'selector', 'matchLabels')).filter(([, value]) => value === name)
+    const [set] = (await this.#list('StatefulSet', [name])) ?? []
+    const labels = Object.entries(set?.spec?.selector?.matchLabels ?? {}).filter(([, value]) => value === name)
     const selector = `--selector=${labels[0]?.[0] ?? 'cluster-name'}=${name}`
     const poolers = `--selector=connection-pooler in (${poolerName(name, 'primary')},${poolerName(name, 'replica')})`
-    const found = await Promise.all([selector, poolers].map((one) => this.#list('pods', [one])))
+    const found = await Promise.all([selector, poolers].map((one) => this.#list('Pod', [one])))
     const pods = [...new Map(found.flatMap((some) => some ?? []).map((pod) => [nameOf(pod), pod])).values()]
     this.#objects.set('pods', pods)
     await inParallel(LABELLED_KINDS, async (kind) => {
       // The data of ConfigMaps are dropped. Agents keep their keys in annotations, so any data are a user's and may hold anything.
-      const objects = (await this.#list(kind, [selector]))?.map(({ data: _data, binaryData: _binary, ...rest }) => rest)
-      this.#objects.set(kind, objects ?? [])
+      const objects = (await this.#list(kind, [selector]))?.map(
+        ({ data: _data, binaryData: _binary, ...rest }: JsonObject) => rest,
+      )
+      this.#objects.set(pluralOf(kind), objects ?? [])
     })
-    for (const kind of [BACKUPS, `scheduled${BACKUPS}`]) {
-      const own = (await this.#list(kind, []))?.filter((one) => textAt(one, 'spec', 'cluster', 'name') === name)
-      this.#objects.set(kind.replace(/\..*/, ''), own ?? [])
+    for (const kind of ['Backup', 'ScheduledBackup'] as const) {
+      const own = (await this.#list(kind, []))?.filter((one) => (one.spec?.cluster?.name ?? '') === name)
+      this.#objects.set(pluralOf(kind), own ?? [])
     }
     const names = new Set([...this.#objects.values()].flat().map(nameOf))
-    const events = (await this.#list('events', []))?.filter((one) => names.has(textAt(one, 'involvedObject', 'name')))
+    const events = (await this.#list('Event', []))?.filter((one) => names.has(one.involvedObject?.name ?? ''))
     this.#objects.set('events', events ?? [])
     return { pods, selector }
   }
@@ -104,14 +119,14 @@ export class Collector {
    */
   async #readSecrets(selector: string): Promise<{ variables: readonly JsonObject[]; isComplete: boolean }> {
     const all = [...this.#objects.values()].flat()
-    const named = (kind: string, pattern: RegExp): Promise<readonly JsonObject[] | null> => {
+    const named = (kind: 'Secret' | 'ConfigMap', pattern: RegExp): Promise<readonly JsonObject[] | null> => {
       const names = [...new Set(all.flatMap((one) => references(one, '', pattern)))]
       return names.length === 0 ? Promise.resolve([]) : this.#list(kind, names)
     }
     const [own, used, variables] = await Promise.all([
-      this.#list('secrets', [selector]),
-      named('secrets', /secret(KeyRef|Ref|s)?\.name$|secret(Name)?$/i),
-      named('configmaps', /configMap(KeyRef|Ref)\.name$/),
+      this.#list('Secret', [selector]),
+      named('Secret', /secret(KeyRef|Ref|s)?\.name$|secret(Name)?$/i),
+      named('ConfigMap', /configMap(KeyRef|Ref)\.name$/),
     ])
     const secrets = new Map([...(own ?? []), ...(used ?? [])].map((one) => [nameOf(one), one]))
     this.#objects.set('secrets', [...secrets.values()])
@@ -119,22 +134,22 @@ export class Collector {
   }
 
   /** @returns the operator's pods */
-  async #readOperator(): Promise<readonly JsonObject[]> {
+  async #readOperator(): Promise<readonly Pod[]> {
     const { operatorNamespace } = this.#request
     const namespaceFlag = `--namespace=${operatorNamespace}`
-    const all = await this.#list('pods', [namespaceFlag])
+    const all = await this.#list('Pod', [namespaceFlag])
     const pods = (all ?? []).filter((pod) => operatorContainer(pod) !== undefined)
     if (all && pods.length === 0)
       this.#gaps.push(`no operator runs in the namespace ${operatorNamespace}: name its own with --operator-namespace`)
-    const variables = listAt(operatorContainer(pods[0]), 'env')
+    const variables = operatorContainer(pods[0])?.env ?? []
     // Each of these variables of the operator names an object with its settings, as NAME or NAMESPACE/NAME.
     const settings = await Promise.all(
       Object.entries({
-        CONFIG_MAP_NAME: 'configmaps',
-        POSTGRES_OPERATOR_CONFIGURATION_OBJECT: 'operatorconfigurations.acid.zalan.do',
-      }).map(async ([variable, kind]) => {
-        const entry = variables.find((one) => textAt(one, 'name') === variable)
-        const [name = '', namespace = operatorNamespace] = textAt(entry, 'value').split('/').toReversed()
+        CONFIG_MAP_NAME: 'ConfigMap',
+        POSTGRES_OPERATOR_CONFIGURATION_OBJECT: 'OperatorConfiguration',
+      } as const).map(async ([variable, kind]) => {
+        const entry = variables.find((one) => (one.name ?? '') === variable)
+        const [name = '', namespace = operatorNamespace] = (entry?.value ?? '').split('/').toReversed()
         return (OBJECT_NAME.test(name) && (await this.#list(kind, [name, `--namespace=${namespace}`]))) || []
       }),
     )
@@ -142,7 +157,7 @@ export class Collector {
     return pods
   }
 
-  async #readTexts(pods: readonly JsonObject[], operators: readonly JsonObject[], namespace: string): Promise<void> {
+  async #readTexts(pods: readonly Pod[], operators: readonly Pod[], namespace: string): Promise<void> {
     const tail = `--tail=${this.#request.tail}`
     await inParallel([...pods, ...operators].flatMap(logsOf), async ({ pod, path, args }) => {
       const { out, complaint } = await this.#kubectl.capture(['logs', nameOf(pod), ...args, tail, namespaceFlag(pod)])
@@ -150,11 +165,7 @@ export class Collector {
       else this.#texts.set(path, operators.includes(pod) ? linesAbout(`${namespace}/${this.#name}`, out) : out)
     })
     // Any agent can report on the whole cluster.
-    const member = pods.find((pod) =>
-      listAt(pod, 'status', 'containerStatuses').some(
-        (one) => textAt(one, 'name') === 'postgres' && valueAt(one, 'state', 'running') !== undefined,
-      ),
-    )
+    const member = pods.find((pod) => serverStatusOf(pod)?.state?.running)
     if (!member) return void this.#gaps.push('matriarchctl: no member runs')
     // The commands run one by one, because they share the database container's memory limit.
     for (const args of DIAGNOSES) {
@@ -167,18 +178,19 @@ export class Collector {
   }
 
   /** @returns `null` if the objects cannot be read; the reason is added to `gaps` */
-  async #list(kind: string, args: readonly string[]): Promise<readonly JsonObject[] | null> {
+  async #list<K extends Kind>(kind: K, args: readonly string[]): Promise<readonly Kinds[K][] | null> {
+    const resource = resourceOf(kind)
     const { out, complaint } = await this.#kubectl.capture([
       'get',
-      kind,
+      resource,
       ...args,
       '--ignore-not-found',
       '--output=json',
     ])
     const found = out.trim() === '' ? { items: [] } : parseJson(out)
-    if (complaint === null && isObject(found))
-      return 'items' in found ? listAt(found, 'items').filter(isObject) : [found]
-    this.#gaps.push(`${kind}: ${complaint ?? 'kubectl printed no JSON'}`)
+    // The report has each status as it is stored, with any damage.
+    if (complaint === null && isObject(found)) return itemsOf(found) as readonly Kinds[K][]
+    this.#gaps.push(`${resource}: ${complaint ?? 'kubectl printed no JSON'}`)
     return null
   }
 }
@@ -186,31 +198,30 @@ export class Collector {
 /** Names are checked against this pattern, which also keeps a text from a manifest from becoming an option of kubectl. */
 const OBJECT_NAME = /^[a-z0-9][-.a-z0-9]{0,252}$/
 
-const nameOf = (object: Json): string => textAt(object, 'metadata', 'name')
-const namespaceFlag = (object: Json): string => `--namespace=${textAt(object, 'metadata', 'namespace')}`
+const namespaceFlag = (object: AnyObject): string => `--namespace=${namespaceOf(object)}`
 
 /** Collects the object names at matching paths, such as `.spec.env.valueFrom.secretKeyRef.name`. */
 function references(value: Json, path: string, pattern: RegExp): readonly string[] {
   if (typeof value === 'string') return pattern.test(path) && OBJECT_NAME.test(value) ? [value] : []
   if (Array.isArray(value)) return (value as readonly Json[]).flatMap((one) => references(one, path, pattern))
   // Parameters and annotations have keys of the user's choice, which could look like references.
-  const entries = Object.entries(mapAt(value)).filter(([key]) => !/^parameters$|annotations$/i.test(key))
+  const entries = Object.entries(asMap(value)).filter(([key]) => !/^parameters$|annotations$/i.test(key))
   return entries.flatMap(([key, one]) => references(one, `${path}.${key}`, pattern))
 }
 
-function operatorContainer(pod: Json | undefined): Json | undefined {
-  return listAt(pod, 'spec', 'containers').find((one) =>
-    /matriarch","operator"/.test(JSON.stringify([...listAt(one, 'command'), ...listAt(one, 'args')])),
+function operatorContainer(pod: Pod | undefined): Container | undefined {
+  return pod?.spec?.containers?.find((one) =>
+    /matriarch","operator"/.test(JSON.stringify([...(one.command ?? []), ...(one.args ?? [])])),
   )
 }
 
 /** Lists the log of each container that has started, and that of its run before the last restart. */
-function logsOf(pod: JsonObject): readonly { pod: JsonObject; path: string; args: readonly string[] }[] {
-  const statuses = ['initContainerStatuses', 'containerStatuses'].flatMap((key) => listAt(pod, 'status', key))
+function logsOf(pod: Pod): readonly { pod: Pod; path: string; args: readonly string[] }[] {
+  const statuses = containerStatusesOf(pod)
   return statuses.flatMap((status) => {
-    const [path, container] = [`logs/${nameOf(pod)}/${textAt(status, 'name')}`, `--container=${textAt(status, 'name')}`]
-    const isWaiting = valueAt(status, 'state', 'waiting') !== undefined
-    const hasEnded = valueAt(status, 'lastState', 'terminated') !== undefined
+    const [path, container] = [`logs/${nameOf(pod)}/${status.name ?? ''}`, `--container=${status.name ?? ''}`]
+    const isWaiting = status.state?.waiting !== undefined
+    const hasEnded = status.lastState?.terminated !== undefined
     return [
       ...(isWaiting ? [] : [{ pod, path: `${path}.log`, args: [container] }]),
       ...(hasEnded ? [{ pod, path: `${path}.previous.log`, args: [container, '--previous'] }] : []),

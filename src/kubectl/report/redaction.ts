@@ -3,7 +3,9 @@
 // entry of a map, and for a string (`leaf`). "Open" values are those that may stay readable.
 
 import type { Json, JsonObject } from '../../cluster/text/json.ts'
-import { mapAt, textAt } from '../../operator/core/fields.ts'
+import { textForm } from '../../cluster/text/values.ts'
+import { asMap } from '../../operator/core/kinds/field.ts'
+import { nameOf, namespaceOf, secretData } from '../../operator/core/kubernetes.ts'
 import { Redaction } from '../../report/redaction.ts'
 
 const anyOf = (...names: readonly RegExp[]): RegExp => new RegExp(`^(${names.map(({ source }) => source).join('|')})$`)
@@ -39,26 +41,25 @@ const DROPPED = ['kubectl.kubernetes.io/last-applied-configuration', 'managedFie
  */
 export class KubernetesRedaction extends Redaction {
   override collectSecrets(object: JsonObject): void {
-    for (const key of ['name', 'namespace']) this.known.addPublicName(textAt(object, 'metadata', key))
+    for (const name of [nameOf(object), namespaceOf(object)]) this.known.addPublicName(name)
     super.collectSecrets(object)
   }
 
   /** Remembers the values of a ConfigMap from which pods take variables, so that they can be masked in the rest of the report. */
   learnVariables(map: JsonObject): void {
-    for (const [name, value] of Object.entries(mapAt(map, 'data'))) this.#variable(name, value)
+    for (const [name, value] of Object.entries(asMap(map['data']))) this.#variable(name, value)
   }
 
   protected override whole(object: JsonObject): Json {
     if (object['kind'] !== 'Secret') return super.whole(object)
-    const data = Object.entries(mapAt(object, 'data'))
+    const data = Object.entries(secretData(object))
     // In the first walk, each value of a Secret is learned as a secret, except for a few harmless keys. The value of an open variable is only
     // searched for secrets inside it.
-    for (const [key, value] of this.isWriting ? [] : data) {
-      const text = Buffer.from(textAt(value), 'base64').toString()
+    for (const [key, text] of this.isWriting ? [] : data) {
       if (OPEN_VARIABLE.test(key)) this.value(key, text)
       else if (!['username', 'host', 'port', 'database'].includes(key)) this.known.addSecret(text)
     }
-    const { name = '', namespace = '', creationTimestamp = '' } = mapAt(object, 'metadata')
+    const { name = '', namespace = '', creationTimestamp = '' } = asMap(object['metadata'])
     return { kind: 'Secret', metadata: { name, namespace, creationTimestamp }, keys: data.map(([key]) => key) }
   }
 
@@ -74,7 +75,7 @@ export class KubernetesRedaction extends Redaction {
    * `key` is the name of the map, and `name` that of the entry. A variable in `env` is judged by its own name, which is another entry of that map.
    */
   protected override entry(key: string, map: JsonObject, name: string, value: Json): Json {
-    if (key === 'env' && name === 'value') return this.#variable(textAt(map, 'name'), value)
+    if (key === 'env' && name === 'value') return this.#variable(textForm(map['name']), value)
     if (/annotations$/i.test(key) && !OPEN_ANNOTATION.test(name)) return this.hide(name, value)
     return super.entry(key, map, name, value)
   }

@@ -175,7 +175,7 @@ async function bundle(forbidden = /^$/, file = join(folder, `${count++}.tar.gz`)
     const out = items.length === 1 && textAt(items[0], 'metadata', 'name') === args[2] ? items[0] : { items }
     return Promise.resolve({ out: items.length === 0 ? '' : JSON.stringify(out), complaint: null })
   }
-  const kubectl = { get: () => Promise.resolve(CLUSTER), capture }
+  const kubectl = { get: () => Promise.resolve(CLUSTER as never), capture }
   await report(
     { kubectl, name: 'shop', nowMs: 0, say: (line) => said.push(line) },
     { file, tail: 9, operatorNamespace: 'ops' },

@@ -1,13 +1,19 @@
 import { errorText } from '../../cluster/text/error-text.ts'
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { budgetOf, type Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
-import { type KubernetesApi, type Reference, referenceOf } from '../api.ts'
-import { BACKUP, SCHEDULED_BACKUP } from '../core/backups/kinds.ts'
+import type { KubernetesApi } from '../api.ts'
 import { oldestFirst } from '../core/backups/progress.ts'
-import { listAt, mapAt, textAt } from '../core/fields.ts'
 import { BACKUP_CONDITIONS } from '../core/health.ts'
-import { API_VERSION } from '../core/manifest/manifest.ts'
+import {
+  type Backup,
+  type Cluster,
+  fullName,
+  type Kinds,
+  namespaceOf,
+  type ObjectName,
+  referenceOf,
+  uidOf,
+} from '../core/kubernetes.ts'
 import type { Settings } from '../core/settings.ts'
 import { readObject } from '../origin/variables.ts'
 import { type Lane, WorkQueue } from '../work-queue.ts'
@@ -20,7 +26,7 @@ interface Deps {
   readonly settings: Settings
 }
 
-type ClusterName = Pick<Reference, 'namespace' | 'name'>
+type BackupObject = Kinds['Backup' | 'ScheduledBackup']
 
 const RECONCILE_LIMIT_MS = 60_000
 const RETRY_MS = 10_000
@@ -32,9 +38,9 @@ const IDLE_RECHECK_MS = 1_800_000
  */
 export class BackupController {
   readonly #deps: Deps
-  readonly #queue: WorkQueue<ClusterName>
+  readonly #queue: WorkQueue<ObjectName>
   /** Holds each cluster's Backups and ScheduledBackups by their UID. */
-  readonly #objects = new Map<string, Map<string, JsonObject>>()
+  readonly #objects = new Map<string, Map<string, BackupObject>>()
   /** Holds the part of each cluster's status that matters for backups. */
   readonly #clusterFingerprints = new Map<string, string>()
 
@@ -48,7 +54,7 @@ export class BackupController {
       restMs: IDLE_RECHECK_MS,
       work: (cluster, signal) =>
         this.#reconcile(cluster, signal).catch((error: unknown) => {
-          log.warning(`Backups of ${keyOf(cluster)}: ${errorText(error)}`)
+          log.warning(`Backups of ${fullName(cluster)}: ${errorText(error)}`)
           return RETRY_MS
         }),
     })
@@ -59,35 +65,31 @@ export class BackupController {
   }
 
   /** Handles a watch event of a `postgresql` object. The cluster is queued only if a part of its status that matters for backups has changed. */
-  onClusterEvent(object: JsonObject, isGone: boolean): void {
+  onClusterEvent(object: Cluster, isGone: boolean): void {
     const cluster = referenceOf(object)
-    const { currentPrimary, observedGeneration, PostgresClusterStatus } = mapAt(object, 'status')
+    const { currentPrimary, observedGeneration, PostgresClusterStatus } = object.status ?? {}
     // These conditions are the first part of the status to change when an agent begins or stops reporting a backup problem.
-    const failing = listAt(object, 'status', 'conditions')
-      .filter((one) => BACKUP_CONDITIONS.includes(textAt(one, 'type')))
-      .map((one) => textAt(one, 'status') === 'False')
+    const failing = (object.status?.conditions ?? [])
+      .filter((one) => BACKUP_CONDITIONS.includes(one.type ?? ''))
+      .map((one) => one.status === 'False')
     const fingerprint = JSON.stringify([currentPrimary, observedGeneration, PostgresClusterStatus, failing])
     // A lane is a part of the queue with its own workers. A cluster that is seen for the first time, as at the operator's start, is routine work.
-    const lane = this.#clusterFingerprints.has(keyOf(cluster)) ? 'progress' : 'routine'
-    if (isGone) this.#clusterFingerprints.delete(keyOf(cluster))
-    else if (this.#clusterFingerprints.get(keyOf(cluster)) === fingerprint) return
-    else this.#clusterFingerprints.set(keyOf(cluster), fingerprint)
+    const lane = this.#clusterFingerprints.has(fullName(cluster)) ? 'progress' : 'routine'
+    if (isGone) this.#clusterFingerprints.delete(fullName(cluster))
+    else if (this.#clusterFingerprints.get(fullName(cluster)) === fingerprint) return
+    else this.#clusterFingerprints.set(fullName(cluster), fingerprint)
     this.#wake(cluster, lane)
   }
 
   /** Handles a watch event of a Backup or a ScheduledBackup. An object without a status is new, so it is queued as urgent. */
-  onBackupEvent(object: JsonObject, isGone: boolean): void {
-    const cluster = {
-      namespace: textAt(object, 'metadata', 'namespace'),
-      name: textAt(object, 'spec', 'cluster', 'name'),
-    }
-    const objects = this.#objects.get(keyOf(cluster)) ?? new Map<string, JsonObject>()
-    const { managedFields: _, ...metadata } = mapAt(object, 'metadata')
-    if (isGone) objects.delete(textAt(metadata, 'uid'))
-    else objects.set(textAt(metadata, 'uid'), { ...object, metadata })
-    if (objects.size === 0) this.#objects.delete(keyOf(cluster))
-    else this.#objects.set(keyOf(cluster), objects)
-    this.#wake(cluster, object['status'] === undefined ? 'urgent' : 'progress')
+  onBackupEvent(object: BackupObject, isGone: boolean): void {
+    const cluster = { namespace: namespaceOf(object), name: object.spec?.cluster.name ?? '' }
+    const objects = this.#objects.get(fullName(cluster)) ?? new Map<string, BackupObject>()
+    if (isGone) objects.delete(uidOf(object))
+    else objects.set(uidOf(object), object)
+    if (objects.size === 0) this.#objects.delete(fullName(cluster))
+    else this.#objects.set(fullName(cluster), objects)
+    this.#wake(cluster, object.status === undefined ? 'urgent' : 'progress')
   }
 
   /**
@@ -98,31 +100,27 @@ export class BackupController {
   forget(kind: string, namespace: string): void {
     for (const [key, objects] of this.#objects) {
       if (namespace !== '' && !key.startsWith(`${namespace}/`)) continue
-      for (const [uid, object] of objects) if (object['kind'] === kind) objects.delete(uid)
+      for (const [uid, object] of objects) if (object.kind === kind) objects.delete(uid)
     }
   }
 
   /** Queues a cluster, or takes it out of the queue if neither it nor any of its backup objects exists any more. */
-  #wake(cluster: ClusterName, lane: Lane): void {
-    const key = keyOf(cluster)
+  #wake(cluster: ObjectName, lane: Lane): void {
+    const key = fullName(cluster)
     if (this.#clusterFingerprints.has(key) || this.#objects.has(key)) this.#queue.add(key, cluster, lane)
     else this.#queue.remove(key)
   }
 
   /** @returns the milliseconds until the cluster is due again, or `null` for `IDLE_RECHECK_MS` */
-  async #reconcile(named: ClusterName, signal: AbortSignal): Promise<number | null> {
+  async #reconcile(named: ObjectName, signal: AbortSignal): Promise<number | null> {
     const { api, clock, settings } = this.#deps
     const scope = { api, namespace: named.namespace, budget: budgetOf(clock, RECONCILE_LIMIT_MS, signal) }
-    const cluster = await readObject(scope, { apiVersion: API_VERSION, kind: 'postgresql' }, named.name)
+    const cluster = await readObject(scope, 'postgresql', named.name)
     // A cluster that exists, but that `onClusterEvent` was never told about, belongs to another operator.
-    if (cluster && !this.#clusterFingerprints.has(keyOf(named))) return null
-    const objects = [...(this.#objects.get(keyOf(named))?.values() ?? [])]
-    const backups = oldestFirst(objects.filter(({ kind }) => kind === BACKUP.kind))
-    const schedules = objects.filter(({ kind }) => kind === SCHEDULED_BACKUP.kind)
+    if (cluster && !this.#clusterFingerprints.has(fullName(named))) return null
+    const objects = [...(this.#objects.get(fullName(named))?.values() ?? [])]
+    const backups = oldestFirst(objects.filter((one): one is Backup => one.kind === 'Backup'))
+    const schedules = objects.filter((one): one is Kinds['ScheduledBackup'] => one.kind === 'ScheduledBackup')
     return reconcileBackups(scope, { cluster, backups, schedules }, settings, clock.wallMs())
   }
-}
-
-function keyOf({ namespace, name }: ClusterName): string {
-  return `${namespace}/${name}`
 }

@@ -3,9 +3,8 @@
  * reconcile of Backups.
  */
 import { type MatriarchClient, RefusedError } from '../../client/client.ts'
-import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { parseReport, type ReportOutcome } from '../core/backups/report.ts'
-import { isGenerationObserved, mapAt, textAt, valueAt } from '../core/fields.ts'
+import { type Cluster, isGenerationObserved, labelOf, nameOf, type Pod } from '../core/kubernetes.ts'
 import { agentsSecret } from '../core/names.ts'
 import { hasRestTls } from '../core/objects/connections.ts'
 import { hasAddress } from '../core/origin/place.ts'
@@ -14,7 +13,7 @@ import { agentAt, restTrust } from '../observation.ts'
 import { readData, readObject, readRepositoryVariables, type Scope } from '../origin/variables.ts'
 
 export interface Leader {
-  readonly pod: JsonObject
+  readonly pod: Pod
   readonly agent: MatriarchClient
 }
 
@@ -26,39 +25,33 @@ const NO_REPOSITORY = 'the cluster has no place for backups: set spec.backup'
  * Finds the member that the cluster's status names as the leader.
  * @throws when the API server does not answer
  */
-export async function findLeader(scope: Scope, cluster: JsonObject, settings: Settings): Promise<Leader | null> {
-  const name = textAt(cluster, 'status', 'currentPrimary')
-  const pod = name === '' ? null : await readObject(scope, { apiVersion: 'v1', kind: 'Pod' }, name)
-  const ip = textAt(pod, 'status', 'podIP')
-  const isMember =
-    textAt(pod, 'metadata', 'labels', settings.cluster_name_label) === textAt(cluster, 'metadata', 'name')
+export async function findLeader(scope: Scope, cluster: Cluster, settings: Settings): Promise<Leader | null> {
+  const name = cluster.status?.currentPrimary ?? ''
+  const pod = name === '' ? null : await readObject(scope, 'Pod', name)
+  const ip = pod?.status?.podIP ?? ''
+  const isMember = labelOf(pod, settings.cluster_name_label) === nameOf(cluster)
   if (!pod || !isMember || ip === '') return null
-  const { password = '' } = await readData(scope, 'Secret', agentsSecret(textAt(cluster, 'metadata', 'name')))
-  const tls = hasRestTls(pod) ? await restTrust(scope, textAt(cluster, 'metadata', 'name')) : null
+  const { password = '' } = await readData(scope, 'Secret', agentsSecret(nameOf(cluster)))
+  const tls = hasRestTls(pod) ? await restTrust(scope, nameOf(cluster)) : null
   return { pod, agent: agentAt(ip, password, tls) }
 }
 
 /** @throws when the API server does not answer */
-export async function askForReport(scope: Scope, cluster: JsonObject, leader: Leader | null): Promise<ReportOutcome> {
-  if (valueAt(cluster, 'spec', 'standby') !== undefined)
+export async function askForReport(scope: Scope, cluster: Cluster, leader: Leader | null): Promise<ReportOutcome> {
+  if (cluster.spec?.standby !== undefined)
     return { kind: 'refused', reason: 'a standby cluster makes no backups: its source does' }
   if (!leader) return { kind: 'unknown', reason: 'the cluster has no leader' }
   try {
-    const answer: unknown = await leader.agent.backups({ signal: scope.budget.signal, timeoutMs: REPORT_MS })
-    return parseReport(isObject(answer) ? answer : null)
+    return parseReport(await leader.agent.backups({ signal: scope.budget.signal, timeoutMs: REPORT_MS }))
   } catch (error) {
     if (!(error instanceof RefusedError) || error.status !== 404)
-      return { kind: 'unknown', reason: `${textAt(leader.pod, 'metadata', 'name')} does not tell of its backups` }
+      return { kind: 'unknown', reason: `${nameOf(leader.pod)} does not tell of its backups` }
   }
   // The leader answered 404, so it has no backup repository. That may be temporary, because in a rolling update the leader is the last to get a newly
   // configured one. The refusal is final only if the operator has processed the current manifest and the pod template names no repository.
-  const statefulSet = await readObject(
-    scope,
-    { apiVersion: 'apps/v1', kind: 'StatefulSet' },
-    textAt(cluster, 'metadata', 'name'),
-  )
+  const statefulSet = await readObject(scope, 'StatefulSet', nameOf(cluster))
   return isGenerationObserved(cluster) &&
-    !hasAddress(await readRepositoryVariables(scope, mapAt(statefulSet, 'spec', 'template')))
+    !hasAddress(await readRepositoryVariables(scope, statefulSet?.spec?.template ?? {}))
     ? { kind: 'refused', reason: NO_REPOSITORY }
     : { kind: 'unknown', reason: 'the leader makes no backups yet' }
 }

@@ -1,7 +1,6 @@
 import { errorText } from '../../cluster/text/error-text.ts'
-import { whySecretValueIsUnusable } from '../core/backups/section.ts'
-import { textAt } from '../core/fields.ts'
-import type { SecretKey } from '../core/manifest/manifest.ts'
+import { type SecretKey, whySecretValueIsUnusable } from '../core/backups/section.ts'
+import { secretData } from '../core/kubernetes.ts'
 import { environmentSources } from '../core/objects/stateful-set.ts'
 import { isRepositoryAddressVariable } from '../core/origin/place.ts'
 import { readObject, readRepositoryVariables, type Scope } from '../origin/variables.ts'
@@ -17,11 +16,11 @@ export async function whyBackupSpecUnusable({
   budget,
   manifest,
   settings,
-}: Pick<ReconcileScope, 'api' | 'budget' | 'manifest' | 'settings'>): Promise<string | null> {
+}: ReconcileScope): Promise<string | null> {
   const { backup } = manifest.spec
   if (backup === null) return null
   const scope = { api, budget, namespace: manifest.namespace }
-  const sources = { spec: { containers: [{ envFrom: environmentSources(manifest, settings) }] } }
+  const sources = { spec: { containers: [{ name: 'postgres', envFrom: environmentSources(manifest, settings) }] } }
   const problems = await Promise.all([
     ...backup.secrets.map((one) => secretProblem(scope, one)),
     backup.claim === null ? null : claimProblem(scope, backup.claim),
@@ -38,13 +37,13 @@ export async function whyBackupSpecUnusable({
 }
 
 async function secretProblem(scope: Scope, wanted: SecretKey): Promise<string | null> {
-  const secret = await readObject(scope, { apiVersion: 'v1', kind: 'Secret' }, wanted.name)
+  const secret = await readObject(scope, 'Secret', wanted.name)
   if (!secret) return `${wanted.field}: the Secret ${wanted.name} is missing in the namespace ${scope.namespace}`
-  return whySecretValueIsUnusable(wanted, Buffer.from(textAt(secret, 'data', wanted.key), 'base64').toString())
+  return whySecretValueIsUnusable(wanted, secretData(secret)[wanted.key] ?? '')
 }
 
 async function claimProblem(scope: Scope, name: string): Promise<string | null> {
-  const claim = await readObject(scope, { apiVersion: 'v1', kind: 'PersistentVolumeClaim' }, name)
+  const claim = await readObject(scope, 'PersistentVolumeClaim', name)
   return claim
     ? null
     : `spec.backup.volume: the PersistentVolumeClaim ${name} is missing in the namespace ${scope.namespace}`

@@ -2,14 +2,16 @@
 // backup report into the objects' status.
 
 import { createHash } from 'node:crypto'
-import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
-import { type ApiOutcome, referenceOf } from '../api.ts'
-import { BACKUP, placeSecretOf } from '../core/backups/kinds.ts'
+import { isObject, type Json } from '../../cluster/text/json.ts'
+import type { ApiOutcome } from '../api.ts'
 import { hasExpired, isBackupUnfinished, nextBackupStep, phaseOf } from '../core/backups/progress.ts'
 import { backupSummary, type Report, type ReportOutcome } from '../core/backups/report.ts'
 import { judgeSchedule } from '../core/backups/schedule.ts'
-import { textAt, valueAt } from '../core/fields.ts'
-import { addressOf, type Variables } from '../core/origin/place.ts'
+import { asMap } from '../core/kinds/field.ts'
+import type { Texts } from '../core/kinds/parts.ts'
+import { type Backup, type Cluster, type Kinds, nameOf, referenceOf, typeOf, uidOf } from '../core/kubernetes.ts'
+import { repositorySecretOf } from '../core/names.ts'
+import { addressOf } from '../core/origin/place.ts'
 import type { Settings } from '../core/settings.ts'
 import { readObject, readRepositoryVariables, type Scope, writeSecret } from '../origin/variables.ts'
 import { askForReport, findLeader, type Leader } from './leader.ts'
@@ -17,16 +19,16 @@ import { askForReport, findLeader, type Leader } from './leader.ts'
 /** A cluster with the Backups and ScheduledBackups that refer to it. */
 export interface ClusterBackups {
   /** The cluster's manifest, or `null` if no cluster has the name that the Backups and ScheduledBackups refer to. */
-  readonly cluster: JsonObject | null
+  readonly cluster: Cluster | null
   /** Oldest first. */
-  readonly backups: readonly JsonObject[]
-  readonly schedules: readonly JsonObject[]
+  readonly backups: readonly Backup[]
+  readonly schedules: readonly Kinds['ScheduledBackup'][]
 }
 
 /** Describes the repository and the major version of the leader's backups. */
 interface Repository {
   /** The environment variables that locate the repository, with their credentials. A completed Backup keeps them in a Secret. */
-  readonly place: Variables
+  readonly place: Texts
   readonly version: string
   /** This digest of the repository's ID and address is the same for all backups that one report lists. */
   readonly series: string
@@ -59,12 +61,10 @@ export async function reconcileBackups(
   const { cluster, backups, schedules } = objects
   const waitsMs: number[] = []
   for (const schedule of schedules) {
-    // `backup` is a Backup object that is due now, and `obsolete` lists the schedule's expired and older failed Backups.
     const { backup, status, obsolete, nextMs } = judgeSchedule(schedule, backups, nowMs, cluster)
     if (backup) expectDone(await scope.api.create(backup, scope.budget))
     await writeStatus(scope, schedule, cluster ? status : { ...status, reason: NO_CLUSTER })
-    for (const old of obsolete)
-      await scope.api.delete(referenceOf(old), scope.budget, { uid: textAt(old, 'metadata', 'uid') })
+    for (const old of obsolete) await scope.api.delete(referenceOf(old), scope.budget, { uid: uidOf(old) })
     if (nextMs !== null) waitsMs.push(Math.min(nextMs - nowMs, REPORT_EVERY_MS))
   }
   const leader = cluster && (await findLeader(scope, cluster, settings))
@@ -93,13 +93,13 @@ function nextReportMs(report: ReportOutcome): number {
  */
 async function advanceOneBackup(
   scope: Scope,
-  backups: readonly JsonObject[],
+  backups: readonly Backup[],
   { leader, report }: { readonly leader: Leader | null; readonly report: ReportOutcome },
   nowMs: number,
 ): Promise<void> {
   const repository = leader && report.kind === 'report' ? await readRepository(scope, leader, report) : null
   const active = backups.find((one) => phaseOf(one) === 'Running') ?? backups.find(isBackupUnfinished)
-  const name = textAt(active, 'metadata', 'name')
+  const name = nameOf(active)
   for (const other of backups) {
     if (other !== active && isBackupUnfinished(other))
       await writeStatus(scope, other, { phase: phaseOf(other), reason: 'waits for an earlier Backup' })
@@ -107,18 +107,17 @@ async function advanceOneBackup(
       await writeStatus(scope, other, { phase: 'Expired', reason: 'the repository keeps only newer backups' })
   }
   // The Backup is read again, because the watch may not have delivered the operator's last write yet.
-  const backup = active && (await readObject(scope, BACKUP, name))
-  if (!backup || !isBackupUnfinished(backup) || textAt(backup, 'metadata', 'uid') !== textAt(active, 'metadata', 'uid'))
-    return
+  const backup = active && (await readObject(scope, 'Backup', name))
+  if (!backup || !isBackupUnfinished(backup) || uidOf(backup) !== uidOf(active)) return
   const step = nextBackupStep(backup, report, nowMs)
   if (step.kind === 'complete' && repository) {
     const { place, ...facts } = repository
-    const ownerReferences = [{ ...BACKUP, name, uid: textAt(backup, 'metadata', 'uid') }]
-    await writeSecret(scope, { name: placeSecretOf(name), ownerReferences }, place)
+    const ownerReferences = [{ ...typeOf('Backup'), name, uid: uidOf(backup) }]
+    await writeSecret(scope, { name: repositorySecretOf(name), ownerReferences }, place)
     return writeStatus(scope, backup, { ...step.status, ...facts })
   }
   await writeStatus(scope, backup, step.status)
-  const work = textAt(backup, 'spec', 'type') === 'incremental' ? 'incremental' : 'full'
+  const work = backup.spec?.type === 'incremental' ? 'incremental' : 'full'
   if (step.kind === 'order') await leader?.agent.orderBackup({ work }, { signal: scope.budget.signal })
 }
 
@@ -132,15 +131,19 @@ async function readRepository(scope: Scope, { pod }: Leader, { series: { id, ver
 }
 
 /** @param changes a `null` removes a key */
-async function writeStatus({ api, budget }: Scope, object: JsonObject, changes: JsonObject): Promise<void> {
-  if (!isAlreadyApplied(changes, object['status'] ?? {}))
+async function writeStatus<T extends Cluster | Kinds['Backup' | 'ScheduledBackup']>(
+  { api, budget }: Scope,
+  object: T,
+  changes: NonNullable<T['status']>,
+): Promise<void> {
+  if (!isAlreadyApplied(changes, object.status ?? {}))
     expectDone(await api.merge(referenceOf(object), { status: changes }, budget, 'status'))
 }
 
 /** Whether the merge patch `change` would leave `value` as it is. */
 function isAlreadyApplied(change: Json, value: Json | undefined): boolean {
   return isObject(change)
-    ? Object.entries(change).every(([key, part]) => isAlreadyApplied(part, valueAt(value, key)))
+    ? Object.entries(change).every(([key, part]) => isAlreadyApplied(part, asMap(value)[key]))
     : change === (value ?? null)
 }
 

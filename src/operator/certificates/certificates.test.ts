@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { newAuthority, newServerCertificate } from '../../system/x509.ts'
-import type { SecretData } from '../secrets.ts'
+import type { Texts } from '../core/kinds/parts.ts'
 import { isCertificateUsable, nextCertificateFiles } from './renewal.ts'
 
 const until = (day: string) => ({ fromMs: Date.parse('2030-01-01'), untilMs: Date.parse(day) })
@@ -30,7 +30,7 @@ test('a certificate is renewed near its expiry, for a new host name, for a new C
   assert(!isCertificateUsable('rubbish', wanted))
 })
 
-const issuedBy = (issuer: typeof authority) => async (): Promise<SecretData> => ({
+const issuedBy = (issuer: typeof authority) => async (): Promise<Texts> => ({
   'tls.crt': (await newServerCertificate(issuer, hosts, until('2032-01-01'))).certificate,
 })
 
@@ -45,7 +45,7 @@ test('a certificate near its expiry is renewed at once, by the CA that clients t
 
 test('a new CA is trusted for 15 minutes before it signs the certificate, and the old CA for 15 minutes after that', async () => {
   const next = await newAuthority('orders CA', until('2060-01-01'))
-  let files: SecretData = { 'tls.crt': certificate, 'ca.crt': authority.certificate }
+  let files: Texts = { 'tls.crt': certificate, 'ca.crt': authority.certificate }
   const names = { old: authority.certificate, new: next.certificate }
   const states: string[] = []
   for (const minute of [0, 14, 15, 29, 30, 60]) {

@@ -4,12 +4,13 @@
  */
 import { errorText } from '../../cluster/text/error-text.ts'
 import type { KeyPair, Validity } from '../../system/x509.ts'
-import { apiFailureText } from '../api.ts'
+import type { Texts } from '../core/kinds/parts.ts'
+import { fullName, referenceTo, secretData } from '../core/kubernetes.ts'
 import type { TlsSpec } from '../core/manifest/manifest.ts'
 import { authoritySecret, certificateSecret, hostNames, podsService, restSecret } from '../core/names.ts'
 import { whyObjectIsUnusable } from '../parts/objects.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
-import { ensureSecret, type SecretData, secretData, secretReference, updateSecret } from '../secrets.ts'
+import { ensureSecret, updateSecret } from '../secrets.ts'
 import { DAY_MS, nextCertificateFiles } from './renewal.ts'
 
 /** Clients keep a copy of the CA certificate, so it has to outlast the cluster. */
@@ -43,7 +44,7 @@ export function ensureRestCertificate(scope: ReconcileScope): Promise<string | n
     `${manifest.uid} REST certificate`,
     null,
     async () =>
-      (await whyObjectIsUnusable(scope, secretReference(manifest, own.name))) ??
+      (await whyObjectIsUnusable(scope, referenceTo('Secret', manifest, own.name))) ??
       issueOrRenew(scope, own).catch(troubleWith(own.name)),
   )
 }
@@ -60,10 +61,10 @@ async function checkUserSecrets({ api, manifest, budget }: ReconcileScope, tls: 
     [tls.caSecret ?? tls.secret, tls.caFile],
   ] as const
   for (const [name, file] of needed) {
-    const reference = secretReference(manifest, name)
+    const reference = referenceTo('Secret', manifest, name)
     const found = await api.get(reference, budget)
     if (found.kind === 'absent') return `spec.tls names the Secret ${name}, which is not there`
-    if (found.kind !== 'done') return apiFailureText(reference, found)
+    if (found.kind !== 'done') return found.failure
     // An absolute path does not name a key of the Secret, so it is not checked.
     if (file !== null && !file.startsWith('/') && !secretData(found.object)[file])
       return `spec.tls names the Secret ${name}, which has no ${file}`
@@ -88,18 +89,18 @@ async function issueOrRenew(
   )
   if (typeof caSecret === 'string') return caSecret
   const authority = { certificate: caSecret['tls.crt'] ?? '', key: caSecret['tls.key'] ?? '' }
-  const issue = async (): Promise<SecretData> =>
+  const issue = async (): Promise<Texts> =>
     filesOf(await (await x509()).newServerCertificate(authority, hosts, validFor(days)))
   const server = await ensureSecret(scope, name, async () => ({ ...(await issue()), 'ca.crt': authority.certificate }))
   if (typeof server === 'string') return server
   const changes = await nextCertificateFiles(server, { authority: authority.certificate, hosts, nowMs }, issue)
   if (changes === null) return null
-  log.info(`${manifest.namespace}/${manifest.name}: Secret ${name} is renewed: ${Object.keys(changes).join(', ')}`)
+  log.info(`${fullName(manifest)}: Secret ${name} is renewed: ${Object.keys(changes).join(', ')}`)
   return updateSecret(scope, name, changes)
 }
 
 const x509 = () => import('../../system/x509.ts')
 
-function filesOf({ certificate, key }: KeyPair): SecretData {
+function filesOf({ certificate, key }: KeyPair): Texts {
   return { 'tls.crt': certificate, 'tls.key': key }
 }

@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto'
-import type { SecretData } from '../secrets.ts'
+import type { Texts } from '../core/kinds/parts.ts'
 
 export const DAY_MS = 86_400_000
 /** Renewal begins this early, so that the operator may be down for this long without a certificate expiring. */
@@ -23,10 +23,10 @@ interface Wanted {
  * @returns `null` if nothing has to change yet
  */
 export async function nextCertificateFiles(
-  files: SecretData,
+  files: Texts,
   wanted: Wanted,
-  issue: () => Promise<SecretData>,
-): Promise<SecretData | null> {
+  issue: () => Promise<Texts>,
+): Promise<Texts | null> {
   const { 'tls.crt': certificate = '', 'ca.crt': bundle = '', [ROLLOVER]: since = '' } = files
   const { authority, nowMs } = wanted
   const hasPropagated = !(nowMs - Date.parse(since) < PROPAGATION_MS)

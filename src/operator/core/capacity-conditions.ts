@@ -2,10 +2,8 @@
  * Two conditions in the status of a cluster's Kubernetes object: whether its volumes have grown to the requested size, and whether its pods request
  * CPU and memory. They change neither `Ready` nor `ProblemFree`.
  */
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { listAt, textAt } from './fields.ts'
-import type { Condition } from './health.ts'
-import type { Pod } from './steps/rollout.ts'
+import { type ClusterStatus, type Condition, MESSAGE_MAX } from './kinds/status.ts'
+import type { MemberPod } from './steps/rollout.ts'
 
 const EXPANDED = 'VolumesExpanded'
 const REQUESTED = 'ResourcesRequested'
@@ -19,7 +17,6 @@ export const CAPACITY_WARNINGS: Readonly<Record<string, readonly string[]>> = {
 
 /** An expansion that has not finished after this time is reported as overdue. */
 const EXPANSION_MS = 300_000
-const MESSAGE_MAX = 1000
 
 /**
  * @param unfinished describes each volume that is smaller than its claim requests, or is `null` if the claims are not known
@@ -27,15 +24,15 @@ const MESSAGE_MAX = 1000
  */
 export function expansionCondition(
   unfinished: readonly string[] | null,
-  previous: JsonObject,
+  previous: ClusterStatus,
   nowIso: string,
 ): Condition {
   const type = EXPANDED
   if (unfinished === null) return { type, status: 'Unknown', reason: 'NotKnown', message: 'the claims cannot be read' }
   if (unfinished.length === 0)
     return { type, status: 'True', reason: type, message: 'no volume waits for an expansion' }
-  const last = listAt(previous, 'conditions').find((one) => textAt(one, 'type') === type)
-  const since = textAt(last, 'status') === 'False' ? textAt(last, 'lastTransitionTime') : nowIso
+  const last = previous.conditions?.find((one) => (one.type ?? '') === type)
+  const since = last?.status === 'False' ? (last?.lastTransitionTime ?? '') : nowIso
   const isOverdue = Date.parse(nowIso) - Date.parse(since) >= EXPANSION_MS
   const advice = isOverdue ? '. Check the events of the claim, and that its CSI driver has a resizer' : ''
   const message = `${unfinished.join('; ')}${advice}`.slice(0, MESSAGE_MAX)
@@ -43,7 +40,7 @@ export function expansionCondition(
 }
 
 /** This goes by the pods' QoS class, because a LimitRange may supply what the manifest lacks. The condition is shown only while it is false. */
-export function resourcesCondition(pods: readonly Pick<Pod, 'isBestEffort'>[]): Condition | null {
+export function resourcesCondition(pods: readonly Pick<MemberPod, 'isBestEffort'>[]): Condition | null {
   if (!pods.some(({ isBestEffort }) => isBestEffort)) return null
   const message =
     "the pods are BestEffort: a busy node starves or evicts them first, and PostgreSQL is sized by the node's memory. " +

@@ -2,8 +2,8 @@
  * Chooses the value of `status.PostgresClusterStatus`, called the "word" here. Argo CD reads nothing else, and treats every value except
  * `Creating`, `Updating` and `Running` as a failure. It shows a cluster without a word as Progressing, and ignores `status.observedGeneration`.
  */
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { textAt } from './fields.ts'
+
+import type { ClusterStatus } from './kinds/status.ts'
 import { POD_FAILURE_MS, START_MS, type Wait } from './steps/rollout.ts'
 
 export const CLUSTER_WORDS = [
@@ -19,7 +19,7 @@ export type ClusterWord = (typeof CLUSTER_WORDS)[number]
 
 export interface WordFacts {
   /** The current status. */
-  readonly previous: JsonObject
+  readonly previous: ClusterStatus
   readonly generation: number
   /** This reconcile has run into a failure. */
   readonly hasFailed: boolean
@@ -68,7 +68,7 @@ export function judgeWord(facts: WordFacts, nowIso: string): JudgedWord {
   // if what the operator now waits for has a shorter limit, unless the new pod has crashed.
   const limitMs = isDown && !wait?.hasCrashed ? START_MS : (wait?.patienceMs ?? null)
   // Each step, such as the replacement of a pod after a revert, restarts the timer.
-  const stalledSince = limitMs === null || activity === 'step' ? null : textAt(previous, 'stalledSince') || nowIso
+  const stalledSince = limitMs === null || activity === 'step' ? null : previous.stalledSince || nowIso
   const msSince = (iso: string | null): number => Date.parse(nowIso) - Date.parse(iso ?? nowIso)
   const isOverdue = msSince(stalledSince) >= (limitMs ?? Number.POSITIVE_INFINITY)
   // `isForPods` means that the operator waits because a pod or its member does not work.
@@ -77,7 +77,7 @@ export function judgeWord(facts: WordFacts, nowIso: string): JudgedWord {
     const word = hasFailed || isOverdue ? 'UpdateFailed' : activity === null && !isDown ? 'Running' : 'Updating'
     return { word, stalledSince, disruptedSince: activity === 'step' && facts.isDisrupted ? nowIso : null, isOverdue }
   }
-  const disruptedSince = textAt(previous, 'disruptedSince') || nowIso
+  const disruptedSince = previous.disruptedSince || nowIso
   const word = disruptionWord(facts, msSince(disruptedSince), isOverdue && wait?.hasCrashed === true)
   return { word, stalledSince, disruptedSince, isOverdue: isOverdue && word !== 'Updating' }
 }
@@ -89,7 +89,7 @@ export function judgeWord(facts: WordFacts, nowIso: string): JudgedWord {
 function creationWord(facts: WordFacts, nowIso: string): JudgedWord {
   const { previous, generation, hasFailed, activity, isDown, isCrashing } = facts
   const isDone = activity === null && !isDown
-  const before = previous['observedGeneration'] === generation ? textAt(previous, 'stalledSince') : ''
+  const before = previous.observedGeneration === generation ? (previous.stalledSince ?? '') : ''
   const stalledSince = isCrashing && !isDone && activity !== 'step' ? before || nowIso : null
   const isOverdue = Date.parse(nowIso) - Date.parse(stalledSince ?? nowIso) >= POD_FAILURE_MS
   const word = hasFailed || isOverdue ? 'CreateFailed' : isDone ? 'Running' : 'Creating'
@@ -99,7 +99,7 @@ function creationWord(facts: WordFacts, nowIso: string): JudgedWord {
 /** Once a disruption is `SyncFailed`, it stays so until the cluster is whole again or the operator takes a step. */
 function disruptionWord(facts: WordFacts, lastedMs: number, keepsCrashing: boolean): ClusterWord {
   const { previous, hasFailed, isDown, hasLeader } = facts
-  const word = textAt(previous, 'PostgresClusterStatus')
+  const word = previous.PostgresClusterStatus ?? ''
   if (word === 'SyncFailed' || hasFailed || keepsCrashing) return 'SyncFailed'
   // An outage is routine only for a short time, with a leader and while the word is already `Updating`, as after the switchover of a drain. A missing
   // pod without an outage is routine until `POD_RETURN_MS`.
@@ -114,22 +114,20 @@ function disruptionWord(facts: WordFacts, lastedMs: number, keepsCrashing: boole
  * switchover.
  */
 function followsChange({ previous, generation, isDisrupted, isHandingOver }: WordFacts): boolean {
-  const word = textAt(previous, 'PostgresClusterStatus')
-  if (isDisrupted || word === 'SyncFailed' || previous['disruptedSince']) return false
-  return (
-    word === 'Updating' || word === 'UpdateFailed' || isHandingOver || previous['observedGeneration'] !== generation
-  )
+  const word = previous.PostgresClusterStatus ?? ''
+  if (isDisrupted || word === 'SyncFailed' || previous.disruptedSince) return false
+  return word === 'Updating' || word === 'UpdateFailed' || isHandingOver || previous.observedGeneration !== generation
 }
 
 /** Tells whether the cluster has not been `Running` yet. */
-export function hasNeverRun(previous: JsonObject): boolean {
-  const word = textAt(previous, 'PostgresClusterStatus')
+export function hasNeverRun(previous: ClusterStatus): boolean {
+  const word = previous.PostgresClusterStatus ?? ''
   // `Invalid` can befall a new cluster or a running one, which `majorVersion` in the status tells apart.
-  return ['', 'Creating', 'CreateFailed'].includes(word) || (word === 'Invalid' && !previous['majorVersion'])
+  return ['', 'Creating', 'CreateFailed'].includes(word) || (word === 'Invalid' && !previous.majorVersion)
 }
 
 /** Returns `PostgresClusterStatus` for a reconcile that has ended before it checked the members. */
-export function earlyWord(hasFailed: boolean, previous: JsonObject): ClusterWord {
+export function earlyWord(hasFailed: boolean, previous: ClusterStatus): ClusterWord {
   if (hasFailed) return hasNeverRun(previous) ? 'CreateFailed' : 'UpdateFailed'
   return hasNeverRun(previous) ? 'Creating' : 'Updating'
 }

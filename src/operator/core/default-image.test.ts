@@ -7,8 +7,8 @@ import { statefulSet } from './objects/stateful-set.ts'
 import { DEFAULT_SETTINGS } from './settings.ts'
 
 const HOUR_MS = 3_600_000
-const RUNNING = { PostgresClusterStatus: 'Running', phase: 'Healthy', majorVersion: '17' }
-const FAILED = { ...RUNNING, PostgresClusterStatus: 'UpdateFailed', phase: 'Degraded' }
+const RUNNING = { PostgresClusterStatus: 'Running', phase: 'Healthy', majorVersion: '17' } as const
+const FAILED = { ...RUNNING, PostgresClusterStatus: 'UpdateFailed', phase: 'Degraded' } as const
 const LATER = { maintenanceWindows: ['02:00-03:00'] }
 const settings = { ...DEFAULT_SETTINGS, docker_image: 'new' }
 
@@ -35,12 +35,12 @@ test('a new default image waits for the maintenance window, even if only the poo
   for (const status of [
     { ...FAILED, PostgresClusterStatus: 'SyncFailed' },
     { ...FAILED, phase: 'Healthy' },
-  ])
+  ] as const)
     assert.equal(choice(LATER, { status }).image, 'old')
 })
 
 test('a new default image does not wait if it replaces no pod, may repair a failed change, or is part of an adoption or a major upgrade', () => {
-  const foreign = { spec: { template: { spec: { containers: [{ image: 'spilo' }] } } } }
+  const foreign: JsonObject = { spec: { template: { spec: { containers: [{ image: 'spilo' }] } } } }
   for (const [spec, changes] of [
     [{ numberOfInstances: 0 }, {}],
     [{}, { settings: { ...settings, enable_lazy_spilo_upgrade: true } }],

@@ -2,8 +2,9 @@
  * Rolls a new `docker_image` out to the clusters. A cluster keeps its image until a maintenance window is open and it has a turn, which is the
  * permission to update. One cluster goes first, and only after its success may several update at once.
  */
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { listAt, mapAt, textAt } from './fields.ts'
+
+import type { ClusterStatus } from './kinds/status.ts'
+import { annotationOf, type StatefulSet } from './kubernetes.ts'
 import type { Manifest } from './manifest/manifest.ts'
 import { msUntilWindow } from './manifest/windows.ts'
 import { isOwnTemplate } from './objects/defaults.ts'
@@ -43,9 +44,9 @@ export class ImageTurns {
   }
 
   /** Ends a cluster's turn when it is `Running`. A turn does not expire while the cluster's new pods fail, so a bad image spreads no further. */
-  recordStatus(uid: string, status: JsonObject, nowMs: number): void {
+  recordStatus(uid: string, status: ClusterStatus, nowMs: number): void {
     if (!this.#turns.has(uid)) return
-    const clusterStatus = textAt(status, 'PostgresClusterStatus')
+    const clusterStatus = status.PostgresClusterStatus ?? ''
     if (clusterStatus === 'UpdateFailed' && lacksMembers(status)) this.#turns.set(uid, nowMs)
     if (clusterStatus !== 'Running') return
     this.#turns.delete(uid)
@@ -53,14 +54,14 @@ export class ImageTurns {
   }
 }
 
-const lacksMembers = (status: JsonObject): boolean => textAt(status, 'phase') !== 'Healthy'
+const lacksMembers = (status: ClusterStatus): boolean => status.phase !== 'Healthy'
 
 export interface ImageFacts {
   readonly manifest: Pick<Manifest, 'uid' | 'spec'>
   readonly settings: Pick<Settings, 'docker_image' | 'enable_lazy_spilo_upgrade'>
   /** The current StatefulSet and status. */
-  readonly set: JsonObject | null
-  readonly status: JsonObject
+  readonly set: StatefulSet | null
+  readonly status: ClusterStatus
   readonly nowMs: number
 }
 
@@ -92,10 +93,10 @@ export function chooseImage(facts: ImageFacts, turns: Pick<ImageTurns, 'take'>):
  * StatefulSet of another operator the result is empty, because its image cannot stay.
  */
 function presentImage({ manifest, set }: ImageFacts): string {
-  const template = mapAt(set, 'spec', 'template')
+  const template = set?.spec?.template
   const membersUseDefault = manifest.spec.image === null && isOwnTemplate(template)
-  const own = membersUseDefault ? textAt(listAt(template, 'spec', 'containers')[0], 'image') : ''
-  return textAt(set, 'metadata', 'annotations', DEFAULT_IMAGE) || own
+  const own = membersUseDefault ? (template?.spec?.containers?.[0]?.image ?? '') : ''
+  return annotationOf(set, DEFAULT_IMAGE) || own
 }
 
 /**
@@ -103,16 +104,12 @@ function presentImage({ manifest, set }: ImageFacts): string {
  * again is such a repair. So the image does not wait in a stopped cluster, or after a failed update that has cost a member.
  */
 function isUrgent({ manifest: { spec }, settings, status }: ImageFacts): boolean {
-  const clusterStatus = textAt(status, 'PostgresClusterStatus')
+  const clusterStatus = status.PostgresClusterStatus ?? ''
   // No pod uses the default image if the cluster is stopped, or if it has an image of its own and no pooler.
   if (spec.instances === 0 || (spec.image !== null && spec.pooler === null)) return true
   // With this setting, a pod that is deleted by hand has to get the new image.
   if (settings.enable_lazy_spilo_upgrade) return true
-  if (
-    clusterStatus === 'Creating' ||
-    clusterStatus === 'CreateFailed' ||
-    textAt(status, 'majorVersion') !== spec.version
-  )
+  if (clusterStatus === 'Creating' || clusterStatus === 'CreateFailed' || (status.majorVersion ?? '') !== spec.version)
     return true
   // If the members have an image of their own, the new default image replaces only the poolers.
   return clusterStatus === 'UpdateFailed' && (lacksMembers(status) || spec.image !== null)

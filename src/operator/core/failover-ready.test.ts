@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { read } from '../../cluster/text/schema.ts'
+import { AGENT_STATE } from './agent-answers.ts'
 import { failoverCondition, failoverRecheckMs, fitnessOf } from './failover-ready.ts'
 
 const conditionOf = (...writes: readonly string[]) =>
@@ -11,7 +13,8 @@ test('FailoverReady is true only if every forecast says that writes continue', (
   assert.deepEqual([status, message], ['False', 'writes would stop without shop-0 or shop-2: why'])
   for (const other of ['unknown', 'a word of a later release'])
     assert.equal(conditionOf('continue', other).status, 'Unknown')
-  for (const state of [null, {}, { forecasts: 5 }]) assert.equal(failoverCondition(state).reason, 'NotReported')
+  for (const state of [null, {}, { forecasts: 5 }])
+    assert.equal(failoverCondition(read(AGENT_STATE, state)).reason, 'NotReported')
 })
 
 test('a FailoverReady that is False or Unknown is checked again every 10 s, but only for a while after the condition has changed', () => {
@@ -27,7 +30,8 @@ test('a FailoverReady that is False or Unknown is checked again every 10 s, but 
 test("while NodesHealthy newly reports a synchronous standby in the leader's zone, the cluster is checked again every 10 s, because the leader may choose another", () => {
   const at = '2030-01-01T00:00:00Z'
   const recheck = (reason: string, afterMs: number) => {
-    const conditions = [{ ...conditionOf('continue') }, { type: 'NodesHealthy', reason, lastTransitionTime: at }]
+    const ready = conditionOf('continue')
+    const conditions = [ready, { ...ready, type: 'NodesHealthy', reason, lastTransitionTime: at }]
     return failoverRecheckMs({ conditions }, Date.parse(at) + afterMs)
   }
   assert.deepEqual(

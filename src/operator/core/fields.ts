@@ -22,14 +22,3 @@ export function listAt(object: Json | undefined, ...path: readonly string[]): re
   const value = valueAt(object, ...path)
   return Array.isArray(value) ? (value as readonly Json[]) : []
 }
-
-/** Tells whether the object's controller has seen its current generation, so that its status is up to date. */
-export function isGenerationObserved(object: Json): boolean {
-  return valueAt(object, 'status', 'observedGeneration') === valueAt(object, 'metadata', 'generation')
-}
-
-export function isPodReady(pod: JsonObject): boolean {
-  return listAt(pod, 'status', 'conditions').some(
-    (one) => textAt(one, 'type') === 'Ready' && textAt(one, 'status') === 'True',
-  )
-}

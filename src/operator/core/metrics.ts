@@ -1,5 +1,6 @@
 import { VERSION } from '../../cluster/version.ts'
 import { CLUSTER_WORDS } from './cluster-word.ts'
+import type { Texts } from './kinds/parts.ts'
 
 /** The metrics need this part of a cluster's status. */
 export interface ClusterSummary {
@@ -23,7 +24,7 @@ export interface OperatorFacts {
   readonly cpuMs: number
 }
 
-type Sample = readonly [labels: Readonly<Record<string, string>>, value: number]
+type Sample = readonly [labels: Texts, value: number]
 
 interface Metric {
   readonly name: string

@@ -1,22 +1,26 @@
 /*
  * The names and labels of the Kubernetes objects that belong to a cluster.
  */
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { preparedRoles } from './databases/prepared.ts'
-import { textAt } from './fields.ts'
+import { entriesOf } from './kinds/field.ts'
+import type { Metadata, Texts } from './kinds/parts.ts'
+import { nameOf, type ObjectName, type Pod, type Reference, referenceTo } from './kubernetes.ts'
 import type { Manifest } from './manifest/manifest.ts'
-import { listOf, type Settings } from './settings.ts'
-
-type Labels = Readonly<Record<string, string>>
+import type { Settings } from './settings.ts'
 
 /** These labels select the pods and all other objects of a cluster. */
-export function labelsOf({ name }: Pick<Manifest, 'name'>, settings: Settings): Labels {
+export function labelsOf({ name }: Pick<Manifest, 'name'>, settings: Settings): Texts {
   return { ...settings.cluster_labels, [settings.cluster_name_label]: name }
 }
 
+/** The metadata of one of the cluster's objects. */
+export function metadataOf(manifest: ObjectName, settings: Settings, name = manifest.name): Metadata & ObjectName {
+  return { name, namespace: manifest.namespace, labels: labelsOf(manifest, settings) }
+}
+
 /** Returns the manifest's labels or annotations that the settings pass on to its objects. No selector uses them. */
-export function inherited(manifest: Manifest, settings: Settings, kind: 'labels' | 'annotations'): Labels {
-  const keys = listOf(settings[`inherited_${kind}`])
+export function inherited(manifest: Manifest, settings: Settings, kind: 'labels' | 'annotations'): Texts {
+  const keys = entriesOf(settings[`inherited_${kind}`])
   return Object.fromEntries(Object.entries(manifest[kind]).filter(([key]) => keys.includes(key)))
 }
 
@@ -24,13 +28,13 @@ export function inherited(manifest: Manifest, settings: Settings, kind: 'labels'
 export const ROLE = { primary: 'master', replica: 'replica' } as const
 export type Role = keyof typeof ROLE
 
-export function roleLabels(manifest: Pick<Manifest, 'name'>, settings: Settings, role: Role): Labels {
+export function roleLabels(manifest: Pick<Manifest, 'name'>, settings: Settings, role: Role): Texts {
   return { ...labelsOf(manifest, settings), [settings.pod_role_label]: ROLE[role] }
 }
 
 /** Names the Secret with a user's password. A user's name may contain `_`, but a Secret's name may not. */
 export function secretOf({ name }: Pick<Manifest, 'name'>, user: string, settings: Settings): string {
-  const values: Readonly<Record<string, string>> = {
+  const values: Texts = {
     username: user.replaceAll('_', '-'),
     cluster: name,
     // `secret_name_template` may use the kind and the API group of the cluster's resource, under these old names.
@@ -81,16 +85,33 @@ export function ordinalOf(pod: string, cluster: string): number {
 }
 
 /** Returns the smallest `replicas` with which the StatefulSet keeps all of these pods. */
-export function podCount(pods: readonly JsonObject[], cluster: string): number {
-  return Math.max(0, ...pods.map((pod) => ordinalOf(textAt(pod, 'metadata', 'name'), cluster) + 1))
+export function podCount(pods: readonly Pod[], cluster: string): number {
+  return Math.max(0, ...pods.map((pod) => ordinalOf(nameOf(pod), cluster) + 1))
 }
 
 /** Every name by which clients inside of Kubernetes reach the cluster. */
-export function hostNames(
-  { name, namespace }: Pick<Manifest, 'name' | 'namespace'>,
-  settings: Settings,
-): readonly string[] {
+export function hostNames({ name, namespace }: ObjectName, settings: Settings): readonly string[] {
   const services = [name, replicaService(name), poolerName(name, 'primary'), poolerName(name, 'replica')]
   const domains = ['', `.${namespace}`, `.${namespace}.svc`, `.${namespace}.svc.${settings.cluster_domain}`]
   return services.flatMap((service) => domains.map((domain) => service + domain))
 }
+
+/** This label of a Backup names the ScheduledBackup that made it. */
+export const SCHEDULE_LABEL = 'operator.matriarch/schedule'
+/** This Secret describes the repository of a Backup, so that the backup can be restored after its cluster is gone. */
+export const repositorySecretOf = (backup: string): string => `${backup}.place.operator.matriarch`
+/** The operator watches the Secrets of all Databases by these labels. */
+export const DATABASE_SECRETS = { 'operator.matriarch/secret-of': 'Database' } as const
+/** This label of a Secret names its Database, which is in the same namespace. */
+export const DATABASE_LABEL = 'operator.matriarch/database'
+
+/** The agents keep their DCS keys in objects of this kind. */
+export const dcsKind = (settings: Settings): 'ConfigMap' | 'Endpoints' =>
+  settings.kubernetes_use_configmaps ? 'ConfigMap' : 'Endpoints'
+
+export const statefulSetOf = (cluster: ObjectName): Reference<'StatefulSet'> =>
+  referenceTo('StatefulSet', cluster, cluster.name)
+
+/** The operator keeps records in the annotations of this Service, which lives as long as the cluster. The StatefulSet may be recreated. */
+export const recordHolderOf = (cluster: ObjectName): Reference<'Service'> =>
+  referenceTo('Service', cluster, podsService(cluster.name))

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type NodesFacts, nodesCondition } from './nodes-condition.ts'
-import type { Member, Pod } from './steps/rollout.ts'
+import type { Member, MemberPod } from './steps/rollout.ts'
 
 /** `db-0` leads, `db-1` is its synchronous standby, and each member has its own node. */
-function said(changes: readonly Partial<Pod>[], more: Partial<NodesFacts> = {}): string {
-  const pods = changes.map((change, i): Pod => {
+function said(changes: readonly Partial<MemberPod>[], more: Partial<NodesFacts> = {}): string {
+  const pods = changes.map((change, i): MemberPod => {
     const state = { isCurrent: true, isReady: true, isEnding: false, isOnDrainedNode: false, trouble: null }
     return { name: `db-${i}`, uid: String(i), ordinal: i, nodeName: `node${i}`, ...state, ...change }
   })

@@ -1,11 +1,10 @@
 /**
  * Builds `NodesHealthy`, a condition in the status of a cluster's Kubernetes object. It reports problems with the members' nodes, and a node drain
- * that the cluster's disruption budgets block. It changes neither `Ready` nor `phase`. Of a pod, `isOnDrainedNode` says that its node is being drained,
- * `isEnding` that it is being deleted, and `heldAs` which budget selects it.
+ * that the cluster's disruption budgets block. It changes neither `Ready` nor `phase`.
  */
 import { namesText } from '../../cluster/text/quantities.ts'
 import { sharedNodes } from './failover-ready.ts'
-import type { Condition } from './health.ts'
+import { type Condition, newCondition } from './kinds/status.ts'
 import { isNotReady } from './nodes.ts'
 import type { Protection } from './objects/budgets.ts'
 import { type DrainFacts, drainStep, isEvictable } from './steps/rollout.ts'
@@ -13,7 +12,6 @@ import { type DrainFacts, drainStep, isEvictable } from './steps/rollout.ts'
 export const NODES_HEALTHY = 'NodesHealthy'
 /** The reasons that are worth a Warning event. */
 export const NODE_WARNINGS: readonly string[] = ['NodeNotReady', 'DrainBlocked']
-const MESSAGE_MAX = 1000
 
 export interface NodesFacts extends DrainFacts {
   /** Why a node could not be read. */
@@ -25,7 +23,6 @@ export interface NodesFacts extends DrainFacts {
 /** The condition's reason is the most urgent finding, and its message lists all findings. */
 export function nodesCondition(facts: NodesFacts): Condition {
   const { pods, unreadNodes } = facts
-  // `trouble` says why Kubernetes does not run a pod. A pod that has such a reason and no node could not be scheduled.
   const unscheduled = pods.filter(({ nodeName, trouble }) => nodeName === undefined && trouble !== null)
   const findings = Object.entries({
     NodeNotReady: pods
@@ -46,7 +43,7 @@ export function nodesCondition(facts: NodesFacts): Condition {
     findings.flatMap(([, texts]) => texts).join('; ') ||
     'no member shares a node, and none is on a node that is not ready'
   const status = reason === NODES_HEALTHY ? 'True' : reason === 'NodesUnreadable' ? 'Unknown' : 'False'
-  return { type: NODES_HEALTHY, status, reason, message: message.slice(0, MESSAGE_MAX) }
+  return newCondition(NODES_HEALTHY, status, reason, message)
 }
 
 /**

@@ -1,8 +1,8 @@
 /** Reads what Kubernetes reports about the nodes that the members run on. */
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { listAt, textAt } from './fields.ts'
+
+import { entriesOf } from './kinds/field.ts'
+import { conditionOf, type Kinds, labelOf } from './kubernetes.ts'
 import type { Settings } from './settings.ts'
-import { isDrained } from './steps/drained-node.ts'
 
 /**
  * An outage of the API server can mark every node NotReady, and the nodes come back one by one. So a node counts as lost only after it has been
@@ -23,23 +23,31 @@ export interface NodeFacts {
  * during an outage, so that time does not make a node steady.
  */
 export function readNode(
-  node: JsonObject,
+  node: Kinds['Node'],
   settings: Pick<Settings, 'drain_taints'>,
   nowMs: number,
   workedMs: number,
 ): NodeFacts {
-  const ready = listAt(node, 'status', 'conditions').find((one) => textAt(one, 'type') === 'Ready')
+  const ready = conditionOf(node.status, 'Ready')
   // This compares a kubelet's timestamp with the operator's clock, so a node whose clock is behind counts as steady that much earlier.
-  const hasLasted = nowMs - Date.parse(textAt(ready, 'lastTransitionTime')) >= SETTLED_MS
-  const isReady = ready === undefined || textAt(ready, 'status') === 'True'
+  const hasLasted = nowMs - Date.parse(ready?.lastTransitionTime ?? '') >= SETTLED_MS
+  const isReady = ready === undefined || ready.status === 'True'
   const isSteady = hasLasted && workedMs >= SETTLED_MS
   return {
     state: isReady ? (isSteady ? 'steady' : 'returning') : hasLasted ? 'lost' : 'not-ready',
     isDrained: isDrained(node, settings),
-    zone: textAt(node, 'metadata', 'labels', 'topology.kubernetes.io/zone'),
+    zone: labelOf(node, 'topology.kubernetes.io/zone'),
   }
 }
 
 export function isNotReady(node: NodeFacts | undefined): boolean {
   return node?.state === 'not-ready' || node?.state === 'lost'
+}
+
+/** `kubectl drain` cordons a node; autoscalers only taint it. */
+export function isDrained(node: Kinds['Node'], settings: Pick<Settings, 'drain_taints'>): boolean {
+  const taints = entriesOf(settings.drain_taints)
+  return (
+    node.spec?.unschedulable === true || (node.spec?.taints ?? []).some((taint) => taints.includes(taint.key ?? ''))
+  )
 }

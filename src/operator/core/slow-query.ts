@@ -1,6 +1,6 @@
 /** A busy server may answer one of the operator's routine queries too late. That is no failure of the cluster unless it lasts. */
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { textAt } from './fields.ts'
+
+import type { ClusterStatus } from './kinds/status.ts'
 import { momentMs, printMoment } from './moments.ts'
 import type { Wait } from './steps/rollout.ts'
 
@@ -26,13 +26,12 @@ const TIMEOUT = /(timeout expired|Query read timeout)$/
  */
 export function judgeSlowQuery(
   failure: string | null,
-  previous: JsonObject,
+  previous: ClusterStatus,
   { generation, nowMs }: { readonly generation: number; readonly nowMs: number },
 ): SlowQuery | null {
   if (failure === null || !failure.split('; ').every((one) => TIMEOUT.test(one))) return null
-  const sinceMs = momentMs(textAt(previous, 'slowSince')) ?? nowMs
-  const isRoutine =
-    textAt(previous, 'PostgresClusterStatus') === 'Running' && previous['observedGeneration'] === generation
+  const sinceMs = momentMs(previous.slowSince ?? '') ?? nowMs
+  const isRoutine = previous.PostgresClusterStatus === 'Running' && previous.observedGeneration === generation
   return {
     since: printMoment(sinceMs),
     isOverdue: nowMs - sinceMs >= PATIENCE_MS,

@@ -2,18 +2,19 @@
  * Builds the `status` of a `postgresql` object from what one reconcile has found. Its "word" is `PostgresClusterStatus`, such as `Running`. In the
  * facts, `verdict` says whether clients can write, and `step` is what the operator does next.
  */
-import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { isObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
 import { expansionCondition, resourcesCondition } from './capacity-conditions.ts'
 import { earlyWord, hasNeverRun, type JudgedWord, judgeWord } from './cluster-word.ts'
-import { listAt, textAt } from './fields.ts'
-import { type Condition, firstFailureMessage, type HealthFacts, healthConditions, type ReportingPod } from './health.ts'
+import { firstFailureMessage, type HealthFacts, healthConditions, type ReportingPod } from './health.ts'
+import { type FieldProblem, problemText } from './kinds/field.ts'
+import { type ClusterStatus, type Condition, newCondition } from './kinds/status.ts'
+import { conditionOf } from './kubernetes.ts'
 import type { Manifest } from './manifest/manifest.ts'
-import type { FieldProblem } from './manifest/reader.ts'
 import { isNotReady } from './nodes.ts'
 import type { SlowQuery } from './slow-query.ts'
 import type { WaitingMember } from './steps/restart-order.ts'
-import type { Member, Pod, RolloutStep, Wait } from './steps/rollout.ts'
+import { hasHealthyLeader, type Member, type MemberPod, type RolloutStep, type Wait } from './steps/rollout.ts'
 import type { WriteVerdict } from './writable.ts'
 
 export type PoolerState = { readonly name: string; readonly readyInstances: number }
@@ -23,7 +24,7 @@ export type TeamsState = { readonly isSynced: boolean; readonly message: string 
 
 export interface StatusFacts extends HealthFacts {
   readonly manifest: Pick<Manifest, 'generation' | 'ignored' | 'spec' | 'isDeleted' | 'deletionAwaits'>
-  readonly pods: readonly (Pod & ReportingPod)[]
+  readonly pods: readonly (MemberPod & ReportingPod)[]
   readonly members: readonly Member[] | null
   /** The conditions `FailoverReady` and `NodesHealthy`. */
   readonly failover?: Condition | null
@@ -52,22 +53,20 @@ export interface StatusFacts extends HealthFacts {
   /** Says when the cluster gets a new `docker_image`. */
   readonly imageDelay?: string | undefined
   /** The current status. */
-  readonly previous: JsonObject
+  readonly previous: ClusterStatus
 }
 
 /**
  * Builds the status, which says whether clients can write, what is going on, and what the operator waits for.
  * @param nowIso the `lastTransitionTime` of a condition that changes
  */
-export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
+export function clusterStatus(facts: StatusFacts, nowIso: string): ClusterStatus {
   const { manifest, members, previous } = facts
   const healthy = members?.filter(({ isHealthy }) => isHealthy).length ?? 0
   const wanted = manifest.spec.instances
   const underWay = activityText(facts)
   // For a cluster that has never run, a crash loop is quoted instead of the wait, whose text changes between two crashes.
   const crash = hasNeverRun(previous) ? crashLoop(facts) : null
-  // `stalledSince` is the start of a wait that has a deadline. `disruptedSince` is the time since which a pod or the writes have been missing for
-  // another reason than a change of the manifest, such as the drain of a node.
   const { word, stalledSince, disruptedSince, isOverdue } = judgeStatusWord(facts, nowIso)
   // A wait or an outage that has lasted too long (`isOverdue`) counts as a failure. An outage gets a fixed text. The agents' own sentence may say how
   // long it has lasted, and each new text would cause an Event.
@@ -105,8 +104,8 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
     // These two show what the pod template has, also where the manifest leaves the choice to the operator.
     secureConnections: manifest.spec.pod.secureConnections === true,
     verifyServerCertificates: manifest.spec.pod.verifiesServers === true,
-    majorVersion: facts.majorVersion ?? previous['majorVersion'] ?? null,
-    volumeSize: facts.volumeSize ?? previous['volumeSize'] ?? null,
+    majorVersion: facts.majorVersion ?? previous.majorVersion ?? null,
+    volumeSize: facts.volumeSize ?? previous.volumeSize ?? null,
     conditions: [
       writable(facts, reason),
       condition('Ready', word === 'Running', reason),
@@ -117,7 +116,7 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): JsonObject {
       ...(facts.failover ? [facts.failover] : []),
       ...health,
       ...[facts.nodes, expansion, resourcesCondition(facts.pods), backupsCondition(facts)].flatMap((one) => one ?? []),
-    ].map((now) => withTransitionTime(now, previous['conditions'], nowIso)),
+    ].map((now) => withTransitionTime(now, previous, nowIso)),
   }
 }
 
@@ -130,8 +129,7 @@ function judgeStatusWord(facts: StatusFacts, nowIso: string): JudgedWord {
   const activity = activityOf(facts)
   // A cluster that its manifest makes read-only, or stops, refuses writes on purpose. It does not count as down.
   const isReadOnly =
-    parseBool(manifest.spec.parameters['default_transaction_read_only'] ?? false) === true &&
-    members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)
+    parseBool(manifest.spec.parameters['default_transaction_read_only'] ?? false) === true && hasHealthyLeader(members)
   const serves = manifest.spec.instances === 0 || (verdict && isServing(verdict)) || isReadOnly
   const leaderPod = pods.find((pod) =>
     members?.some((one) => one.name === pod.name && one.isLeader && one.isHealthy && !one.isOutOfReach),
@@ -170,30 +168,25 @@ function uncheckedCondition(what: string): Condition {
 /** Builds `TeamsSynced`. If this reconcile has not checked the teams, the previous condition stays. */
 function teamsCondition({ teams, previous }: StatusFacts): Condition | null {
   if (teams !== 'unknown') return teams ? condition('TeamsSynced', teams.isSynced, teams.message) : null
-  const last = listAt(previous, 'conditions').find((one) => textAt(one, 'type') === 'TeamsSynced')
-  return last ? condition('TeamsSynced', textAt(last, 'status') === 'True', textAt(last, 'message')) : null
+  const last = conditionOf(previous, 'TeamsSynced')
+  return last ? condition('TeamsSynced', last.status === 'True', last.message ?? '') : null
 }
 
 /** Builds `BackupsConfigured`, which a standby cluster lacks. If no agent has answered, the previous condition stays. */
 function backupsCondition({ configuration, manifest, previous }: StatusFacts): Condition | null {
   if (manifest.spec.standby) return null
-  const last = listAt(previous, 'conditions').find((one) => textAt(one, 'type') === BACKUPS_CONFIGURED)
+  const last = conditionOf(previous, BACKUPS_CONFIGURED)
   if (!configuration && !last) return null
-  const hasBackups = configuration ? isObject(configuration['backup']) : textAt(last, 'status') === 'True'
-  return hasBackups
-    ? condition(BACKUPS_CONFIGURED, true, 'the cluster has a backup repository')
-    : condition(
-        BACKUPS_CONFIGURED,
-        false,
-        'the cluster has no backup repository, so it gets no base backups and no PITR: set spec.backup',
-      )
+  const hasBackups = configuration ? isObject(configuration['backup']) : last?.status === 'True'
+  const lack = 'the cluster has no backup repository, so it gets no base backups and no PITR: set spec.backup'
+  return condition(BACKUPS_CONFIGURED, hasBackups, hasBackups ? 'the cluster has a backup repository' : lack)
 }
 
 const BACKUPS_CONFIGURED = 'BackupsConfigured'
 
 type MemberFacts = Pick<StatusFacts, 'members' | 'step' | 'restarts' | 'failover' | 'verdict' | 'nodes'>
 
-function memberFields({ members, step, restarts, verdict }: MemberFacts, wanted: number): JsonObject {
+function memberFields({ members, step, restarts, verdict }: MemberFacts, wanted: number): ClusterStatus {
   const leader = members?.find(({ isLeader }) => isLeader)
   const healthy = members?.filter(({ isHealthy }) => isHealthy).length ?? 0
   // In failsafe mode or in a pause, a primary takes writes although no member has the lock.
@@ -221,13 +214,11 @@ function writable({ verdict }: Pick<MemberFacts, 'verdict'>, otherwise: string):
 /** Returns a patch of the status that updates only `Writable`, and only if that condition was true and no longer is. */
 export function writesEndedPatch(
   facts: Pick<MemberFacts, 'verdict'>,
-  previous: JsonObject,
+  previous: ClusterStatus,
   nowIso: string,
-): JsonObject {
+): ClusterStatus {
   const now = writable(facts, 'no member is known to be the leader')
-  const wasTrue = listAt(previous, 'conditions').some(
-    (one) => textAt(one, 'type') === now.type && textAt(one, 'status') === 'True',
-  )
+  const wasTrue = conditionOf(previous, now.type)?.status === 'True'
   return wasTrue && now.status !== 'True' ? { conditions: withConditions(previous, [now], nowIso) } : {}
 }
 
@@ -238,9 +229,9 @@ export function writesEndedPatch(
 export function membersStatus(
   facts: MemberFacts & HealthFacts,
   pods: number,
-  previous: JsonObject,
+  previous: ClusterStatus,
   nowIso: string,
-): JsonObject {
+): ClusterStatus {
   const changed = [writable(facts, 'no member is the leader'), ...healthConditions(facts, previous)]
   const conditions = withConditions(
     previous,
@@ -283,22 +274,22 @@ function activityOf({
 
 interface EarlierStatus {
   readonly generation: number
-  readonly previous: JsonObject
+  readonly previous: ClusterStatus
 }
 
 /** Builds the status for an invalid manifest. The cluster itself stays as it is. */
-export function invalidStatus(before: EarlierStatus, problems: readonly FieldProblem[], nowIso: string): JsonObject {
-  const reason = problems.map(({ key, message }) => `${key} ${message}`).join('; ')
+export function invalidStatus(before: EarlierStatus, problems: readonly FieldProblem[], nowIso: string): ClusterStatus {
+  const reason = problems.map(problemText).join('; ')
   return { ...failedStatus(before, reason, nowIso), PostgresClusterStatus: 'Invalid' }
 }
 
 /** Builds the status for a reconcile that has ended early. The fields about the members stay. */
-export function failedStatus(before: EarlierStatus, reason: string, nowIso: string): JsonObject {
+export function failedStatus(before: EarlierStatus, reason: string, nowIso: string): ClusterStatus {
   return earlyStatus(before, true, reason, nowIso)
 }
 
 /** Builds the status for a change that has to wait before it reaches the pods. */
-export function waitingStatus(before: EarlierStatus, wait: Wait, nowIso: string): JsonObject {
+export function waitingStatus(before: EarlierStatus, wait: Wait, nowIso: string): ClusterStatus {
   return earlyStatus(before, false, stepText(wait), nowIso)
 }
 
@@ -307,7 +298,7 @@ function earlyStatus(
   hasFailed: boolean,
   reason: string,
   nowIso: string,
-): JsonObject {
+): ClusterStatus {
   const changed = [
     condition('Ready', false, reason),
     condition('Reconciled', !hasFailed, hasFailed ? reason : NO_FAILURE),
@@ -323,7 +314,7 @@ function earlyStatus(
 
 const NO_FAILURE = 'nothing has failed'
 
-export function deletingStatus(obstacle: string): JsonObject {
+export function deletingStatus(obstacle: string): ClusterStatus {
   return {
     PostgresClusterStatus: 'Updating',
     phase: 'Deleting',
@@ -351,7 +342,7 @@ export function stepText(step: Exclude<RolloutStep, { kind: 'nothing' }>): strin
 function memberJson(
   { name, isLeader, isSynchronous, isHealthy, lagBytes }: Member,
   restarts: readonly WaitingMember[],
-): JsonObject {
+): NonNullable<ClusterStatus['instances']>[number] {
   const waiting = restarts.find((one) => one.name === name)
   return {
     name,
@@ -375,25 +366,17 @@ function ignoredText(ignored: readonly string[]): string {
 }
 
 function condition(type: string, isTrue: boolean, message: string): Condition {
-  return {
-    type,
-    status: isTrue ? 'True' : 'False',
-    reason: isTrue ? type : `Not${type}`,
-    message: message.slice(0, 1000),
-  }
+  return newCondition(type, isTrue ? 'True' : 'False', isTrue ? type : `Not${type}`, message)
 }
 
 /** The conditions keep their order, because a different order would count as a change of the status. */
-function withConditions(previous: JsonObject, changed: readonly Condition[], nowIso: string): readonly Json[] {
-  const byType = new Map(listAt(previous, 'conditions').map((one) => [textAt(one, 'type'), one]))
-  for (const now of changed) byType.set(now.type, withTransitionTime(now, previous['conditions'], nowIso))
+function withConditions(previous: ClusterStatus, changed: readonly Condition[], nowIso: string): readonly Condition[] {
+  const byType = new Map((previous.conditions ?? []).map((one) => [one.type ?? '', one]))
+  for (const now of changed) byType.set(now.type, withTransitionTime(now, previous, nowIso))
   return [...byType.values()]
 }
 
-function withTransitionTime(now: Condition, previous: Json | undefined, nowIso: string): JsonObject {
-  const before = (Array.isArray(previous) ? (previous as readonly JsonObject[]) : []).find(
-    ({ type }) => type === now.type,
-  )
-  const hasChanged = before?.['status'] !== now.status
-  return { ...now, lastTransitionTime: hasChanged ? nowIso : (before?.['lastTransitionTime'] ?? nowIso) }
+function withTransitionTime(now: Condition, previous: ClusterStatus, nowIso: string): Condition {
+  const before = conditionOf(previous, now.type)
+  return { ...now, lastTransitionTime: (before?.status === now.status && before.lastTransitionTime) || nowIso }
 }

@@ -5,8 +5,8 @@
 import { parseRole } from '../../cluster/instance.ts'
 import { parseProblems } from '../../cluster/reports/member-problem.ts'
 import { writeObstacle } from '../../cluster/reports/write-obstacle.ts'
-import type { Json } from '../../cluster/text/json.ts'
-import { listAt, textAt, valueAt } from './fields.ts'
+import type { AgentState, MemberKey } from './agent-answers.ts'
+import { type Kinds, nameOf } from './kubernetes.ts'
 import type { Member } from './steps/rollout.ts'
 
 export interface WriteVerdict {
@@ -17,13 +17,13 @@ export interface WriteVerdict {
 
 export interface WriteFacts {
   /** An agent's answer to `GET /dashboard/state`, or `null` if there is none. */
-  readonly state: Json
+  readonly state: AgentState | null
   readonly leader: Pick<Member, 'name' | 'isHealthy' | 'isStandbyLeader'> | undefined
   /** The content of the leader's member key. */
-  readonly leaderKey: Json | undefined
+  readonly leaderKey: MemberKey
   readonly leaderIp: string
   /** The Endpoints of the primary's Service, or `null` if they could not be read. */
-  readonly endpoints: Json
+  readonly endpoints: Kinds['Endpoints'] | null
 }
 
 /** The key is the code of the agents' verdict. Any other code, such as one of a later release, counts as unknown. */
@@ -39,11 +39,11 @@ const WRITES: ReadonlyMap<string, WriteVerdict['writes']> = new Map([
 /** @returns `null` if no member leads and no agent has a verdict */
 export function writeVerdict(facts: WriteFacts): WriteVerdict | null {
   const { state, leader, leaderIp, endpoints } = facts
-  const verdict = textAt(state, 'verdict', 'code') === '' ? fromMemberKey(facts) : fromAgentsVerdict(facts)
+  const verdict = !state?.verdict?.code ? fromMemberKey(facts) : fromAgentsVerdict(facts)
   if (verdict?.writes !== 'yes' || endpoints === null) return verdict
   // The agents say that clients can write. The rest checks that the Service leads to the leader, and to no other pod.
-  const addresses = listAt(endpoints, 'subsets').flatMap((one) => listAt(one, 'addresses'))
-  const name = textAt(endpoints, 'metadata', 'name')
+  const addresses = (endpoints.subsets ?? []).flatMap((one) => one.addresses ?? [])
+  const name = nameOf(endpoints)
   // In a pause a primary can run without the leader lock, and so without the label that the Service selects.
   if (!leader)
     return addresses.length > 0
@@ -51,8 +51,8 @@ export function writeVerdict(facts: WriteFacts): WriteVerdict | null {
       : { writes: 'no', message: `${verdict.message} The Service ${name} leads nowhere` }
   const service = `${leader.name} is the leader, but the Service ${name}`
   // In a dual-stack cluster the Service may have the pod's other address.
-  const isLeader = (one: Json): boolean =>
-    textAt(one, 'ip') === leaderIp || textAt(one, 'targetRef', 'name') === leader.name
+  const isLeader = (one: (typeof addresses)[number]): boolean =>
+    (one.ip ?? '') === leaderIp || (one.targetRef?.name ?? '') === leader.name
   if (!addresses.some(isLeader)) return { writes: 'no', message: `${service} does not lead to it` }
   return addresses.every(isLeader) ? verdict : { writes: 'unknown', message: `${service} leads to another pod too` }
 }
@@ -63,11 +63,11 @@ const following = (leader: string): WriteVerdict => ({
 })
 
 function fromAgentsVerdict({ state, leader }: WriteFacts): WriteVerdict {
-  const writes = WRITES.get(textAt(state, 'verdict', 'code')) ?? 'unknown'
+  const writes = WRITES.get(state?.verdict?.code ?? '') ?? 'unknown'
   // The agents' own sentence says how long the leader has led, so it would change the status in every reconcile.
   if (writes === 'yes' && leader) return { writes, message: `${leader.name} is the leader` }
   if (writes === 'follows' && leader?.isStandbyLeader) return following(leader.name)
-  return { writes, message: textAt(state, 'verdict', 'sentence') }
+  return { writes, message: state?.verdict?.sentence ?? '' }
 }
 
 /** Patroni answers without a verdict, so the operator judges by its leader's member key. */
@@ -75,7 +75,7 @@ function fromMemberKey({ state, leader, leaderKey }: WriteFacts): WriteVerdict |
   if (!leader) return null
   const leads = `${leader.name} is the leader`
   if (leader.isStandbyLeader) return following(leader.name)
-  const obstacle = writeObstacle(parseRole(valueAt(leaderKey, 'role')), parseProblems(valueAt(leaderKey, 'problems')))
+  const obstacle = writeObstacle(parseRole(leaderKey.role), parseProblems(leaderKey.problems))
   if (obstacle !== null) return { writes: 'no', message: `${leads}: ${obstacle}` }
   if (!leader.isHealthy) return { writes: 'no', message: leads }
   return state === null

@@ -12,12 +12,11 @@ import {
 } from '../core/database-objects/bounds.ts'
 import { holderOfDatabase, holderOfRole, ownerRoleOf } from '../core/database-objects/ownership.ts'
 import { databaseNameOf } from '../core/database-objects/request.ts'
-import { textAt } from '../core/fields.ts'
+import { TemporaryError } from '../core/database-objects/status.ts'
 import type { ClusterSpec } from '../core/manifest/manifest.ts'
-import { labelsOf } from '../core/names.ts'
 import { inDatabase, type LeaderLogin } from '../parts/leader-access.ts'
+import { listMembers } from '../parts/objects.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
-import { TemporaryError } from './not-yet.ts'
 
 type Scope = Pick<ReconcileScope, 'api' | 'manifest' | 'settings' | 'budget'>
 
@@ -112,20 +111,15 @@ export async function applyShare(
 }
 
 /** Asks each of the cluster's pods, with the leader's login. One that does not answer has no sessions. */
-export function sessionsOnMembers({ api, manifest, settings, budget }: Scope, access: LeaderLogin): SessionCount {
+export function sessionsOnMembers(scope: Scope, access: LeaderLogin): SessionCount {
   return async (database) => {
-    const pods = await api.list(
-      { apiVersion: 'v1', kind: 'Pod' },
-      manifest.namespace,
-      labelsOf(manifest, settings),
-      budget,
-    )
+    const pods = await listMembers(scope)
     if (typeof pods === 'string') throw new TemporaryError(`the members cannot be listed: ${pods}`)
     const count = (host: string): Promise<number> =>
       inDatabase({ ...access, login: { ...access.login, host } }, 'postgres', async (client) => {
         return (await client.query('SELECT FROM pg_stat_activity WHERE datname = $1', [database])).rows.length
       }).catch(() => 0)
-    const hosts = pods.items.flatMap((pod) => textAt(pod, 'status', 'podIP') || [])
+    const hosts = pods.flatMap((pod) => pod.status?.podIP || [])
     return Math.max(0, ...(await Promise.all(hosts.map(count))))
   }
 }

@@ -1,13 +1,16 @@
 import { isDeepStrictEqual } from 'node:util'
 import { errorText } from '../../cluster/text/error-text.ts'
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { budgetOf } from '../../ports/clock.ts'
-import { referenceOf } from '../api.ts'
-import { DATABASE } from '../core/database-objects/kind.ts'
-import { clusterOf, type ObjectName, specAsWritten } from '../core/database-objects/request.ts'
+import { clusterOf, specAsWritten } from '../core/database-objects/request.ts'
 import { type DatabaseState, refused } from '../core/database-objects/status.ts'
-import { isGenerationObserved, mapAt, textAt } from '../core/fields.ts'
-import { API_VERSION } from '../core/manifest/manifest.ts'
+import {
+  type Cluster,
+  type Database,
+  fullName,
+  isGenerationObserved,
+  type ObjectName,
+  referenceOf,
+} from '../core/kubernetes.ts'
 import { durationMs } from '../core/settings.ts'
 import { readObject } from '../origin/variables.ts'
 import { type Lane, WorkQueue } from '../work-queue.ts'
@@ -55,7 +58,7 @@ export class DatabaseController {
       clock: deps.clock,
       workers: WORKERS,
       groupOf: ({ namespace }) => namespace,
-      // `restMs` is the idle time after which a Database is due even if nothing has changed.
+
       restMs: durationMs(deps.settings.resync_period) ?? 1_800_000,
       work: (object, signal) => this.#reconcileAbortably(object, signal),
     })
@@ -66,11 +69,11 @@ export class DatabaseController {
   }
 
   /** Makes a cluster's Databases due when it changes. `isUnmanaged`: the cluster is deleted, or this operator does not manage it. */
-  onClusterEvent(object: JsonObject, isUnmanaged: boolean): void {
-    const key = keyOf(referenceOf(object))
-    const { uid, generation } = mapAt(object, 'metadata')
-    const rest = JSON.stringify([uid, generation, textAt(object, 'status', 'PostgresClusterStatus')])
-    const seen = isUnmanaged ? undefined : { primary: textAt(object, 'status', 'currentPrimary'), rest }
+  onClusterEvent(object: Cluster, isUnmanaged: boolean): void {
+    const key = fullName(referenceOf(object))
+    const { uid, generation } = object.metadata ?? {}
+    const rest = JSON.stringify([uid, generation, object.status?.PostgresClusterStatus ?? ''])
+    const seen = isUnmanaged ? undefined : { primary: object.status?.currentPrimary ?? '', rest }
     const before = this.#clusters.get(key)
     if (isDeepStrictEqual(before, seen)) return
     // A statement on a primary that has lost power would occupy its worker until the timeout.
@@ -87,17 +90,17 @@ export class DatabaseController {
   }
 
   /** @param object a Database */
-  onDatabaseEvent(object: JsonObject, isGone: boolean): void {
+  onDatabaseEvent(object: Database, isGone: boolean): void {
     const { namespace, name } = referenceOf(object)
-    const key = keyOf({ namespace, name })
+    const key = fullName({ namespace, name })
     if (isGone) {
       this.#forget(key)
       return
     }
-    const { uid, generation } = mapAt(object, 'metadata')
+    const { uid, generation } = object.metadata ?? {}
     const version = JSON.stringify([uid, generation, specAsWritten(object)])
     if (this.#databases.get(key)?.version === version) return
-    const cluster = keyOf(clusterOf(object))
+    const cluster = fullName(clusterOf(object))
     this.#databases.set(key, { object: { namespace, name }, cluster, version, retryMs: RETRY_MS.first })
     // A Database whose status does not cover its `spec` yet goes into the queue's lane `progress`, so that it does not wait for routine checks.
     this.wake({ namespace, name }, isGenerationObserved(object) ? 'routine' : 'progress')
@@ -105,10 +108,10 @@ export class DatabaseController {
 
   /** Makes this Database due, if it exists. */
   wake(object: ObjectName, lane: Lane = 'progress'): void {
-    const known = this.#databases.get(keyOf(object))
+    const known = this.#databases.get(fullName(object))
     if (!known) return
     known.retryMs = RETRY_MS.first
-    this.#queue.add(keyOf(object), known.object, lane)
+    this.#queue.add(fullName(object), known.object, lane)
   }
 
   #forget(key: string): void {
@@ -120,7 +123,7 @@ export class DatabaseController {
     const stop = new AbortController()
     const abort = (): void => stop.abort()
     signal.addEventListener('abort', abort)
-    this.#running.set(stop, this.#databases.get(keyOf(named))?.cluster ?? '')
+    this.#running.set(stop, this.#databases.get(fullName(named))?.cluster ?? '')
     try {
       return await this.#reconcile(named, stop.signal)
     } finally {
@@ -133,17 +136,17 @@ export class DatabaseController {
   async #reconcile(named: ObjectName, signal: AbortSignal): Promise<number | null> {
     const { clock, log } = this.#deps
     const scope = { ...this.#deps, budget: budgetOf(clock, RECONCILE_MS, signal) }
-    const known = this.#databases.get(keyOf(named))
+    const known = this.#databases.get(fullName(named))
     try {
-      const object = await readObject({ ...scope, namespace: named.namespace }, DATABASE, named.name)
+      const object = await readObject({ ...scope, namespace: named.namespace }, 'Database', named.name)
       // A deletion between two watches causes no event, so a missing Database is forgotten here, unless an event has renewed its entry meanwhile.
-      if (!object && this.#databases.get(keyOf(named)) === known) this.#forget(keyOf(named))
+      if (!object && this.#databases.get(fullName(named)) === known) this.#forget(fullName(named))
       const state = object && (await this.#stateOf(scope, object))
       if (!object || !state || signal.aborted) return null
       await reportState(scope, object, state)
       if (state.phase === 'Ready') return null
     } catch (error) {
-      if (!signal.aborted) log.warning(`Database ${keyOf(named)}: ${errorText(error)}`)
+      if (!signal.aborted) log.warning(`Database ${fullName(named)}: ${errorText(error)}`)
     }
     const retryMs = known?.retryMs ?? RETRY_MS.most
     if (known) known.retryMs = Math.min(2 * retryMs, RETRY_MS.most)
@@ -151,7 +154,7 @@ export class DatabaseController {
   }
 
   /** @returns `null` if the status is another operator's to write */
-  async #stateOf(scope: Scope, object: JsonObject): Promise<DatabaseState | null> {
+  async #stateOf(scope: Scope, object: Database): Promise<DatabaseState | null> {
     const named = clusterOf(object)
     const { namespace, name } = named
     if (!this.#deps.namespaces.some((watched) => watched === '' || watched === namespace)) {
@@ -159,12 +162,8 @@ export class DatabaseController {
       // If the status already covers this `spec`, it is left alone: an operator that watches that namespace may have written it.
       return isGenerationObserved(object) ? null : refused(reason)
     }
-    const cluster = await readObject({ ...scope, namespace }, { apiVersion: API_VERSION, kind: 'postgresql' }, name)
+    const cluster = await readObject({ ...scope, namespace }, 'postgresql', name)
     // A cluster that exists but is not in `#clusters` is not managed by this operator.
-    return cluster && !this.#clusters.has(keyOf(named)) ? null : reconcileDatabase(scope, object, cluster)
+    return cluster && !this.#clusters.has(fullName(named)) ? null : reconcileDatabase(scope, object, cluster)
   }
-}
-
-function keyOf({ namespace, name }: ObjectName): string {
-  return `${namespace}/${name}`
 }

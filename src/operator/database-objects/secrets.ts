@@ -2,19 +2,26 @@
  * A Database is a custom resource that requests a database and its users in a cluster. This file reconciles the Secrets of those users, in the
  * Database's namespace. A Secret without this Database's labels is neither used nor written.
  */
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { type ApiOutcome, apiFailureText, type Reference } from '../api.ts'
-import { DATABASE_LABEL, DATABASE_SECRETS } from '../core/database-objects/kind.ts'
+import type { ApiOutcome } from '../api.ts'
 import type { DatabaseRequest } from '../core/database-objects/request.ts'
+import { TemporaryError } from '../core/database-objects/status.ts'
 import { preparedRoles } from '../core/databases/prepared.ts'
 import { connectionEntriesPatch } from '../core/databases/user-secrets.ts'
-import { textAt } from '../core/fields.ts'
-import type { Manifest } from '../core/manifest/manifest.ts'
-import { certificateSecret, poolerName, secretOf } from '../core/names.ts'
+import type { Texts } from '../core/kinds/parts.ts'
+import {
+  hasLabels,
+  nameOf,
+  type ObjectName,
+  objectOf,
+  type Reference,
+  referenceTo,
+  type Secret,
+  secretData,
+} from '../core/kubernetes.ts'
+import { certificateSecret, DATABASE_LABEL, DATABASE_SECRETS, poolerName, secretOf } from '../core/names.ts'
 import { readData } from '../origin/variables.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
-import { foreignSecretLabels, newPassword, secretData, secretReference } from '../secrets.ts'
-import { TemporaryError } from './not-yet.ts'
+import { foreignSecretLabels, newPassword } from '../secrets.ts'
 
 const CONFLICT = 409
 
@@ -22,32 +29,31 @@ type Scope = Pick<ReconcileScope, 'api' | 'manifest' | 'settings' | 'budget'>
 
 export interface UserSecret {
   readonly user: string
-  readonly reference: Reference
+  readonly reference: Reference<'Secret'>
   /** It is `null` if the Secret does not exist yet. */
-  readonly found: JsonObject | null
+  readonly found: Secret | null
 }
 
 /** The Secrets of all Databases of this cluster have these labels. */
-export function databaseSecretLabels(cluster: Pick<Manifest, 'namespace' | 'name'>): Readonly<Record<string, string>> {
+export function databaseSecretLabels(cluster: ObjectName): Texts {
   return { ...foreignSecretLabels(cluster), ...DATABASE_SECRETS }
 }
 
-function labelsFor({ manifest }: Scope, { name }: DatabaseRequest): Readonly<Record<string, string>> {
+function labelsFor({ manifest }: Scope, { name }: DatabaseRequest): Texts {
   return { ...databaseSecretLabels(manifest), [DATABASE_LABEL]: name }
 }
 
 /** Throws unless the Secret has all labels of this Database. */
-function checkOwn(scope: Scope, request: DatabaseRequest, secret: JsonObject): void {
-  const labels = Object.entries(labelsFor(scope, request))
-  if (labels.every(([key, value]) => textAt(secret, 'metadata', 'labels', key) === value)) return
-  const name = textAt(secret, 'metadata', 'name')
+function checkOwn(scope: Scope, request: DatabaseRequest, secret: Secret): void {
+  if (hasLabels(secret, labelsFor(scope, request))) return
+  const name = nameOf(secret)
   throw new Error(`the Secret ${name} exists already, and is not this Database's: remove it, or choose another name`)
 }
 
 /** A refusal by the API server is a lasting error. A conflict or a missing answer is temporary (`TemporaryError`). */
-function errorOf(reference: Reference, outcome: Exclude<ApiOutcome, { kind: 'done' }>): Error {
+function errorOf(outcome: Exclude<ApiOutcome, { kind: 'done' }>): Error {
   const isLasting = outcome.kind === 'refused' && outcome.status !== CONFLICT
-  return new (isLasting ? Error : TemporaryError)(apiFailureText(reference, outcome))
+  return new (isLasting ? Error : TemporaryError)(outcome.failure)
 }
 
 /**
@@ -57,10 +63,10 @@ function errorOf(reference: Reference, outcome: Exclude<ApiOutcome, { kind: 'don
 export async function readSecrets(scope: Scope, request: DatabaseRequest): Promise<readonly UserSecret[]> {
   const secrets: UserSecret[] = []
   for (const { name: user } of preparedRoles(request.database).filter(({ isUser }) => isUser)) {
-    const reference = secretReference(request, secretOf(scope.manifest, user, scope.settings))
+    const reference = referenceTo('Secret', request, secretOf(scope.manifest, user, scope.settings))
     const outcome = await scope.api.get(reference, scope.budget)
-    if ('reason' in outcome) throw errorOf(reference, outcome)
-    const found = outcome.kind === 'done' ? outcome.object : null
+    if ('reason' in outcome) throw errorOf(outcome)
+    const found = outcome.object
     if (found) checkOwn(scope, request, found)
     secrets.push({ user, reference, found })
   }
@@ -105,19 +111,19 @@ export async function reconcileDatabaseSecret(
   const poolerService = manifest.spec.pooler?.services.primary ? poolerName(manifest.name, 'primary') : ''
   const change = connectionEntriesPatch(cluster, user, data, found ?? {}, request.database.name, { poolerService, ca })
   if (found && !change) return password
-  const { apiVersion, kind, namespace, name } = reference
+  const { namespace, name } = reference
   const annotations = change?.annotations ?? {}
   const metadata = { namespace, name, labels: labelsFor(scope, request), annotations }
   // With the version, the write fails if someone has changed the password meanwhile.
-  const resourceVersion = textAt(found, 'metadata', 'resourceVersion')
+  const resourceVersion = found?.metadata?.resourceVersion ?? ''
   const entries = {
     data: Object.fromEntries(change?.removed.map((key) => [key, null]) ?? []),
     stringData: change?.data ?? {},
   }
   const outcome = found
     ? await api.merge(reference, { metadata: { annotations, resourceVersion }, ...entries }, budget)
-    : await api.create({ apiVersion, kind, metadata, stringData: { ...login, ...change?.data } }, budget)
-  if (outcome.kind !== 'done') throw errorOf(reference, outcome)
+    : await api.create(objectOf('Secret', { metadata, stringData: { ...login, ...change?.data } }), budget)
+  if (outcome.kind !== 'done') throw errorOf(outcome)
   // If another client of the API server has created this Secret first, the creation returns that one.
   checkOwn(scope, request, outcome.object)
   return secretData(outcome.object)['password'] ?? ''

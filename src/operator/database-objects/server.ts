@@ -13,13 +13,13 @@ import {
   objectInPathOf,
   roleTransaction,
 } from '../core/database-objects/statements.ts'
+import { TemporaryError } from '../core/database-objects/status.ts'
 import { poolerLookup, shadowPrivilege } from '../core/databases/pooler-lookup.ts'
 import { extensionProvisions, preparedProvisions } from '../core/databases/prepared-provisions.ts'
 import type { ClusterSpec, PoolerSpec } from '../core/manifest/manifest.ts'
 import { Provisioning } from '../databases.ts'
 import { inDatabase, type LeaderLogin } from '../parts/leader-access.ts'
 import { keepBounds, loginsByDatabase, type SessionCount } from './bounds.ts'
-import { TemporaryError } from './not-yet.ts'
 
 /** A team's open transaction can hold a lock for days, and must not occupy a worker that other teams need. */
 const LOCK_TIMEOUT = "SET lock_timeout = '3s'"

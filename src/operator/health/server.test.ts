@@ -4,7 +4,8 @@ import { type TestContext, test } from 'node:test'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { systemClock } from '../../system/clock.ts'
-import type { ApiOutcome } from '../api.ts'
+import { type ApiOutcome, failureAt, succeeded } from '../api.ts'
+import { objectOf } from '../core/kubernetes.ts'
 import { Lease } from '../lease.ts'
 import { serveVitals } from './server.ts'
 import { Vitals } from './vitals.ts'
@@ -27,7 +28,7 @@ async function claim(vitals: Vitals, outcome: ApiOutcome): Promise<void> {
   const end = new AbortController()
   const quiet = (): void => {}
   const log = { debug: quiet, info: quiet, warning: quiet, error: quiet, critical: quiet }
-  const get = (): Promise<ApiOutcome> => Promise.resolve(outcome)
+  const get = () => Promise.resolve(outcome as ApiOutcome<never>)
   const clock = { ...systemClock, sleep: () => Promise.resolve(end.abort()) }
   const api = { get, create: get, merge: get }
   const lease = new Lease({ api, clock, log, identity: 'a', vitals }, { namespace: 'n', name: 'l' })
@@ -37,12 +38,12 @@ async function claim(vitals: Vitals, outcome: ApiOutcome): Promise<void> {
 test('/readyz succeeds while the operator can read its Lease, even if another operator holds it, and /healthz succeeds even if it cannot', async (t) => {
   const { vitals, ask } = await serving(t)
   assert.match(await ask('/readyz'), /^503 the operator has not read its Lease yet/)
-  await claim(vitals, { kind: 'done', object: { spec: { holderIdentity: 'b' } } })
+  await claim(vitals, succeeded(objectOf('Lease', { spec: { holderIdentity: 'b' } })))
   assert.equal(await ask('/readyz'), '200 ok\n')
-  await claim(vitals, { kind: 'refused', status: 403, reason: 'leases are forbidden' })
+  await claim(vitals, failureAt({ kind: 'Lease', name: 'l' }, 'leases are forbidden', 403))
   assert.match(await ask('/readyz'), /^503 .*leases are forbidden/)
   assert.equal(await ask('/healthz'), '200 ok\n')
-  await claim(vitals, { kind: 'done', object: {} })
+  await claim(vitals, succeeded({}))
   assert.equal(await ask('/readyz?verbose'), '200 ok\n')
 })
 

@@ -1,7 +1,6 @@
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Clock } from '../../ports/clock.ts'
-import { listAt, textAt } from '../core/fields.ts'
+import { type Cluster, referenceOf } from '../core/kubernetes.ts'
 import { type ClusterSummary, operatorMetricsText } from '../core/metrics.ts'
 
 /**
@@ -47,13 +46,13 @@ export class Vitals {
   }
 
   /** Keeps a cluster's status for the metrics. `isLost` means that the cluster is deleted, or belongs to another operator. */
-  recordCluster(object: JsonObject, isLost: boolean): void {
-    const [namespace, name] = [textAt(object, 'metadata', 'namespace'), textAt(object, 'metadata', 'name')]
+  recordCluster(object: Cluster, isLost: boolean): void {
+    const { namespace, name } = referenceOf(object)
     const key = `${namespace}/${name}`
-    const conditions = listAt(object, 'status', 'conditions')
-      .filter((one) => ['True', 'False'].includes(textAt(one, 'status')))
-      .map((one) => [textAt(one, 'type'), textAt(one, 'status') === 'True'] as const)
-    const word = textAt(object, 'status', 'PostgresClusterStatus')
+    const conditions = (object.status?.conditions ?? [])
+      .filter((one) => ['True', 'False'].includes(one.status ?? ''))
+      .map((one) => [one.type ?? '', one.status === 'True'] as const)
+    const word = object.status?.PostgresClusterStatus ?? ''
     if (isLost) this.#clusters.delete(key)
     else this.#clusters.set(key, { namespace, name, word, conditions })
   }

@@ -3,11 +3,12 @@ import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import { systemClock } from '../../system/clock.ts'
-import type { KubernetesApi } from '../api.ts'
-import { placeSecretOf } from '../core/backups/kinds.ts'
+import { absent, type KubernetesApi, succeeded } from '../api.ts'
 import { listAt, mapAt, textAt } from '../core/fields.ts'
+import { asKind } from '../core/kubernetes.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { parseManifest } from '../core/manifest/parse-manifest.ts'
+import { repositorySecretOf } from '../core/names.ts'
 import { statefulSet } from '../core/objects/stateful-set.ts'
 import { originSecretOf } from '../core/origin/clone.ts'
 import { DEFAULT_SETTINGS as settings } from '../core/settings.ts'
@@ -35,13 +36,13 @@ async function afterDeletion(
 ): Promise<(manifest: Manifest, now?: string, isEndSeen?: boolean) => Promise<string | undefined>> {
   const objects = new Map<string, JsonObject>([['last', { status: { phase: 'Completed', label: 'F' } }]])
   const api: Pick<KubernetesApi, 'get' | 'apply'> = {
-    async get({ name }) {
+    async get({ kind, name }) {
       const object = objects.get(name)
-      return object ? { kind: 'done', object } : { kind: 'absent' }
+      return object ? succeeded(asKind(kind, object)) : absent({ kind, name })
     },
     async apply(object) {
       objects.set(textAt(object, 'metadata', 'name'), object)
-      return { kind: 'done', object }
+      return succeeded(object)
     },
   }
   const budget = budgetOf(systemClock, 60_000, new AbortController().signal)
@@ -49,12 +50,12 @@ async function afterDeletion(
   const set = statefulSet(manifestOf('shop', 'own'), settings, { replicas: 2, firstConfiguration: '' })
   await writeSecret(
     scope,
-    { name: placeSecretOf('last') },
+    { name: repositorySecretOf('last') },
     await readRepositoryVariables(scope, mapAt(set, 'spec', 'template')),
   )
   const [container] = listAt(set, 'spec', 'template', 'spec', 'containers')
   const env = [...listAt(container, 'env'), { name: 'AWS_STS_REGIONAL_ENDPOINTS', value: 'regional' }]
-  const pod = { spec: { containers: [{ env }] } }
+  const pod: JsonObject = { spec: { containers: [{ env }] } }
   return async (manifest, now = NOON, isEndSeen = false) => {
     const ended = isEndSeen ? { backup: 'F', timeline: 3, pod } : null
     const clock = { ...systemClock, wallMs: () => Date.parse(now) }

@@ -5,27 +5,23 @@
  * variables `BACKUP_TAKE_OVER` and `BACKUP_ENDED_WRITER` tell its agent what is known about that former cluster.
  */
 import { errorText } from '../../cluster/text/error-text.ts'
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { findLeader } from '../backups/leader.ts'
-import { BACKUP, placeSecretOf } from '../core/backups/kinds.ts'
 import { phaseOf } from '../core/backups/progress.ts'
 import { usersOf } from '../core/databases/roles.ts'
 import { USER_ANNOTATION, withoutConnection } from '../core/databases/user-secrets.ts'
-import { listAt, mapAt, textAt } from '../core/fields.ts'
-import { API_VERSION, type Manifest } from '../core/manifest/manifest.ts'
+import type { PodTemplate, Texts } from '../core/kinds/parts.ts'
+import { annotationOf, type Cluster, referenceTo } from '../core/kubernetes.ts'
+import type { Manifest } from '../core/manifest/manifest.ts'
 import { momentMs } from '../core/moments.ts'
-import { claimOf, labelsOf, secretOf } from '../core/names.ts'
+import { claimOf, labelsOf, repositorySecretOf, secretOf } from '../core/names.ts'
 import { statefulSet } from '../core/objects/stateful-set.ts'
 import { type CloneSpec, originSecretOf, restoreVariables, withGiven } from '../core/origin/clone.ts'
-import { addressOf, hasAddress, unmountedPath, type Variables } from '../core/origin/place.ts'
+import { addressOf, hasAddress, unmountedPath } from '../core/origin/place.ts'
 import type { Settings } from '../core/settings.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import type { DcsConfigObject } from '../store.ts'
 import type { Predecessor } from './predecessors.ts'
 import { readData, readObject, readRepositoryVariables, type Scope, writeSecret } from './variables.ts'
-
-const CLUSTER = { apiVersion: API_VERSION, kind: 'postgresql' }
-const SECRET = { apiVersion: 'v1', kind: 'Secret' }
 
 interface NewCluster {
   readonly scope: Scope
@@ -43,13 +39,7 @@ interface NewCluster {
  * @returns why the pods cannot be created yet, or `null` if they can
  */
 export async function prepareOrigin(
-  {
-    api,
-    budget,
-    clock,
-    manifest,
-    settings,
-  }: Pick<ReconcileScope, 'api' | 'budget' | 'clock' | 'manifest' | 'settings'>,
+  { api, budget, clock, manifest, settings }: Omit<ReconcileScope, 'log' | 'recent'>,
   { system }: DcsConfigObject,
   ended: Predecessor | null = null,
 ): Promise<string | null> {
@@ -58,21 +48,16 @@ export async function prepareOrigin(
   const name = originSecretOf(manifest.name)
   const cluster = { scope, manifest, settings }
   try {
-    // `system` is the cluster's system identifier in the DCS, which is empty until the cluster has data.
     const isNew = system === ''
     if (isNew && standby?.host) await sharePasswords(cluster, standby.host)
     const existing = await readData(scope, 'Secret', name)
     if (!isNew || !clone) {
-      if ('CLONE_METHOD' in existing)
-        await scope.api.delete({ ...SECRET, namespace: scope.namespace, name }, scope.budget)
+      if ('CLONE_METHOD' in existing) await scope.api.delete(referenceTo('Secret', scope, name), scope.budget)
       return null
     }
     // Without `CLONE_METHOD` in the Secret this clone has not begun, so an existing volume of the first pod has the data of an earlier cluster.
     const claim = claimOf(manifest.name, 0)
-    if (
-      !('CLONE_METHOD' in existing) &&
-      (await readObject(scope, { apiVersion: 'v1', kind: 'PersistentVolumeClaim' }, claim))
-    )
+    if (!('CLONE_METHOD' in existing) && (await readObject(scope, 'PersistentVolumeClaim', claim)))
       return `spec.clone needs new volumes, and ${claim} is there already: remove the section to go on with its data, clone under another name, or delete the old claims with their data`
     const variables = await cloneVariables(cluster, clone)
     if (typeof variables === 'string') return variables
@@ -102,7 +87,7 @@ const LAST_WAL_MS = 90_000
 async function replacesBackedUpCluster(cluster: NewCluster, clone: CloneSpec): Promise<boolean> {
   const { scope, manifest } = cluster
   if (clone.kind !== 'backup') return false
-  const former = await readData(scope, 'Secret', placeSecretOf(clone.backup))
+  const former = await readData(scope, 'Secret', repositorySecretOf(clone.backup))
   return former['SCOPE'] === manifest.name && isOwnRepository(cluster, former)
 }
 
@@ -119,28 +104,27 @@ async function endedWriter(cluster: NewCluster, ended: Predecessor | null): Prom
 }
 
 /** Whether these variables locate the repository to which the new cluster will write its own backups. */
-async function isOwnRepository({ scope, manifest, settings }: NewCluster, former: Variables): Promise<boolean> {
-  const ownPlace = await readRepositoryVariables(
-    scope,
-    mapAt(wantedStatefulSet(manifest, settings), 'spec', 'template'),
-  )
+async function isOwnRepository({ scope, manifest, settings }: NewCluster, former: Texts): Promise<boolean> {
+  const ownPlace = await readRepositoryVariables(scope, wantedTemplate(manifest, settings))
   return addressOf(ownPlace) === addressOf(former)
 }
 
 /** A standby cluster has the roles of its source. If the source is a cluster in this namespace, the standby gets copies of its Secrets. */
 async function sharePasswords({ scope, manifest, settings }: NewCluster, host: string): Promise<void> {
   const [source = '', namespace = scope.namespace] = host.split('.')
-  const sourceCluster = namespace === scope.namespace && source !== '' ? await readObject(scope, CLUSTER, source) : null
+  const sourceCluster =
+    namespace === scope.namespace && source !== '' ? await readObject(scope, 'postgresql', source) : null
   if (!sourceCluster) return
   const system = [settings.super_username, settings.replication_username]
   for (const user of [...system, ...usersOf(manifest.spec).keys()]) {
     const name = secretOf(manifest, user, settings)
     // A user that has a Secret already, under the usual name or under one that the manifest gives, keeps it.
     const givenName = manifest.spec.userSecrets.get(user)?.name
-    if ((await readObject(scope, SECRET, name)) || (givenName && (await readObject(scope, SECRET, givenName)))) continue
+    if ((await readObject(scope, 'Secret', name)) || (givenName && (await readObject(scope, 'Secret', givenName))))
+      continue
     // The source may keep the password in a Secret that its manifest names. That one is used only if its annotation says that it is this user's.
-    const named = textAt(sourceCluster, 'spec', 'userSecrets', user, 'name')
-    const owner = named && textAt(await readObject(scope, SECRET, named), 'metadata', 'annotations', USER_ANNOTATION)
+    const named = sourceCluster.spec?.userSecrets?.[user]?.name ?? ''
+    const owner = named && annotationOf(await readObject(scope, 'Secret', named), USER_ANNOTATION)
     const from = owner === user ? named : secretOf({ name: source }, user, settings)
     const data = withoutConnection(await readData(scope, 'Secret', from))
     if ('password' in data) await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, data)
@@ -153,7 +137,7 @@ async function sharePasswords({ scope, manifest, settings }: NewCluster, host: s
  * not delay the restore.
  */
 async function archiveWal({ scope, settings }: NewCluster, name: string): Promise<void> {
-  const source = await readObject(scope, CLUSTER, name)
+  const source = await readObject(scope, 'postgresql', name)
   const leader = source && (await findLeader(scope, source, settings))
   await leader?.agent
     .orderBackup({ work: 'archive' }, { signal: scope.budget.signal, timeoutMs: ARCHIVE_MS })
@@ -163,10 +147,10 @@ async function archiveWal({ scope, settings }: NewCluster, name: string): Promis
 const ARCHIVE_MS = 30_000
 
 /** @returns the variables, or a text that says what stands in the way */
-async function cloneVariables(cluster: NewCluster, clone: CloneSpec): Promise<Variables | string> {
+async function cloneVariables(cluster: NewCluster, clone: CloneSpec): Promise<Texts | string> {
   if (clone.kind === 'backup') return fromBackup(cluster, clone)
   const { scope, manifest } = cluster
-  const source = clone.cluster === manifest.name ? null : await readObject(scope, CLUSTER, clone.cluster)
+  const source = clone.cluster === manifest.name ? null : await readObject(scope, 'postgresql', clone.cluster)
   return clone.kind === 'server' ? fromServer(cluster, clone.cluster, source) : fromArchive(cluster, clone, source)
 }
 
@@ -174,14 +158,14 @@ async function cloneVariables(cluster: NewCluster, clone: CloneSpec): Promise<Va
 async function fromServer(
   { scope, manifest, settings }: NewCluster,
   name: string,
-  source: JsonObject | null,
-): Promise<Variables | string> {
+  source: Cluster | null,
+): Promise<Texts | string> {
   const user = settings.replication_username
   const { password } = await readData(scope, 'Secret', secretOf({ name }, user, settings))
   if (!source || password === undefined)
     return `spec.clone.cluster is ${name}: expected another cluster that runs in this namespace`
   return (
-    versionMismatch(manifest, textAt(source, 'status', 'majorVersion')) ?? {
+    versionMismatch(manifest, source.status?.majorVersion ?? '') ?? {
       CLONE_METHOD: 'CLONE_WITH_BASEBACKUP',
       CLONE_SCOPE: name,
       CLONE_HOST: name,
@@ -198,14 +182,13 @@ async function fromServer(
 async function fromArchive(
   { scope, manifest, settings }: NewCluster,
   { cluster, target, given }: Extract<CloneSpec, { kind: 'archive' }>,
-  source: JsonObject | null,
-): Promise<Variables | string> {
+  source: Cluster | null,
+): Promise<Texts | string> {
   // For a deleted source, the operator assumes the repository that this manifest would have under the source's name.
-  const statefulSetObject =
-    (source && (await readObject(scope, { apiVersion: 'apps/v1', kind: 'StatefulSet' }, cluster))) ??
-    wantedStatefulSet({ ...manifest, name: cluster }, settings)
-  const place = withGiven(await readRepositoryVariables(scope, mapAt(statefulSetObject, 'spec', 'template')), given)
-  const isInEnvironment = manifest.spec.pod.env.some((entry) => textAt(entry, 'name').startsWith('CLONE_'))
+  const set = source && (await readObject(scope, 'StatefulSet', cluster))
+  const template = set?.spec?.template ?? wantedTemplate({ ...manifest, name: cluster }, settings)
+  const place = withGiven(await readRepositoryVariables(scope, template), given)
+  const isInEnvironment = manifest.spec.pod.env.some((entry) => (entry.name ?? '').startsWith('CLONE_'))
   if (!hasAddress(place) && !isInEnvironment)
     return `spec.clone.cluster is ${cluster}, and no place of its backups is known: set spec.clone.backup or spec.clone.s3_wal_path`
   // The assumed path ends in the new cluster's own UID, under which the source has stored nothing.
@@ -214,9 +197,9 @@ async function fromArchive(
   // `given` are the repository settings in `spec.clone`. They may name another repository, which the source's status does not describe.
   const describedSource = Object.keys(given).length === 0 ? source : null
   return (
-    versionMismatch(manifest, textAt(describedSource, 'status', 'majorVersion')) ??
-    whyTargetIsTooEarly(target, textAt(describedSource, 'status', 'backup', 'restorableFrom')) ??
-    missingVolume(place, wantedStatefulSet(manifest, settings)) ??
+    versionMismatch(manifest, describedSource?.status?.majorVersion ?? '') ??
+    whyTargetIsTooEarly(target, describedSource?.status?.backup?.restorableFrom ?? '') ??
+    missingVolume(place, wantedTemplate(manifest, settings)) ??
     restoreVariables(place, target)
   )
 }
@@ -225,23 +208,23 @@ async function fromArchive(
 async function fromBackup(
   { scope, manifest, settings }: NewCluster,
   { backup: name, target }: Extract<CloneSpec, { kind: 'backup' }>,
-): Promise<Variables | string> {
-  const backup = await readObject(scope, BACKUP, name)
+): Promise<Texts | string> {
+  const backup = await readObject(scope, 'Backup', name)
   if (!backup) return `spec.clone.backup is ${name}: there is no such Backup in this namespace`
   if (phaseOf(backup) !== 'Completed')
     return `spec.clone.backup is ${name}, which is ${phaseOf(backup)}: expected a Backup that is Completed`
-  const place = await readData(scope, 'Secret', placeSecretOf(name))
-  if (!('SCOPE' in place)) return `spec.clone.backup is ${name}, and its Secret ${placeSecretOf(name)} is missing`
+  const place = await readData(scope, 'Secret', repositorySecretOf(name))
+  if (!('SCOPE' in place)) return `spec.clone.backup is ${name}, and its Secret ${repositorySecretOf(name)} is missing`
   return (
-    versionMismatch(manifest, textAt(backup, 'status', 'version')) ??
-    whyTargetIsTooEarly(target, textAt(backup, 'status', 'finishedAt')) ??
-    missingVolume(place, wantedStatefulSet(manifest, settings)) ??
-    restoreVariables(place, target, textAt(backup, 'status', 'label'))
+    versionMismatch(manifest, backup.status?.version ?? '') ??
+    whyTargetIsTooEarly(target, backup.status?.finishedAt ?? '') ??
+    missingVolume(place, wantedTemplate(manifest, settings)) ??
+    restoreVariables(place, target, backup.status?.label ?? '')
   )
 }
 
-function wantedStatefulSet(manifest: Manifest, settings: Settings): JsonObject {
-  return statefulSet(manifest, settings, { replicas: 0, firstConfiguration: '' })
+function wantedTemplate(manifest: Manifest, settings: Settings): PodTemplate | undefined {
+  return statefulSet(manifest, settings, { replicas: 0, firstConfiguration: '' }).spec?.template
 }
 
 /**
@@ -253,19 +236,16 @@ function versionMismatch({ spec }: Manifest, version: string): string | null {
   return `spec.postgresql.version is ${spec.version}: expected ${version}, the version of the data that are cloned`
 }
 
-function whyTargetIsTooEarly({ CLONE_TARGET_TIME: timestamp = '' }: Variables, first: string): string | null {
+function whyTargetIsTooEarly({ CLONE_TARGET_TIME: timestamp = '' }: Texts, first: string): string | null {
   const [wantedMs, firstMs] = [momentMs(timestamp), momentMs(first)]
   if (wantedMs === null || firstMs === null || wantedMs > firstMs) return null
   return `spec.clone.timestamp is ${timestamp}: expected a time after ${first}, when the backup was finished`
 }
 
 /** Returns an error text if the repository's variables name a path that no volume of the new pods provides. */
-function missingVolume(place: Variables, statefulSetObject: JsonObject): string | null {
-  const [container] = listAt(statefulSetObject, 'spec', 'template', 'spec', 'containers')
-  const path = unmountedPath(
-    place,
-    listAt(container, 'volumeMounts').map((mount) => textAt(mount, 'mountPath')),
-  )
+function missingVolume(place: Texts, template: PodTemplate | undefined): string | null {
+  const mounts = template?.spec?.containers[0]?.volumeMounts?.map(({ mountPath }) => mountPath)
+  const path = unmountedPath(place, mounts ?? [])
   return path === undefined
     ? null
     : `spec.additionalVolumes has no volume for ${path}, which is needed to read the backups`

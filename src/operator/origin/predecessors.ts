@@ -6,9 +6,9 @@
  * phase Succeeded for each of its pods that was seen on a node. No other phase counts, because the control plane deletes the pods of a lost node,
  * and sets their phase to Failed, without knowing whether they run. Nothing is stored, so after a restart the operator knows of no ended cluster.
  */
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { listAt, textAt, valueAt } from '../core/fields.ts'
-import { memberKeyOf } from '../core/member-key.ts'
+
+import { memberKeyOf, saysPrimary } from '../core/agent-answers.ts'
+import { type Cluster, type Pod, uidOf } from '../core/kubernetes.ts'
 
 export interface Predecessor {
   /** The label of the deleted cluster's last backup. A cluster that was not allowed to write to its repository reports none. */
@@ -16,14 +16,14 @@ export interface Predecessor {
   /** The timeline of its last primary. */
   readonly timeline: number
   /** The part of that primary's pod that says where the repository is. */
-  readonly pod: JsonObject
+  readonly pod: Pod
 }
 
 interface ClusterPods {
   /** Maps the UID of each pod that has not ended to the timeline on which it was last seen as the primary, or to 0 if it never was. */
   readonly unended: Map<string, number>
   /** The last primary. Its field `pod` is `null` until its pod has ended. */
-  primary: { readonly uid: string; readonly timeline: number; readonly pod: JsonObject | null } | null
+  primary: { readonly uid: string; readonly timeline: number; readonly pod: Pod | null } | null
   deleted: { readonly backup: string; readonly atMs: number } | null
 }
 
@@ -33,14 +33,14 @@ const KEPT_MS = 86_400_000
 export class Predecessors {
   readonly #clusters = new Map<string, ClusterPods>()
 
-  onPodEvent(cluster: string, pod: JsonObject): void {
-    if (textAt(pod, 'spec', 'nodeName') === '') return
-    const uid = textAt(pod, 'metadata', 'uid')
+  onPodEvent(cluster: string, pod: Pod): void {
+    if (!pod.spec?.nodeName) return
+    const uid = uidOf(pod)
     const watched = this.#clusters.get(cluster) ?? { unended: new Map<string, number>(), primary: null, deleted: null }
     this.#clusters.set(cluster, watched)
-    if (textAt(pod, 'status', 'phase') === 'Succeeded') {
+    if (pod.status?.phase === 'Succeeded') {
       watched.unended.delete(uid)
-      const containers = listAt(pod, 'spec', 'containers').slice(0, 1)
+      const containers = (pod.spec?.containers ?? []).slice(0, 1)
       if (watched.primary?.uid === uid) watched.primary = { ...watched.primary, pod: { spec: { containers } } }
       return
     }
@@ -50,21 +50,19 @@ export class Predecessors {
       watched.deleted = null
       if (watched.primary?.pod) watched.primary = null
     }
-    const member = memberKeyOf(pod)
-    const timeline = valueAt(member, 'timeline')
-    const isPrimary = ['primary', 'master'].includes(textAt(member, 'role'))
+    const { timeline } = memberKeyOf(pod)
     // A former primary keeps its last annotation while it stops, so a timeline that was already seen for this pod is ignored.
-    if (!isPrimary || typeof timeline !== 'number' || watched.unended.get(uid) === timeline) return
+    if (!saysPrimary(pod) || typeof timeline !== 'number' || watched.unended.get(uid) === timeline) return
     watched.unended.set(uid, timeline)
     watched.primary = { uid, timeline, pod: null }
   }
 
   /** @param object the last state of the cluster's object */
-  onClusterDeleted(cluster: string, object: JsonObject, nowMs: number): void {
+  onClusterDeleted(cluster: string, object: Cluster, nowMs: number): void {
     for (const [name, { deleted }] of this.#clusters)
       if (deleted && nowMs - deleted.atMs > KEPT_MS) this.#clusters.delete(name)
     const watched = this.#clusters.get(cluster)
-    if (watched) watched.deleted = { backup: textAt(object, 'status', 'backup', 'last'), atMs: nowMs }
+    if (watched) watched.deleted = { backup: object.status?.backup?.last ?? '', atMs: nowMs }
   }
 
   /** @returns `null` if no cluster of this name was seen to end */

@@ -8,7 +8,6 @@ import { createHash } from 'node:crypto'
 import { type Client, DatabaseError } from 'pg'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { quoteLiteral } from '../../cluster/text/sql.ts'
-import { apiFailureText } from '../api.ts'
 import {
   bootstrapRecord,
   failureText,
@@ -16,10 +15,10 @@ import {
   isTransient,
   SKIPPED,
 } from '../core/databases/bootstrap-sql.ts'
-import { mapAt, textAt, valueAt } from '../core/fields.ts'
+import { dataOf, referenceTo } from '../core/kubernetes.ts'
 import type { BootstrapScript } from '../core/manifest/manifest.ts'
+import { hasHealthyLeader } from '../core/steps/rollout.ts'
 import type { Observation } from '../observation.ts'
-import { secretData } from '../secrets.ts'
 import { inDatabase, type LeaderLogin, withLeader } from './leader-access.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 import type { Report } from './report.ts'
@@ -57,9 +56,9 @@ export async function runBootstrapSql(
   report: Report,
 ): Promise<string | null> {
   const { manifest, settings } = scope
-  const record = mapAt(report.status, 'bootstrapSQL')
-  const isDue = ['Pending', 'Failed'].includes(textAt(record, 'phase')) && settings.enable_database_access
-  if (!isDue || !leader || !members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)) return null
+  const record = report.status.bootstrapSQL ?? {}
+  const isDue = ['Pending', 'Failed'].includes(record.phase ?? '') && settings.enable_database_access
+  if (!isDue || !leader || !hasHealthyLeader(members)) return null
   const scripts: LoadedScript[] = []
   for (const script of manifest.spec.bootstrapSql) {
     const loaded = await load(scope, script)
@@ -68,9 +67,9 @@ export async function runBootstrapSql(
   }
   // `attempt` identifies these versions of the manifest and the scripts. The status has it only after a failure, which is then not repeated.
   const attempt = [manifest.generation, ...scripts.map(({ version }) => version)].join('/')
-  if (record['attempt'] === attempt) return textAt(record, 'message')
-  // `since` is when the scripts were planned.
-  const since = textAt(record, 'since')
+  if (record.attempt === attempt) return record.message ?? ''
+
+  const since = record.since ?? ''
   try {
     const outcome = await withLeader(scope, leader, passwords, (access) => runAll(access, scripts, since))
     const hasFailed = outcome.phase === 'Failed'
@@ -86,12 +85,11 @@ async function load(
   script: BootstrapScript,
 ): Promise<LoadedScript | string> {
   const { kind, name, key } = script
-  const reference = { apiVersion: 'v1', kind, namespace: manifest.namespace, name }
-  const found = await api.get(reference, budget)
-  if (found.kind !== 'done') return apiFailureText(reference, found)
-  const sql = kind === 'Secret' ? secretData(found.object)[key] : valueAt(found.object, 'data', key)
+  const found = await api.get(referenceTo(kind, manifest, name), budget)
+  if (found.kind !== 'done') return found.failure
+  const sql = dataOf(kind, found.object)[key]
   if (typeof sql !== 'string') return `${kind} ${name} has no key ${key}`
-  return { ...script, sql, version: textAt(found.object, 'metadata', 'resourceVersion') }
+  return { ...script, sql, version: found.object.metadata?.resourceVersion ?? '' }
 }
 
 /**

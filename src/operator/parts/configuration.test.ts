@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../cluster/text/json.ts'
+import { succeeded } from '../api.ts'
 import { parseManifest } from '../core/manifest/parse-manifest.ts'
 import { dynamicConfiguration } from '../core/objects/pod-environment.ts'
 import { parseSettings } from '../core/settings.ts'
@@ -16,11 +17,11 @@ test("the operator neither sets nor removes the agents' state for a manifest, an
   const { manifest } = read
   const { settings } = parseSettings({ docker_image: 'image' })
   const annotations = { 'matriarch/managed-configuration': JSON.stringify(['["recovered_at"]']) }
-  const service = async () => ({ kind: 'done', object: { metadata: { annotations } } })
+  const service = async () => succeeded({ metadata: { annotations } })
   const patches: JsonObject[] = []
   const { strict_mode_suspended: _suspended, ...wanted } = dynamicConfiguration(manifest, settings)
   const scope = {
-    api: { get: service, merge: service },
+    api: { get: service, annotate: async () => null },
     clock: { wallMs: () => 0 },
     log: { info: () => {} },
     budget: {},
@@ -44,7 +45,7 @@ test('the false of an earlier operator is withdrawn without showing the cluster 
   const written = { synchronous_mode: false, synchronous_mode_strict: false }
   const configuration = { ...dynamicConfiguration(read.manifest, settings), ...written }
   const annotations = { 'matriarch/managed-configuration': JSON.stringify(managedPaths(configuration)) }
-  const api = { get: async () => ({ kind: 'done', object: { metadata: { annotations } } }) }
+  const api = { get: async () => succeeded({ metadata: { annotations } }) }
   const patches: JsonObject[] = []
   const agent = { configure: async (patch: JsonObject) => patches.push(patch) } as never
   const scope = { api, log: { info: () => {} }, budget: {}, manifest: read.manifest, settings } as never

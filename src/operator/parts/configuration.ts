@@ -2,16 +2,18 @@
  * The manifest sets part of the dynamic configuration, and a DBA may set more with `edit-config`. So the operator records which values are its own,
  * and changes or removes only those.
  */
+import * as v from 'valibot'
 import { isVersionBelow } from '../../cluster/keys/member.ts'
 import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
-import { textForm } from '../../cluster/text/values.ts'
+import { goodItems, read } from '../../cluster/text/schema.ts'
 import { VERSION } from '../../cluster/version.ts'
 import { isState, withoutState } from '../../config/stored-state.ts'
-import { apiFailureText } from '../api.ts'
-import { listAt, mapAt, textAt } from '../core/fields.ts'
-import { podsService } from '../core/names.ts'
+import { asMap } from '../core/kinds/field.ts'
+import type { Texts } from '../core/kinds/parts.ts'
+import { annotationOf, type Patch } from '../core/kubernetes.ts'
+import { recordHolderOf } from '../core/names.ts'
 import { dynamicConfiguration } from '../core/objects/pod-environment.ts'
 import { done, failed, type Outcome } from '../core/outcome.ts'
 import { type ManagedPaths, managedPaths } from '../core/steps/configuration-patch.ts'
@@ -21,8 +23,7 @@ import type { Observation } from '../observation.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
 /**
- * These annotations record which values come from the manifest, and when they last changed. They are on a Service that lives as long as the
- * cluster.
+ * These annotations record which values come from the manifest, and when they last changed.
  */
 const MANAGED_ANNOTATION = 'matriarch/managed-configuration'
 const CHANGED_ANNOTATION = 'matriarch/configuration-changed-ms'
@@ -39,6 +40,9 @@ const PUBLISH_MS = 3000
 /** An old manifest with `spec.standby` that is applied again after a promotion must not demote the cluster, because that could lose data. */
 const NO_DEMOTION =
   'spec.standby is set, and this cluster takes writes: as a standby it would lose all that its source lacks. Remove the section, or run matriarchctl demote-cluster in a pod'
+
+/** Reads a JSON list of texts. */
+const textsIn = (json: string): readonly string[] => read(goodItems(v.string()), parseJson(json)) ?? []
 
 export interface Configured {
   /** Not every agent has had a cycle since the last change, so it is not known yet which members have to restart. */
@@ -59,18 +63,13 @@ export async function reconcileDynamicConfig(
   if (!agent || !configuration) return done({ isConfigPropagating: agent !== null, problems: [] })
   if (manifest.spec.standby && takesWrites(configuration)) return failed(NO_DEMOTION)
   const { namespace, name } = manifest
-  const reference = { apiVersion: 'v1', kind: 'Service', namespace, name: podsService(name) }
+  const reference = recordHolderOf(manifest)
   const found = await api.get(reference, budget)
-  if (found.kind !== 'done') return failed(apiFailureText(reference, found))
-  const recorded = mapAt(found.object, 'metadata', 'annotations')
-  const managed = listAt(parseJson(textAt(recorded, MANAGED_ANNOTATION)))
-    .filter((path) => typeof path === 'string')
-    .filter((path) => !isState(listAt(parseJson(path)).map(textForm)))
-  const recordManaged = async (paths: ManagedPaths, more: JsonObject): Promise<string | null> => {
-    const annotations = { [MANAGED_ANNOTATION]: JSON.stringify(paths), ...more }
-    const outcome = await api.merge(reference, { metadata: { annotations } }, budget)
-    return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
-  }
+  if (found.kind !== 'done') return failed(found.failure)
+  const recorded = (key: string): string => annotationOf(found.object, key)
+  const managed = textsIn(recorded(MANAGED_ANNOTATION)).filter((path) => !isState(textsIn(path)))
+  const recordManaged = (paths: ManagedPaths, more: Patch<Texts>): Promise<string | null> =>
+    api.annotate(reference, { [MANAGED_ANNOTATION]: JSON.stringify(paths), ...more }, budget)
   const configure = (change: JsonObject): Promise<string | null> => {
     log.info(`${namespace}/${name}: the configuration changes: ${Object.keys(change).join(', ')}`)
     return agent.configure(change, { signal: budget.signal }).then(
@@ -105,8 +104,8 @@ export async function reconcileDynamicConfig(
     await agent.configure(zones, { signal: budget.signal }).catch((error: unknown) => {
       log.warning(`${namespace}/${name}: the agents have not learnt the zones of their nodes: ${errorText(error)}`)
     })
-  const changedMs = Number(textAt(recorded, CHANGED_ANNOTATION))
-  const recordedSize = Number(textAt(recorded, SIZE_ANNOTATION)) || null
+  const changedMs = Number(recorded(CHANGED_ANNOTATION))
+  const recordedSize = Number(recorded(SIZE_ANNOTATION)) || null
   const areAgentsCurrent = !pods.some(({ agentVersion }) =>
     isVersionBelow(agentVersion, VERSION.split('.').map(Number)),
   )
@@ -118,17 +117,19 @@ export async function reconcileDynamicConfig(
   const failure =
     (isReleased ? null : await recordManaged(paths, {})) ??
     (fitted && (await configure(fitted))) ??
-    (size === recordedSize ? null : await recordManaged(paths, { [SIZE_ANNOTATION]: size && String(size) }))
+    (size === recordedSize
+      ? null
+      : await recordManaged(paths, { [SIZE_ANNOTATION]: size === null ? null : String(size) }))
   const loopWait = configuration['loop_wait']
   const cycleMs = 1000 * (typeof loopWait === 'number' ? loopWait : LOOP_WAIT_S)
   const isConfigPropagating = Math.abs(clock.wallMs() - changedMs) < cycleMs + PUBLISH_MS
-  const earlier = isConfigPropagating ? listAt(parseJson(textAt(recorded, EARLIER_PROBLEMS_ANNOTATION))) : []
+  const earlier = isConfigPropagating ? textsIn(recorded(EARLIER_PROBLEMS_ANNOTATION)) : []
   if (failure !== null) return failed(failure)
   return done({ isConfigPropagating, isGrowing, problems: problems.filter(({ text }) => !earlier.includes(text)) })
 }
 
 /** Tells whether this is the configuration of a primary cluster, not of a standby cluster. It is false for a new cluster, which has none yet. */
 export function takesWrites(configuration: JsonObject): boolean {
-  const follows = ['host', 'restore_command'].some((key) => textAt(configuration, 'standby_cluster', key) !== '')
+  const follows = ['host', 'restore_command'].some((key) => asMap(configuration['standby_cluster'])[key])
   return Object.keys(configuration).length > 0 && !follows
 }

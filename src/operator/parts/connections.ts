@@ -3,18 +3,16 @@
  * the poolers and the members in the right order, or clients can no longer reach the primary. This file decides the settings of both, and delays the
  * members' rolling update while a pooler could not work with the updated members.
  */
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { apiFailureText } from '../api.ts'
 import { ensureRestCertificate } from '../certificates/certificates.ts'
 import { type AppliedPasswords, lacksNextRouter } from '../core/databases/applied-passwords.ts'
-import { textAt } from '../core/fields.ts'
+import type { PodTemplate } from '../core/kinds/parts.ts'
+import { type Pod, referenceTo } from '../core/kubernetes.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { restSecret } from '../core/names.ts'
 import { changesCertificate, hasRestTls, poolerVerifies, withTlsDefaults } from '../core/objects/connections.ts'
 import { done, failed, type Outcome } from '../core/outcome.ts'
 import { waitForPoolerPodEnd } from '../core/steps/pooler-rollout.ts'
 import type { Wait } from '../core/steps/rollout.ts'
-import { secretReference } from '../secrets.ts'
 import { poolerPods } from './pooler-lookup.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
@@ -33,8 +31,8 @@ export interface Connections {
 export async function reconcileConnections(
   scope: ReconcileScope,
   facts: {
-    readonly before: JsonObject | undefined
-    readonly pods: readonly JsonObject[]
+    readonly before: PodTemplate | undefined
+    readonly pods: readonly Pod[]
     /** The cluster has data already, and so is not new. */
     readonly hasData: boolean
     /** The system passwords that the members have now. `nextRouters` lists the router passwords that a rotation is about to introduce. */
@@ -42,10 +40,10 @@ export async function reconcileConnections(
   },
 ): Promise<Outcome<Connections>> {
   const { before, pods, hasData, applied } = facts
-  const reference = secretReference(scope.manifest, restSecret(scope.manifest.name))
+  const reference = referenceTo('Secret', scope.manifest, restSecret(scope.manifest.name))
   // If the cluster has data but neither a template nor a pod, only the certificate's Secret shows whether it has used TLS for the REST API.
   const restCertificate = !before && hasData ? await scope.api.get(reference, scope.budget) : null
-  if (restCertificate && 'reason' in restCertificate) return failed(apiFailureText(reference, restCertificate))
+  if (restCertificate && 'reason' in restCertificate) return failed(restCertificate.failure)
   const hadRestTls = restCertificate && restCertificate.kind === 'done'
   const manifest = withTlsDefaults(scope.manifest, scope.settings, { before, pods, hadRestTls })
   const usesRestTls = manifest.spec.pod.secureConnections === true || pods.some(hasRestTls)
@@ -75,13 +73,13 @@ function withPlainRest({ spec, ...rest }: Manifest): Manifest {
  */
 async function waitForUnfitPooler(
   scope: ReconcileScope,
-  isUnfit: (pod: JsonObject) => boolean,
+  isUnfit: (pod: Pod) => boolean,
   why: string,
 ): Promise<Wait | null> {
   for (const role of ['primary', 'replica'] as const) {
     const pods = await poolerPods(scope, role)
     if (typeof pods === 'string') return { kind: 'wait', reason: pods }
-    const pod = pods.find((one) => isUnfit(one) && !/Failed|Succeeded/.test(textAt(one, 'status', 'phase')))
+    const pod = pods.find((one) => isUnfit(one) && !/Failed|Succeeded/.test(one.status?.phase ?? ''))
     if (pod) return waitForPoolerPodEnd(pod, why, scope.clock.wallMs())
   }
   return null

@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { referenceOf } from '../api.ts'
+import { isForbidden } from '../api.ts'
+import { type Pod, referenceOf } from '../core/kubernetes.ts'
 import {
   disruptionBudgets,
   hasOtherBudget,
@@ -14,19 +14,17 @@ import type { Observation } from '../observation.ts'
 import { applyObjects, deleteObjects } from './objects.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
-const FORBIDDEN = 403
 /** The standby gets no budget then, because Kubernetes evicts no pod that two budgets select. This is no failure. */
 const OTHER_BUDGET = 'another budget may select the replicas'
 
 /**
  * Applies the cluster's PodDisruptionBudgets, which keep a node drain from evicting the leader before a switchover. The
- * standby gets one too, if the cluster's `Protection` asks for it. (`scope.budget` is unrelated: it is the deadline of
- * this reconcile.)
+ * standby gets one too, if the cluster's `Protection` asks for it.
  * @param pods the member pods as the API server has returned them
  */
 export async function ensureDisruptionBudgets(
   scope: ReconcileScope,
-  pods: readonly JsonObject[],
+  pods: readonly Pod[],
   members: DrainFacts & Pick<Observation, 'configuration'>,
 ): Promise<{ readonly protects: Protection; readonly failures: readonly string[] }> {
   const { manifest, settings } = scope
@@ -58,17 +56,14 @@ export async function ensureDisruptionBudgets(
  */
 function whyNoStandbyBudget(
   { api, recent, manifest, settings, budget }: ReconcileScope,
-  pods: readonly JsonObject[],
+  pods: readonly Pod[],
   members: DrainFacts,
 ): Promise<string | null> {
   const replicas = replicaLabels(manifest, settings, pods)
   const drained = members.pods.map(({ isOnDrainedNode }) => isOnDrainedNode)
   return recent.unlessDone(`${manifest.uid} other budgets`, [replicas, drained], async () => {
-    const kind = { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' }
-    const found = await api.listOrFailure(kind, manifest.namespace, {}, budget)
+    const found = await api.listOrFailure({ kind: 'PodDisruptionBudget', namespace: manifest.namespace }, budget)
     if ('items' in found) return hasOtherBudget(manifest, settings, found.items, replicas) ? OTHER_BUDGET : null
-    return found.kind === 'refused' && found.status === FORBIDDEN
-      ? OTHER_BUDGET
-      : `PodDisruptionBudgets: ${found.reason}`
+    return isForbidden(found) ? OTHER_BUDGET : `PodDisruptionBudgets: ${found.reason}`
   })
 }

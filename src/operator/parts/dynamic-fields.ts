@@ -1,6 +1,7 @@
 import { isObject, type Json } from '../../cluster/text/json.ts'
 import { DYNAMIC, keysBelow } from '../../config/keys/all.ts'
 import { differingState } from '../../config/stored-state.ts'
+import { asMap } from '../core/kinds/field.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 
 const TOP_LEVEL = keysBelow(DYNAMIC)
@@ -20,15 +21,13 @@ export function withUnknownDynamicKeys(manifest: Manifest): Manifest {
     ...[...SECTIONS].flatMap(([name, known]) =>
       unknownKeys(`dynamicConfig.${name}`, withoutMethods(name, dynamic[name]), known),
     ),
-    ...Object.entries(isObject(slots) ? slots : {}).flatMap(([name, slot]) =>
-      unknownKeys(`slots.${name}`, slot, OF_A_SLOT),
-    ),
+    ...Object.entries(asMap(slots)).flatMap(([name, slot]) => unknownKeys(`slots.${name}`, slot, OF_A_SLOT)),
   ]
   return { ...manifest, ignored: [...manifest.ignored, ...unknown] }
 }
 
 function unknownKeys(path: string, section: Json | undefined, known: ReadonlySet<string>): readonly string[] {
-  const keys = Object.keys(isObject(section) ? section : {})
+  const keys = Object.keys(asMap(section))
   return keys.filter((key) => !known.has(key)).map((key) => `spec.patroni.${path}.${key}`)
 }
 

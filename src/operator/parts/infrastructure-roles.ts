@@ -9,7 +9,6 @@ import {
   isReserved,
   withInfrastructureRoles,
 } from '../core/databases/infrastructure-roles.ts'
-import { textAt } from '../core/fields.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { secretOf } from '../core/names.ts'
 import { readData } from '../origin/variables.ts'
@@ -28,7 +27,7 @@ export async function addInfrastructureRoles(
   const roles: InfrastructureRole[] = []
   const failures: string[] = []
   for (const source of infrastructureSources(settings)) {
-    const [name = '', namespace = settings.operator_namespace] = textAt(source, 'secretname').split('/').toReversed()
+    const [name = '', namespace = settings.operator_namespace] = (source.secretname ?? '').split('/').toReversed()
     try {
       const secret = await readData({ api, namespace, budget }, 'Secret', name)
       if (Object.keys(secret).length === 0) throw new Error('it is missing or empty')

@@ -2,10 +2,9 @@
 
 import type { Client, ClientConfig } from 'pg'
 import { sessionOptions } from '../../cluster/connections/session-settings.ts'
-import type { JsonObject } from '../../cluster/text/json.ts'
 import type { ClientOptions } from '../../pg-client/client.ts'
 import { withBudget } from '../../ports/clock.ts'
-import { listAt, textAt } from '../core/fields.ts'
+import type { Pod } from '../core/kubernetes.ts'
 import { certificateSecret } from '../core/names.ts'
 import { readData } from '../origin/variables.ts'
 import { guardedClient } from './connection.ts'
@@ -30,10 +29,8 @@ const STATEMENT_MS = 60_000
 const WORK_MS = 90_000
 
 /** Tells whether the pod mounts the certificate of the cluster's own CA. */
-export function hasOwnCertificate(pod: JsonObject, cluster: string): boolean {
-  return listAt(pod, 'spec', 'volumes').some(
-    (one) => textAt(one, 'secret', 'secretName') === certificateSecret(cluster),
-  )
+export function hasOwnCertificate(pod: Pod, cluster: string): boolean {
+  return (pod.spec?.volumes ?? []).some((one) => (one.secret?.secretName ?? '') === certificateSecret(cluster))
 }
 
 /**

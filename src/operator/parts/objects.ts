@@ -2,15 +2,13 @@
  * Applies and deletes a cluster's Kubernetes objects, without touching an object of the same name that lacks the cluster's label. `recent.unlessDone`
  * skips a request that has just succeeded with the same input.
  */
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { apiFailureText, type Reference, referenceOf } from '../api.ts'
-import { textAt } from '../core/fields.ts'
-import { certificateSecret } from '../core/names.ts'
+
+import { isForbidden } from '../api.ts'
+import { type AnyObject, labelOf, type Pod, type Reference, referenceOf, referenceTo } from '../core/kubernetes.ts'
+import { certificateSecret, dcsKind, labelsOf, statefulSetOf } from '../core/names.ts'
 import { changeableNames } from '../core/objects/access.ts'
 import { withInheritance } from '../core/objects/metadata.ts'
 import type { ReconcileScope, ScopeByName } from './reconcile-scope.ts'
-
-const FORBIDDEN = 403
 
 type Scope = Pick<ReconcileScope, 'api' | 'recent' | 'manifest' | 'settings' | 'budget'>
 
@@ -19,7 +17,7 @@ type Scope = Pick<ReconcileScope, 'api' | 'recent' | 'manifest' | 'settings' | '
  * is.
  * @returns what went wrong
  */
-export async function applyObjects(scope: Scope, objects: readonly JsonObject[]): Promise<readonly string[]> {
+export async function applyObjects(scope: Scope, objects: readonly AnyObject[]): Promise<readonly string[]> {
   const { api, recent, budget } = scope
   const failures: string[] = []
   for (const bare of objects) {
@@ -32,7 +30,7 @@ export async function applyObjects(scope: Scope, objects: readonly JsonObject[])
       const outcome = await api.apply(object, budget)
       if (outcome.kind === 'absent')
         return `${reference.kind} ${reference.name}: Kubernetes has no such kind; install its CRD`
-      return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
+      return outcome.failure
     })
     if (failure !== null) failures.push(failure)
   }
@@ -46,9 +44,9 @@ export async function deleteObjects(scope: Scope, references: readonly Reference
     recent.unlessDone(keyOf(scope, reference), null, async () => {
       const found = await api.get(reference, budget)
       // An installation without RBAC for an optional kind has made no such object.
-      if (found.kind === 'refused' && found.status === FORBIDDEN) return null
+      if (isForbidden(found)) return null
       const outcome = found.kind === 'done' && isOwn(scope, found.object) ? await api.delete(reference, budget) : found
-      return 'reason' in outcome ? apiFailureText(reference, outcome) : null
+      return outcome.failureUnlessAbsent
     }),
   )
   return (await Promise.all(failures)).filter((failure) => failure !== null)
@@ -61,15 +59,14 @@ export async function deleteObjects(scope: Scope, references: readonly Reference
  */
 export function findNameConflict(scope: Scope): Promise<string | null> {
   const { recent, manifest, settings } = scope
-  const { namespace, name, spec } = manifest
-  // `keys` names the objects that hold the agents' DCS keys, and `members` the pods.
-  const { keys, members } = changeableNames(name, settings, spec.instances)
+  const { name, spec } = manifest
+  const { dcsObjects, pods } = changeableNames(name, settings, spec.instances)
   const references = [
-    { apiVersion: 'apps/v1', kind: 'StatefulSet', name },
-    ...keys.map((key) => ({ kind: settings.kubernetes_use_configmaps ? 'ConfigMap' : 'Endpoints', name: key })),
-    ...members.map((member) => ({ kind: 'Pod', name: member })),
-    ...(spec.pod.tls ? [] : [{ kind: 'Secret', name: certificateSecret(name) }]),
-  ].map((one) => ({ apiVersion: 'v1', namespace, ...one }))
+    statefulSetOf(manifest),
+    ...dcsObjects.map((one) => referenceTo(dcsKind(settings), manifest, one)),
+    ...pods.map((one) => referenceTo('Pod', manifest, one)),
+    ...(spec.pod.tls ? [] : [referenceTo('Secret', manifest, certificateSecret(name))]),
+  ]
   return recent.unlessDone(`${manifest.uid} names`, references, async () => {
     const obstacles = await Promise.all(references.map((reference) => whyObjectIsUnusable(scope, reference)))
     return obstacles.find((one) => one !== null) ?? null
@@ -81,15 +78,15 @@ export function findNameConflict(scope: Scope): Promise<string | null> {
  */
 export async function whyObjectIsUnusable(scope: Scope, reference: Reference): Promise<string | null> {
   const found = await scope.api.get(reference, scope.budget)
-  if ('reason' in found) return apiFailureText(reference, found)
+  if ('reason' in found) return found.failure
   return found.kind === 'done' && !isOwn(scope, found.object) ? foreignObjectText(scope, reference) : null
 }
 
 export function isOwn(
   { manifest, settings }: Pick<ScopeByName, 'manifest'> & Pick<ReconcileScope, 'settings'>,
-  object: JsonObject,
+  object: AnyObject,
 ): boolean {
-  return textAt(object, 'metadata', 'labels', settings.cluster_name_label) === manifest.name
+  return labelOf(object, settings.cluster_name_label) === manifest.name
 }
 
 /** Explains that an object of this name belongs to something else. */
@@ -107,4 +104,14 @@ function keyOf({ manifest }: Scope, reference: Reference): string {
 /** Returns the key under which `RecentWork` remembers an object of the cluster with this UID. */
 export function workKey(uid: string, { kind, name }: Pick<Reference, 'kind' | 'name'>): string {
   return `${uid} ${kind} ${name}`
+}
+
+/** @returns the cluster's member pods, or why they cannot be listed */
+export function listMembers({
+  api,
+  manifest,
+  settings,
+  budget,
+}: ScopeByName & Pick<Scope, 'settings'>): Promise<readonly Pod[] | string> {
+  return api.list({ kind: 'Pod', namespace: manifest.namespace, labels: labelsOf(manifest, settings) }, budget)
 }

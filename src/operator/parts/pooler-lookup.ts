@@ -3,11 +3,11 @@
  * only if no client would be locked out.
  */
 import { isPrivilegedRoleSql } from '../../cluster/connections/privileged-roles.ts'
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { LOOKUP, readPoolerPod } from '../core/databases/pooler-lookup.ts'
-import { textAt, valueAt } from '../core/fields.ts'
-import { labelsOf, poolerName, type Role } from '../core/names.ts'
+import type { Deployment, Pod } from '../core/kubernetes.ts'
+import { poolerName, type Role } from '../core/names.ts'
 import { hasOwnCertificate, inDatabase, withLeader } from './leader-access.ts'
+import { listMembers } from './objects.ts'
 import type { ReconcileScope, ScopeByName } from './reconcile-scope.ts'
 
 export interface LookupChoice {
@@ -32,13 +32,10 @@ export async function shadowReaders(scope: ScopeByName & Pick<ReconcileScope, 'm
 }
 
 /** @returns the pods, or a text that says what went wrong */
-export async function poolerPods(
-  { api, manifest, budget }: ScopeByName,
-  role: Role,
-): Promise<readonly JsonObject[] | string> {
-  const selector = { 'connection-pooler': poolerName(manifest.name, role) }
-  const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, manifest.namespace, selector, budget)
-  return typeof pods === 'string' ? `the poolers cannot be listed: ${pods}` : pods.items
+export async function poolerPods({ api, manifest, budget }: ScopeByName, role: Role): Promise<readonly Pod[] | string> {
+  const labels = { 'connection-pooler': poolerName(manifest.name, role) }
+  const pods = await api.list({ kind: 'Pod', namespace: manifest.namespace, labels }, budget)
+  return typeof pods === 'string' ? `the poolers cannot be listed: ${pods}` : pods
 }
 
 interface Sessions {
@@ -60,12 +57,12 @@ const REFUSED_CLIENTS = `SELECT NOT pg_is_in_recovery() AS "isPrimary", ARRAY(
 export async function chooseLookup(
   scope: Omit<ReconcileScope, 'recent'>,
   role: Role,
-  before: JsonObject | undefined,
+  before: Deployment | undefined,
   superuserPassword: string,
 ): Promise<LookupChoice> {
   const { settings, manifest } = scope
   const { standby, image, pooler } = manifest.spec
-  const present = readPoolerPod(valueAt(before, 'spec', 'template'))
+  const present = readPoolerPod(before?.spec?.template)
   if (present.usesLookup || !settings.enable_database_access) return { usesLookup: present.usesLookup }
   // A standby cluster has the function once its source has it. It cannot wait for an image, because the source revokes
   // the privilege on pg_shadow as soon as its own poolers have moved.
@@ -90,20 +87,17 @@ async function refusedClients(
   role: Role,
   superuserPassword: string,
 ): Promise<readonly string[] | null> {
-  const { api, manifest, settings, budget } = scope
-  const [poolers, members] = await Promise.all([
-    poolerPods(scope, role),
-    api.list({ apiVersion: 'v1', kind: 'Pod' }, manifest.namespace, labelsOf(manifest, settings), budget),
-  ])
+  const { manifest, settings } = scope
+  const [poolers, members] = await Promise.all([poolerPods(scope, role), listMembers(scope)])
   if (typeof poolers === 'string' || typeof members === 'string') return null
-  const ipOf = (pod: JsonObject): string => textAt(pod, 'status', 'podIP')
+  const ipOf = (pod: Pod): string => pod.status?.podIP ?? ''
   const passwords = new Map([[settings.super_username, superuserPassword]])
   // A client such as a nightly job has no session now. So all privileged users count, until the manifest has the list.
   const { pooler, standby } = manifest.spec
   const isDecided = standby || pooler?.privilegedUsers
   const systemUsers = isDecided ? null : [settings.super_username, settings.replication_username]
   const values = [poolers.map(ipOf), systemUsers]
-  const ask = (pod: JsonObject): Promise<readonly Sessions[]> =>
+  const ask = (pod: Pod): Promise<readonly Sessions[]> =>
     withLeader(
       scope,
       { ip: ipOf(pod), hasOwnCertificate: hasOwnCertificate(pod, manifest.name) },
@@ -113,7 +107,7 @@ async function refusedClients(
       ({ rows }) => rows,
       () => [],
     )
-  const answers = (await Promise.all(members.items.filter(ipOf).map(ask))).flat()
+  const answers = (await Promise.all(members.filter(ipOf).map(ask))).flat()
   const hasLookup = answers.some(({ isPrimary }) => isPrimary || standby)
   return hasLookup ? [...new Set(answers.flatMap(({ refused }) => refused))].sort() : null
 }

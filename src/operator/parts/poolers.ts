@@ -1,16 +1,16 @@
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { apiFailureText, referenceOf } from '../api.ts'
 import type { AppliedPasswords } from '../core/databases/applied-passwords.ts'
 import { AUTH_QUERY } from '../core/databases/pooler-lookup.ts'
-import { listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
+import { type Deployment, labelOf, referenceOf, referenceTo } from '../core/kubernetes.ts'
 import { poolerName, type Role } from '../core/names.ts'
-import { poolerObjects, poolerReferences } from '../core/objects/pooler.ts'
+import { poolerObjects } from '../core/objects/pooler.ts'
 import type { PoolerState } from '../core/status.ts'
 import { isRolling, poolerRollout } from '../core/steps/pooler-rollout.ts'
 import type { Wait } from '../core/steps/rollout.ts'
 import { applyObjects, deleteObjects } from './objects.ts'
 import { chooseLookup, poolerPods } from './pooler-lookup.ts'
 import type { ReconcileScope, ScopeByName } from './reconcile-scope.ts'
+
+const POOLER_KINDS = ['Deployment', 'Service', 'PodDisruptionBudget'] as const
 
 export interface KeptPoolers {
   readonly poolers: readonly PoolerState[]
@@ -30,16 +30,21 @@ export async function keepPoolers(scope: ReconcileScope, applied: AppliedPasswor
   const failures: string[] = []
   let rollout: Wait | null = null
   for (const role of ['primary', 'replica'] as const) {
-    const references = poolerReferences(manifest, role)
+    const name = poolerName(manifest.name, role)
     if (!pooler?.services[role]) {
-      failures.push(...(await deleteObjects(scope, Object.values(references))))
+      failures.push(
+        ...(await deleteObjects(
+          scope,
+          POOLER_KINDS.map((kind) => referenceTo(kind, manifest, name)),
+        )),
+      )
       continue
     }
-    const found = await api.get(references.deployment, budget)
-    const before = found.kind === 'done' ? found.object : undefined
+    const found = await api.get(referenceTo('Deployment', manifest, name), budget)
+    const before = found.object ?? undefined
     // Without an answer, an existing pooler would be taken for a new one, and get the lookup too early.
     if (found.kind === 'unknown') {
-      failures.push(apiFailureText(references.deployment, found))
+      failures.push(found.failure)
       continue
     }
     const { usesLookup, keptImage, failure } = await chooseLookup(scope, role, before, applied?.superuser ?? '')
@@ -49,11 +54,10 @@ export async function keepPoolers(scope: ReconcileScope, applied: AppliedPasswor
     const wanted = { ...manifest, spec: { ...manifest.spec, pooler: { ...pooler, parameters } } }
     const withImage = { ...settings, docker_image: keptImage ?? settings.docker_image }
     const objects = poolerObjects(wanted, withImage, role, before, applied)
-    // The first of `objects` is the Deployment. `takeOver` does nothing unless another operator has made the existing one.
+    // `takeOver` does nothing unless another operator has made the existing one.
     const trouble = before && objects[0] ? await takeOver(scope, before, objects[0]) : null
     failures.push(...(trouble === null ? await applyObjects(scope, objects) : [trouble]))
-    const ready = valueAt(before, 'status', 'readyReplicas')
-    poolers.push({ name: poolerName(manifest.name, role), readyInstances: typeof ready === 'number' ? ready : 0 })
+    poolers.push({ name, readyInstances: before?.status?.readyReplicas ?? 0 })
     if (before) rollout ??= await rolloutOf(scope, role)
   }
   return { poolers, rollout, failures }
@@ -64,9 +68,9 @@ export async function keepPoolers(scope: ReconcileScope, applied: AppliedPasswor
  * have changed its template.
  */
 async function rolloutOf(scope: ScopeByName, role: Role): Promise<Wait | null> {
-  const reference = poolerReferences(scope.manifest, role).deployment
+  const reference = referenceTo('Deployment', scope.manifest, poolerName(scope.manifest.name, role))
   const found = await scope.api.get(reference, scope.budget)
-  if ('reason' in found) return { kind: 'wait', reason: apiFailureText(reference, found) }
+  if ('reason' in found) return { kind: 'wait', reason: found.failure }
   if (found.kind !== 'done' || !isRolling(found.object)) return null
   const pods = await poolerPods(scope, role)
   return typeof pods === 'string' ? { kind: 'wait', reason: pods } : poolerRollout(found.object, pods)
@@ -80,19 +84,14 @@ async function rolloutOf(scope: ScopeByName, role: Role): Promise<Wait | null> {
  */
 async function takeOver(
   { api, settings, budget }: Pick<ReconcileScope, 'api' | 'settings' | 'budget'>,
-  found: JsonObject,
-  wanted: JsonObject,
+  found: Deployment,
+  wanted: Deployment,
 ): Promise<string | null> {
-  const reference = referenceOf(wanted)
-  const label = (key: string): string => textAt(found, 'metadata', 'labels', key)
-  if (label(settings.cluster_name_label) !== '' || label('connection-pooler') !== reference.name) return null
-  const {
-    name = '',
-    image = '',
-    readinessProbe = {},
-  } = mapAt(listAt(wanted, 'spec', 'template', 'spec', 'containers')[0])
+  const reference = { ...referenceOf(wanted), kind: 'Deployment' } as const
+  if (labelOf(found, settings.cluster_name_label) !== '' || labelOf(found, 'connection-pooler') !== reference.name)
+    return null
+  const { name = '', image = '', readinessProbe = {} } = wanted.spec?.template.spec?.containers[0] ?? {}
   const pod = { containers: [{ name, image, readinessProbe }], serviceAccountName: null, serviceAccount: null }
-  const changes = { metadata: { labels: mapAt(wanted, 'metadata', 'labels') }, spec: { template: { spec: pod } } }
-  const outcome = await api.merge(reference, changes, budget)
-  return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
+  const changes = { metadata: { labels: wanted.metadata?.labels ?? {} }, spec: { template: { spec: pod } } }
+  return (await api.merge(reference, changes, budget)).failure
 }

@@ -2,6 +2,7 @@ import type { Instant } from '../../cluster/time.ts'
 import type { Budget, Clock } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
 import type { KubernetesApi } from '../api.ts'
+import type { ObjectName } from '../core/kubernetes.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import type { Settings } from '../core/settings.ts'
 import type { RecentWork } from './recent-work.ts'
@@ -21,5 +22,5 @@ export interface ReconcileScope {
 
 /** This is enough for the parts that need only the cluster's name. */
 export type ScopeByName = Pick<ReconcileScope, 'api' | 'budget'> & {
-  readonly manifest: Pick<Manifest, 'namespace' | 'name'>
+  readonly manifest: ObjectName
 }

@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { type Budget, budgetOf } from '../../ports/clock.ts'
-import { type Reference, referenceOf } from '../api.ts'
 import { type ClusterEvent, eventObject, statusEvents } from '../core/events.ts'
-import { mapAt, textAt } from '../core/fields.ts'
+import type { ClusterStatus } from '../core/kinds/status.ts'
+import { type Cluster, fullName, nameOf, referenceOf, referenceTo } from '../core/kubernetes.ts'
+import { printMoment } from '../core/moments.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 
 type Scope = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'budget'>
@@ -14,17 +14,17 @@ const WRITE_MS = 15_000
 /** Tells the users of one cluster what goes on: in the status of its object, in events, and in the log. */
 export class Report {
   readonly #scope: Scope
-  readonly #about: Reference & { readonly uid: string }
-  #status: JsonObject
+  readonly #cluster: Cluster
+  #status: ClusterStatus
 
-  constructor(scope: Scope, object: JsonObject) {
+  constructor(scope: Scope, cluster: Cluster) {
     this.#scope = scope
-    this.#about = { ...referenceOf(object), uid: textAt(object, 'metadata', 'uid') }
-    this.#status = mapAt(object, 'status')
+    this.#cluster = cluster
+    this.#status = cluster.status ?? {}
   }
 
   /** Returns the status as it was read, with the changes of every `writeStatus` since, including those whose write failed. */
-  get status(): JsonObject {
+  get status(): ClusterStatus {
     return this.#status
   }
 
@@ -35,17 +35,22 @@ export class Report {
    * nothing and returns `true`
    */
   async writeStatus(
-    make: (previous: JsonObject, nowIso: string) => JsonObject,
+    make: (previous: ClusterStatus, nowIso: string) => ClusterStatus,
     step: ClusterEvent | null = null,
   ): Promise<boolean> {
     const { api, clock, log } = this.#scope
     const budget = budgetOf(clock, WRITE_MS, this.#scope.budget.signal)
-    const { namespace, name } = this.#about
+    const reference = referenceTo('postgresql', referenceOf(this.#cluster), nameOf(this.#cluster))
     const previous = this.#status
-    const status = make(previous, this.#nowIso())
-    if (Object.entries(status).every(([key, value]) => isDeepStrictEqual(previous[key] ?? null, value))) return true
-    const outcome = await api.merge(this.#about, { status }, budget, 'status')
-    if ('reason' in outcome) log.warning(`${namespace}/${name}: the status cannot be written: ${outcome.reason}`)
+    const status = make(previous, printMoment(clock.wallMs()))
+    if (
+      Object.entries(status).every(([key, value]) =>
+        isDeepStrictEqual(previous[key as keyof ClusterStatus] ?? null, value),
+      )
+    )
+      return true
+    const outcome = await api.merge(reference, { status }, budget, 'status')
+    if ('reason' in outcome) log.warning(`${fullName(reference)}: the status cannot be written: ${outcome.reason}`)
     this.#status = { ...previous, ...status }
     for (const event of statusEvents(previous, this.#status, step)) await this.createEvent(event, budget)
     return !('reason' in outcome)
@@ -53,13 +58,8 @@ export class Report {
 
   /** Creates an Event and logs it. */
   async createEvent(event: ClusterEvent, budget: Budget): Promise<void> {
-    const { api, log } = this.#scope
-    const { namespace, name } = this.#about
-    log[event.type === 'Warning' ? 'warning' : 'info'](`${namespace}/${name}: ${event.message}`)
-    await api.create(eventObject({ ...this.#about }, event, this.#nowIso()), budget)
-  }
-
-  #nowIso(): string {
-    return new Date(this.#scope.clock.wallMs()).toISOString().replace(/\.\d+Z$/, 'Z')
+    const { api, clock, log } = this.#scope
+    log[event.type === 'Warning' ? 'warning' : 'info'](`${fullName(referenceOf(this.#cluster))}: ${event.message}`)
+    await api.create(eventObject(this.#cluster, event, clock.wallMs()), budget)
   }
 }

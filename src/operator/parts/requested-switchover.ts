@@ -1,11 +1,11 @@
 import { RefusedError } from '../../client/client.ts'
 import { isStatusUnknown } from '../../cluster/switchover-check.ts'
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import type { Budget } from '../../ports/clock.ts'
-import type { KubernetesApi, Reference } from '../api.ts'
-import { textAt } from '../core/fields.ts'
-import { API_VERSION, type Manifest } from '../core/manifest/manifest.ts'
+import type { KubernetesApi } from '../api.ts'
+import type { ClusterStatus } from '../core/kinds/status.ts'
+import { annotationOf, type Reference } from '../core/kubernetes.ts'
+import type { Manifest } from '../core/manifest/manifest.ts'
 import {
   parseSwitchoverRequest,
   SWITCHOVER_ANSWER,
@@ -33,8 +33,11 @@ export async function answerSwitchover(
   if (asked === undefined) return false
   const outcome = await switchOver(asked, seen, budget)
   const answer = JSON.stringify({ ...outcome, text: inOneLine(outcome.text, TEXT_MAX) })
-  const metadata = { annotations: { [SWITCHOVER_REQUEST]: null, [SWITCHOVER_ANSWER]: answer } }
-  await api.merge({ apiVersion: API_VERSION, kind: 'postgresql', namespace, name }, { metadata }, budget)
+  await api.annotate(
+    { kind: 'postgresql', namespace, name },
+    { [SWITCHOVER_REQUEST]: null, [SWITCHOVER_ANSWER]: answer },
+    budget,
+  )
   return true
 }
 
@@ -48,10 +51,10 @@ export async function isUserSwitchoverUnderWay(
   scope: ScopeByName,
   store: Reference,
   { leader, pods, members }: Observation,
-  status: JsonObject,
+  status: ClusterStatus,
 ): Promise<boolean> {
-  if (textAt(status, 'PostgresClusterStatus') !== 'Running') return false
-  const former = pods.find(({ name }) => name === textAt(status, 'currentPrimary'))
+  if (status.PostgresClusterStatus !== 'Running') return false
+  const former = pods.find(({ name }) => name === (status.currentPrimary ?? ''))
   if (!former?.isReady || former.isEnding) return false
   if (leader && leader !== former)
     return members?.some(({ name, isSilent }) => name === former.name && !isSilent) ?? false
@@ -65,9 +68,7 @@ export async function isSwitchoverRequested(
   leader: string,
 ): Promise<boolean> {
   const found = await api.get({ ...store, name: `${manifest.name}-failover` }, budget)
-  const key = (field: string): string =>
-    found.kind === 'done' ? textAt(found.object, 'metadata', 'annotations', field) : ''
-  return key('leader') === leader && key('scheduled_at') === ''
+  return annotationOf(found.object, 'leader') === leader && annotationOf(found.object, 'scheduled_at') === ''
 }
 
 /** Parses the annotation's text and asks an agent for the switchover. `isUnknown` in the answer means that it may have happened all the same. */

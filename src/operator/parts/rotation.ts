@@ -1,9 +1,9 @@
-import type { Reference } from '../api.ts'
 import { rotationOf, rotationWay } from '../core/databases/rotation.ts'
+import { fullName, secretData } from '../core/kubernetes.ts'
 import { done, failed, type Outcome } from '../core/outcome.ts'
-import { newPassword, secretData } from '../secrets.ts'
+import { newPassword } from '../secrets.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
-import { updateUserSecret } from './user-secrets.ts'
+import { type UserSecrets, updateUserSecret } from './user-secrets.ts'
 
 /**
  * Writes new passwords into the Secrets that are due. The next reconcile gives them to the server.
@@ -12,7 +12,7 @@ import { updateUserSecret } from './user-secrets.ts'
  */
 export async function rotatePasswords(
   scope: Omit<ReconcileScope, 'recent'>,
-  secrets: ReadonlyMap<string, Reference>,
+  secrets: UserSecrets['references'],
 ): Promise<Outcome<boolean>> {
   const { api, clock, log, manifest, settings, budget } = scope
   const { spec } = manifest
@@ -24,19 +24,12 @@ export async function rotatePasswords(
     if (found.kind !== 'done') continue
     const change = rotationOf({ user, way, secret: secretData(found.object) }, settings, clock.wallMs())
     if (!change) continue
-    const trouble = await updateUserSecret(
-      scope,
-      user,
-      { reference, secret: found.object },
-      {
-        ...change,
-        ...(change.username ? { password: newPassword() } : {}),
-      },
-    )
+    const changes = { ...change, ...(change.username ? { password: newPassword() } : {}) }
+    const trouble = await updateUserSecret(scope, user, { reference, secret: found.object }, changes)
     if (trouble !== null) return failed(trouble)
     // A change without `username` only schedules the next rotation.
     if (!change.username) continue
-    log.info(`${manifest.namespace}/${manifest.name}: the Secret of ${user} has a new password`)
+    log.info(`${fullName(manifest)}: the Secret of ${user} has a new password`)
     return done(true)
   }
   return done(false)

@@ -1,33 +1,26 @@
 // A cluster keeps running while its manifest is invalid or cannot be applied. This is the reduced reconciliation for
 // that time, so that a mistake in the manifest blocks no node drain and fills no disk.
 
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { inPlaceRecordOf, isInPlaceUpgradeOver } from '../../upgrade/core/in-place/record.ts'
-import { referenceOf } from '../api.ts'
 import { stepEvent } from '../core/events.ts'
-import { mapAt } from '../core/fields.ts'
-import { FieldReader } from '../core/manifest/reader.ts'
-import { isInWindow, readWindows } from '../core/manifest/windows.ts'
-import { agentsSecret, appliedSecret, labelsOf } from '../core/names.ts'
+import { type Cluster, referenceOf, referenceTo, secretData } from '../core/kubernetes.ts'
+import { isInWindow, windowsOf } from '../core/manifest/windows.ts'
+import { agentsSecret, appliedSecret } from '../core/names.ts'
 import { isNotReady } from '../core/nodes.ts'
 import { nodesCondition } from '../core/nodes-condition.ts'
 import { leaderBudgetName, type Protection, standbyBudgetName } from '../core/objects/budgets.ts'
-import { listOf } from '../core/settings.ts'
 import { membersStatus } from '../core/status.ts'
 import { isSynchronous } from '../core/steps/replication.ts'
 import { drainStep, isEvictable, type RolloutStep } from '../core/steps/rollout.ts'
 import { isStepSafeInUpgrade } from '../core/upgrade/verdict.ts'
 import { writesRecheckMs } from '../core/writable.ts'
 import { type Observation, observe } from '../observation.ts'
-import { secretData, secretReference } from '../secrets.ts'
 import { growDespiteInvalidSpec } from '../storage/volumes.ts'
-import { isOwn } from './objects.ts'
+import { isOwn, listMembers } from './objects.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 import type { Report } from './report.ts'
 import { answerSwitchover } from './requested-switchover.ts'
 import { performRolloutStep } from './step.ts'
-
-const DISRUPTION_BUDGET = { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' } as const
 
 /**
  * Does what the members need even while their manifest cannot be applied: an up-to-date status, a switchover for a drain or on request, and volume
@@ -37,43 +30,39 @@ const DISRUPTION_BUDGET = { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget'
  */
 export async function serveRunningMembers(
   { api, clock, log, settings, workingSince, recent, budget }: Omit<ReconcileScope, 'manifest'>,
-  object: JsonObject,
+  object: Cluster,
   report: Report,
 ): Promise<boolean> {
   const { namespace, name } = referenceOf(object)
-  const annotations = new FieldReader(mapAt(object, 'metadata'), 'metadata').textMap('annotations') ?? {}
-  const manifest = { namespace, name, annotations }
-  const secret = await api.get(secretReference(manifest, agentsSecret(name)), budget)
+  const manifest = { namespace, name, annotations: object.metadata?.annotations ?? {} }
+  const secret = await api.get(referenceTo('Secret', manifest, agentsSecret(name)), budget)
   // The operator needs the password of the agents' REST API. Its Secret may have been deleted, and cannot be restored while the manifest is invalid.
   // The Secret with the passwords that the pods currently have (`appliedSecret`) then stands in.
   const passwordSecret =
-    secret.kind === 'absent' ? await api.get(secretReference(manifest, appliedSecret(name)), budget) : secret
+    secret.kind === 'absent' ? await api.get(referenceTo('Secret', manifest, appliedSecret(name)), budget) : secret
   if (passwordSecret.kind !== 'done') return passwordSecret.kind === 'absent'
-  const pods = await api.list({ apiVersion: 'v1', kind: 'Pod' }, namespace, labelsOf(manifest, settings), budget)
+  const pods = await listMembers({ api, manifest, settings, budget })
   if (typeof pods === 'string') return false
-  if (pods.items.length === 0) return true
+  if (pods.length === 0) return true
   // The agents' Secret has that password under the key `password`, and the stand-in under `agent`.
   const { agent = '', password = agent } = secretData(passwordSecret.object)
   const observed = await observe(
     { api, clock, manifest, settings, workingSince, budget },
-    { pods: pods.items, revisions: null, password },
+    { pods, revisions: null, password },
   )
   // If a switchover was requested by an annotation, `observed` is outdated now, and the next reconciliation goes on.
   if (await answerSwitchover(api, manifest, observed, budget)) return false
-  const windows = settings.enable_maintenance_windows
-    ? readWindows(new FieldReader(mapAt(object, 'spec'), 'spec'), listOf(settings.maintenance_windows))
-    : []
-  const isWindowOpen = isInWindow(windows, clock.wallMs())
+  const isWindowOpen = isInWindow(windowsOf(object.spec?.maintenanceWindows, settings), clock.wallMs())
   // The only pod has no successor, so its PodDisruptionBudget must be opened for a drain to evict it.
   if (observed.pods.length === 1 && settings.enable_pod_disruption_budget) {
     const minAvailable = isEvictable({ ...observed, isInWindow: isWindowOpen }) ? 0 : 1
-    const reference = { ...DISRUPTION_BUDGET, namespace, name: leaderBudgetName(name, settings) }
+    const reference = referenceTo('PodDisruptionBudget', manifest, leaderBudgetName(name, settings))
     const found = await api.get(reference, budget)
     const isOurs = found.kind === 'done' && isOwn({ manifest, settings }, found.object)
     if (isOurs) await api.merge(reference, { spec: { minAvailable } }, budget)
   }
-  const standbyBudget = await api.get({ ...DISRUPTION_BUDGET, namespace, name: standbyBudgetName(name) }, budget)
-  // `protects` says which pods a PodDisruptionBudget keeps from being evicted.
+  const standbyBudget = await api.get({ kind: 'PodDisruptionBudget', namespace, name: standbyBudgetName(name) }, budget)
+
   const protects =
     standbyBudget.kind === 'done' ? 'leader and standby' : settings.enable_pod_disruption_budget ? 'leader' : 'nothing'
   const step = stepOf(observed, isWindowOpen, protects)

@@ -3,23 +3,31 @@
  * from a template that Kubernetes refuses. Replacing the pods is left to the rollout steps.
  */
 import { createHash } from 'node:crypto'
-import { type JsonObject, parseJson } from '../../cluster/text/json.ts'
-import { apiFailureText, type Reference } from '../api.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import { DEFAULT_IMAGE } from '../core/default-image.ts'
 import { skippedChecksEvent } from '../core/events.ts'
-import { isGenerationObserved, isPodReady, listAt, mapAt, textAt, valueAt } from '../core/fields.ts'
-import { DATA_MOUNT } from '../core/manifest/manifest.ts'
-import { podCount } from '../core/names.ts'
+import type { PodTemplate } from '../core/kinds/parts.ts'
+import {
+  annotationOf,
+  containersOf,
+  isDeleted,
+  isGenerationObserved,
+  isPodReady,
+  type Pod,
+  type StatefulSet,
+} from '../core/kubernetes.ts'
+import { podCount, statefulSetOf } from '../core/names.ts'
+import { spiloConfigurationOf } from '../core/objects/connections.ts'
 import { withNewestDefaults } from '../core/objects/defaults.ts'
 import { withInheritance } from '../core/objects/metadata.ts'
 import { spiloConfiguration } from '../core/objects/pod-environment.ts'
 import { statefulSet } from '../core/objects/stateful-set.ts'
 import { done, failed, type Outcome } from '../core/outcome.ts'
-import { IMAGE_REVISIONS, revisionsWithOnlyOldImages, withoutImages } from '../core/steps/lazy-image.ts'
+import { IMAGE_REVISIONS, imageRecordOf, revisionsWithOnlyOldImages, withoutImages } from '../core/steps/lazy-image.ts'
 import type { Wait } from '../core/steps/rollout.ts'
 import { type Claim, whyWalVolumeStays, withSizesInForce } from '../core/storage/claims.ts'
+import { DATA_MOUNT } from '../core/storage/spec.ts'
 import { withoutOldPods } from '../core/storage/stalled-set.ts'
-import { containersOf } from '../core/successor/quota.ts'
 import { helpStalledSet, readClaims } from '../storage/claims.ts'
 import { foreignObjectText, isOwn } from './objects.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
@@ -45,7 +53,7 @@ export interface StatefulSetState {
   /** Pods of these revisions differ from the template only by their images. */
   readonly olderImages?: readonly string[]
   /** The StatefulSet as the operator has applied it. */
-  readonly wanted?: JsonObject
+  readonly wanted?: StatefulSet
   /** The checks of the current pod template, such as a dry run or a trial pod, that could not be made before the StatefulSet got it. */
   readonly unchecked?: string
 }
@@ -64,17 +72,17 @@ const UNCHECKED = 'operator.matriarch/unchecked'
 const UNPROCESSABLE = 422
 
 /** @returns the StatefulSet, or `null` if there is none */
-export async function findStatefulSet(scope: Scope): Promise<Outcome<JsonObject | null>> {
+export async function findStatefulSet(scope: Scope): Promise<Outcome<StatefulSet | null>> {
   const reference = statefulSetOf(scope.manifest)
   const existing = await scope.api.get(reference, scope.budget)
-  if ('reason' in existing) return failed(apiFailureText(reference, existing))
+  if ('reason' in existing) return failed(existing.failure)
   if (existing.kind !== 'done') return done(null)
   return isOwn(scope, existing.object) ? done(existing.object) : failed(foreignObjectText(scope, reference))
 }
 
 /** If the StatefulSet is gone, one of its pods stands in for its template. */
-export function templateOf(set: JsonObject | null, pods: readonly JsonObject[]): JsonObject | undefined {
-  return set ? mapAt(set, 'spec', 'template') : pods[0]
+export function templateOf(set: StatefulSet | null, pods: readonly Pod[]): PodTemplate | undefined {
+  return set ? podTemplateOf(set) : pods[0]
 }
 
 /**
@@ -88,8 +96,8 @@ export function templateOf(set: JsonObject | null, pods: readonly JsonObject[]):
  */
 export async function reconcileStatefulSet(
   scope: Scope,
-  before: JsonObject | null,
-  pods: readonly JsonObject[],
+  before: StatefulSet | null,
+  pods: readonly Pod[],
   { size, passwordChanges, isCorrectable }: TemplateFacts,
   report: Pick<Report, 'createEvent' | 'status'>,
 ): Promise<Outcome<StatefulSetState> | Wait> {
@@ -101,12 +109,12 @@ export async function reconcileStatefulSet(
   const reference = statefulSetOf(manifest)
   const replicas = before ? replicasOf(before) : Math.max(size, podCount(pods, manifest.name))
   // A StatefulSet that is being deleted, as for its recreation below, is left alone until it is gone.
-  if (before && textAt(before, 'metadata', 'deletionTimestamp') !== '') return done({ replicas, revision: null })
+  if (before && isDeleted(before)) return done({ replicas, revision: null })
   const template = templateOf(before, pods)
   // With `ordered_ready`, the first pod of a cluster without a leader would wait for the votes of pods that Kubernetes creates only after it.
   const needsAllPods =
     manifest.spec.patroni.dynamic['synchronous_mode'] !== false &&
-    textAt(report.status, 'majorVersion') !== '' &&
+    Boolean(report.status.majorVersion) &&
     Math.max(size, replicas) > Math.max(1, pods.length) &&
     !pods.some(isPodReady)
   const generated = statefulSet(
@@ -126,7 +134,7 @@ export async function reconcileStatefulSet(
   const unannotated = withoutOldPods(withNewestDefaults(generated, manifest, settings, template), before, pods)
   // The digest leaves the images out, so that the revisions that differ from this template only by their images can be recognized.
   const digest = createHash('sha256')
-    .update(JSON.stringify(withoutImages(mapAt(unannotated, 'spec', 'template'))))
+    .update(JSON.stringify(withoutImages(podTemplateOf(unannotated))))
     .digest('hex')
   const olderImages = revisionsWithOnlyOldImages(before, digest, pods)
   const folder = manifest.spec.volume.subPath ?? ''
@@ -145,14 +153,14 @@ export async function reconcileStatefulSet(
       : await checkAdmissionOnly(scope, unannotated)
   if (finding.obstacle !== null)
     return typeof finding.obstacle === 'string' ? failed(finding.obstacle) : finding.obstacle
-  const unchecked = isChange ? finding.unchecked.join('; ') : textAt(before, 'metadata', 'annotations', UNCHECKED)
+  const unchecked = isChange ? finding.unchecked.join('; ') : annotationOf(before, UNCHECKED)
   const annotations = {
     [IMAGE_REVISIONS]: JSON.stringify({ digest, images: imagesOf(unannotated), revisions: olderImages }),
     [DEFAULT_IMAGE]: settings.docker_image,
     ...(unchecked === '' ? {} : { [UNCHECKED]: unchecked }),
   }
   const wanted = withInheritance(
-    { ...unannotated, metadata: { ...mapAt(unannotated, 'metadata'), annotations } },
+    { ...unannotated, metadata: { ...unannotated.metadata, annotations } },
     manifest,
     settings,
   )
@@ -164,26 +172,26 @@ export async function reconcileStatefulSet(
     // Either an immutable field has changed, or the template is invalid, as with a misspelt pod field. A dry run tells which, and for an invalid one
     // the old object stays.
     const dryRun = await api.dryRunCreate(wanted, budget)
-    if (dryRun.kind !== 'done') return failed(apiFailureText(reference, dryRun))
+    if (dryRun.kind !== 'done') return failed(dryRun.failure)
     log.info(`StatefulSet ${manifest.name} is recreated, its pods stay: ${applied.reason}`)
     await warnOfSkippedChecks()
     const deleted = await api.delete(reference, budget, { orphan: true })
-    return 'reason' in deleted ? failed(apiFailureText(reference, deleted)) : done({ replicas, revision: null })
+    return 'reason' in deleted ? failed(deleted.failure) : done({ replicas, revision: null })
   }
-  if (applied.kind !== 'done') return failed(apiFailureText(reference, applied))
+  if (applied.kind !== 'done') return failed(applied.failure)
   await warnOfSkippedChecks()
   await deleteTrialPods(scope)
   const { object } = applied
   // While a WAL volume is being added, the StatefulSet controller stalls, so the operator creates and removes the pods for it.
   const stalled = isGenerationObserved(object) ? await helpStalledSet(scope, object, pods) : null
   if (stalled !== null) return failed(stalled)
-  const revision = isGenerationObserved(object) ? textAt(object, 'status', 'updateRevision') : null
+  const revision = isGenerationObserved(object) ? (object.status?.updateRevision ?? '') : null
   return done({ replicas, revision, olderImages, wanted, unchecked })
 }
 
-function imagesOf(set: JsonObject): string {
-  return containersOf(mapAt(set, 'spec', 'template'))
-    .map((one) => textAt(one, 'image'))
+function imagesOf(set: StatefulSet): string {
+  return containersOf(podTemplateOf(set))
+    .map((one) => one.image ?? '')
     .join(' ')
 }
 
@@ -191,20 +199,20 @@ function imagesOf(set: JsonObject): string {
  * Tells whether the StatefulSet has the wanted template. This compares with the operator's annotation, because a webhook may have changed the
  * template itself. Earlier releases recorded no images in that annotation.
  */
-function hasTemplate(set: JsonObject, digest: string, images: string): boolean {
-  const recorded = parseJson(textAt(set, 'metadata', 'annotations', IMAGE_REVISIONS))
-  return textAt(recorded, 'digest') === digest && (textAt(recorded, 'images') || imagesOf(set)) === images
+function hasTemplate(set: StatefulSet, digest: string, images: string): boolean {
+  const recorded = imageRecordOf(set)
+  return recorded?.digest === digest && (recorded.images || imagesOf(set)) === images
 }
 
 /** Checks that pods of the new template could run. If not, the StatefulSet keeps the old template, so that even an evicted member can start again. */
 async function checkChange(
   scope: Scope,
-  before: JsonObject,
-  wanted: JsonObject,
-  pods: readonly JsonObject[],
+  before: StatefulSet,
+  wanted: StatefulSet,
+  pods: readonly Pod[],
   claims: readonly Claim[],
 ): Promise<PodCheckResult> {
-  const templates = { template: mapAt(wanted, 'spec', 'template'), before: mapAt(before, 'spec', 'template') }
+  const templates = { template: podTemplateOf(wanted), before: podTemplateOf(before) }
   const trials = await pruneTrialPods(scope, templates.template)
   if (typeof trials === 'string') return { ...NOTHING_FOUND, obstacle: trials }
   // The quota must have room for so many pods of the new template, in exchange for the present pods.
@@ -212,20 +220,16 @@ async function checkChange(
   // The quota is not checked again while trial pods exist, because they use part of it themselves, and it had room when they were created.
   const exchange = Object.keys(trials).length > 0 ? null : { old: pods, successors }
   // The second claim template is that of the WAL volume. It is checked only while no such claim exists yet.
-  const [, newWalClaim] = claims.some(({ kind }) => kind === 'wal')
-    ? []
-    : listAt(wanted, 'spec', 'volumeClaimTemplates')
+  const [, newWalClaim] = claims.some(({ kind }) => kind === 'wal') ? [] : (wanted.spec?.volumeClaimTemplates ?? [])
   const finding = combined(
     await Promise.all([
       checkAdmission(scope, wanted, exchange),
       checkReferences(scope, wanted),
-      newWalClaim ? checkClaim(scope, mapAt(newWalClaim)) : NOTHING_FOUND,
+      newWalClaim ? checkClaim(scope, newWalClaim) : NOTHING_FOUND,
     ]),
   )
   if (finding.obstacle !== null) return finding
-  const running = pods.filter(
-    (pod) => textAt(pod, 'status', 'phase') === 'Running' && textAt(pod, 'metadata', 'deletionTimestamp') === '',
-  )
+  const running = pods.filter((pod) => pod.status?.phase === 'Running' && !isDeleted(pod))
   // Trial pods are needed only if all members run. Otherwise the member that is down gets the new template first, and tests it.
   const members = running.length >= replicasOf(before) ? running : []
   return combined([finding, await checkOnNodes(scope, templates, members, trials)])
@@ -235,41 +239,29 @@ async function checkChange(
  * Checks in a dry run that Kubernetes admits a pod of the template. This also covers a new or stopped cluster, and a changed admission policy.
  * `unlessDone` skips the dry run if the same template has passed it within the last minute.
  */
-async function checkAdmissionOnly(scope: Scope, wanted: JsonObject): Promise<PodCheckResult> {
-  const obstacle = await scope.recent.unlessDone(
-    `${scope.manifest.uid} trial`,
-    mapAt(wanted, 'spec', 'template'),
-    async () => {
-      const { obstacle: refusal } = await checkAdmission(scope, wanted, null)
-      return typeof refusal === 'string' ? refusal : null
-    },
-  )
+async function checkAdmissionOnly(scope: Scope, wanted: StatefulSet): Promise<PodCheckResult> {
+  const obstacle = await scope.recent.unlessDone(`${scope.manifest.uid} trial`, podTemplateOf(wanted), async () => {
+    const { obstacle: refusal } = await checkAdmission(scope, wanted, null)
+    return typeof refusal === 'string' ? refusal : null
+  })
   return { ...NOTHING_FOUND, obstacle }
 }
 
 /** Returns the data's subPath within the volume. */
-function dataFolder(pod: JsonObject): string {
-  const mounts = listAt(pod, 'spec', 'containers').flatMap((one) => listAt(one, 'volumeMounts'))
-  const mount = mounts.find((one) => textAt(one, 'mountPath') === DATA_MOUNT)
-  return textAt(mount, 'subPath') || textAt(mount, 'subPathExpr')
-}
-
-export function statefulSetOf({ namespace, name }: Pick<Reference, 'namespace' | 'name'>): Reference {
-  return { apiVersion: 'apps/v1', kind: 'StatefulSet', namespace, name }
+function dataFolder(pod: PodTemplate): string {
+  const mounts = (pod.spec?.containers ?? []).flatMap((one) => one.volumeMounts ?? [])
+  const mount = mounts.find((one) => one.mountPath === DATA_MOUNT)
+  return mount?.subPath || (mount?.subPathExpr ?? '')
 }
 
 /**
  * Returns the value of `SPILO_CONFIGURATION`: `wanted`, but with the `bootstrap` section that `pod` has already. A change of that section would
  * replace all pods, and have no effect on an existing cluster.
  */
-function firstConfiguration(pod: JsonObject | undefined, wanted: JsonObject): string {
-  const variables = listAt(pod, 'spec', 'containers').flatMap((one) => listAt(one, 'env'))
-  const entry = variables.find((one) => textAt(one, 'name') === 'SPILO_CONFIGURATION')
-  const bootstrap = valueAt(parseJson(textAt(entry, 'value')), 'bootstrap')
+function firstConfiguration(pod: PodTemplate | undefined, wanted: JsonObject): string {
+  const { bootstrap } = spiloConfigurationOf(pod)
   return JSON.stringify(bootstrap === undefined ? wanted : { ...wanted, bootstrap })
 }
 
-function replicasOf(object: JsonObject): number {
-  const replicas = valueAt(object, 'spec', 'replicas')
-  return typeof replicas === 'number' ? replicas : 0
-}
+const replicasOf = (set: StatefulSet): number => set.spec?.replicas ?? 0
+const podTemplateOf = (set: StatefulSet): PodTemplate => set.spec?.template ?? {}

@@ -5,12 +5,12 @@ import { isStatusUnknown } from '../../cluster/switchover-check.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import type { Json } from '../../cluster/text/json.ts'
 import { awaitLateSwitchover, type Leadership } from '../../ports/late-switchover.ts'
-import { apiFailureText, type Reference } from '../api.ts'
+import { type Reference, referenceTo } from '../core/kubernetes.ts'
+import { statefulSetOf } from '../core/names.ts'
 import { type RolloutStep, unfitText } from '../core/steps/rollout.ts'
 import { leads, type Observation } from '../observation.ts'
 import type { ReconcileScope, ScopeByName } from './reconcile-scope.ts'
 import { isSwitchoverRequested } from './requested-switchover.ts'
-import { statefulSetOf } from './stateful-set.ts'
 
 /** A switchover that is still under way after this wait is left to the next reconciliation. */
 const LATE_SWITCHOVER_MS = 60_000
@@ -34,14 +34,11 @@ export async function performRolloutStep(
     case 'wait':
       return null
     case 'scale': {
-      const statefulSet = statefulSetOf(manifest)
-      const outcome = await api.merge(statefulSet, { spec: { replicas: step.to } }, budget)
-      return outcome.kind === 'done' ? null : apiFailureText(statefulSet, outcome)
+      return (await api.merge(statefulSetOf(manifest), { spec: { replicas: step.to } }, budget)).failure
     }
     case 'replace': {
-      const pod = { apiVersion: 'v1', kind: 'Pod', namespace: manifest.namespace, name: step.pod.name }
-      const outcome = await api.delete(pod, budget, { uid: step.pod.uid })
-      return 'reason' in outcome ? apiFailureText(pod, outcome) : null
+      const pod = referenceTo('Pod', manifest, step.pod.name)
+      return (await api.delete(pod, budget, { uid: step.pod.uid })).failureUnlessAbsent
     }
     case 'restart':
       return attempt(`restart of ${step.member}`, async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Pod, RolloutStep } from '../core/steps/rollout.ts'
+import type { MemberPod, RolloutStep } from '../core/steps/rollout.ts'
 import { withReplacementCheck } from './successor.ts'
 
 const REFUSAL = 'serviceaccount "gone" not found'
@@ -10,7 +10,7 @@ const scope = {
 } as unknown as Parameters<typeof withReplacementCheck>[0]
 
 /** Asks to replace a pod in a namespace that would refuse its replacement. */
-function replace(readiness: Pick<Pod, 'isReady' | 'isServerReady'>): Promise<RolloutStep> {
+function replace(readiness: Pick<MemberPod, 'isReady' | 'isServerReady'>): Promise<RolloutStep> {
   const identity = { name: 'db-0', uid: 'u', ordinal: 0 }
   const pod = { ...identity, isCurrent: false, isEnding: false, isOnDrainedNode: false, trouble: null, ...readiness }
   return withReplacementCheck(

@@ -5,11 +5,19 @@
  */
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { type ApiFailure, apiFailureText } from '../api.ts'
-import { listAt, mapAt, textAt } from '../core/fields.ts'
-import { API_VERSION } from '../core/manifest/manifest.ts'
+import type { ApiFailure } from '../api.ts'
+import type { PodTemplate } from '../core/kinds/parts.ts'
+import {
+  type AnyObject,
+  labelOf,
+  nameOf,
+  objectOf,
+  type Pod,
+  referenceTo,
+  type StatefulSet,
+} from '../core/kubernetes.ts'
 import { labelsOf } from '../core/names.ts'
+import { ownerReferenceOf } from '../core/objects/metadata.ts'
 import { POD_FAILURE_MS, type RolloutStep, type Wait } from '../core/steps/rollout.ts'
 import { exceedsQuota, isAboutQuota } from '../core/successor/quota.ts'
 import { mayComeWithPod, requiredObjectsOf, whyUnmet } from '../core/successor/references.ts'
@@ -42,7 +50,6 @@ export function combined(findings: readonly PodCheckResult[]): PodCheckResult {
   return { obstacle, unchecked: findings.flatMap((one) => one.unchecked) }
 }
 
-const POD = { apiVersion: 'v1', kind: 'Pod' } as const
 const TRIAL_OF = 'operator.matriarch/trial-of'
 const NOT_CREATED = 'Kubernetes would not create the pods'
 const NOT_STARTED = 'Kubernetes would not start the pods'
@@ -52,7 +59,7 @@ const lacksPermission = ({ reason }: ApiFailure): boolean => /cannot \w+ resourc
 
 /** Says which old pods free their share of a ResourceQuota, and how many new pods replace them. */
 export interface PodExchange {
-  readonly old: readonly JsonObject[]
+  readonly old: readonly Pod[]
   readonly successors: number
 }
 
@@ -63,15 +70,15 @@ export interface PodExchange {
  */
 export async function checkAdmission(
   scope: Scope,
-  set: JsonObject,
+  set: StatefulSet,
   exchange: PodExchange | null,
 ): Promise<PodCheckResult> {
-  const template = mapAt(set, 'spec', 'template')
-  const claimed = listAt(set, 'spec', 'volumeClaimTemplates').map((one) => textAt(one, 'metadata', 'name'))
+  const template = set.spec?.template ?? {}
+  const claimed = (set.spec?.volumeClaimTemplates ?? []).map((one) => nameOf(one))
   // The StatefulSet would add a volume for each claim template. Empty directories stand in for them, so that the mounts are valid.
-  const volumes = [...listAt(template, 'spec', 'volumes'), ...claimed.map((name) => ({ name, emptyDir: {} }))]
-  const metadata = { ...mapAt(template, 'metadata'), namespace: scope.manifest.namespace }
-  const pod = { ...POD, metadata, spec: { ...mapAt(template, 'spec'), volumes } }
+  const volumes = [...(template.spec?.volumes ?? []), ...claimed.map((name) => ({ name, emptyDir: {} }))]
+  const metadata = { ...template.metadata, namespace: scope.manifest.namespace }
+  const pod = objectOf('Pod', { metadata, spec: { containers: [], ...template.spec, volumes } })
   const outcome = await scope.api.dryRunCreate(pod, scope.budget)
   if (!('reason' in outcome)) return NOTHING_FOUND
   const { reason } = outcome
@@ -82,7 +89,7 @@ export async function checkAdmission(
 }
 
 /** Creates a claim in a dry run. The StatefulSet makes a new claim only after the old pod has gone. */
-export async function checkClaim({ api, manifest, budget }: Scope, template: JsonObject): Promise<PodCheckResult> {
+export async function checkClaim({ api, manifest, budget }: Scope, template: AnyObject): Promise<PodCheckResult> {
   const outcome = await api.dryRunCreate({ ...template, metadata: { namespace: manifest.namespace } }, budget)
   if (!('reason' in outcome)) return NOTHING_FOUND
   return lacksPermission(outcome)
@@ -91,14 +98,12 @@ export async function checkClaim({ api, manifest, budget }: Scope, template: Jso
 }
 
 /** Checks that the Secrets, ConfigMaps and claims which the template needs exist. An object that the operator may not read counts as unchecked. */
-export async function checkReferences({ api, manifest, budget }: Scope, set: JsonObject): Promise<PodCheckResult> {
-  const template = mapAt(set, 'spec', 'template')
+export async function checkReferences({ api, manifest, budget }: Scope, set: StatefulSet): Promise<PodCheckResult> {
+  const template = set.spec?.template ?? {}
   const findings = requiredObjectsOf(template).map(async (need): Promise<PodCheckResult> => {
-    const reference = { apiVersion: 'v1', kind: need.kind, namespace: manifest.namespace, name: need.name }
-    const outcome = await api.get(reference, budget)
-    if ('reason' in outcome)
-      return (outcome.kind === 'refused' ? unchecked : blockedBy)(apiFailureText(reference, outcome))
-    const object = outcome.kind === 'done' ? outcome.object : null
+    const outcome = await api.get(referenceTo(need.kind, manifest, need.name), budget)
+    if ('reason' in outcome) return (outcome.kind === 'refused' ? unchecked : blockedBy)(outcome.failure)
+    const { object } = outcome
     const unmet = whyUnmet(need, object)
     if (unmet === null) return NOTHING_FOUND
     return mayComeWithPod(template, need, object)
@@ -118,16 +123,16 @@ const QUOTA_LAG_MS = 15_000
 export async function withReplacementCheck(
   scope: Scope,
   step: RolloutStep,
-  { wanted: set, replicas }: { readonly wanted?: JsonObject; readonly replicas: number },
-  pods: readonly JsonObject[],
+  { wanted: set, replicas }: { readonly wanted?: StatefulSet; readonly replicas: number },
+  pods: readonly Pod[],
 ): Promise<RolloutStep> {
   // A pod works if it is ready, or if only a sidecar keeps it from being ready.
   if (set && step.kind === 'replace' && (step.pod.isReady || step.pod.isServerReady)) {
-    const old = pods.filter((pod) => textAt(pod, 'metadata', 'name') === step.pod.name)
+    const old = pods.filter((pod) => nameOf(pod) === step.pod.name)
     const checks = [checkAdmission(scope, set, { old, successors: 1 }), checkReferences(scope, set)]
     const { obstacle } = combined(await Promise.all(checks))
     if (typeof obstacle !== 'string') return step
-    // `patienceMs` is the time after which the wait counts as overdue.
+
     return { kind: 'wait', reason: `pod ${step.pod.name} stays. ${obstacle}`, patienceMs: QUOTA_LAG_MS }
   }
   // What follows is only for a rollout that waits because a pod is missing.
@@ -139,7 +144,7 @@ export async function withReplacementCheck(
 }
 
 /** A trial pod's name depends on what it tests, so the answer of an earlier trial never counts for another change. */
-function trialName({ manifest }: Scope, template: JsonObject, place: TrialPodKind): string {
+function trialName({ manifest }: Scope, template: PodTemplate, place: TrialPodKind): string {
   const digest = createHash('sha256').update(JSON.stringify(trialSubject(template)))
   return `${manifest.name}-trial-${digest.digest('hex').slice(0, 6)}-${place}`
 }
@@ -148,17 +153,20 @@ function trialName({ manifest }: Scope, template: JsonObject, place: TrialPodKin
  * Deletes the cluster's trial pods, except those for this template. With `null`, it deletes all.
  * @returns the remaining ones, or a text that says what went wrong
  */
-export async function pruneTrialPods(scope: Scope, template: JsonObject | null): Promise<Trials | string> {
+export async function pruneTrialPods(scope: Scope, template: PodTemplate | null): Promise<Trials | string> {
   const { api, manifest, budget } = scope
-  const listed = await api.list(POD, manifest.namespace, { [TRIAL_OF]: manifest.name }, budget)
+  const listed = await api.list(
+    { kind: 'Pod', namespace: manifest.namespace, labels: { [TRIAL_OF]: manifest.name } },
+    budget,
+  )
   if (typeof listed === 'string') return listed
-  const trials: Partial<Record<TrialPodKind, JsonObject>> = {}
-  for (const pod of listed.items.filter((one) => textAt(one, 'metadata', 'labels', TRIAL_OF) === manifest.name)) {
-    const reference = { ...POD, namespace: manifest.namespace, name: textAt(pod, 'metadata', 'name') }
+  const trials: Partial<Record<TrialPodKind, Pod>> = {}
+  for (const pod of listed.filter((one) => labelOf(one, TRIAL_OF) === manifest.name)) {
+    const reference = referenceTo('Pod', manifest, nameOf(pod))
     const place = PLACES.find((one) => template && trialName(scope, template, one) === reference.name)
     if (place) trials[place] = pod
     const outcome = place ? null : await api.delete(reference, budget)
-    if (outcome && 'reason' in outcome) return apiFailureText(reference, outcome)
+    if (outcome && 'reason' in outcome) return outcome.failure
   }
   return trials
 }
@@ -190,16 +198,16 @@ export async function deleteTrialPods(scope: Scope): Promise<void> {
 export async function checkOnNodes(
   scope: Scope,
   { template, before }: Pick<TrialPlan, 'template' | 'before'>,
-  members: readonly JsonObject[],
+  members: readonly Pod[],
   begun: Trials,
 ): Promise<PodCheckResult> {
   // Trial pods may be started now, so the next `deleteTrialPods` must not be skipped.
   scope.recent.forget(`${scope.manifest.uid} trial pods`)
   const isUseful = members.length > 0 && !isDeepStrictEqual(trialSubject(template), trialSubject(before))
   if (!isUseful && Object.keys(begun).length === 0) return NOTHING_FOUND
-  const volumes = members.length === 1 ? listAt(members[0], 'spec', 'volumes') : []
-  const claims = volumes.map((one) => textAt(one, 'persistentVolumeClaim', 'claimName')).filter(Boolean)
-  const plan = { template, before, node: textAt(members[0], 'spec', 'nodeName'), claims }
+  const volumes = members.length === 1 ? (members[0]?.spec?.volumes ?? []) : []
+  const claims = volumes.map((one) => one.persistentVolumeClaim?.claimName ?? '').filter(Boolean)
+  const plan = { template, before, node: members[0]?.spec?.nodeName ?? '', claims }
   for (let trials = begun; ; ) {
     const verdict = judgeTrials(trials, plan, scope.clock.wallMs())
     switch (verdict.kind) {
@@ -222,29 +230,27 @@ export async function checkOnNodes(
  * @returns the pod, or why Kubernetes has refused it
  * @throws if the API server does not answer
  */
-async function startTrial(scope: Scope, place: TrialPodKind, plan: TrialPlan): Promise<JsonObject | string> {
+async function startTrial(scope: Scope, place: TrialPodKind, plan: TrialPlan): Promise<Pod | string> {
   const { api, manifest, settings, budget } = scope
-  const reference = { ...POD, namespace: manifest.namespace, name: trialName(scope, plan.template, place) }
+
   // The trial pod keeps the template's labels, which an admission policy may demand. Only the labels that select the cluster's pods are dropped,
   // because agents would mistake it for a member.
-  const kept = Object.entries(mapAt(plan.template, 'metadata', 'labels')).filter(
+  const kept = Object.entries(plan.template.metadata?.labels ?? {}).filter(
     ([key]) => !(key in labelsOf(manifest, settings)),
   )
   const metadata = {
-    namespace: reference.namespace,
-    name: reference.name,
+    namespace: manifest.namespace,
+    name: trialName(scope, plan.template, place),
     labels: { ...Object.fromEntries(kept), [TRIAL_OF]: manifest.name, 'sidecar.istio.io/inject': 'false' },
     annotations: { 'linkerd.io/inject': 'disabled' },
     // `kubectl drain` refuses a node that has a pod without a controller.
-    ownerReferences: [
-      { apiVersion: API_VERSION, kind: 'postgresql', name: manifest.name, uid: manifest.uid, controller: true },
-    ],
+    ownerReferences: [ownerReferenceOf(manifest)],
   }
   let refusal = ''
   for (const spec of trialSpecs(place, plan)) {
-    const outcome = await api.create({ ...POD, metadata, spec }, budget)
+    const outcome = await api.create(objectOf('Pod', { metadata, spec }), budget)
     if (outcome.kind === 'done') return outcome.object
-    if (outcome.kind !== 'refused') throw new Error(apiFailureText(reference, outcome))
+    if (outcome.kind !== 'refused') throw new Error(outcome.failure)
     refusal = outcome.reason
   }
   return refusal

@@ -5,6 +5,8 @@ import type { JsonObject } from '../../cluster/text/json.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import { scramSecret } from '../../postgres/bootstrap/scram.ts'
 import { systemClock as clock } from '../../system/clock.ts'
+import { absent, succeeded } from '../api.ts'
+import { objectOf } from '../core/kubernetes.ts'
 import { parseManifest } from '../core/manifest/parse-manifest.ts'
 import { DEFAULT_SETTINGS as settings } from '../core/settings.ts'
 import type { Observation } from '../observation.ts'
@@ -50,7 +52,9 @@ async function cluster(t: TestContext, { data, iterations, spec: more = {}, pods
   }
   const stored: Record<string, string> = {}
   const get = async ({ name }: { readonly name: string }) =>
-    name === 'shop.applied' && 'superuser' in stored ? { kind: 'done', object: { data: stored } } : { kind: 'absent' }
+    name === 'shop.applied' && 'superuser' in stored
+      ? succeeded(objectOf('Secret', { data: stored }))
+      : absent({ kind: 'Secret', name })
   const create = ({ stringData }: { readonly stringData: Readonly<Record<string, string>> }) => {
     for (const [key, value] of Object.entries(stringData)) stored[key] = btoa(value)
     return get({ name: 'shop.applied' })

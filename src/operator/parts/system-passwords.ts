@@ -3,7 +3,6 @@
  * and pods read it. Where the operator manages the roles, a new password goes to the server first, so that no pod starts with one that is refused.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { JsonObject } from '../../cluster/text/json.ts'
 import {
   type AppliedPasswords,
   appliedAfter,
@@ -12,10 +11,11 @@ import {
   type SystemPasswords,
 } from '../core/databases/applied-passwords.ts'
 import { areReplicasRefused, overridesSecret } from '../core/databases/password-evidence.ts'
-import { textAt } from '../core/fields.ts'
+import { fullName, type Pod } from '../core/kubernetes.ts'
 import { appliedSecret } from '../core/names.ts'
 import { environmentSources } from '../core/objects/stateful-set.ts'
 import { done, failed, type Outcome } from '../core/outcome.ts'
+import { hasHealthyLeader } from '../core/steps/rollout.ts'
 import type { Observation } from '../observation.ts'
 import { readData, readEnvironment } from '../origin/variables.ts'
 import { ensureSecret, updateSecret } from '../secrets.ts'
@@ -42,9 +42,9 @@ export async function readApplied({ api, manifest, budget }: ReconcileScope): Pr
 export async function recordFirstPasswords(
   scope: ReconcileScope,
   wanted: SystemPasswords,
-  pods: readonly JsonObject[],
+  pods: readonly Pod[],
 ): Promise<string | null> {
-  const isUnchecked = managesRoles(scope) && pods.every((pod) => textAt(pod, 'status', 'phase') === 'Pending')
+  const isUnchecked = managesRoles(scope) && pods.every((pod) => pod.status?.phase === 'Pending')
   const stored = await ensureSecret(scope, appliedSecret(scope.manifest.name), () =>
     printApplied({ ...appliedAfter(null, wanted), ...(isUnchecked ? { isUnchecked } : {}) }),
   )
@@ -58,7 +58,7 @@ function managesRoles({ manifest, settings }: ReconcileScope): boolean {
 
 /** Whether the members take a system password from elsewhere than its Secret. @throws when the API server does not answer */
 async function hasOwnPasswords({ api, manifest, settings, budget }: ReconcileScope): Promise<boolean> {
-  const container = { env: manifest.spec.pod.env, envFrom: environmentSources(manifest, settings) }
+  const container = { name: 'postgres', env: manifest.spec.pod.env, envFrom: environmentSources(manifest, settings) }
   const scope = { api, namespace: manifest.namespace, budget }
   return Object.keys(await readEnvironment(scope, { spec: { containers: [container] } })).some(overridesSecret)
 }
@@ -94,7 +94,7 @@ export async function applySystemPasswords(
   // A change is refused during a pause, because no pod is replaced then, and the replicas would be left with the old password.
   if (isNewEdit && isPaused) return failed('a Secret of a system user has changed: resume the cluster to apply it')
   const wasEverEdited = changes > 0
-  const isLeaderHealthy = leader !== null && members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true
+  const isLeaderHealthy = leader !== null && hasHealthyLeader(members)
   // A new password has to reach the server before the record. After the first edit the server is compared again and again, because a failover can
   // undo a change. So from then on nothing is recorded without a healthy leader.
   if (managesRoles(scope) && wasEverEdited && !isLeaderHealthy) return done({ isChanged: false, lockout: null })
@@ -119,8 +119,7 @@ export async function applySystemPasswords(
   const data = { ...printApplied(after), ...(before?.isUnchecked && isChecked ? { isUnchecked: 'false' } : {}) }
   const stored = await ensureSecret(scope, name, () => data)
   if (typeof stored === 'string') return failed(stored)
-  if (isNewEdit)
-    log.info(`${manifest.namespace}/${manifest.name}: a system password has changed; its pods are replaced`)
+  if (isNewEdit) log.info(`${fullName(manifest)}: a system password has changed; its pods are replaced`)
   const updateError = isDeepStrictEqual(parseApplied(stored), { ...after, ...remainingMark })
     ? null
     : await updateSecret(scope, name, data)

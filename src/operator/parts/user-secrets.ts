@@ -1,42 +1,44 @@
 /*
  * Reconciles the Secret that holds each database user's password. Invariants: renaming a Secret never changes the password, and a Secret that merely
- * has the custom name that the manifest asks for is neither read for a password nor written. The `usual` name of a Secret is its default name, from
- * `secret_name_template`, and a custom name comes from `spec.userSecrets`.
+ * has the custom name that the manifest asks for is neither read for a password nor written. The default name comes from
+ * `secret_name_template`, and a custom name from `spec.userSecrets`.
  */
 
 import { rightsOf } from '../../cluster/provisioning/roles.ts'
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { apiFailureText, type Reference } from '../api.ts'
-import { DATABASE_LABEL } from '../core/database-objects/kind.ts'
+import { isForbidden } from '../api.ts'
 import type { AppliedPasswords } from '../core/databases/applied-passwords.ts'
 import { usersOf } from '../core/databases/roles.ts'
 import { isLoginOf } from '../core/databases/rotation.ts'
 import { connectionEntriesPatch, USER_ANNOTATION, withoutConnection } from '../core/databases/user-secrets.ts'
 import { newPasswordEvent } from '../core/events.ts'
-import { mapAt, textAt } from '../core/fields.ts'
-import { EXPORTER_USER, labelsOf, secretNamespaceOf, secretOf } from '../core/names.ts'
-import { done, failed, type Outcome } from '../core/outcome.ts'
+import type { Texts } from '../core/kinds/parts.ts'
 import {
-  applyInheritedMetadata,
-  foreignSecretLabels,
-  newPassword,
-  type SecretData,
+  annotationOf,
+  hasLabels,
+  labelOf,
+  nameOf,
+  objectOf,
+  type Reference,
+  referenceTo,
+  type Secret,
   secretData,
-  secretReference,
-} from '../secrets.ts'
+} from '../core/kubernetes.ts'
+import { DATABASE_LABEL, EXPORTER_USER, labelsOf, secretNamespaceOf, secretOf } from '../core/names.ts'
+import { done, failed, type Outcome } from '../core/outcome.ts'
+import { applyInheritedMetadata, foreignSecretLabels, newPassword } from '../secrets.ts'
 import { isOwn } from './objects.ts'
 import type { ReconcileScope } from './reconcile-scope.ts'
 import type { Report } from './report.ts'
 
 type Scope = Pick<ReconcileScope, 'api' | 'manifest' | 'settings' | 'recent' | 'budget'>
 
-const FORBIDDEN = 403
+type SecretReference = Reference<'Secret'>
 
 export interface UserSecrets {
   /** The key is the name with which the user logs in. */
   readonly passwords: ReadonlyMap<string, string>
   /** Where each user's Secret is. */
-  readonly references: ReadonlyMap<string, Reference>
+  readonly references: ReadonlyMap<string, SecretReference>
   /** These failures do not keep any pod from running. */
   readonly failures: readonly string[]
 }
@@ -62,21 +64,21 @@ export async function reconcileUserSecrets(
   const users = [...usersOf(manifest.spec)]
     .filter(([, flags]) => rightsOf(flags).includes('login'))
     .map(([name]) => name)
-  const [passwords, references] = [new Map<string, string>(), new Map<string, Reference>()]
+  const [passwords, references] = [new Map<string, string>(), new Map<string, SecretReference>()]
   const failures: string[] = []
   for (const user of new Set([...system, ...users])) {
     const namespace = system.includes(user) ? manifest.namespace : secretNamespaceOf(manifest, user, settings)
-    const usual = secretReference({ namespace }, secretOf(manifest, user, settings))
+    const byDefault = referenceTo('Secret', { namespace }, secretOf(manifest, user, settings))
     let generated: string | undefined
-    const make = (): SecretData | string => {
+    const make = (): Texts | string => {
       const password = appliedPasswords.get(user)
       if (password) return { username: user, password }
       if (hasData && system.includes(user))
-        return `Secret ${usual.name} is missing, and the cluster has data: recreate it with the password that ${user} has`
+        return `Secret ${byDefault.name} is missing, and the cluster has data: recreate it with the password that ${user} has`
       generated = newPassword()
       return { username: user, password: generated }
     }
-    const found = await findOrCreate(scope, { user, usual, make, mayHaveMoved: !system.includes(user) })
+    const found = await findOrCreate(scope, { user, byDefault, make, mayHaveMoved: !system.includes(user) })
     if (typeof found === 'string') return failed(found)
     const { reference, secret } = found
     if (databaseOf(secret) !== '' && !system.includes(user)) {
@@ -110,8 +112,8 @@ function loginOf({ settings }: Pick<Scope, 'settings'>, user: string, username =
 }
 
 interface FoundSecret {
-  readonly reference: Reference
-  readonly secret: JsonObject
+  readonly reference: SecretReference
+  readonly secret: Secret
   readonly failure?: string | null
 }
 
@@ -123,11 +125,11 @@ export async function updateUserSecret(
   scope: Omit<Scope, 'recent'>,
   user: string,
   { reference, secret }: FoundSecret,
-  changes: SecretData = {},
+  changes: Texts = {},
 ): Promise<string | null> {
   const data = { ...secretData(secret), ...changes }
   const username = loginOf(scope, user, data['username'])
-  const connection = hasLabels(scope, reference, secret)
+  const connection = hasOwnLabels(scope, reference, secret)
     ? connectionEntriesPatch(scope.manifest, user, { ...data, username }, secret)
     : null
   if (!connection && Object.keys(changes).length === 0) return null
@@ -135,33 +137,31 @@ export async function updateUserSecret(
     ...(connection ? { metadata: { annotations: connection.annotations } } : {}),
     stringData: { ...connection?.data, ...changes },
   }
-  const outcome = await scope.api.merge(reference, patch, scope.budget)
-  return outcome.kind === 'done' ? null : apiFailureText(reference, outcome)
+  return (await scope.api.merge(reference, patch, scope.budget)).failure
 }
 
 type Owner = Pick<Scope, 'manifest' | 'settings'>
 
 /** The labels that mark a Secret as this cluster's. They differ for a Secret outside the cluster's namespace. */
-function labelsAt({ manifest, settings }: Owner, { namespace }: Reference): Readonly<Record<string, string>> {
+function labelsAt({ manifest, settings }: Owner, { namespace }: SecretReference): Texts {
   return namespace === manifest.namespace ? labelsOf(manifest, settings) : foreignSecretLabels(manifest)
 }
 
-function hasLabels(owner: Owner, reference: Reference, secret: JsonObject): boolean {
-  const labels = mapAt(secret, 'metadata', 'labels')
-  return Object.entries(labelsAt(owner, reference)).every(([key, value]) => labels[key] === value)
+function hasOwnLabels(owner: Owner, reference: SecretReference, secret: Secret): boolean {
+  return hasLabels(secret, labelsAt(owner, reference))
 }
 
 /** The user for whom the operator has created a Secret under a custom name; empty for any other Secret. */
-const userOf = (secret: JsonObject): string => textAt(secret, 'metadata', 'annotations', USER_ANNOTATION)
+const userOf = (secret: Secret): string => annotationOf(secret, USER_ANNOTATION)
 /** Names the Database that this Secret belongs to, if any. Its users' Secrets have names of the same form as the manifest's. */
-const databaseOf = (secret: JsonObject): string => textAt(secret, 'metadata', 'labels', DATABASE_LABEL)
+const databaseOf = (secret: Secret): string => labelOf(secret, DATABASE_LABEL)
 
 interface WantedSecret {
   readonly user: string
   /** This is the default name, from `secret_name_template`. */
-  readonly usual: Reference
+  readonly byDefault: SecretReference
   /** Returns the entries of a new Secret, or a text that says why it must not be created. */
-  readonly make: () => SecretData | string
+  readonly make: () => Texts | string
   /** The Secret may exist under another name, which an earlier manifest set in `spec.userSecrets`. */
   readonly mayHaveMoved: boolean
 }
@@ -173,48 +173,49 @@ interface WantedSecret {
  */
 async function findOrCreate(scope: Scope, wanted: WantedSecret): Promise<FoundSecret | string> {
   const { api, manifest, budget } = scope
-  const { user, usual } = wanted
-  const reference = { ...usual, name: manifest.spec.userSecrets.get(user)?.name ?? usual.name }
-  const hasCustomName = reference.name !== usual.name
+  const { user, byDefault } = wanted
+  const reference = { ...byDefault, name: manifest.spec.userSecrets.get(user)?.name ?? byDefault.name }
+  const hasCustomName = reference.name !== byDefault.name
   const found = await api.get(reference, budget)
-  if ('reason' in found) return apiFailureText(reference, found)
+  if ('reason' in found) return found.failure
   if (found.kind === 'done' && (!hasCustomName || belongsToUser(scope, user, reference, found.object)))
     return { reference, secret: found.object }
   const earlier = hasCustomName || wanted.mayHaveMoved ? await findEarlier(scope, wanted) : null
   if (typeof earlier === 'string') return earlier
   if (found.kind === 'absent') return create(scope, wanted, reference, earlier)
   // The custom name is taken by an unrelated Secret.
-  const kept = earlier ?? (await create(scope, wanted, usual, null))
+  const kept = earlier ?? (await create(scope, wanted, byDefault, null))
   if (typeof kept === 'string') return kept
   const failure = `spec.userSecrets.${user}.name is ${reference.name}, and that Secret is in use: choose another name. Until then ${user} has the Secret ${kept.reference.name}`
   return { ...kept, failure }
 }
 
 /** Whether the operator has created this Secret for this user, under a name from `spec.userSecrets`. */
-function belongsToUser(owner: Owner, user: string, reference: Reference, secret: JsonObject): boolean {
-  return userOf(secret) === user && hasLabels(owner, reference, secret)
+function belongsToUser(owner: Owner, user: string, reference: SecretReference, secret: Secret): boolean {
+  return userOf(secret) === user && hasOwnLabels(owner, reference, secret)
 }
 
 /**
  * Finds the user's Secret under another name than the wanted one.
  * @returns the Secret, `null` if there is none, or a text that says why that is not known
  */
-async function findEarlier(scope: Scope, { user, usual }: WantedSecret): Promise<FoundSecret | null | string> {
+async function findEarlier(scope: Scope, { user, byDefault }: WantedSecret): Promise<FoundSecret | null | string> {
   const { api, budget } = scope
   const listed = await api.listOrFailure(
-    { apiVersion: 'v1', kind: 'Secret' },
-    usual.namespace,
-    labelsAt(scope, usual),
+    { kind: 'Secret', namespace: byDefault.namespace, labels: labelsAt(scope, byDefault) },
     budget,
   )
   // In another namespace, the operator's RBAC may allow only single Secrets and no list.
-  const isForbidden = 'status' in listed && listed.status === FORBIDDEN
-  if ('reason' in listed && !isForbidden) return `the Secrets of ${usual.namespace} cannot be listed: ${listed.reason}`
+
+  if ('reason' in listed && !isForbidden(listed))
+    return `the Secrets of ${byDefault.namespace} cannot be listed: ${listed.reason}`
   const named = 'items' in listed ? listed.items.find((one) => userOf(one) === user) : undefined
-  if (named) return { reference: { ...usual, name: textAt(named, 'metadata', 'name') }, secret: named }
-  const found = await api.get(usual, budget)
-  if ('reason' in found) return apiFailureText(usual, found)
-  return found.kind === 'done' && databaseOf(found.object) === '' ? { reference: usual, secret: found.object } : null
+  if (named) return { reference: { ...byDefault, name: nameOf(named) }, secret: named }
+  const found = await api.get(byDefault, budget)
+  if ('reason' in found) return found.failure
+  return found.kind === 'done' && databaseOf(found.object) === ''
+    ? { reference: byDefault, secret: found.object }
+    : null
 }
 
 /**
@@ -224,27 +225,26 @@ async function findEarlier(scope: Scope, { user, usual }: WantedSecret): Promise
 async function create(
   scope: Scope,
   wanted: WantedSecret,
-  reference: Reference,
+  reference: SecretReference,
   earlier: FoundSecret | null,
 ): Promise<FoundSecret | string> {
   const { api, manifest, budget } = scope
-  const { user, usual } = wanted
-  const { apiVersion, kind, namespace, name } = reference
+  const { user, byDefault } = wanted
+  const { namespace, name } = reference
   const data = earlier ? secretData(earlier.secret) : wanted.make()
   if (typeof data === 'string') return data
   // The host, port, database and URIs are dropped from the entries, and derived anew.
   const bare = { ...withoutConnection(data), username: loginOf(scope, user, data['username']) }
   const connection = connectionEntriesPatch(manifest, user, bare, {}, data['database'])
-  const hasCustomName = name !== usual.name
+  const hasCustomName = name !== byDefault.name
   const annotations = { ...connection?.annotations, ...(hasCustomName ? { [USER_ANNOTATION]: user } : {}) }
   const metadata = { name, namespace, labels: labelsAt(scope, reference), annotations }
-  const made = await api.create({ apiVersion, kind, metadata, stringData: { ...bare, ...connection?.data } }, budget)
+  const made = await api.create(objectOf('Secret', { metadata, stringData: { ...bare, ...connection?.data } }), budget)
   if (made.kind === 'absent') return `Secret ${name}: the namespace ${namespace} does not exist`
-  if (made.kind !== 'done') return apiFailureText(reference, made)
+  if (made.kind !== 'done') return made.failure
   if (hasCustomName && !belongsToUser(scope, user, reference, made.object))
     return `Secret ${name} has just been created by another`
-  const isOurs = earlier && hasLabels(scope, earlier.reference, earlier.secret)
+  const isOurs = earlier && hasOwnLabels(scope, earlier.reference, earlier.secret)
   const deleted = isOurs ? await api.delete(earlier.reference, budget) : null
-  const failure = earlier && deleted && 'reason' in deleted ? apiFailureText(earlier.reference, deleted) : null
-  return { reference, secret: made.object, failure }
+  return { reference, secret: made.object, failure: deleted?.failureUnlessAbsent ?? null }
 }

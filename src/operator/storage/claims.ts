@@ -1,8 +1,14 @@
 // Reads a cluster's PersistentVolumeClaims, and stands in for the StatefulSet controller while a WAL volume is being added.
 
-import type { JsonObject } from '../../cluster/text/json.ts'
-import { apiFailureText, type Reference, referenceOf } from '../api.ts'
-import { textAt } from '../core/fields.ts'
+import {
+  nameOf,
+  type Pod,
+  type Reference,
+  referenceOf,
+  referenceTo,
+  type StatefulSet,
+  uidOf,
+} from '../core/kubernetes.ts'
 import { labelsOf } from '../core/names.ts'
 import { type Claim, readClaim } from '../core/storage/claims.ts'
 import { manualPodWork } from '../core/storage/stalled-set.ts'
@@ -10,11 +16,10 @@ import type { ReconcileScope, ScopeByName } from '../parts/reconcile-scope.ts'
 
 type Scope = ScopeByName & Pick<ReconcileScope, 'settings'>
 
-const CLAIM = { apiVersion: 'v1', kind: 'PersistentVolumeClaim' } as const
-
-export function claimReference({ manifest }: Pick<Scope, 'manifest'>, name: string): Reference {
-  return { ...CLAIM, namespace: manifest.namespace, name }
-}
+export const claimReference = (
+  { manifest }: Pick<Scope, 'manifest'>,
+  name: string,
+): Reference<'PersistentVolumeClaim'> => referenceTo('PersistentVolumeClaim', manifest, name)
 
 /**
  * Reads the cluster's claims, including those of removed members.
@@ -23,11 +28,14 @@ export function claimReference({ manifest }: Pick<Scope, 'manifest'>, name: stri
  */
 export async function readClaims(scope: Scope, expected: readonly string[] = []): Promise<readonly Claim[] | string> {
   const { api, manifest, settings, budget } = scope
-  const listed = await api.list(CLAIM, manifest.namespace, labelsOf(manifest, settings), budget)
+  const listed = await api.list(
+    { kind: 'PersistentVolumeClaim', namespace: manifest.namespace, labels: labelsOf(manifest, settings) },
+    budget,
+  )
   if (typeof listed === 'string') return `the PersistentVolumeClaims cannot be listed: ${listed}`
-  const unlisted = expected.filter((name) => !listed.items.some((one) => textAt(one, 'metadata', 'name') === name))
+  const unlisted = expected.filter((name) => !listed.some((one) => nameOf(one) === name))
   const asked = await Promise.all(unlisted.map((name) => api.get(claimReference(scope, name), budget)))
-  const objects = [...listed.items, ...asked.flatMap((one) => (one.kind === 'done' ? [one.object] : []))]
+  const objects = [...listed, ...asked.flatMap((one) => one.object ?? [])]
   return objects.flatMap((object) => readClaim(object, manifest.name) ?? [])
 }
 
@@ -38,18 +46,17 @@ export async function readClaims(scope: Scope, expected: readonly string[] = [])
  */
 export async function helpStalledSet(
   { api, budget }: Scope,
-  set: JsonObject,
-  pods: readonly JsonObject[],
+  set: StatefulSet,
+  pods: readonly Pod[],
 ): Promise<string | null> {
   const { create, remove } = manualPodWork(set, pods)
   for (const object of create) {
     const outcome = await api.create(object, budget)
-    if ('reason' in outcome) return apiFailureText(referenceOf(object), outcome)
+    if ('reason' in outcome) return outcome.failure
   }
   for (const pod of remove) {
-    const reference = { ...referenceOf(pod), apiVersion: 'v1', kind: 'Pod' }
-    const outcome = await api.delete(reference, budget, { uid: textAt(pod, 'metadata', 'uid') })
-    if ('reason' in outcome) return apiFailureText(reference, outcome)
+    const outcome = await api.delete(referenceOf(pod), budget, { uid: uidOf(pod) })
+    if ('reason' in outcome) return outcome.failure
   }
   return null
 }

@@ -2,18 +2,19 @@
  * Expands the members' PersistentVolumeClaims when the manifest asks for a larger size, or when a volume with `maxSize` fills up.
  * core/storage/growth.ts decides the size from the free space that the agents report.
  */
-import type { Json, JsonObject } from '../../cluster/text/json.ts'
 import { bytesText } from '../../cluster/text/quantities.ts'
 import { withBudget } from '../../ports/clock.ts'
-import { mapAt, textAt } from '../core/fields.ts'
+import { normal, warning } from '../core/events.ts'
+import { STORAGE } from '../core/kinds/cluster.ts'
+import { checkSpec, section } from '../core/kinds/field.ts'
+import { MESSAGE_MAX } from '../core/kinds/status.ts'
+import { type Cluster, fullName } from '../core/kubernetes.ts'
 import { amountOf } from '../core/manifest/quantity.ts'
-import { FieldReader } from '../core/manifest/reader.ts'
 import { type Claim, GROWN_FROM, largest, unfinishedExpansion } from '../core/storage/claims.ts'
 import { type Disk, growthText, judgeGrowth, nextMeasurementMs, readDisk, warningText } from '../core/storage/growth.ts'
 import {
   type ClaimSpec,
-  readClaimSpec,
-  readWalVolume,
+  claimSpecOf,
   VOLUMES,
   type VolumeKind,
   type VolumeSpecs,
@@ -52,7 +53,6 @@ interface Resized {
   readonly disks: readonly Disk[]
 }
 
-const WARNING_MAX = 1000
 /** An expansion is polled, because the operator does not watch claims. */
 const EXPANSION_POLL_MS = 15_000
 
@@ -82,16 +82,16 @@ export async function growVolumes(
     byKind.set(kind, await resize(scope, { kind, volume, claims: own, disks }, members, report))
   }
   const all = [...byKind.values()]
-  const warning = all
+  const volumeWarning = all
     .flatMap(({ warnings }) => warnings)
     .join('; ')
-    .slice(0, WARNING_MAX)
-  if (warning !== '' && warning !== textAt(report.status, 'volumeWarning'))
-    await report.createEvent({ type: 'Warning', reason: 'VolumeFilling', message: warning }, scope.budget)
+    .slice(0, MESSAGE_MAX)
+  if (volumeWarning !== '' && volumeWarning !== (report.status.volumeWarning ?? ''))
+    await report.createEvent(warning('VolumeFilling', volumeWarning), scope.budget)
   // The status shows the size of the WAL volumes only once one of them exists. A claim's `capacity` is `null` until it has a volume.
   const hasWal = claims.some(({ kind, capacity }) => kind === 'wal' && capacity !== null)
-  const walVolumeSize = hasWal ? (byKind.get('wal')?.size ?? report.status['walVolumeSize'] ?? null) : null
-  await report.writeStatus(() => ({ volumeWarning: warning || null, walVolumeSize }))
+  const walVolumeSize = hasWal ? (byKind.get('wal')?.size ?? report.status.walVolumeSize ?? null) : null
+  await report.writeStatus(() => ({ volumeWarning: volumeWarning || null, walVolumeSize }))
   const unexpanded = all.flatMap((group) => group.claims).flatMap((claim) => unfinishedExpansion(claim) ?? [])
   const recheckMs = [
     ...(isAutomatic ? [nextMeasurementMs(all.flatMap(({ disks }) => disks))] : []),
@@ -113,14 +113,16 @@ export async function growVolumes(
  */
 export async function growDespiteInvalidSpec(
   scope: Scope,
-  object: JsonObject,
+  object: Cluster,
   { pods, agents }: Pick<Observation, 'pods' | 'agents'>,
   report: Report,
 ): Promise<boolean> {
-  const reader = new FieldReader(mapAt(object, 'spec'), 'spec')
-  const spec = { volume: readClaimSpec(reader.part('volume')), walVolume: readWalVolume(reader) }
+  const checked = checkSpec(section(STORAGE, 'volume'), object.spec)
+  if ('problems' in checked) return false
+  const { volume, walVolume } = checked.value
+  const spec = { volume: claimSpecOf(volume), walVolume: walVolume ? claimSpecOf(walVolume) : null }
   const automatic = volumesOf(spec).filter(([, { maxSize }]) => maxSize !== null)
-  if (reader.problems.length > 0 || automatic.length === 0) return false
+  if (automatic.length === 0) return false
   // Volumes never shrink, so a `size` of 0 leaves only the automatic growth.
   const withoutManifestSize = automatic.map(([kind, volume]) => [kind, { ...volume, size: '0' }] as const)
   await growVolumes(scope, withoutManifestSize, { pods, agents, contents: async () => '' }, report)
@@ -128,12 +130,12 @@ export async function growDespiteInvalidSpec(
 }
 
 /** Returns each pod's name with its agent's report, which is `null` if the agent does not answer. */
-async function memberReports({ budget }: Scope, { agents }: Members): Promise<readonly (readonly [string, Json])[]> {
-  const asked = [...agents].map(async ([pod, agent]) => {
-    const document: unknown = await agent.report({ signal: budget.signal }).catch(() => null)
-    return [pod, document as Json] as const
-  })
-  return Promise.all(asked)
+function memberReports({ budget }: Scope, { agents }: Members): Promise<readonly (readonly [string, unknown])[]> {
+  return Promise.all(
+    [...agents].map(
+      async ([pod, agent]) => [pod, await agent.report({ signal: budget.signal }).catch(() => null)] as const,
+    ),
+  )
 }
 
 /** Holds all data volumes, or all WAL volumes. */
@@ -156,7 +158,7 @@ async function resize(scope: Scope, group: VolumeGroup, members: Members, report
     const failure = volume.maxSize && `${field}.maxSize has no effect: the setting storage_resize_mode is off`
     return { size: largest(claims.map(({ requested }) => requested)), claims, failure, warnings: [], disks: [] }
   }
-  // `cause` is the volume whose lack of space has raised `size` just now, or `null`.
+
   const { size, cause, warnings } = judgeGrowth(volume, group.claims, group.disks)
   const exceedsManifest = amountOf(size) > amountOf(volume.size)
   const resizeClaim = async (
@@ -182,11 +184,8 @@ async function resize(scope: Scope, group: VolumeGroup, members: Members, report
   const hasGrown = outcomes.some(({ requested }) => requested === size)
   if (cause && hasGrown) {
     const message = growthText(cause, size, kind === 'data' ? await members.contents() : '')
-    await report.createEvent(
-      // Growth is a warning if a replication slot or the archiver retains the WAL that fills the volume.
-      { type: cause.disk.retained ? 'Warning' : 'Normal', reason: 'VolumeGrows', message },
-      budget,
-    )
+    // Growth is a warning if a replication slot or the archiver retains the WAL that fills the volume.
+    await report.createEvent((cause.disk.retained ? warning : normal)('VolumeGrows', message), budget)
   }
   return {
     size: largest(outcomes.map(({ requested }) => requested)),
@@ -208,11 +207,11 @@ function whyNoGrowth(scope: Scope, { kind, volume: { maxSize }, claims }: Volume
     ({ requested, capacity }) => capacity !== null && amountOf(requested) < amountOf(maxSize),
   )
   // The dry run asks for one byte more. It is skipped if it has succeeded for the same claims within the last minute.
-  return recent.unlessDone(`${manifest.namespace}/${manifest.name} ${kind} grows`, belowMaxSize, async () => {
+  return recent.unlessDone(`${fullName(manifest)} ${kind} grows`, belowMaxSize, async () => {
     for (const { name, requested, capacity } of belowMaxSize) {
       const storage = String(Math.ceil(Math.max(amountOf(requested), amountOf(capacity ?? ''))) + 1)
       const changes = { spec: { resources: { requests: { storage } } } }
-      const outcome = await api.dryRunMerge(claimReference(scope, name), changes, budget)
+      const outcome = await api.merge(claimReference(scope, name), changes, budget, 'dry run')
       if (outcome.kind === 'refused')
         return `spec.${VOLUMES[kind].field}.maxSize is ${maxSize}, but volume ${name} cannot be expanded: ${outcome.reason}`
     }

@@ -1,10 +1,9 @@
 /*
  * Prepares the move of a running cluster's WAL to a volume of its own, when `spec.walVolume` is added to its manifest.
  */
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { withBudget } from '../../ports/clock.ts'
-import { apiFailureText, referenceOf } from '../api.ts'
-import { listAt, mapAt, textAt } from '../core/fields.ts'
+import { normal } from '../core/events.ts'
+import type { Pod } from '../core/kubernetes.ts'
 import { labelsOf } from '../core/names.ts'
 import { claimTemplates, GROWN_FROM } from '../core/storage/claims.ts'
 import { VOLUMES } from '../core/storage/spec.ts'
@@ -25,14 +24,14 @@ const MEASURE_MS = 5000
  */
 export async function makeRoomForWal(
   scope: ReconcileScope,
-  pods: readonly JsonObject[],
+  pods: readonly Pod[],
   passwords: ReadonlyMap<string, string>,
   report: Pick<Report, 'createEvent'>,
 ): Promise<string | null> {
   const { api, manifest, settings, budget } = scope
   const { namespace, spec } = manifest
-  const hasVolume = (pod: JsonObject): boolean =>
-    listAt(pod, 'spec', 'volumes').some((one) => textAt(one, 'name') === VOLUMES.wal.name)
+  const hasVolume = (pod: Pod): boolean =>
+    (pod.spec?.volumes ?? []).some((one) => (one.name ?? '') === VOLUMES.wal.name)
   if (!spec.walVolume || pods.length === 0 || pods.some(hasVolume) || !settings.enable_database_access) return null
   const claims = await readClaims(scope)
   if (typeof claims === 'string') return claims
@@ -43,7 +42,7 @@ export async function makeRoomForWal(
   if ('refusal' in verdict) return verdict.refusal
   const { size } = verdict
   if (size === spec.walVolume.size) return null
-  const template = mapAt(claimTemplates({ ...spec, walVolume: { ...spec.walVolume, size } }).at(-1))
+  const template = claimTemplates({ ...spec, walVolume: { ...spec.walVolume, size } }).at(-1)
   const labelsAndAnnotations = {
     labels: labelsOf(manifest, settings),
     annotations: { [GROWN_FROM]: spec.walVolume.size },
@@ -51,10 +50,10 @@ export async function makeRoomForWal(
   for (const { name } of members) {
     const claim = { ...template, metadata: { ...labelsAndAnnotations, namespace, name: `${VOLUMES.wal.name}-${name}` } }
     const outcome = await api.create(claim, budget)
-    if (outcome.kind !== 'done') return apiFailureText(referenceOf(claim), outcome)
+    if (outcome.kind !== 'done') return outcome.failure
   }
   const message = `the volumes of spec.walVolume begin with ${size}: the members' WAL does not fit into ${spec.walVolume.size}`
-  await report.createEvent({ type: 'Normal', reason: 'VolumeGrows', message }, budget)
+  await report.createEvent(normal('VolumeGrows', message), budget)
   return null
 }
 

@@ -1,11 +1,11 @@
 import { errorText } from '../../cluster/text/error-text.ts'
-import type { JsonObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { VERSION } from '../../cluster/version.ts'
 import { createHttpClient, type HttpClient } from '../../http/client.ts'
 import { loadTls, NO_TLS_FILES } from '../../http/tls.ts'
 import { type Budget, budgetOf } from '../../ports/clock.ts'
-import { POSTGRES_TEAM, type TeamMappings, teamMappings, teamsOf } from '../core/teams/mappings.ts'
+import type { Kinds } from '../core/kubernetes.ts'
+import { type TeamMappings, teamMappings, teamsOf } from '../core/teams/mappings.ts'
 import { type Roster, readTeamAnswer, rosterOf, type TeamAnswer } from '../core/teams/roster.ts'
 import { readData } from '../origin/variables.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
@@ -80,10 +80,12 @@ export class TeamDirectory {
 
   async #listPostgresTeams(): Promise<TeamMappings | string> {
     const { api, namespaces } = this.#deps
-    const objects: JsonObject[] = []
-    for (const listed of await Promise.all(namespaces.map((one) => api.list(POSTGRES_TEAM, one, {}, this.#budget())))) {
+    const objects: Kinds['PostgresTeam'][] = []
+    for (const listed of await Promise.all(
+      namespaces.map((namespace) => api.list({ kind: 'PostgresTeam', namespace }, this.#budget())),
+    )) {
       if (typeof listed === 'string') return `PostgresTeams cannot be listed: ${listed}`
-      objects.push(...listed.items)
+      objects.push(...listed)
     }
     return teamMappings(objects)
   }

@@ -4,7 +4,9 @@
 import type { Client } from 'pg'
 import { applyProvisions } from '../../postgres/bootstrap/provisioning.ts'
 import { roleParameterProvision } from '../core/databases/memberships.ts'
+import { fullName } from '../core/kubernetes.ts'
 import type { TeamsState } from '../core/status.ts'
+import { hasHealthyLeader } from '../core/steps/rollout.ts'
 import { hasTeams, whyNoLogin } from '../core/teams/login.ts'
 import { type ServerRole, teamPlan } from '../core/teams/role-steps.ts'
 import type { Roster } from '../core/teams/roster.ts'
@@ -29,7 +31,7 @@ export async function reconcileTeamRoles(
 ): Promise<TeamsState | null> {
   const { manifest, settings, log, recent } = scope
   if (!hasTeams(settings) || manifest.spec.standby || !settings.enable_database_access) return null
-  if (!leader || !members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy)) return 'unknown'
+  if (!leader || !hasHealthyLeader(members)) return 'unknown'
   const roster = await directory.roster(manifest.spec.team)
   // `unlessDone` skips the SQL if it has succeeded with the same input within the last minute.
   const input = [manifest.generation, leader.ip, roster.gaps.length > 0, ...roster.members]
@@ -40,7 +42,7 @@ export async function reconcileTeamRoles(
         inDatabase(access, 'postgres', (client) => syncTeamRoles(scope, client, roster, work)),
       ),
     )
-    if (work.changes > 0) log.info(`${manifest.namespace}/${manifest.name}: ${work.changes} changes to team roles`)
+    if (work.changes > 0) log.info(`${fullName(manifest)}: ${work.changes} changes to team roles`)
     return work.failures.slice(0, PROBLEMS_MAX).join('; ') || null
   })
   // A gap is a reason why the roster may be incomplete. While there is one, nothing is revoked from any role.

@@ -12,7 +12,8 @@ import {
   isInPlaceUpgradeOver,
   withInPlaceRecord,
 } from '../../upgrade/core/in-place/record.ts'
-import { mapAt, textAt } from '../core/fields.ts'
+import { asMap } from '../core/kinds/field.ts'
+import { fullName } from '../core/kubernetes.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { isInWindow } from '../core/manifest/windows.ts'
 import { whyVersionsShareArchive } from '../core/origin/place.ts'
@@ -28,7 +29,6 @@ import type { Observation } from '../observation.ts'
 import { readObject, readRepositoryVariables } from '../origin/variables.ts'
 import { withLeader } from '../parts/leader-access.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
-import { statefulSetOf } from '../parts/stateful-set.ts'
 import { type DcsConfigObject, writeConfiguration } from '../store.ts'
 import { gatherStatistics } from './statistics.ts'
 
@@ -96,7 +96,7 @@ export async function reconcileMajorVersion(
   }
   // `write` is the next upgrade record to store. Without one, the upgrade is waiting for something, or the leader has not answered.
   if (!verdict?.write) return isStepSafeInUpgrade(step, record, seen.pods.length) ? unchanged : waiting
-  scope.log.info(`${scope.manifest.namespace}/${scope.manifest.name}: ${verdict.reason}`)
+  scope.log.info(`${fullName(scope.manifest)}: ${verdict.reason}`)
   return {
     ...waiting,
     failure: await writeConfiguration(scope, store, withInPlaceRecord(store.configuration, verdict.write)),
@@ -118,7 +118,7 @@ async function gatherFacts(
   if (!members) return null
   const primary = members.find(({ role, state }) => role === 'leader' && state === 'running')?.name ?? null
   const promotable = members.filter(({ state, tags }) => state === 'streaming' && !tags?.['nofailover'])
-  const hasWalG = textAt(store.configuration, 'backup', 'tool') === 'wal-g'
+  const hasWalG = asMap(store.configuration['backup'])['tool'] === 'wal-g'
   const needsStatistics = record?.phase === 'upgraded' && primary !== null
   return {
     namespace: manifest.namespace,
@@ -179,8 +179,8 @@ function obstacleOf({ spec }: Manifest, { seen }: ClusterSituation): string | nu
  */
 async function obstacleOfWalG({ api, budget, manifest }: ReconcileScope): Promise<string | null> {
   const scope = { api, budget, namespace: manifest.namespace }
-  const set = await readObject(scope, statefulSetOf(manifest), manifest.name)
-  return whyVersionsShareArchive(await readRepositoryVariables(scope, mapAt(set, 'spec', 'template')))
+  const set = await readObject(scope, 'StatefulSet', manifest.name)
+  return whyVersionsShareArchive(await readRepositoryVariables(scope, set?.spec?.template ?? {}))
 }
 
 /**

@@ -6,7 +6,7 @@ import { commandHelp, usageLine } from '../../../src/ctl/cli/help.ts'
 import { COMMANDS } from '../../../src/ctl/commands.ts'
 import { DESCRIPTION, GLOBAL_OPTIONS } from '../../../src/ctl/program.ts'
 import { USAGE as PLUGIN_USAGE } from '../../../src/kubectl/command-line.ts'
-import { API_VERSION } from '../../../src/operator/core/manifest/manifest.ts'
+import { API_VERSION } from '../../../src/operator/core/kubernetes.ts'
 import { code, table } from './markdown.ts'
 
 const CTL = 'matriarchctl'

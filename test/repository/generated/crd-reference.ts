@@ -1,4 +1,4 @@
-import { definitions } from '../../../src/operator/core/definitions.ts'
+import { definitions } from '../../../src/operator/core/kinds/definitions.ts'
 import { DEFAULT_SETTINGS } from '../../../src/operator/core/settings.ts'
 import { code, table } from './markdown.ts'
 import { fieldTable, type Schema } from './schema-fields.ts'

@@ -2,8 +2,10 @@
  * For `matriarch operator check`: compares the pods and Services that Zalando's operator has made with those that this operator would make when it
  * takes the cluster over. A blocker is a difference that would break the cluster or its backups.
  */
-import type { Json, JsonObject } from '../../../cluster/text/json.ts'
-import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
+
+import { plainText } from '../kinds/field.ts'
+import type { Container, EnvVar, PodTemplate } from '../kinds/parts.ts'
+import { type AnyObject, labelOf, nameOf, type Service, type StatefulSet } from '../kubernetes.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { amountOf } from '../manifest/quantity.ts'
 import { appliedSecret, labelsOf } from '../names.ts'
@@ -23,57 +25,51 @@ const IDENTITY_VARIABLES = ['PGUSER_SUPERUSER', 'PGUSER_STANDBY', 'KUBERNETES_SC
 export function podChanges(
   manifest: Manifest,
   settings: Settings,
-  runningSet: JsonObject,
+  runningSet: StatefulSet,
 ): { readonly blockers: readonly string[]; readonly changes: readonly string[] } {
-  const before = mapAt(runningSet, 'spec', 'template')
-  const after = mapAt(
-    statefulSet(manifest, settings, { replicas: 0, firstConfiguration: '', before }),
-    'spec',
-    'template',
-  )
-  const [old, next] = [before, after].map((template) => listAt(template, 'spec', 'containers')[0])
-  const variable = (container: Json | undefined, name: string): Json | undefined =>
-    listAt(container, 'env').find((one) => textAt(one, 'name') === name)
-  const droppedVariables = missing(old, next, 'env')
+  const before = runningSet.spec?.template ?? {}
+  const after = statefulSet(manifest, settings, { replicas: 0, firstConfiguration: '', before }).spec?.template ?? {}
+  const [old, next] = [before, after].map((template) => template.spec?.containers?.[0])
+  const variable = (container: Container | undefined, name: string): EnvVar | undefined =>
+    container?.env?.find((one) => one.name === name)
+  const droppedVariables = missing(old?.env, next?.env, 'name')
   // Zalando's operator copies the entries of this ConfigMap and this Secret into `env`, while this operator refers to them. So if either is
   // configured, a variable that leaves `env` may still reach the pods, and is no blocker.
   const hasEnvironmentSources = settings.pod_environment_configmap + settings.pod_environment_secret !== ''
   const droppedBackupVariables = hasEnvironmentSources
     ? []
     : droppedVariables.filter((name) => BACKUP_VARIABLES.test(name))
-  // Returns a blocker if both containers have the variable, and its field at `path` differs.
-  const differs = (name: string, ...path: readonly string[]): readonly string[] => {
-    const [from, to] = [old, next].map((container) => textAt(variable(container, name), ...path))
+  const secretOf = (one?: EnvVar): string | undefined => one?.valueFrom?.secretKeyRef?.name
+  const differs = (name: string, part = (one?: EnvVar) => one?.value): readonly string[] => {
+    const [from, to] = [old, next].map((container) => part(variable(container, name)))
     return from && to && from !== to
       ? [`${name} would change from ${from} to ${to}: copy the setting from Zalando's operator`]
       : []
   }
-  const version = textAt(variable(old, 'PGVERSION'), 'value')
-  const secretPath = ['valueFrom', 'secretKeyRef', 'name']
+  const version = variable(old, 'PGVERSION')?.value ?? ''
+
   // Pods that this operator made read the password from the Secret `NAME.applied`, whatever the superuser's own Secret is called.
-  const isOurs = textAt(variable(old, 'PGPASSWORD_SUPERUSER'), ...secretPath) === appliedSecret(manifest.name)
+  const isOurs = secretOf(variable(old, 'PGPASSWORD_SUPERUSER')) === appliedSecret(manifest.name)
   const blockers = [
     ...Object.entries(labelsOf(manifest, settings))
-      .filter(([key, value]) => textAt(before, 'metadata', 'labels', key) !== value)
+      .filter(([key, value]) => labelOf(before, key) !== value)
       .map(([key, value]) => `the pods lack the label ${key}=${value}: copy cluster_labels and cluster_name_label`),
-    ...[...IDENTITY_VARIABLES, 'WAL_S3_BUCKET', 'WAL_GS_BUCKET'].flatMap((name) => differs(name, 'value')),
-    ...(isOurs ? [] : differs('PGPASSWORD_SUPERUSER', ...secretPath)),
+    ...[...IDENTITY_VARIABLES, 'WAL_S3_BUCKET', 'WAL_GS_BUCKET'].flatMap((name) => differs(name)),
+    ...(isOurs ? [] : differs('PGPASSWORD_SUPERUSER', secretOf)),
     ...(droppedBackupVariables.length > 0
       ? [`backups would end without ${droppedBackupVariables.join(', ')}: copy their settings`]
       : []),
   ]
   const changes = [
-    ...change('image (a rolling update with one switchover)', textAt(old, 'image'), textAt(next, 'image')),
+    ...change('image (a rolling update with one switchover)', old?.image ?? '', next?.image ?? ''),
     ...(version === '' ? [] : change('major version', version, manifest.spec.version)),
-    ...change('pods', JSON.stringify(valueAt(runningSet, 'spec', 'replicas') ?? 1), String(manifest.spec.instances)),
-    ...change(
-      'service account',
-      textAt(before, 'spec', 'serviceAccountName'),
-      textAt(after, 'spec', 'serviceAccountName'),
-    ),
-    ...['requests', 'limits'].flatMap((part) =>
+    ...change('pods', JSON.stringify(runningSet.spec?.replicas ?? 1), String(manifest.spec.instances)),
+    ...change('service account', before.spec?.serviceAccountName ?? '', after.spec?.serviceAccountName ?? ''),
+    ...(['requests', 'limits'] as const).flatMap((part) =>
       ['cpu', 'memory'].flatMap((name) => {
-        const [from = '', to = ''] = [old, next].map((container) => textAt(container, 'resources', part, name))
+        const [from = '', to = ''] = [old, next].map((container) =>
+          plainText(container?.resources?.[part]?.[name] ?? ''),
+        )
         return amountOf(from) === amountOf(to) ? [] : change(`resources.${part}.${name}`, from, to)
       }),
     ),
@@ -86,16 +82,17 @@ export function podChanges(
     ),
     ...removed(
       'containers',
-      ['containers', 'initContainers'].flatMap((key) => missing(before['spec'], after['spec'], key)),
+      (['containers', 'initContainers'] as const).flatMap((key) =>
+        missing(before.spec?.[key], after.spec?.[key], 'name'),
+      ),
     ),
-    ...removed('mounts', missing(old, next, 'volumeMounts', 'mountPath')),
-    ...removed('tolerations', missing(before['spec'], after['spec'], 'tolerations', 'key')),
+    ...removed('mounts', missing(old?.volumeMounts, next?.volumeMounts, 'mountPath')),
+    ...removed('tolerations', missing(before.spec?.tolerations, after.spec?.tolerations, 'key')),
     ...removed('pod annotations', droppedAnnotations(before, after)),
-    ...listAt(after, 'spec', 'initContainers')
-      .filter((one) => valueAt(one, 'securityContext', 'runAsUser') === undefined)
+    ...(after.spec?.initContainers ?? [])
+      .filter((one) => one.securityContext?.runAsUser === undefined)
       .map(
-        (one) =>
-          `init container ${textAt(one, 'name')} runs as PostgreSQL's user: set its runAsUser to 0 if it needs root`,
+        (one) => `init container ${one.name ?? ''} runs as PostgreSQL's user: set its runAsUser to 0 if it needs root`,
       ),
   ]
   return { blockers, changes }
@@ -105,14 +102,14 @@ export function podChanges(
 export function serviceChanges(
   manifest: Manifest,
   settings: Settings,
-  find: (name: string) => JsonObject | undefined,
+  find: (name: string) => Service | undefined,
 ): readonly string[] {
-  const poolers = (['primary', 'replica'] as const).flatMap((role) => poolerObjects(manifest, settings, role))
-  return [...services(manifest, settings), ...poolers.filter(({ kind }) => kind === 'Service')].flatMap((after) => {
-    const name = textAt(after, 'metadata', 'name')
+  const poolers = (['primary', 'replica'] as const).flatMap((role) => poolerObjects(manifest, settings, role)[1] ?? [])
+  return [...services(manifest, settings), ...poolers].flatMap((after) => {
+    const name = nameOf(after)
     const before = find(name)
     if (!before) return []
-    const [from = '', to = ''] = [before, after].map((service) => textAt(service, 'spec', 'type') || 'ClusterIP')
+    const [from = '', to = ''] = [before, after].map((service) => service.spec?.type || 'ClusterIP')
     const unmanaged = droppedAnnotations(before, withInheritance(after, manifest, settings)).filter(
       (key) => !key.startsWith('matriarch/'),
     )
@@ -126,10 +123,8 @@ export function serviceChanges(
 }
 
 /** Returns `required` or `preferred`, or an empty text if the pods have no anti-affinity. */
-function antiAffinity(template: JsonObject): string {
-  return (
-    /^(required|preferred)/.exec(Object.keys(mapAt(template, 'spec', 'affinity', 'podAntiAffinity')).join())?.[0] ?? ''
-  )
+function antiAffinity(template: PodTemplate): string {
+  return /^(required|preferred)/.exec(Object.keys(template.spec?.affinity?.podAntiAffinity ?? {}).join())?.[0] ?? ''
 }
 
 function change(what: string, from: string, to: string): readonly string[] {
@@ -141,14 +136,13 @@ function removed(what: string, names: readonly string[]): readonly string[] {
 }
 
 /** Returns the `key` of each list entry that only `before` has. */
-function missing(before: Json | undefined, after: Json | undefined, list: string, key = 'name'): readonly string[] {
-  const kept = listAt(after, list).map((one) => textAt(one, key))
-  return listAt(before, list)
-    .map((one) => textAt(one, key))
-    .filter((name) => !kept.includes(name))
+function missing<K extends string>(before: Entries<K> = [], after: Entries<K> = [], key: K): readonly string[] {
+  return before.map((one) => one[key] ?? '').filter((name) => !after.some((one) => (one[key] ?? '') === name))
 }
 
-function droppedAnnotations(before: JsonObject, after: JsonObject): readonly string[] {
-  const kept = mapAt(after, 'metadata', 'annotations')
-  return Object.keys(mapAt(before, 'metadata', 'annotations')).filter((key) => !(key in kept))
+type Entries<K extends string> = readonly Partial<Record<K, string>>[]
+
+function droppedAnnotations(before: AnyObject, after: AnyObject): readonly string[] {
+  const kept = after.metadata?.annotations ?? {}
+  return Object.keys(before.metadata?.annotations ?? {}).filter((key) => !(key in kept))
 }

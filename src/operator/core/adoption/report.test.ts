@@ -56,7 +56,8 @@ test("an adoption is blocked if the pods read the superuser's password from an u
     const password = { name: 'PGPASSWORD_SUPERUSER', valueFrom: { secretKeyRef: { name } } }
     const pod = { ...template, spec: { containers: [{ name: 'postgres', env: [...env, password] }] } }
     const settings = parseSettings({ docker_image: 'ours', kubernetes_use_configmaps: false, wal_s3_bucket: 'b' })
-    return adoptionReport([...objects, { kind: 'StatefulSet', metadata, spec: { template: pod } }], settings).blockers
+    const set: JsonObject = { kind: 'StatefulSet', metadata, spec: { template: pod } }
+    return adoptionReport([...objects, set], settings).blockers
   }
   assert.equal(blockersWith('postgres.shop.credentials.postgresql.acid.zalan.do'), 0)
   assert.equal(blockersWith('postgres.shop.other'), 1)

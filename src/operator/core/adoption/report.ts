@@ -1,15 +1,25 @@
 /*
  * The text of `matriarch operator check`, which a user reads before this operator takes over (adopts) the clusters of Zalando's operator.
  */
-import type { JsonObject } from '../../../cluster/text/json.ts'
-import { mapAt, textAt } from '../fields.ts'
-import { parseManifest } from '../manifest/parse-manifest.ts'
-import { applyOperatorPolicy } from '../manifest/policy.ts'
+
+import { problemText } from '../kinds/field.ts'
+import {
+  type AnyObject,
+  type Cluster,
+  fullName,
+  type Kind,
+  type Kinds,
+  namespaceOf,
+  referenceOf,
+} from '../kubernetes.ts'
+import { acceptedManifest } from '../manifest/policy.ts'
 import { withTlsDefaults } from '../objects/connections.ts'
 import type { Settings, SettingsOutcome } from '../settings.ts'
 import { whyPodsUseOtherDcs } from '../steps/other-store.ts'
 import { hasTeams, whyNoLogin } from '../teams/login.ts'
 import { podChanges, serviceChanges } from './changes.ts'
+
+type Find = <K extends Kind>(kind: K, name: string) => Kinds[K] | undefined
 
 interface Effects {
   /** With any of these findings the operator would refuse to adopt the cluster, or data or backups would be at risk. */
@@ -20,18 +30,18 @@ interface Effects {
 
 /** Reports what this operator, with these settings, would do to the clusters among the objects. */
 export function adoptionReport(
-  objects: readonly JsonObject[],
+  objects: readonly AnyObject[],
   outcome: SettingsOutcome,
 ): { readonly text: string; readonly blockers: number } {
-  const byKey = new Map(objects.map((one) => [`${textAt(one, 'kind')} ${nameOf(one)}`, one]))
+  const byKey = new Map(objects.map((one) => [`${one.kind} ${fullName(referenceOf(one))}`, one]))
   const sections = [
     ['Settings', settingFindings(outcome)] as const,
     ...objects
       .filter(({ kind }) => kind === 'postgresql')
       .map((cluster) => {
-        const find = (kind: string, name: string): JsonObject | undefined =>
-          byKey.get(`${kind} ${textAt(cluster, 'metadata', 'namespace')}/${name}`)
-        return [`Cluster ${nameOf(cluster)}`, clusterFindings(cluster, find, outcome.settings)] as const
+        const find: Find = (kind, name) =>
+          byKey.get(`${kind} ${namespaceOf(cluster)}/${name}`) as Kinds[typeof kind] | undefined
+        return [`Cluster ${fullName(referenceOf(cluster))}`, clusterFindings(cluster, find, outcome.settings)] as const
       }),
   ]
   const blockers = sections.reduce((sum, [, findings]) => sum + findings.blockers.length, 0)
@@ -66,25 +76,19 @@ function settingFindings({ settings, problems, unknown, refusals }: SettingsOutc
         ? []
         : ['deleting a manifest will keep its volumes, unless enable_persistent_volume_claim_deletion is true'],
     ignored: [
-      ...problems.filter(({ key }) => !isRefused(key)).map(({ key, message }) => `${key} ${message}`),
+      ...problems.filter(({ key }) => !isRefused(key)).map(problemText),
       ...unknown.filter((key) => !isRefused(key)),
     ],
   }
 }
 
-function clusterFindings(
-  object: JsonObject,
-  find: (kind: string, name: string) => JsonObject | undefined,
-  settings: Settings,
-): Effects {
-  const read = parseManifest(object, settings)
-  const parsed = read.kind === 'manifest' ? applyOperatorPolicy(read.manifest, settings) : read
-  if (parsed.kind === 'invalid')
-    return { blockers: parsed.problems.map(({ key, message }) => `${key} ${message}`), changes: [], ignored: [] }
+function clusterFindings(object: Cluster, find: Find, settings: Settings): Effects {
+  const parsed = acceptedManifest(object, settings)
+  if (parsed.kind === 'invalid') return { blockers: parsed.problems.map(problemText), changes: [], ignored: [] }
   const { manifest } = parsed
   const noLogin = hasTeams(settings) ? whyNoLogin(settings, manifest.spec) : null
   const set = find('StatefulSet', manifest.name)
-  const template = mapAt(set, 'spec', 'template')
+  const template = set?.spec?.template ?? {}
   // The check takes pods, so the template stands in for the first one.
   const dcsMismatch = set
     ? whyPodsUseOtherDcs([{ ...template, metadata: { name: `${manifest.name}-0` } }], settings)
@@ -113,6 +117,3 @@ function clusterFindings(
 function spiloImage(key: string, image: string): readonly string[] {
   return /(^|\/)spilo[^/]*$/.test(image) ? [`${key} is ${image}: expected Matriarch's image`] : []
 }
-
-const nameOf = (object: JsonObject): string =>
-  `${textAt(object, 'metadata', 'namespace')}/${textAt(object, 'metadata', 'name')}`

@@ -2,20 +2,18 @@
  * The state machine of a Backup, the Kubernetes object by which a user asks for one backup. It goes from `Pending` through `Running` to `Completed`
  * or `Failed`, and is `Expired` once retention has removed the backup. A `Report` is what the leader's agent says about its backup repository.
  */
-import type { JsonObject } from '../../../cluster/text/json.ts'
-import { textAt, valueAt } from '../fields.ts'
+
+import type { BackupStatus } from '../kinds/status.ts'
+import { type Backup, nameOf } from '../kubernetes.ts'
 import { momentMs, printMoment } from '../moments.ts'
 import type { Report, ReportOutcome } from './report.ts'
 
-const PHASES = ['Pending', 'Running', 'Completed', 'Failed', 'Expired'] as const
-type Phase = (typeof PHASES)[number]
+type Phase = NonNullable<BackupStatus['phase']>
 
-export function phaseOf(backup: JsonObject): Phase {
-  return PHASES.find((phase) => phase === textAt(backup, 'status', 'phase')) ?? 'Pending'
-}
+export const phaseOf = (backup: Backup): Phase => backup.status?.phase ?? 'Pending'
 
 /** Whether the Backup still waits or runs. */
-export function isBackupUnfinished(backup: JsonObject): boolean {
+export function isBackupUnfinished(backup: Backup): boolean {
   return phaseOf(backup) === 'Pending' || phaseOf(backup) === 'Running'
 }
 
@@ -26,7 +24,7 @@ export interface BackupStep {
    */
   readonly kind: 'note' | 'order' | 'complete'
   /** This is a merge patch for the Backup's status. */
-  readonly status: JsonObject
+  readonly status: BackupStatus
 }
 
 const ATTEMPTS_MAX = 3
@@ -40,12 +38,12 @@ const LEADER_WAIT_MS = 3_600_000
  * neither a failover nor a new operator loses track of it. It stays `Pending` while another backup runs or no leader can read the repository. A
  * backup that a failover has interrupted is requested again.
  */
-export function nextBackupStep(backup: JsonObject, report: ReportOutcome, nowMs: number): BackupStep {
+export function nextBackupStep(backup: Backup, report: ReportOutcome, nowMs: number): BackupStep {
   const phase = phaseOf(backup)
   // With `refused` the Backup fails at once. With `unknown` there is no report at present, and the Backup waits for one.
   if (report.kind === 'refused') return statusOnly('Failed', report.reason)
   if (report.kind === 'unknown') {
-    const sinceMs = momentMs(textAt(backup, 'status', 'waitingSince')) ?? nowMs
+    const sinceMs = momentMs(backup.status?.waitingSince ?? '') ?? nowMs
     if (nowMs - sinceMs > LEADER_WAIT_MS) return statusOnly('Failed', `given up after an hour: ${report.reason}`)
     return { kind: 'note', status: { phase, reason: report.reason, waitingSince: printMoment(sinceMs) } }
   }
@@ -64,15 +62,14 @@ export function nextBackupStep(backup: JsonObject, report: ReportOutcome, nowMs:
  * Asks the leader for a backup. `status.order` records when, how often, and which backup was the newest before, so that `requestedBackup` can
  * recognize the result.
  */
-function order(backup: JsonObject, report: Report, nowMs: number): BackupStep {
-  const attempts = Number(valueAt(backup, 'status', 'order', 'attempts') ?? 0)
-  const orderedMs = momentMs(textAt(backup, 'status', 'order', 'at'))
+function order(backup: Backup, report: Report, nowMs: number): BackupStep {
+  const attempts = backup.status?.order?.attempts ?? 0
+  const orderedMs = momentMs(backup.status?.order?.at ?? '')
   if (orderedMs !== null && nowMs - orderedMs < BEGIN_MS) return statusOnly('Running', report.failure)
   if (attempts >= ATTEMPTS_MAX) return statusOnly('Failed', report.failure ?? `it was interrupted ${attempts} times`)
   const request = {
     at: printMoment(nowMs),
     attempts: attempts + 1,
-    // The backup must begin after the leader last read the repository, and must not be the one that was the newest then (`after`).
     notBefore: report.readAt,
     after: report.backups.at(-1)?.label ?? '',
   }
@@ -80,13 +77,13 @@ function order(backup: JsonObject, report: Report, nowMs: number): BackupStep {
 }
 
 /** Finds a backup of a sufficient type that began after the request in `status.order`. */
-function requestedBackup(backup: JsonObject, { backups }: Report): Report['backups'][number] | undefined {
-  const request = valueAt(backup, 'status', 'order')
+function requestedBackup(backup: Backup, { backups }: Report): Report['backups'][number] | undefined {
+  const request = backup.status?.order
   return backups.find(
     ({ label, type, startedAt }) =>
-      startedAt >= textAt(request, 'notBefore') &&
-      label !== textAt(request, 'after') &&
-      (type === 'full' || type === textAt(backup, 'spec', 'type')),
+      startedAt >= (request?.notBefore ?? '') &&
+      label !== (request?.after ?? '') &&
+      (type === 'full' || type === (backup.spec?.type ?? '')),
   )
 }
 
@@ -98,16 +95,15 @@ function statusOnly(phase: Phase, reason: string | null): BackupStep {
  * Tells whether retention has removed the backup from its repository: it finished before `restorableFrom`, the earliest time that can be restored.
  * @param series identifies the repository and the major version that the report covers; a backup of another series never counts as expired
  */
-export function hasExpired(backup: JsonObject, { restorableFrom }: Report, series: string): boolean {
+export function hasExpired(backup: Backup, { restorableFrom }: Report, series: string): boolean {
   return (
     phaseOf(backup) === 'Completed' &&
-    textAt(backup, 'status', 'series') === series &&
-    textAt(backup, 'status', 'finishedAt') < restorableFrom
+    (backup.status?.series ?? '') === series &&
+    (backup.status?.finishedAt ?? '') < restorableFrom
   )
 }
 
-export function oldestFirst(backups: readonly JsonObject[]): readonly JsonObject[] {
-  const key = (backup: JsonObject): string =>
-    `${textAt(backup, 'metadata', 'creationTimestamp')} ${textAt(backup, 'metadata', 'name')}`
+export function oldestFirst(backups: readonly Backup[]): readonly Backup[] {
+  const key = (backup: Backup): string => `${backup.metadata?.creationTimestamp ?? ''} ${nameOf(backup)}`
   return [...backups].sort((a, b) => (key(a) < key(b) ? -1 : 1))
 }

@@ -1,10 +1,12 @@
 /*
  * The operator does not read a backup repository itself. This file parses the leader's report on it, and summarizes that for the cluster's status.
  */
-import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
+
+import { read } from '../../../cluster/text/schema.ts'
 import { inOneLine } from '../../../cluster/text/values.ts'
 import { gapText, isoMoment, parseWindow, type RecoveryWindow } from '../../../cluster/wal/recovery-window.ts'
-import { listAt, textAt, valueAt } from '../fields.ts'
+import { BACKUP_REPORT } from '../agent-answers.ts'
+import type { BackupSummary } from '../kinds/status.ts'
 import { inManifestTerms } from '../manifest-terms.ts'
 
 /** The leader's agent reports this about its repository. Times come from its clock, in the format of `printMoment`; a missing time is empty. */
@@ -42,51 +44,45 @@ export type ReportOutcome =
   | { readonly kind: 'refused'; readonly reason: string }
   | { readonly kind: 'unknown'; readonly reason: string }
 
-const WORD_MAX = 100
 const REASON_MAX = 500
 
 /** Reads the answer to `GET /backups`. */
-export function parseReport(document: Json | undefined): ReportOutcome {
-  if (valueAt(document, 'makes_backups') !== true) return { kind: 'unknown', reason: 'the leader is changing' }
-  const shortText = (from: Json | undefined, ...path: string[]): string => inOneLine(textAt(from, ...path), WORD_MAX)
-  const failure = inOneLine(inManifestTerms(textAt(document, 'failure', 'reason')), REASON_MAX) || null
-  const readAt = shortText(document, 'asked_at')
+export function parseReport(document: unknown): ReportOutcome {
+  const answer = read(BACKUP_REPORT, document)
+  if (!answer) return { kind: 'unknown', reason: 'the leader is changing' }
+  const { asked_at: readAt, archiving, series } = answer
+  const failure = inOneLine(inManifestTerms(answer.failure?.reason ?? ''), REASON_MAX) || null
   if (readAt === '') return { kind: 'unknown', reason: failure ?? 'the leader has not read the repository yet' }
-  const window = parseWindow(valueAt(document, 'recovery_window'))
-  const state = shortText(document, 'archiving', 'state')
-  const own = listAt(document, 'backups').filter((one) => valueAt(one, 'is_inherited') !== true)
+  const window = parseWindow(answer.recovery_window)
   const gap = window?.gaps.at(-1)
   return {
     kind: 'report',
     readAt,
-    isBusy: isObject(valueAt(document, 'running')),
+    isBusy: answer.running !== null,
     failure,
     // The state `working` counts only once a file is archived, because an archiver that hangs on its first file has that state too.
-    archiving: state === 'working' && valueAt(document, 'archiving', 'last_archived_at') === null ? '' : state,
-    series: { id: shortText(document, 'series', 'id'), version: shortText(document, 'series', 'version') },
-    restorableFrom: shortText(document, 'restorable_from'),
+    archiving: archiving?.state === 'working' && archiving.last_archived_at === null ? '' : (archiving?.state ?? ''),
+    series,
+    restorableFrom: answer.restorable_from,
     gap: gap ? gapText(gap) : null,
-    // `unknown` holds the reason if the leader could not compute the window.
     window: window?.unknown === null ? window : null,
-    backups: own.map((one) => {
-      const size = valueAt(one, 'size')
-      return {
-        label: shortText(one, 'label'),
-        type: shortText(one, 'type'),
-        startedAt: shortText(one, 'started_at'),
-        finishedAt: shortText(one, 'finished_at'),
-        bytes: typeof size === 'number' ? size : 0,
-        hasErrors: valueAt(one, 'has_errors') === true,
-      }
-    }),
+    backups: answer.backups
+      .filter((one) => !one.is_inherited)
+      .map(({ label, type, started_at, finished_at, size, has_errors }) => ({
+        label,
+        type,
+        startedAt: started_at,
+        finishedAt: finished_at,
+        bytes: size,
+        hasErrors: has_errors,
+      })),
   }
 }
 
 /**
- * Returns a merge patch for the cluster's `status.backup`. Without a report, the last known backup stays there. `last` is the newest backup without
- * errors, and `recoveryWindow` the newest range that PITR can reach.
+ * Returns a merge patch for the cluster's `status.backup`. Without a report, the last known backup stays there.
  */
-export function backupSummary(report: ReportOutcome): JsonObject {
+export function backupSummary(report: ReportOutcome): BackupSummary {
   if (report.kind !== 'report') return { problem: report.reason }
   const last = report.backups.findLast(({ hasErrors }) => !hasErrors)
   const isArchiving = report.archiving === '' || report.archiving === 'working'

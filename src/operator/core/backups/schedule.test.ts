@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { lastDueMs, nextDueMs, parseSchedule } from '../../../cluster/settings/backup-plan.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { textAt } from '../fields.ts'
 import { momentMs, printMoment } from '../moments.ts'
-import { SCHEDULE_LABEL } from './kinds.ts'
+import { SCHEDULE_LABEL } from '../names.ts'
 import { judgeSchedule } from './schedule.ts'
-import { dueTimes } from './timetable.ts'
 
 /** This day is a Thursday. */
 const NOW_MS = momentMs('2026-12-17T12:00:00Z') ?? 0
@@ -25,8 +25,12 @@ test("cron expressions and the agents' schedule forms give the last and the next
     ['@weekly', '2026-12-13T00:00:00Z', '2026-12-20T00:00:00Z'],
     ['sunday 02:00', '2026-12-13T02:00:00Z', '2026-12-20T02:00:00Z'],
   ] as const) {
-    const times = dueTimes(text, NOW_MS)
-    assert.deepEqual(times && [times.lastMs, times.nextMs].map(printMoment), [last, next], text)
+    const schedule = parseSchedule(text)
+    assert.deepEqual(
+      schedule && [lastDueMs(schedule, NOW_MS), nextDueMs(schedule, NOW_MS)].map(printMoment),
+      [last, next],
+      text,
+    )
   }
   for (const text of [
     '',
@@ -39,7 +43,7 @@ test("cron expressions and the agents' schedule forms give the last and the next
     '0 0 L * *',
     '0 0 * * 1#2',
   ])
-    assert.equal(dueTimes(text, NOW_MS), null, text)
+    assert.equal(parseSchedule(text), null, text)
 })
 
 function nightly(created: string, spec: JsonObject = {}, status: JsonObject = {}): JsonObject {

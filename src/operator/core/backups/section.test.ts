@@ -118,7 +118,7 @@ test("the storage's CA and access keys are mounted as files, but pods that have 
   assert.ok(outcome.kind === 'manifest')
   const hasKeys = (image: string, volumeMounts: readonly JsonObject[]): boolean => {
     const env = [{ name: 'AWS_ACCESS_KEY_ID' }, { name: 'AWS_SECRET_ACCESS_KEY' }]
-    const before = { spec: { containers: [{ image, env, volumeMounts }] } }
+    const before: JsonObject = { spec: { containers: [{ image, env, volumeMounts }] } }
     const settings = { ...DEFAULT_SETTINGS, docker_image: 'ours' }
     const next = statefulSet(outcome.manifest, settings, { replicas: 2, firstConfiguration: '', before })
     return JSON.stringify(next).includes('/etc/backup-keys')

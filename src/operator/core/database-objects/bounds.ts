@@ -11,6 +11,7 @@
  */
 import { CONFINED_LOGIN } from '../../../cluster/reports/commit-wait.ts'
 import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
+import type { Texts } from '../kinds/parts.ts'
 
 export const PRELOAD = 'session_preload_libraries'
 /** Servers store this text, by which the operator tells its values from an administrator's. */
@@ -24,7 +25,7 @@ export interface LoginFacts {
   /** The databases that it can enter only because PUBLIC can. */
   readonly foreign: readonly string[]
   /** Its values of the parameter, by database. */
-  readonly values: Readonly<Record<string, string>>
+  readonly values: Texts
 }
 
 /** @returns the statements that close the foreign databases to the login, and open the others. An administrator's values stay */

@@ -10,8 +10,9 @@
 import type { ServerFacts } from '../../../cluster/provisioning/roles.ts'
 import { preparedRoles } from '../databases/prepared.ts'
 import { databasesOf, usersOf } from '../databases/roles.ts'
+import type { ObjectName } from '../kubernetes.ts'
 import type { ClusterSpec } from '../manifest/manifest.ts'
-import { type DatabaseRequest, databaseNameOf, type ObjectName } from './request.ts'
+import { type DatabaseRequest, databaseNameOf } from './request.ts'
 
 /** The comment that marks a role as belonging to a Database. Servers store this text, so it must never change. */
 export const ownershipCommentOf = ({ namespace, name }: ObjectName): string =>

@@ -5,15 +5,20 @@
 import { type JsonObject, parseJson } from '../../../cluster/text/json.ts'
 import { shortForm } from '../../../cluster/text/values.ts'
 import { isReserved } from '../databases/infrastructure-roles.ts'
-import { IDENTIFIER_MAX, type PreparedDatabase, preparedRoles, readPreparedDatabase } from '../databases/prepared.ts'
-import { mapAt, textAt } from '../fields.ts'
-import type { ClusterSpec, Manifest } from '../manifest/manifest.ts'
-import { FieldReader } from '../manifest/reader.ts'
+import {
+  IDENTIFIER_MAX,
+  type PreparedDatabase,
+  preparedDatabaseOf,
+  preparedRoles,
+  tooLongRole,
+} from '../databases/prepared.ts'
+import { DATABASE_CONTENTS } from '../kinds/cluster.ts'
+import { asMap, checkSpec, type Findings, problemText, section } from '../kinds/field.ts'
+import { SCHEMAS_MAX } from '../kinds/others.ts'
+import { annotationOf, type Database, fullName, namespaceOf, type ObjectName, referenceOf } from '../kubernetes.ts'
+import type { Manifest } from '../manifest/manifest.ts'
 import { done, failed, type Outcome } from '../outcome.ts'
 import type { Settings } from '../settings.ts'
-import { CONNECTIONS_MAX, NAMESPACE_NAME, SCHEMAS_MAX } from './kind.ts'
-
-export type ObjectName = Pick<Manifest, 'namespace' | 'name'>
 
 export interface DatabaseRequest extends ObjectName {
   readonly database: PreparedDatabase
@@ -27,50 +32,44 @@ const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration'
 
 export const databaseNameOf = (objectName: string): string => objectName.replaceAll('-', '_')
 
-export function clusterOf(object: JsonObject): ObjectName {
-  return {
-    namespace: textAt(object, 'spec', 'cluster', 'namespace') || textAt(object, 'metadata', 'namespace'),
-    name: textAt(object, 'spec', 'cluster', 'name'),
-  }
+export function clusterOf(object: Database): ObjectName {
+  const { namespace, name = '' } = object.spec?.cluster ?? {}
+  return { namespace: namespace || namespaceOf(object), name }
 }
 
 /**
  * Returns the `spec` with the entries that have no value, such as the schema `sales:`. `kubectl apply` takes such an
  * entry for a removal, so only its annotation has it.
  */
-export function specAsWritten(object: JsonObject): JsonObject {
-  const applied = parseJson(textAt(object, 'metadata', 'annotations', LAST_APPLIED))
-  const completed = ['schemas', 'extensions'].map((key) => {
-    const empty = Object.entries(mapAt(applied, 'spec', key)).filter(([, value]) => value === null)
-    return [key, { ...Object.fromEntries(empty), ...mapAt(object, 'spec', key) }] as const
+export function specAsWritten(object: Database): JsonObject {
+  const applied = asMap(asMap(parseJson(annotationOf(object, LAST_APPLIED)))['spec'])
+  const completed = (['schemas', 'extensions'] as const).map((key) => {
+    const empty = Object.entries(asMap(applied[key])).filter(([, value]) => value === null)
+    return [key, { ...Object.fromEntries(empty), ...object.spec?.[key] }] as const
   })
-  return { ...mapAt(object, 'spec'), ...Object.fromEntries(completed) }
+  return { ...object.spec, ...Object.fromEntries(completed) }
 }
 
-export function parseRequest(object: JsonObject): Outcome<DatabaseRequest> {
-  const [namespace, name] = [textAt(object, 'metadata', 'namespace'), textAt(object, 'metadata', 'name')]
+export function parseRequest(object: Database): Outcome<DatabaseRequest> {
+  const { namespace, name } = referenceOf(object)
   if (!OBJECT_NAME.test(name))
     return failed(`metadata.name is ${name}: expected a letter, and then lower-case letters, digits and "-"`)
   if (RESERVED.test(name)) return failed(`metadata.name is ${name}: PostgreSQL or PgBouncer reserves that name`)
-  const spec = new FieldReader({ ...specAsWritten(object), defaultUsers: true, secretNamespace: namespace }, 'spec')
-  const database = readPreparedDatabase(databaseNameOf(name), spec)
-  if (database.schemas.length > SCHEMAS_MAX)
-    spec.addProblem('schemas', `has ${database.schemas.length} entries: expected at most ${SCHEMAS_MAX}`)
-  for (const schema of [...database.schemas.map((one) => one.name), ...Object.values(database.extensions)]) {
-    if (schema.length > IDENTIFIER_MAX)
-      spec.addProblem('', `names the schema ${shortForm(schema)}: expected at most ${IDENTIFIER_MAX} characters`)
-  }
-  const problems = spec.problems.slice(0, PROBLEMS_MAX).map(({ key, message }) => `${key} ${message}`)
-  return problems.length > 0 ? failed(problems.join('; ')) : done({ namespace, name, database })
+  const refuse = (problems: readonly string[]): Outcome<never> => failed(problems.slice(0, PROBLEMS_MAX).join('; '))
+  const checked = checkSpec(section(DATABASE_CONTENTS), specAsWritten(object))
+  if ('problems' in checked) return refuse(checked.problems.map(problemText))
+  const written = { ...checked.value, defaultUsers: true, secretNamespace: namespace }
+  const database = preparedDatabaseOf(databaseNameOf(name), written)
+  const problems = [...tooLongRole('spec', database), ...schemaLimits(database)].map((finding) => finding.join(' '))
+  return problems.length > 0 ? refuse(problems) : done({ namespace, name, database })
 }
 
-/** Reads `spec.databaseObjects` of a cluster. */
-export function readAllowance(section: FieldReader): ClusterSpec['databaseObjects'] {
-  const namespaces = section.texts('namespaces') ?? []
-  for (const name of namespaces.filter((one) => !NAMESPACE_NAME.test(one)))
-    section.addProblem('namespaces', `has ${shortForm(name)}: expected the name of a namespace`)
-  const connectionLimit = section.number('connectionLimit', 1, CONNECTIONS_MAX) ?? null
-  return { namespaces, extensions: section.texts('extensions') ?? [], connectionLimit }
+function* schemaLimits({ schemas, extensions }: PreparedDatabase): Findings {
+  if (schemas.length > SCHEMAS_MAX)
+    yield ['spec.schemas', `has ${schemas.length} entries: expected at most ${SCHEMAS_MAX}`]
+  for (const schema of new Set([...schemas.map(({ name }) => name), ...Object.values(extensions)]))
+    if (schema.length > IDENTIFIER_MAX)
+      yield ['spec', `names the schema ${shortForm(schema)}: expected at most ${IDENTIFIER_MAX} characters`]
 }
 
 /** @returns why this cluster does not accept the request, whatever its server holds */
@@ -80,7 +79,7 @@ export function whyRefused(
   settings: Settings,
 ): string | null {
   const { databaseObjects: allowed, standby } = manifest.spec
-  const cluster = `the cluster ${manifest.namespace}/${manifest.name}`
+  const cluster = `the cluster ${fullName(manifest)}`
   if (!allowed.namespaces.includes(namespace))
     return `${cluster} does not list ${namespace} in spec.databaseObjects.namespaces`
   if (standby) return `${cluster} is a standby cluster: name its source in spec.cluster`

@@ -2,45 +2,57 @@
  * Users can edit the Secrets of the system users at any time, but the server and the running pods keep the old passwords for a while. So the operator
  * records in the Secret `NAME.applied` which passwords are in force, and which earlier ones some pods still use.
  */
-import { type JsonObject, parseJson } from '../../../cluster/text/json.ts'
-import { listAt, textAt } from '../fields.ts'
+import * as v from 'valibot'
+import type { Json } from '../../../cluster/text/json.ts'
+import { listOf, type Output, object, or, orAbsent, read } from '../../../cluster/text/schema.ts'
+import { converted, mapValues, plainText } from '../kinds/field.ts'
+import type { Texts } from '../kinds/parts.ts'
+import { annotationOf, type Pod } from '../kubernetes.ts'
 
-/**
- * Pods read these passwords when they start. A password is empty if the cluster has no such user. `agent` is the operator's password for the agents'
- * REST API, and `router` is the one with which the routers in the pooler pods call that API.
- */
-export type SystemPasswords = Readonly<
-  Record<'superuser' | 'replication' | 'pooler' | 'exporter' | 'agent' | 'router', string>
->
+const required = v.pipe(v.string(), v.nonEmpty())
+/** A password is empty if the cluster has no such user. */
+const password = or(v.string(), '')
+const counter = or(
+  converted((text) => Number(text) || 0),
+  0,
+)
+
+/** Pods read these passwords when they start. */
+const PASSWORDS = {
+  superuser: required,
+  replication: required,
+  pooler: password,
+  exporter: password,
+  /** The operator's password for the agents' REST API. */
+  agent: password,
+  /** The routers in the pooler pods call that API with this password. */
+  router: password,
+}
+export type SystemPasswords = Readonly<Record<keyof typeof PASSWORDS, string>>
 
 /** The data of the Secret `NAME.applied`: the system passwords as the server has them. */
-export interface AppliedPasswords extends SystemPasswords {
-  /**
-   * The superuser's previous password is kept, because a failover may undo a change that was not replicated yet, and the operator must still log
-   * in.
-   */
-  readonly previousSuperuser: string
-  /**
-   * The operator's password for the agents' REST API (`agent`) before its last change. Pods that have not been replaced since then still use it. It
-   * is empty once all are replaced.
-   */
-  readonly previousAgent: string
-  /**
-   * The last router password that all members had. Poolers keep it while the pods are replaced, because the old leader still demands it during the
-   * switchover.
-   */
-  readonly routerOfPoolers: string
-  /**
-   * The router passwords that came after `routerOfPoolers`. A member may have any of them, so the poolers get them before the members do. The list
-   * is empty while no change is under way.
-   */
-  readonly nextRouters: readonly string[]
-  /** This counter and `poolerChanges` go into the pod templates, so each password change replaces the pods that hold that password. */
-  readonly memberChanges: number
-  readonly poolerChanges: number
+const APPLIED = object({
+  ...PASSWORDS,
+  /** A failover may undo a change that was not replicated yet, and the operator must still log in. */
+  previousSuperuser: password,
+  /** Pods that have not been replaced since the last change still use it. It is empty once all are replaced. */
+  previousAgent: password,
+  /** The last router password that all members had. The old leader still demands it during the switchover. */
+  routerOfPoolers: password,
+  /** The router passwords that came after `routerOfPoolers`. A member may have any of them, so the poolers get them before the members do. */
+  nextRouters: or(v.pipe(v.string(), v.parseJson(), listOf(v.string())), []),
+  /** The counters go into the pod templates, so each password change replaces the pods that hold that password. */
+  memberChanges: counter,
+  poolerChanges: counter,
   /** The record was created before any member ran, and the operator has not yet seen whether the data have these passwords. */
-  readonly isUnchecked?: true
-}
+  isUnchecked: orAbsent(
+    v.pipe(
+      v.literal('true'),
+      v.transform(() => true as const),
+    ),
+  ),
+})
+export type AppliedPasswords = Output<typeof APPLIED>
 
 /**
  * Returns the record to store once the server has the wanted passwords.
@@ -75,21 +87,11 @@ export function appliedAfter(
 }
 
 /** Reads the data of the Secret `NAME.applied`. Returns `null` if it lacks the password of the superuser or of the replication user. */
-export function parseApplied(data: Readonly<Record<string, string>>): AppliedPasswords | null {
-  const { superuser, replication, pooler = '', exporter = '', agent = '', router = '', previousSuperuser = '' } = data
-  if (!superuser || !replication) return null
-  const [memberChanges, poolerChanges] = [Number(data['memberChanges']) || 0, Number(data['poolerChanges']) || 0]
-  const { previousAgent = '', routerOfPoolers = router } = data
-  const nextRouters = listAt(parseJson(data['nextRouters'] ?? '')).map((one) => textAt(one))
-  const earlier = { previousSuperuser, previousAgent, routerOfPoolers, nextRouters }
-  const mark = data['isUnchecked'] === 'true' ? { isUnchecked: true as const } : {}
-  return { superuser, replication, pooler, exporter, agent, router, ...earlier, memberChanges, poolerChanges, ...mark }
+export function parseApplied(data: Texts): AppliedPasswords | null {
+  return read(APPLIED, { routerOfPoolers: data['router'], ...data })
 }
 
-export function printApplied(applied: AppliedPasswords): Readonly<Record<string, string>> {
-  const print = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value))
-  return Object.fromEntries(Object.entries(applied).map(([key, value]) => [key, print(value)]))
-}
+export const printApplied = (applied: AppliedPasswords): Texts => mapValues<Json, string>(applied, plainText)
 
 const CHANGES = 'operator.matriarch/password-changes'
 
@@ -97,11 +99,11 @@ const CHANGES = 'operator.matriarch/password-changes'
  * This annotation of a pod template replaces the pods after a password change. It is a counter, since a digest would let readers of pods guess
  * the password.
  */
-export function passwordAnnotation(changes: number): JsonObject {
+export function passwordAnnotation(changes: number): Texts {
   return changes === 0 ? {} : { [CHANGES]: String(changes) }
 }
 
 /** Tells whether this pooler pod started too early to know the newest of `nextRouters`. */
-export function lacksNextRouter(pod: JsonObject, { poolerChanges }: AppliedPasswords): boolean {
-  return textAt(pod, 'metadata', 'annotations', CHANGES) !== String(poolerChanges)
+export function lacksNextRouter(pod: Pod, { poolerChanges }: AppliedPasswords): boolean {
+  return annotationOf(pod, CHANGES) !== String(poolerChanges)
 }

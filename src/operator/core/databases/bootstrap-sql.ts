@@ -1,32 +1,10 @@
 /**
- * A manifest can name SQL scripts that run once in a new cluster. This file reads `spec.bootstrapSQL`, decides `status.bootstrapSQL`, which says
+ * A manifest can name SQL scripts that run once in a new cluster. This file decides `status.bootstrapSQL`, which says
  * whether the scripts are still to run, and words their errors.
  */
-import type { JsonObject } from '../../../cluster/text/json.ts'
-import { textAt } from '../fields.ts'
+
+import type { BootstrapRecord, ClusterStatus } from '../kinds/status.ts'
 import type { BootstrapScript, ClusterSpec } from '../manifest/manifest.ts'
-import type { FieldReader } from '../manifest/reader.ts'
-import { SECRET_NAME } from './user-secrets.ts'
-
-const SOURCES = { configMapKeyRef: 'ConfigMap', secretKeyRef: 'Secret' } as const
-const KEY = /^[-.\w]{1,253}$/
-
-export function readBootstrapSql(spec: FieldReader): readonly BootstrapScript[] {
-  return spec.parts('bootstrapSQL').flatMap((entry) => {
-    const requiredText = (part: FieldReader, key: string, form: RegExp, expected: string): string => {
-      if (!part.has(key)) part.addProblem(key, 'is missing')
-      return part.text(key, form, expected) ?? ''
-    }
-    const database = requiredText(entry, 'database', /^[^\0]{1,63}$/, 'the name of a database')
-    const sources = Object.entries(SOURCES).filter(([field]) => entry.has(field))
-    if (sources.length !== 1) entry.addProblem('', 'needs either configMapKeyRef or secretKeyRef')
-    return sources.map(([field, kind]) => {
-      const source = entry.part(field)
-      const name = requiredText(source, 'name', SECRET_NAME, `the name of a ${kind}`)
-      return { field: entry.path, database, kind, name, key: requiredText(source, 'key', KEY, `a key of that ${kind}`) }
-    })
-  })
-}
 
 export const SKIPPED = { phase: 'Skipped', message: 'the data were not created by initdb for this manifest' } as const
 
@@ -36,13 +14,13 @@ export const SKIPPED = { phase: 'Skipped', message: 'the data were not created b
  */
 export function bootstrapRecord(
   { bootstrapSql, clone, standby }: ClusterSpec,
-  { status, hasData }: { readonly status: JsonObject; readonly hasData: boolean },
+  { status, hasData }: { readonly status: ClusterStatus; readonly hasData: boolean },
   nowIso: string,
-): JsonObject | null {
+): BootstrapRecord | null {
   if (bootstrapSql.length === 0) return null
-  if (textAt(status, 'bootstrapSQL', 'phase') !== '') return status['bootstrapSQL'] as JsonObject
+  if (status.bootstrapSQL?.phase) return status.bootstrapSQL
   // The status has a `majorVersion` once the cluster has existed.
-  const isNew = !hasData && !clone && !standby && textAt(status, 'majorVersion') === ''
+  const isNew = !hasData && !clone && !standby && !status.majorVersion
   return isNew ? { phase: 'Pending', since: nowIso } : SKIPPED
 }
 

@@ -4,12 +4,19 @@
  */
 
 import { ROLE_FLAGS, type RoleFlag } from '../../../cluster/provisioning/roles.ts'
-import type { Json, JsonObject } from '../../../cluster/text/json.ts'
-import { listAt, mapAt, textAt } from '../fields.ts'
+import type { Json } from '../../../cluster/text/json.ts'
+import { listOf, mapOf, object, read } from '../../../cluster/text/schema.ts'
+import { converted, entriesOf, plainText } from '../kinds/field.ts'
+import type { Texts } from '../kinds/parts.ts'
 import type { Manifest, RoleGrants } from '../manifest/manifest.ts'
-import { plainText } from '../manifest/reader.ts'
 import { EXPORTER_USER } from '../names.ts'
-import { listOf, type Settings } from '../settings.ts'
+import type { RoleSource, Settings } from '../settings.ts'
+
+const DETAILS = object({
+  inrole: listOf(converted((role) => plainText(role as Json))),
+  user_flags: listOf(converted((flag) => plainText(flag as Json).toLowerCase() as RoleFlag)),
+  db_parameters: mapOf(converted((value) => plainText(value as Json))),
+})
 
 /** A login that every cluster gets, with the same password. */
 export interface InfrastructureRole extends RoleGrants {
@@ -22,7 +29,7 @@ export interface InfrastructureRole extends RoleGrants {
  * Lists the Secrets with infrastructure roles that the settings name. Each entry has the Secret's name in `secretname`, and the keys to read from
  * it.
  */
-export function infrastructureSources(settings: Settings): readonly JsonObject[] {
+export function infrastructureSources(settings: Settings): readonly RoleSource[] {
   const secretname = settings.infrastructure_roles_secret_name
   const numbered = { secretname, userkey: 'user', passwordkey: 'password', rolekey: 'inrole', template: true }
   return [...settings.infrastructure_roles_secrets, ...(secretname === '' ? [] : [numbered])]
@@ -34,32 +41,27 @@ export function infrastructureSources(settings: Settings): readonly JsonObject[]
  * @returns the roles, or a text that says what is wrong
  */
 export function infrastructureRoles(
-  source: JsonObject,
-  secret: Readonly<Record<string, string>>,
+  source: RoleSource,
+  secret: Texts,
   detailsByRole: Readonly<Record<string, Json | undefined>>,
 ): readonly InfrastructureRole[] | string {
-  // `source[key]` names a key of the Secret, and this returns that key's value, or an empty text.
-  const entry = (key: string, suffix: string): string => secret[textAt(source, key) + suffix] ?? ''
+  const entry = (key: 'userkey' | 'passwordkey' | 'rolekey', suffix: string): string =>
+    secret[(source[key] ?? '') + suffix] ?? ''
   const numbers = Object.keys(secret).map((_, index) => String(index + 1))
   // With `template`, the Secret holds several roles under numbered keys: `user1`, `password1`, `user2` and so on.
-  const suffixes = source['template'] === true ? numbers.filter((number) => entry('userkey', number)) : ['']
+  const suffixes = source.template ? numbers.filter((number) => entry('userkey', number)) : ['']
   const roles = [
     ...suffixes.map((suffix) => ({
-      name: entry('userkey', suffix) || textAt(source, 'defaultuservalue'),
+      name: entry('userkey', suffix) || (source.defaultuservalue ?? ''),
       password: entry('passwordkey', suffix),
-      memberOf: listOf(entry('rolekey', suffix) || textAt(source, 'defaultrolevalue')),
+      memberOf: entriesOf(entry('rolekey', suffix) || (source.defaultrolevalue ?? '')),
       flags: [],
       parameters: {},
     })),
-    ...Object.entries(detailsByRole).map(([name, details]) => ({
-      name,
-      password: secret[name] ?? '',
-      memberOf: listAt(details, 'inrole').map(plainText),
-      flags: listAt(details, 'user_flags').map((flag) => plainText(flag).toLowerCase() as RoleFlag),
-      parameters: Object.fromEntries(
-        Object.entries(mapAt(details, 'db_parameters')).map(([key, value]) => [key, plainText(value)]),
-      ),
-    })),
+    ...Object.entries(detailsByRole).map(([name, details]) => {
+      const { inrole = [], user_flags = [], db_parameters = {} } = read(DETAILS, details) ?? {}
+      return { name, password: secret[name] ?? '', memberOf: inrole, flags: user_flags, parameters: db_parameters }
+    }),
   ]
   for (const { name, password, flags } of roles) {
     const unknown = flags.find((flag) => !ROLE_FLAGS.includes(flag))
@@ -74,7 +76,11 @@ export function infrastructureRoles(
 /** System users and `protected_role_names` are never overwritten. */
 export function isReserved(name: string, { spec }: Manifest, settings: Settings): boolean {
   const system = [settings.super_username, settings.replication_username, spec.pooler?.user]
-  return [...system, spec.monitoring.exporter && EXPORTER_USER, ...listOf(settings.protected_role_names)].includes(name)
+  return [
+    ...system,
+    spec.monitoring.exporterImage && EXPORTER_USER,
+    ...entriesOf(settings.protected_role_names),
+  ].includes(name)
 }
 
 /** Adds the infrastructure roles to the manifest. They replace users of the same name, and their passwords are never rotated. */

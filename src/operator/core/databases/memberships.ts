@@ -5,9 +5,10 @@
 
 import { membershipProvision, type Provision } from '../../../cluster/provisioning/provision.ts'
 import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
+import { entriesOf } from '../kinds/field.ts'
 import type { ClusterSpec } from '../manifest/manifest.ts'
 import { EXPORTER_USER } from '../names.ts'
-import { listOf, type Settings } from '../settings.ts'
+import type { Settings } from '../settings.ts'
 import { LOOKUP_OID } from './pooler-lookup.ts'
 import { databasesOf } from './roles.ts'
 
@@ -15,12 +16,12 @@ import { databasesOf } from './roles.ts'
 export function membershipProvisions(spec: ClusterSpec, settings: Settings): readonly Provision[] {
   const owners = new Set(databasesOf(spec).values())
   return [
-    ...(spec.monitoring.exporter ? membership(EXPORTER_USER, 'pg_monitor') : []),
+    ...(spec.monitoring.exporterImage ? membership(EXPORTER_USER, 'pg_monitor') : []),
     ...[...spec.grants].flatMap(([role, { memberOf, parameters }]) => [
       ...memberOf.flatMap((group) => membership(role, group)),
       ...Object.entries(parameters).map(([name, value]) => roleParameterProvision(role, name, value)),
     ]),
-    ...listOf(settings.additional_owner_roles).flatMap((group) =>
+    ...entriesOf(settings.additional_owner_roles).flatMap((group) =>
       [...owners].filter((owner) => owner !== group).flatMap((owner) => membership(owner, group)),
     ),
   ]
@@ -39,7 +40,7 @@ function membership(role: string, group: string): readonly Provision[] {
 
 export function roleParameterProvision(role: string, name: string, value: string): Provision {
   // The search path is split into its items, because as one literal it would name a single schema.
-  const items = name === 'search_path' ? listOf(value.replace(/['"]/g, '')) : [value]
+  const items = name === 'search_path' ? entriesOf(value.replace(/['"]/g, '')) : [value]
   return {
     isThere: `SELECT FROM pg_roles, unnest(rolconfig) setting WHERE rolname = ${quoteLiteral(role)}
       AND lower(replace(setting, '"', '')) = lower(${quoteLiteral(`${name}=${items.join(', ')}`.replaceAll('"', ''))})`,

@@ -5,9 +5,11 @@
  */
 import { createLookup, lookupBody } from '../../../cluster/connections/router-login.ts'
 import { type Provision, roleOid } from '../../../cluster/provisioning/provision.ts'
-import { type Json, parseJson } from '../../../cluster/text/json.ts'
+import { parseJson } from '../../../cluster/text/json.ts'
 import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
-import { listAt, textAt } from '../fields.ts'
+import { asMap } from '../kinds/field.ts'
+import type { PodTemplate } from '../kinds/parts.ts'
+import { variableOf } from '../kubernetes.ts'
 import type { PoolerSpec } from '../manifest/manifest.ts'
 
 export const LOOKUP = 'information_schema.matriarch_pooler_lookup'
@@ -69,13 +71,9 @@ export interface PoolerPod {
 }
 
 /** @param pod a pooler's pod, or its template */
-export function readPoolerPod(pod: Json | undefined): PoolerPod {
-  const container = listAt(pod, 'spec', 'containers').find((one) => textAt(one, 'name') === 'connection-pooler')
-  const variable = (name: string): string =>
-    textAt(
-      listAt(container, 'env').find((one) => textAt(one, 'name') === name),
-      'value',
-    )
-  const usesLookup = textAt(parseJson(variable('POOLER_PARAMETERS')), 'auth_query') !== ''
-  return { image: textAt(container, 'image'), user: variable('POOLER_USER'), usesLookup }
+export function readPoolerPod(pod: PodTemplate | undefined): PoolerPod {
+  const containers = pod?.spec?.containers?.filter(({ name }) => name === 'connection-pooler') ?? []
+  const variable = (name: string): string => variableOf({ spec: { containers } }, name)
+  const usesLookup = Boolean(asMap(parseJson(variable('POOLER_PARAMETERS')))['auth_query'])
+  return { image: containers[0]?.image ?? '', user: variable('POOLER_USER'), usesLookup }
 }

@@ -1,4 +1,6 @@
-import type { FieldReader } from '../manifest/reader.ts'
+import type { WrittenDatabase, WrittenSpec } from '../kinds/cluster.ts'
+import type { Findings } from '../kinds/field.ts'
+import type { Texts } from '../kinds/parts.ts'
 
 /** An entry of `spec.preparedDatabases` is a database with schemas, and with owner, writer and reader roles. */
 export interface PreparedDatabase {
@@ -9,7 +11,7 @@ export interface PreparedDatabase {
   /** The namespace of its users' Secrets, or `null` for the cluster's namespace. */
   readonly secretNamespace: string | null
   /** Maps each extension to its schema. */
-  readonly extensions: Readonly<Record<string, string>>
+  readonly extensions: Texts
 }
 
 /** A role of a prepared database. With `isUser` it can log in; otherwise it only holds privileges. */
@@ -20,51 +22,39 @@ export interface PreparedRole {
   readonly searchPath: readonly string[]
 }
 
-/** Names are restricted, because they become parts of the names of Secrets. */
-const NAME = /^[a-z][a-z0-9_]*$/
-const EXTENSION = /^[\w-]{1,63}$/
 /** PostgreSQL silently cuts a longer name. */
 export const IDENTIFIER_MAX = 63
 
 /** An empty section means one database with the name of the cluster. */
-export function readPreparedDatabases(spec: FieldReader, cluster: string): readonly PreparedDatabase[] {
-  if (!spec.has('preparedDatabases')) return []
-  return entries(spec, 'preparedDatabases', cluster.replaceAll('-', '_')).map(([name, fields]) =>
-    readPreparedDatabase(name, fields),
-  )
+export function preparedDatabasesOf(
+  written: WrittenSpec['preparedDatabases'],
+  cluster: string,
+): readonly PreparedDatabase[] {
+  if (!written) return []
+  return entriesOr(written, cluster.replaceAll('-', '_')).map(([name, fields]) => preparedDatabaseOf(name, fields))
 }
 
-export function readPreparedDatabase(name: string, fields: FieldReader): PreparedDatabase {
-  const database = {
+export function preparedDatabaseOf(name: string, written: WrittenDatabase): PreparedDatabase {
+  return {
     name,
-    hasUsers: fields.flag('defaultUsers') ?? false,
-    schemas: entries(fields, 'schemas', 'data').map(([name, schema]) => ({
+    hasUsers: written.defaultUsers ?? false,
+    schemas: entriesOr(written.schemas ?? {}, 'data').map(([name, { defaultRoles = true, defaultUsers = false }]) => ({
       name,
-      hasRoles: schema.flag('defaultRoles') ?? true,
-      hasUsers: schema.flag('defaultUsers') ?? false,
+      hasRoles: defaultRoles,
+      hasUsers: defaultUsers,
     })),
-    secretNamespace: fields.text('secretNamespace', /^[-a-z0-9]{0,63}$/, 'the name of a namespace') || null,
-    extensions: fields.textMap('extensions') ?? {},
+    secretNamespace: written.secretNamespace || null,
+    extensions: written.extensions ?? {},
   }
-  for (const [extension, schema] of Object.entries(database.extensions)) {
-    if (EXTENSION.test(extension) && NAME.test(schema)) continue
-    fields.addProblem(
-      `extensions.${extension}`,
-      `is ${schema}: expected the name of an extension with that of a schema`,
-    )
-  }
-  const long = preparedRoles(database).find((role) => role.name.length > IDENTIFIER_MAX)
-  if (long) fields.addProblem('', `needs the role ${long.name}: expected at most ${IDENTIFIER_MAX} characters`)
-  return database
 }
 
-/** Returns the name and a reader for each entry of the mapping under `key`. An empty or missing mapping has one entry, `defaultName`. */
-function entries(reader: FieldReader, key: string, defaultName: string): readonly (readonly [string, FieldReader])[] {
-  const names = Object.keys(reader.map(key) ?? {})
-  const section = reader.part(key)
-  for (const name of names)
-    if (!NAME.test(name)) section.addProblem(name, 'is no name: expected lower-case letters, digits and "_"')
-  return (names.length === 0 ? [defaultName] : names).map((name) => [name, section.part(name)])
+function entriesOr<T>(map: Readonly<Record<string, T>>, defaultName: string): readonly [string, Partial<T>][] {
+  return Object.keys(map).length > 0 ? Object.entries(map) : [[defaultName, {}]]
+}
+
+export function* tooLongRole(key: string, database: PreparedDatabase): Findings {
+  const long = preparedRoles(database).find(({ name }) => name.length > IDENTIFIER_MAX)
+  if (long) yield [key, `needs the role ${long.name}: expected at most ${IDENTIFIER_MAX} characters`]
 }
 
 /** The database and each schema get an owner, a writer and a reader role, and optionally a user for each. */

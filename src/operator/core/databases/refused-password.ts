@@ -1,7 +1,7 @@
 // Words the status message for a cluster whose superuser password differs from its Secret, which locks the operator out, and the Event for the end of
 // that state.
 
-import type { ClusterEvent } from '../events.ts'
+import { type ClusterEvent, normal } from '../events.ts'
 
 /** The leader refuses every password that the operator knows for the superuser. */
 export interface Lockout {
@@ -35,9 +35,8 @@ function shellWord(text: string): string {
 }
 
 export function passwordsRestoredEvent(users: readonly string[]): ClusterEvent {
-  return {
-    type: 'Normal',
-    reason: 'PasswordsRestored',
-    message: `the data had other passwords than the Secrets. These users now have the passwords in their Secrets: ${users.join(', ')}`,
-  }
+  return normal(
+    'PasswordsRestored',
+    `the data had other passwords than the Secrets. These users now have the passwords in their Secrets: ${users.join(', ')}`,
+  )
 }

@@ -49,7 +49,7 @@ export function databasesOf({ prepared, databases }: Manifest['spec']): Readonly
 
 /** Lists the roles that the manifest names, those of its prepared databases, and the users of the pooler and the exporter. */
 export function usersOf({ users, pooler, prepared, monitoring }: Manifest['spec']): Manifest['spec']['users'] {
-  const own = [...(pooler ? [pooler.user] : []), ...(monitoring.exporter ? [EXPORTER_USER] : [])]
+  const own = [...(pooler ? [pooler.user] : []), ...(monitoring.exporterImage ? [EXPORTER_USER] : [])]
   return new Map<string, readonly RoleFlag[]>([
     ...preparedUsers(prepared),
     ...users,

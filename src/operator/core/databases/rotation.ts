@@ -7,6 +7,7 @@
 
 import { type Provision, roleOid } from '../../../cluster/provisioning/provision.ts'
 import { quoteIdentifier, quoteLiteral } from '../../../cluster/text/sql.ts'
+import type { Texts } from '../kinds/parts.ts'
 import type { ClusterSpec, RotationWay } from '../manifest/manifest.ts'
 import { EXPORTER_USER } from '../names.ts'
 import type { Settings } from '../settings.ts'
@@ -21,7 +22,7 @@ export const ROTATED_NAME_MAX = 57
  */
 export function rotationWay(user: string, spec: ClusterSpec, settings: Settings): RotationWay {
   if ([settings.super_username, settings.replication_username, spec.pooler?.user].includes(user)) return 'never'
-  if (spec.monitoring.exporter && user === EXPORTER_USER) return 'never'
+  if (spec.monitoring.exporterImage && user === EXPORTER_USER) return 'never'
   const way = spec.rotation.get(user) ?? (settings.enable_password_rotation ? 'new login' : 'never')
   return way === 'new login' && user.length > ROTATED_NAME_MAX ? 'never' : way
 }
@@ -39,7 +40,7 @@ export interface SecretChange {
 
 /** Decides how the Secret of a user has to change now, and returns `null` if it can stay. */
 export function rotationOf(
-  { user, way, secret }: { user: string; way: RotationWay; secret: Readonly<Record<string, string>> },
+  { user, way, secret }: { user: string; way: RotationWay; secret: Texts },
   settings: Settings,
   nowMs: number,
 ): SecretChange | null {

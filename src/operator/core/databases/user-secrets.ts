@@ -1,17 +1,10 @@
-/** Reads `spec.userSecrets`, and computes the entries of a Secret with which an application connects. */
-import type { JsonObject } from '../../../cluster/text/json.ts'
+/** Computes the entries of a Secret with which an application connects. */
 import { parseBool } from '../../../cluster/text/values.ts'
-import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
-import type { ClusterSpec, Manifest, UserSecret } from '../manifest/manifest.ts'
-import type { FieldReader } from '../manifest/reader.ts'
+import type { Texts } from '../kinds/parts.ts'
+import { annotationOf, type Secret } from '../kubernetes.ts'
+import type { ClusterSpec, Manifest } from '../manifest/manifest.ts'
 import { preparedRoles } from './prepared.ts'
 
-type Entries = Readonly<Record<string, string>>
-type Cluster = Pick<Manifest, 'namespace' | 'name' | 'spec'>
-
-export const SECRET_NAME = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/
-const SECRET_NAME_MAX = 253
-const DATABASE = /^[^\0]{1,63}$/
 const PORT = '5432'
 const FALLBACK_DATABASE = 'postgres'
 
@@ -19,20 +12,6 @@ const FALLBACK_DATABASE = 'postgres'
 export const USER_ANNOTATION = 'operator.matriarch/user'
 /** This annotation lists the entries that the operator has added to a user's Secret. The operator leaves alone an entry that was there before. */
 const KEYS_ANNOTATION = 'operator.matriarch/connection-keys'
-
-export function readUserSecrets(spec: FieldReader, cluster: string): ClusterSpec['userSecrets'] {
-  const section = spec.part('userSecrets')
-  const entries = Object.keys(spec.map('userSecrets') ?? {}).map((user): readonly [string, UserSecret] => {
-    const part = section.part(user)
-    const name = part.text('name', SECRET_NAME, 'the name of a Secret') ?? null
-    if (name !== null && name.length > SECRET_NAME_MAX)
-      part.addProblem('name', `is too long: expected at most ${SECRET_NAME_MAX} characters`)
-    if (name?.startsWith(`${cluster}.`))
-      part.addProblem('name', `is ${name}: the operator's own Secrets begin with "${cluster}."`)
-    return [user, { name, database: part.text('database', DATABASE, 'the name of a database') ?? null }]
-  })
-  return new Map(entries)
-}
 
 /**
  * Chooses the database that a user's Secret names. One that `spec.userSecrets` sets always wins. Otherwise the Secret keeps its database, because an
@@ -65,21 +44,21 @@ function escaped(text: string): string {
  * @returns `null` if nothing has to change, or if another controller owns the Secret and would undo the change
  */
 export function connectionEntriesPatch(
-  { namespace, name, spec }: Cluster,
+  { namespace, name, spec }: Pick<Manifest, 'namespace' | 'name' | 'spec'>,
   user: string,
-  data: Entries,
-  secret: JsonObject,
+  data: Texts,
+  secret: Secret,
   currentDatabase = data['database'],
   more: { readonly poolerService?: string; readonly ca?: string } = {},
-): { readonly annotations: Entries; readonly data: Entries; readonly removed: readonly string[] } | null {
-  const owners = listAt(secret, 'metadata', 'ownerReferences')
-  if (valueAt(secret, 'immutable') === true || owners.some((one) => textAt(one, 'kind') !== 'postgresql')) return null
-  const listed = textAt(mapAt(secret, 'metadata', 'annotations'), KEYS_ANNOTATION)
+): { readonly annotations: Texts; readonly data: Texts; readonly removed: readonly string[] } | null {
+  const owners = secret.metadata?.ownerReferences ?? []
+  if (secret.immutable === true || owners.some((one) => one.kind !== 'postgresql')) return null
+  const listed = annotationOf(secret, KEYS_ANNOTATION)
   const mayWrite = (key: string): boolean => !(key in data) || listed.split(',').includes(key)
   const database = databaseOf(spec, user, currentDatabase)
   const [login, password] = [escaped(data['username'] ?? user), escaped(data['password'] ?? '')]
   const hasTls = parseBool(spec.parameters['ssl'] ?? true) !== false
-  const addressOf = (service: string, prefix: string): Entries => {
+  const addressOf = (service: string, prefix: string): Texts => {
     const host = `${service}.${namespace}.svc`
     const location = `${host}:${PORT}/${escaped(database)}`
     // A pooler always requires TLS.
@@ -103,7 +82,7 @@ export function connectionEntriesPatch(
 }
 
 /** Drops the host, port, database and URIs from a Secret's entries. The rest stays valid if the Secret is copied for another cluster, or renamed. */
-export function withoutConnection(data: Entries): Entries {
+export function withoutConnection(data: Texts): Texts {
   const { host: _host, port: _port, database: _database, uri: _uri, 'jdbc-uri': _jdbc, ...rest } = data
   return rest
 }

@@ -4,18 +4,25 @@
  */
 
 import { rightsOf } from '../../../cluster/provisioning/roles.ts'
-import type { JsonObject } from '../../../cluster/text/json.ts'
 import { usersOf } from '../databases/roles.ts'
 import { rotationWay } from '../databases/rotation.ts'
-import { mapAt, textAt } from '../fields.ts'
+import { entriesOf, type FieldProblem } from '../kinds/field.ts'
+import type { Resources } from '../kinds/parts.ts'
+import type { Cluster } from '../kubernetes.ts'
 import { EXPORTER_USER, secretOf } from '../names.ts'
 import { whyUnverified } from '../objects/connections.ts'
-import { listOf, type Settings } from '../settings.ts'
+import type { Settings } from '../settings.ts'
 import type { ClusterSpec, Manifest, ManifestOutcome } from './manifest.ts'
+import { parseManifest } from './parse-manifest.ts'
 import { effectivePodOptions } from './pod-options.ts'
 import { settablePoolerParameters } from './pooler-parameters.ts'
 import { amountOf } from './quantity.ts'
-import type { FieldProblem } from './reader.ts'
+
+/** Parses a manifest, and applies the operator's policy. */
+export function acceptedManifest(object: Cluster, settings: Settings): ManifestOutcome {
+  const parsed = parseManifest(object, settings)
+  return parsed.kind === 'manifest' ? applyOperatorPolicy(parsed.manifest, settings) : parsed
+}
 
 /**
  * Applies to a manifest the limits and defaults that the operator's settings give all clusters. A negative `max_instances`, `spilo_runasgroup` or
@@ -29,7 +36,7 @@ export function applyOperatorPolicy(manifest: Manifest, settings: Settings): Man
     const message = `is ${spec.pooler.user}: expected a user for the pooler alone, since it may read the passwords of others`
     problems.push({ key: 'spec.connectionPooler.user', message })
   }
-  if (spec.monitoring.exporter && spec.users.has(EXPORTER_USER))
+  if (spec.monitoring.exporterImage && spec.users.has(EXPORTER_USER))
     problems.push({ key: `spec.users.${EXPORTER_USER}`, message: 'is the user of spec.monitoring.exporter: remove it' })
   if (settings.enable_team_id_clustername_prefix && !manifest.name.startsWith(`${spec.team.toLowerCase()}-`)) {
     const message = `is ${manifest.name}: enable_team_id_clustername_prefix expects spec.teamId and "-" at its beginning`
@@ -64,11 +71,11 @@ export function applyOperatorPolicy(manifest: Manifest, settings: Settings): Man
         : spec.pod.tolerations,
     sidecars: [
       ...spec.pod.sidecars,
-      ...settings.sidecars.filter(({ name }) => !spec.pod.sidecars.some((own) => own['name'] === name)),
+      ...settings.sidecars.filter(({ name }) => !spec.pod.sidecars.some((own) => own.name === name)),
     ],
   }
-  const windows = settings.enable_maintenance_windows ? spec.windows : []
-  return { kind: 'manifest', manifest: { ...manifest, ignored, spec: { ...spec, instances, resources, pod, windows } } }
+
+  return { kind: 'manifest', manifest: { ...manifest, ignored, spec: { ...spec, instances, resources, pod } } }
 }
 
 /** Drops what the settings do not allow the author of a manifest. */
@@ -89,7 +96,7 @@ function withoutForbidden(spec: ClusterSpec, settings: Settings): { spec: Cluste
       'spec.initContainers (enable_init_containers is false)',
     ),
   }
-  const protectedRoles = listOf(settings.protected_role_names)
+  const protectedRoles = entriesOf(settings.protected_role_names)
   const users = [...spec.users].flatMap((user) =>
     allowed([user], !protectedRoles.includes(user[0]), `spec.users.${user[0]} (it is in protected_role_names)`),
   )
@@ -98,7 +105,7 @@ function withoutForbidden(spec: ClusterSpec, settings: Settings): { spec: Cluste
   const system = [
     settings.super_username,
     settings.replication_username,
-    ...(spec.monitoring.exporter ? [EXPORTER_USER] : []),
+    ...(spec.monitoring.exporterImage ? [EXPORTER_USER] : []),
   ]
   const userSecrets = [...spec.userSecrets].flatMap(([user, secret]) =>
     allowed(
@@ -123,14 +130,14 @@ const BOUNDS = [
 ] as const
 
 /** Raises limits to the operator's minimum, and lowers requests to its maximum. */
-function boundResources(given: JsonObject, settings: Settings): { resources: JsonObject; notes: readonly string[] } {
+function boundResources(given: Resources, settings: Settings): { resources: Resources; notes: readonly string[] } {
   let resources = given
   const notes: string[] = []
   for (const [part, name, key] of BOUNDS) {
-    const [value, bound] = [textAt(given, part, name), settings[key]]
+    const [value, bound] = [given[part]?.[name] ?? '', settings[key]]
     const isBeyond = part === 'limits' ? amountOf(value) < amountOf(bound) : amountOf(value) > amountOf(bound)
     if (amountOf(value) === 0 || !(amountOf(bound) > 0) || !isBeyond) continue
-    resources = { ...resources, [part]: { ...mapAt(resources, part), [name]: bound } }
+    resources = { ...resources, [part]: { ...resources[part], [name]: bound } }
     notes.push(`spec.resources.${part}.${name} (${key} of the operator makes it ${bound})`)
   }
   return { resources, notes }
@@ -164,10 +171,9 @@ function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[]
   const unrotated = [...spec.rotation].filter(
     ([user, way]) => way !== 'never' && (!users.has(user) || rotationWay(user, spec, settings) === 'never'),
   )
-  const { primary, replica, sources } = spec.services
+  const { primary, replica, allowedSourceRanges } = spec.services
   const services = [primary, replica, ...Object.values(spec.pooler?.services ?? {})]
-  // `sources` is `spec.allowedSourceRanges`.
-  const isUnfiltered = sources.length > 0 && services.some((service) => service?.type === 'NodePort')
+  const isUnfiltered = allowedSourceRanges.length > 0 && services.some((service) => service?.type === 'NodePort')
   const inOtherNamespace = settings.enable_cross_namespace_secret
     ? []
     : spec.prepared.filter((one) => one.secretNamespace)
@@ -202,7 +208,7 @@ function secretNameClashes(manifest: Manifest, settings: Settings): readonly Fie
     (user) => ['spec.users', user, secretOf(manifest, user, settings)] as const,
   )
   const namedSecrets = [...manifest.spec.userSecrets].flatMap(([user, { name }]) =>
-    name === null ? [] : [['spec.userSecrets', user, name] as const],
+    name === undefined ? [] : [['spec.userSecrets', user, name] as const],
   )
   return [...defaultSecrets, ...namedSecrets].flatMap(([key, user, secret]) => {
     const first = firstUserOf.get(secret) ?? user

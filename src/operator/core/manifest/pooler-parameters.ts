@@ -3,8 +3,7 @@
  * in its file.
  */
 import { shortForm } from '../../../cluster/text/values.ts'
-
-type Parameters = Readonly<Record<string, string>>
+import type { Texts } from '../kinds/parts.ts'
 
 /** Each row has a pattern for the value, its description for errors, and the parameters that take such a value. */
 const SETTABLE: readonly (readonly [RegExp, string, string])[] = [
@@ -64,8 +63,8 @@ function whyRefused(name: string, value: string): string | null {
 }
 
 /** @returns the parameters that PgBouncer gets, and a note for each of the others */
-export function settablePoolerParameters(given: Parameters): {
-  readonly parameters: Parameters
+export function settablePoolerParameters(given: Texts): {
+  readonly parameters: Texts
   readonly notes: readonly string[]
 } {
   const judged = Object.entries(given).map(([name, value]) => ({ name, value, refusal: whyRefused(name, value) }))

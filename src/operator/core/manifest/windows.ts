@@ -1,4 +1,4 @@
-import type { FieldReader } from './reader.ts'
+import { entriesOf } from '../kinds/field.ts'
 
 /** A maintenance window recurs each day or each week. */
 export interface Window {
@@ -15,16 +15,16 @@ const DAYS = ['Thu', 'Fri', 'Sat', 'Sun', 'Mon', 'Tue', 'Wed']
 const TIME = '((?:[01]?[0-9]|2[0-3]):[0-5][0-9])'
 export const WINDOW = new RegExp(`^(?:(${DAYS.join('|')}):)?${TIME}-${TIME}$`)
 
-/** Reads `maintenanceWindows`. A window includes its last minute, and may go past midnight. */
-export function readWindows(spec: FieldReader, otherwise: readonly string[] = []): readonly Window[] {
+/** Returns the manifest's windows, or else those of the settings. A window includes its last minute, and may go past midnight. */
+export function windowsOf(
+  own: readonly string[] | undefined,
+  settings: { readonly enable_maintenance_windows: boolean; readonly maintenance_windows: string },
+): readonly Window[] {
+  if (!settings.enable_maintenance_windows) return []
   const msOf = (time: string): number => (Number(time.slice(0, -3)) * 60 + Number(time.slice(-2))) * MINUTE_MS
-  const own = spec.texts('maintenanceWindows') ?? []
-  return (own.length > 0 ? own : otherwise).flatMap((text) => {
+  return (own?.length ? own : entriesOf(settings.maintenance_windows)).flatMap((text) => {
     const [, day, from, to] = WINDOW.exec(text) ?? []
-    if (!from || !to) {
-      spec.addProblem('maintenanceWindows', `has ${text}: expected 01:00-06:00 or Sat:22:00-04:00, in UTC`)
-      return []
-    }
+    if (!from || !to) return []
     return {
       periodMs: day ? 7 * DAY_MS : DAY_MS,
       beginMs: (day ? DAYS.indexOf(day) * DAY_MS : 0) + msOf(from),

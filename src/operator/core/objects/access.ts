@@ -1,6 +1,6 @@
-import type { JsonObject } from '../../../cluster/text/json.ts'
+import { type AnyObject, objectOf, pluralOf } from '../kubernetes.ts'
 import type { Manifest } from '../manifest/manifest.ts'
-import { accountOf, labelsOf } from '../names.ts'
+import { accountOf, dcsKind, labelsOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
 import { cloudIdentity } from './cloud-identity.ts'
 
@@ -9,50 +9,44 @@ import { cloudIdentity } from './cloud-identity.ts'
  * `create` to names.
  * @param pods how many pods there are or will be
  */
-export function access(manifest: Manifest, settings: Settings, pods: number): readonly JsonObject[] {
+export function access(manifest: Manifest, settings: Settings, pods: number): readonly AnyObject[] {
   const { namespace, name } = manifest
   const account = { name: accountOf(name, settings), namespace }
   const isShared = account.name === settings.pod_service_account_name
   const labels = labelsOf(manifest, settings)
   const metadata = { name: `${name}-agents`, namespace, labels }
-  const store = settings.kubernetes_use_configmaps ? 'configmaps' : 'endpoints'
-  const rule = (resource: string, verbs: readonly string[], resourceNames?: readonly string[]): JsonObject => ({
+  const store = pluralOf(dcsKind(settings))
+  const rule = (resource: string, verbs: readonly string[], resourceNames?: readonly string[]) => ({
     apiGroups: [''],
     resources: [resource],
     verbs,
     ...(resourceNames ? { resourceNames } : {}),
   })
   const identity = cloudIdentity(settings).account
-  const { keys, members } = changeableNames(name, settings, pods)
+  const changeable = changeableNames(name, settings, pods)
   return [
-    {
-      apiVersion: 'v1',
-      kind: 'ServiceAccount',
+    objectOf('ServiceAccount', {
       metadata: {
         ...account,
         labels: { ...identity.labels, ...(isShared ? {} : labels) },
         annotations: identity.annotations,
       },
       ...identity.rest,
-    },
-    {
-      apiVersion: 'rbac.authorization.k8s.io/v1',
-      kind: 'Role',
+    }),
+    objectOf('Role', {
       metadata,
       rules: [
         rule(store, ['create', 'get', 'list', 'watch']),
-        rule(store, ['patch'], keys),
+        rule(store, ['patch'], changeable.dcsObjects),
         rule('pods', ['get', 'list', 'watch']),
-        rule('pods', ['patch'], members),
+        rule('pods', ['patch'], changeable.pods),
       ],
-    },
-    {
-      apiVersion: 'rbac.authorization.k8s.io/v1',
-      kind: 'RoleBinding',
+    }),
+    objectOf('RoleBinding', {
       metadata,
       roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: metadata.name },
       subjects: [{ kind: 'ServiceAccount', ...account }],
-    },
+    }),
   ]
 }
 
@@ -61,11 +55,11 @@ export function changeableNames(
   name: string,
   settings: Settings,
   pods: number,
-): Readonly<Record<'keys' | 'members', readonly string[]>> {
+): Readonly<Record<'dcsObjects' | 'pods', readonly string[]>> {
   const leader = settings.kubernetes_use_configmaps ? `${name}-leader` : name
   return {
-    keys: [leader, `${name}-config`, `${name}-failover`, `${name}-sync`],
+    dcsObjects: [leader, `${name}-config`, `${name}-failover`, `${name}-sync`],
     // A rule with an empty list of names would apply to all pods.
-    members: Array.from({ length: Math.max(1, pods) }, (_, ordinal) => `${name}-${ordinal}`),
+    pods: Array.from({ length: Math.max(1, pods) }, (_, ordinal) => `${name}-${ordinal}`),
   }
 }

@@ -2,12 +2,24 @@
  * The PodDisruptionBudgets of a cluster. They keep a node drain from evicting the leader, a pod in a critical operation, and in strict synchronous
  * mode the last standby.
  */
-import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
-import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
+import type { LabelSelector, Texts } from '../kinds/parts.ts'
+import { hasLabels, type Kinds, nameOf, objectOf, type Pod } from '../kubernetes.ts'
 import type { Manifest } from '../manifest/manifest.ts'
-import { labelsOf, ROLE, roleLabels } from '../names.ts'
+import { labelsOf, metadataOf, ROLE, roleLabels } from '../names.ts'
 import type { Settings } from '../settings.ts'
 import { hasStrictMode, isSynchronous } from '../steps/replication.ts'
+
+type DisruptionBudget = Kinds['PodDisruptionBudget']
+
+export function budgetObject(
+  manifest: Manifest,
+  settings: Settings,
+  name: string,
+  spec: NonNullable<DisruptionBudget['spec']>,
+): DisruptionBudget {
+  return objectOf('PodDisruptionBudget', { metadata: metadataOf(manifest, settings, name), spec })
+}
 
 /** Pods have this label while their data are being created or upgraded, and a disruption budget forbids their eviction. */
 const CRITICAL_LABEL = { 'critical-operation': 'true' }
@@ -17,15 +29,15 @@ const CRITICAL_LABEL = { 'critical-operation': 'true' }
  * ordinary replica.
  * @param isEvictable the leader's node is being drained, and it has no member to hand over to
  */
-export function disruptionBudgets(manifest: Manifest, settings: Settings, isEvictable = false): readonly JsonObject[] {
-  const { name, namespace, spec } = manifest
+export function disruptionBudgets(
+  manifest: Manifest,
+  settings: Settings,
+  isEvictable = false,
+): readonly DisruptionBudget[] {
+  const { name, spec } = manifest
   const isEnforced = settings.enable_pod_disruption_budget && spec.instances > 0
-  const budget = (budgetName: string, matchLabels: JsonObject, limit: JsonObject): JsonObject => ({
-    apiVersion: 'policy/v1',
-    kind: 'PodDisruptionBudget',
-    metadata: { name: budgetName, namespace, labels: labelsOf(manifest, settings) },
-    spec: { ...limit, selector: { matchLabels } },
-  })
+  const budget = (budgetName: string, matchLabels: Texts, limit: DisruptionBudget['spec']): DisruptionBudget =>
+    budgetObject(manifest, settings, budgetName, { ...limit, selector: { matchLabels } })
   return [
     budget(leaderBudgetName(name, settings), roleLabels(manifest, settings, 'primary'), {
       minAvailable: isEnforced && !isEvictable ? 1 : 0,
@@ -33,16 +45,14 @@ export function disruptionBudgets(manifest: Manifest, settings: Settings, isEvic
     budget(
       `postgres-${name}-critical-op-pdb`,
       { ...labelsOf(manifest, settings), ...CRITICAL_LABEL },
-      {
-        maxUnavailable: isEnforced ? 0 : '100%',
-      },
+      { maxUnavailable: isEnforced ? 0 : '100%' },
     ),
   ]
 }
 
 /** Tells whether the disruption budget of the leader or that of critical operations selects this pod. */
-export function selectingDisruptionBudget(pod: JsonObject, settings: Settings): 'leader' | 'critical' | null {
-  const labels = mapAt(pod, 'metadata', 'labels')
+export function selectingDisruptionBudget(pod: Pod, settings: Settings): 'leader' | 'critical' | null {
+  const labels = pod.metadata?.labels ?? {}
   if (selects({ matchLabels: CRITICAL_LABEL }, labels)) return 'critical'
   return labels[settings.pod_role_label] === ROLE.primary ? 'leader' : null
 }
@@ -62,29 +72,19 @@ export function protection({ spec }: Manifest, settings: Settings, configuration
 }
 
 /** The disruption budget that keeps one ready replica from being evicted. */
-export function standbyBudget(manifest: Manifest, settings: Settings): JsonObject {
-  const { name, namespace } = manifest
-  return {
-    apiVersion: 'policy/v1',
-    kind: 'PodDisruptionBudget',
-    metadata: { name: standbyBudgetName(name), namespace, labels: labelsOf(manifest, settings) },
-    spec: {
-      minAvailable: 1,
-      // A replica that does not stream confirms no commit, and must not block a drain.
-      unhealthyPodEvictionPolicy: 'AlwaysAllow',
-      selector: { matchLabels: roleLabels(manifest, settings, 'replica') },
-    },
-  }
+export function standbyBudget(manifest: Manifest, settings: Settings): DisruptionBudget {
+  return budgetObject(manifest, settings, standbyBudgetName(manifest.name), {
+    minAvailable: 1,
+    // A replica that does not stream confirms no commit, and must not block a drain.
+    unhealthyPodEvictionPolicy: 'AlwaysAllow',
+    selector: { matchLabels: roleLabels(manifest, settings, 'replica') },
+  })
 }
 
 /** The labels that these pods have whenever they are replicas. */
-export function replicaLabels(
-  manifest: Manifest,
-  settings: Settings,
-  pods: readonly JsonObject[],
-): readonly JsonObject[] {
+export function replicaLabels(manifest: Manifest, settings: Settings, pods: readonly Pod[]): readonly Texts[] {
   const role = roleLabels(manifest, settings, 'replica')
-  return pods.length === 0 ? [role] : pods.map((pod) => ({ ...mapAt(pod, 'metadata', 'labels'), ...role }))
+  return pods.length === 0 ? [role] : pods.map((pod) => ({ ...pod.metadata?.labels, ...role }))
 }
 
 /**
@@ -96,29 +96,26 @@ export function replicaLabels(
 export function hasOtherBudget(
   manifest: Manifest,
   settings: Settings,
-  found: readonly JsonObject[],
-  replicas: readonly JsonObject[],
+  found: readonly DisruptionBudget[],
+  replicas: readonly Texts[],
 ): boolean {
-  const nameOf = (budget: JsonObject): string => textAt(budget, 'metadata', 'name')
   const own = [...disruptionBudgets(manifest, settings), standbyBudget(manifest, settings)].map(nameOf)
   return found.some(
-    (budget) =>
-      !own.includes(nameOf(budget)) && replicas.some((one) => selects(valueAt(budget, 'spec', 'selector'), one)),
+    (budget) => !own.includes(nameOf(budget)) && replicas.some((one) => selects(budget.spec?.selector, one)),
   )
 }
 
 /** Whether a Kubernetes label selector matches these labels. An empty selector selects every pod, and a missing one none. */
-function selects(selector: Json | undefined, labels: JsonObject): boolean {
-  const holds = (expression: Json): boolean => {
-    const [key, operator] = [textAt(expression, 'key'), textAt(expression, 'operator')]
-    const isListed = listAt(expression, 'values').some((value) => value === labels[key])
-    if (operator === 'In' || operator === 'NotIn') return isListed === (operator === 'In')
-    return Object.hasOwn(labels, key) === (operator === 'Exists')
-  }
+function selects(selector: LabelSelector | undefined, labels: Texts): boolean {
+  if (!selector) return false
+  const { matchLabels = {}, matchExpressions = [] } = selector
   return (
-    isObject(selector) &&
-    Object.entries(mapAt(selector, 'matchLabels')).every(([key, value]) => labels[key] === value) &&
-    listAt(selector, 'matchExpressions').every(holds)
+    hasLabels({ metadata: { labels } }, matchLabels) &&
+    matchExpressions.every(({ key, operator, values = [] }) =>
+      operator === 'In' || operator === 'NotIn'
+        ? values.some((value) => value === labels[key]) === (operator === 'In')
+        : Object.hasOwn(labels, key) === (operator === 'Exists'),
+    )
   )
 }
 

@@ -1,25 +1,25 @@
-import type { JsonObject } from '../../../cluster/text/json.ts'
-import { listAt, mapAt } from '../fields.ts'
+import type { Texts, Volume, VolumeMount } from '../kinds/parts.ts'
+import type { Kinds } from '../kubernetes.ts'
 import type { Settings } from '../settings.ts'
 
 /** Members and logical backups authenticate to a cloud with these additions to their service account, pods and containers. */
 export interface CloudIdentity {
-  readonly account: { readonly labels: JsonObject; readonly annotations: JsonObject; readonly rest: JsonObject }
-  readonly podAnnotations: JsonObject
-  readonly volumes: readonly JsonObject[]
-  readonly mounts: readonly JsonObject[]
+  readonly account: { readonly labels: Texts; readonly annotations: Texts; readonly rest: Kinds['ServiceAccount'] }
+  readonly podAnnotations: Texts
+  readonly volumes: readonly Volume[]
+  readonly mounts: readonly VolumeMount[]
 }
 
 export function cloudIdentity(settings: Settings): CloudIdentity {
   const { irsa_role_arn: arn, kube_iam_role: role, additional_secret_mount: secretName } = settings
   const [definition] = settings.pod_service_account_definition
-  const imagePullSecrets = listAt(definition, 'imagePullSecrets')
+  const imagePullSecrets = definition?.imagePullSecrets ?? []
   const name = 'additional-secret'
   return {
     account: {
-      labels: mapAt(definition, 'metadata', 'labels'),
+      labels: definition?.metadata?.labels ?? {},
       annotations: {
-        ...mapAt(definition, 'metadata', 'annotations'),
+        ...definition?.metadata?.annotations,
         ...(arn === '' ? {} : { 'eks.amazonaws.com/role-arn': arn }),
       },
       rest: imagePullSecrets.length > 0 ? { imagePullSecrets } : {},

@@ -2,20 +2,23 @@
  * Turning on TLS for the REST API, or the verification of server certificates, replaces the pods and can lock out a cluster's own members. So where
  * the manifest is silent, this file decides from what the running pods have.
  */
-import { type Json, type JsonObject, parseJson } from '../../../cluster/text/json.ts'
-import { listAt, textAt, valueAt } from '../fields.ts'
+import { type JsonObject, parseJson } from '../../../cluster/text/json.ts'
+import { asMap } from '../kinds/field.ts'
+import type { PodTemplate } from '../kinds/parts.ts'
+import { type Pod, variableOf } from '../kubernetes.ts'
 import type { ClusterSpec, Manifest } from '../manifest/manifest.ts'
 import { authoritySecret, certificateSecret, restSecret } from '../names.ts'
 import type { Settings } from '../settings.ts'
+import { settingAt } from '../steps/configuration-patch.ts'
 import { REST_FILES } from './rest-tls.ts'
 import { tlsFiles } from './tls.ts'
 
 /** Describes the cluster's current state. */
 export interface ConnectionFacts {
   /** The current pod template, or a pod. */
-  readonly before: JsonObject | undefined
+  readonly before: PodTemplate | undefined
   /** These are the member pods. */
-  readonly pods: readonly JsonObject[]
+  readonly pods: readonly Pod[]
   /** Says whether a cluster with data, but with neither template nor pods, had TLS on its REST API. It is `null` for a new cluster. */
   readonly hadRestTls: boolean | null
 }
@@ -31,7 +34,7 @@ export function withTlsDefaults(manifest: Manifest, settings: Settings, facts: C
   // The manifest decides first, then the current pods, then what the cluster had earlier, and last the default for new clusters.
   const usesRestTls = spec.pod.secureConnections ?? (before ? hasRestTls(before) : (hadRestTls ?? newClusterDefault))
   // Verification stays off for a former standby cluster, because turning it on at the promotion would replace the pods.
-  const wasStandby = textAt(spiloConfigurationOf(before), 'bootstrap', 'dcs', 'standby_cluster', 'host') !== ''
+  const wasStandby = Boolean(settingAt(spiloConfigurationOf(before), ['bootstrap', 'dcs', 'standby_cluster', 'host']))
   const verifiesByDefault =
     usesRestTls && whyUnverified(spec) === null && (spec.pod.secureConnections === true || !wasStandby)
   const verifiesServers = (spec.pod.verifiesServers ?? verifiesByDefault) && !changesCertificate(manifest, pods)
@@ -44,7 +47,7 @@ export function whyUnverified({ pod, standby, parameters, patroni }: ClusterSpec
   if (pod.tls) return 'spec.tls'
   if (standby?.host) return 'spec.standby'
   if (CERTIFICATE_PARAMETERS.some((name) => name in parameters)) return 'the parameter ssl or ssl_cert_file'
-  if (pod.env.some((one) => /^PATRONI_(REPLICATION|SUPERUSER)_SSL/.test(textAt(one, 'name')))) return 'spec.env'
+  if (pod.env.some((one) => /^PATRONI_(REPLICATION|SUPERUSER)_SSL/.test(one.name ?? ''))) return 'spec.env'
   return patroni.pgHba?.some((rule) => /^\s*hostnossl\s(?!.*\sreject\b)/.test(rule)) ? 'spec.patroni.pg_hba' : null
 }
 
@@ -62,17 +65,17 @@ function needsPlainRest({ name, spec: { pod } }: Manifest): boolean {
 }
 
 /** Whether the REST API uses the certificate that the operator provides. @param pod a member pod, or its template */
-export function hasRestTls(pod: JsonObject): boolean {
+export function hasRestTls(pod: PodTemplate): boolean {
   return variableOf(pod, 'SSL_RESTAPI_CERTIFICATE_FILE') === REST_FILES.certificate
 }
 
 /** Whether a pooler pod verifies the certificates of the servers. */
-export function poolerVerifies(pod: JsonObject): boolean {
+export function poolerVerifies(pod: PodTemplate): boolean {
   return variableOf(pod, 'POOLER_SERVER_CA_FILE') !== ''
 }
 
 /** Tells whether PostgreSQL in one of these pods gets its certificate from another source than the manifest says. */
-export function changesCertificate(manifest: Manifest, pods: readonly JsonObject[]): boolean {
+export function changesCertificate(manifest: Manifest, pods: readonly Pod[]): boolean {
   const { name, spec } = manifest
   const wanted = [
     spec.pod.tls?.secret ?? certificateSecret(name),
@@ -80,24 +83,16 @@ export function changesCertificate(manifest: Manifest, pods: readonly JsonObject
     ...CERTIFICATE_PARAMETERS.map((parameter) => spec.parameters[parameter] ?? ''),
   ]
   return pods.some((pod) => {
-    const volume = listAt(pod, 'spec', 'volumes').find((one) => textAt(one, 'name') === 'tls')
-    const parameters = valueAt(spiloConfigurationOf(pod), 'postgresql', 'parameters')
+    const volume = pod.spec?.volumes?.find((one) => one.name === 'tls')
+    const parameters = asMap(asMap(spiloConfigurationOf(pod)['postgresql'])['parameters'])
     return [
-      textAt(volume, 'secret', 'secretName'),
+      volume?.secret?.secretName ?? '',
       variableOf(pod, 'SSL_CERTIFICATE_FILE'),
-      ...CERTIFICATE_PARAMETERS.map((parameter) => textAt(parameters, parameter)),
+      ...CERTIFICATE_PARAMETERS.map((parameter) => parameters[parameter] ?? ''),
     ].some((value, i) => value !== wanted[i])
   })
 }
 
-/** The agent's configuration, which a pod has as JSON in the variable `SPILO_CONFIGURATION`. */
-function spiloConfigurationOf(pod: JsonObject | undefined): Json | undefined {
-  return parseJson(variableOf(pod, 'SPILO_CONFIGURATION'))
-}
-
-/** All containers are searched, because a service mesh may put its own container first. */
-function variableOf(pod: JsonObject | undefined, name: string): string {
-  const variables = listAt(pod, 'spec', 'containers').flatMap((one) => listAt(one, 'env'))
-  const found = variables.find((one) => textAt(one, 'name') === name)
-  return textAt(found, 'value')
-}
+/** The agent's configuration, which a pod has as JSON in a variable. */
+export const spiloConfigurationOf = (pod: PodTemplate | undefined): JsonObject =>
+  asMap(parseJson(variableOf(pod, 'SPILO_CONFIGURATION')))

@@ -1,15 +1,16 @@
 /* Builds the Kubernetes objects for a cluster's scheduled logical backups (SQL dumps), compatible with those of Zalando's postgres-operator. */
-import type { JsonObject } from '../../../cluster/text/json.ts'
+
+import type { Container, EnvVar, PodTemplate } from '../kinds/parts.ts'
+import { type AnyObject, fromField, fromSecret, objectOf } from '../kubernetes.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { withPodOptions } from '../manifest/pod-options.ts'
-import { accountOf, labelsOf, secretOf } from '../names.ts'
+import { accountOf, metadataOf, secretOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
 import { cloudIdentity } from './cloud-identity.ts'
 import { affinity } from './placement.ts'
 import { withDefaultResources } from './resources.ts'
 import { containerSecurity, podSecurity } from './security.ts'
 
-export const CRON_JOB = { apiVersion: 'batch/v1', kind: 'CronJob' } as const
 const CRON_JOB_NAME_MAX = 52
 
 /** The CronJob has the same name as under Zalando's operator, so an adoption leaves no second one. */
@@ -21,11 +22,10 @@ export function logicalBackupName(cluster: string, settings: Settings): string {
 export const logicalBackupSecret = (cluster: string): string => `${cluster}.logical-backup`
 
 /** A Secret and a CronJob that runs `logical_backup_docker_image` with the variables that Zalando's image reads. */
-export function logicalBackupObjects(manifest: Manifest, settings: Settings): readonly JsonObject[] {
-  const { name, namespace, spec } = manifest
+export function logicalBackupObjects(manifest: Manifest, settings: Settings): readonly AnyObject[] {
+  const { name, spec } = manifest
   if (spec.logicalBackup === null || settings.logical_backup_docker_image === '') return []
-  const labels = labelsOf(manifest, settings)
-  // The annotations and volumes with which a pod gets its cloud credentials.
+
   const identity = cloudIdentity(settings)
   const keys = Object.entries({
     AWS_ACCESS_KEY_ID: settings.logical_backup_s3_access_key_id,
@@ -33,7 +33,7 @@ export function logicalBackupObjects(manifest: Manifest, settings: Settings): re
     LOGICAL_BACKUP_AZURE_STORAGE_ACCOUNT_KEY: settings.logical_backup_azure_storage_account_key,
   }).filter(([, value]) => value !== '')
   const secrets = [logicalBackupSecret(name), settings.logical_backup_cronjob_environment_secret].filter(Boolean)
-  const container = {
+  const container: Container = {
     name: 'logical-backup',
     image: settings.logical_backup_docker_image,
     env: environment(manifest, settings, spec.logicalBackup.retention),
@@ -44,7 +44,7 @@ export function logicalBackupObjects(manifest: Manifest, settings: Settings): re
   }
   // The job's pods must not have the cluster's labels, because agents treat every pod with those labels as a member.
   const jobLabels = { application: 'spilo-logical-backup', [settings.cluster_name_label]: name }
-  const template = {
+  const template: Required<PodTemplate> = {
     metadata: { labels: jobLabels, annotations: identity.podAnnotations },
     spec: {
       serviceAccountName: accountOf(name, settings),
@@ -58,21 +58,20 @@ export function logicalBackupObjects(manifest: Manifest, settings: Settings): re
   }
   const data = Object.fromEntries(keys.map(([key, value]) => [key, btoa(value)]))
   return [
-    { apiVersion: 'v1', kind: 'Secret', metadata: { name: logicalBackupSecret(name), namespace, labels }, data },
-    {
-      ...CRON_JOB,
-      metadata: { name: logicalBackupName(name, settings), namespace, labels },
+    objectOf('Secret', { metadata: metadataOf(manifest, settings, logicalBackupSecret(name)), data }),
+    objectOf('CronJob', {
+      metadata: metadataOf(manifest, settings, logicalBackupName(name, settings)),
       spec: {
         schedule: spec.logicalBackup.schedule,
         concurrencyPolicy: 'Forbid',
         suspend: spec.instances === 0,
         jobTemplate: { spec: { template: withPodOptions(template, spec.pod.options) } },
       },
-    },
+    }),
   ]
 }
 
-function environment(manifest: Manifest, settings: Settings, retention: string): readonly JsonObject[] {
+function environment(manifest: Manifest, settings: Settings, retention: string): readonly EnvVar[] {
   const values = Object.entries({
     SCOPE: manifest.name,
     CLUSTER_NAME_LABEL: settings.cluster_name_label,
@@ -94,10 +93,10 @@ function environment(manifest: Manifest, settings: Settings, retention: string):
     LOGICAL_BACKUP_AZURE_STORAGE_ACCOUNT_NAME: settings.logical_backup_azure_storage_account_name,
     LOGICAL_BACKUP_AZURE_STORAGE_CONTAINER: settings.logical_backup_azure_storage_container,
   })
-  const secretKeyRef = { name: secretOf(manifest, settings.super_username, settings), key: 'password' }
+
   return [
     ...values.map(([name, value]) => ({ name, value })),
-    { name: 'POD_NAMESPACE', valueFrom: { fieldRef: { apiVersion: 'v1', fieldPath: 'metadata.namespace' } } },
-    { name: 'PGPASSWORD', valueFrom: { secretKeyRef } },
+    { name: 'POD_NAMESPACE', ...fromField('metadata.namespace') },
+    { name: 'PGPASSWORD', ...fromSecret(secretOf(manifest, settings.super_username, settings)) },
   ]
 }

@@ -1,5 +1,4 @@
-import type { Json, JsonObject } from '../../../cluster/text/json.ts'
-import { listAt, mapAt } from '../fields.ts'
+import type { NodeAffinity, PodSpec, Texts } from '../kinds/parts.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import type { Settings } from '../settings.ts'
 
@@ -11,9 +10,9 @@ import type { Settings } from '../settings.ts'
 export function affinity(
   manifest: Manifest,
   settings: Settings,
-  matchLabels: JsonObject,
+  matchLabels: Texts,
   isRequired = false,
-): JsonObject {
+): Pick<PodSpec, 'affinity'> {
   const nodeAffinity = onReadyNodes(manifest.spec.pod.nodeAffinity, settings)
   const podAffinityTerm = { topologyKey: settings.pod_antiaffinity_topology_key, labelSelector: { matchLabels } }
   const apart = isRequired
@@ -26,20 +25,20 @@ export function affinity(
   return Object.keys(parts).length > 0 ? { affinity: parts } : {}
 }
 
-const REQUIRED = 'requiredDuringSchedulingIgnoredDuringExecution'
+export const REQUIRED = 'requiredDuringSchedulingIgnoredDuringExecution'
 
 /** Adds `node_readiness_label` to the affinity. Kubernetes joins terms with OR, and the expressions of one term with AND. */
-function onReadyNodes(own: Json | null, settings: Settings): Json | null {
+function onReadyNodes(own: NodeAffinity | null, settings: Settings): NodeAffinity | null {
   const ready = Object.entries(settings.node_readiness_label).map(([key, value]) => ({
     key,
     operator: 'In',
     values: [value],
   }))
   if (ready.length === 0) return own
-  const terms = listAt(own, REQUIRED, 'nodeSelectorTerms')
+  const terms = own?.[REQUIRED]?.nodeSelectorTerms ?? []
   const nodeSelectorTerms =
     settings.node_readiness_label_merge === 'AND' && terms.length > 0
-      ? terms.map((term) => ({ ...mapAt(term), matchExpressions: [...listAt(term, 'matchExpressions'), ...ready] }))
+      ? terms.map((term) => ({ ...term, matchExpressions: [...(term.matchExpressions ?? []), ...ready] }))
       : [...terms, { matchExpressions: ready }]
-  return { ...mapAt(own), [REQUIRED]: { ...mapAt(own, REQUIRED), nodeSelectorTerms } }
+  return { ...own, [REQUIRED]: { ...own?.[REQUIRED], nodeSelectorTerms } }
 }

@@ -4,12 +4,15 @@
  */
 import { AGENT_GRACE_MS, suitsFastFailover } from '../../../cluster/keys/peer-lease.ts'
 import { defaultReplication } from '../../../cluster/settings/default-replication.ts'
-import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
-import { textAt } from '../fields.ts'
-import { DATA_MOUNT, type Manifest, type StandbySpec } from '../manifest/manifest.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
+import { asMap } from '../kinds/field.ts'
+import type { EnvVar, Texts } from '../kinds/parts.ts'
+import { fromField, fromSecret } from '../kubernetes.ts'
+import type { Manifest, StandbySpec } from '../manifest/manifest.ts'
 import { AGENT_USER, agentsSecret, secretOf } from '../names.ts'
 import type { Settings } from '../settings.ts'
 import { namesMode } from '../steps/replication.ts'
+import { DATA_MOUNT } from '../storage/spec.ts'
 import { loginVariables } from '../teams/login.ts'
 import { memberRestTls } from './rest-tls.ts'
 import { tlsFiles } from './tls.ts'
@@ -34,7 +37,7 @@ const BARE_OPTIONS = new Set([
   'nosync',
   'sync-only',
 ])
-const INITDB: Readonly<Record<string, string>> = { 'auth-host': 'scram-sha-256', 'auth-local': 'trust' }
+const INITDB: Texts = { 'auth-host': 'scram-sha-256', 'auth-local': 'trust' }
 
 export function dynamicParameters({ spec }: Manifest): JsonObject {
   return Object.fromEntries(Object.entries(spec.parameters).filter(([name]) => !LOCAL_PARAMETERS.has(name)))
@@ -43,12 +46,11 @@ export function dynamicParameters({ spec }: Manifest): JsonObject {
 /** The dynamic configuration as the manifest wants it. */
 export function dynamicConfiguration(manifest: Manifest, settings: Settings): JsonObject {
   const { patroni, standby } = manifest.spec
-  const userEntries = isObject(patroni.dynamic['postgresql']) ? patroni.dynamic['postgresql'] : {}
-  const parameters = isObject(userEntries['parameters']) ? userEntries['parameters'] : {}
+  const userEntries = asMap(patroni.dynamic['postgresql'])
   return {
     failsafe_mode: settings.enable_patroni_failsafe_mode,
     ...patroni.dynamic,
-    postgresql: { ...userEntries, parameters: { ...parameters, ...dynamicParameters(manifest) } },
+    postgresql: { ...userEntries, parameters: { ...asMap(userEntries['parameters']), ...dynamicParameters(manifest) } },
     ...(standby ? { standby_cluster: standbySection(standby) } : {}),
   }
 }
@@ -133,28 +135,22 @@ function withAgentAccess(rules: readonly string[], settings: Settings): readonly
  * operator's settings. It cannot override `entries`, which set up the cluster, its TLS and a standby cluster's source.
  * @param spiloJson the value of `SPILO_CONFIGURATION`
  */
-export function podEnvironment(manifest: Manifest, settings: Settings, spiloJson: string): readonly Json[] {
+export function podEnvironment(manifest: Manifest, settings: Settings, spiloJson: string): readonly EnvVar[] {
   const { spec } = manifest
-  const from = (fieldPath: string): JsonObject => ({ valueFrom: { fieldRef: { apiVersion: 'v1', fieldPath } } })
-  const password = (user: string): JsonObject => ({
-    valueFrom: { secretKeyRef: { name: secretOf(manifest, user, settings), key: 'password' } },
-  })
-  const ofAgents = (key: string): JsonObject => ({
-    valueFrom: { secretKeyRef: { name: agentsSecret(manifest.name), key } },
-  })
+  const password = (user: string): Omit<EnvVar, 'name'> => fromSecret(secretOf(manifest, user, settings))
   const { super_username: superuser, replication_username: replication } = settings
-  const entries: readonly (readonly [string, Json])[] = [
+  const entries: readonly (readonly [string, string | Omit<EnvVar, 'name'>])[] = [
     ['SCOPE', manifest.name],
     ['PGROOT', `${DATA_MOUNT}/pgroot`],
-    ['POD_IP', from('status.podIP')],
-    ['POD_NAMESPACE', from('metadata.namespace')],
+    ['POD_IP', fromField('status.podIP')],
+    ['POD_NAMESPACE', fromField('metadata.namespace')],
     ['PGUSER_SUPERUSER', superuser],
     ['PGPASSWORD_SUPERUSER', password(superuser)],
     ['PGUSER_STANDBY', replication],
     ['PGPASSWORD_STANDBY', password(replication)],
     ['PATRONI_RESTAPI_USERNAME', AGENT_USER],
-    ['PATRONI_RESTAPI_PASSWORD', ofAgents('password')],
-    ['RESTAPI_ROUTER_PASSWORD', ofAgents('router-password')],
+    ['PATRONI_RESTAPI_PASSWORD', fromSecret(agentsSecret(manifest.name))],
+    ['RESTAPI_ROUTER_PASSWORD', fromSecret(agentsSecret(manifest.name), 'router-password')],
     ['PGVERSION', spec.version],
     ['DCS_ENABLE_KUBERNETES_API', 'true'],
     ...(settings.kubernetes_use_configmaps ? [['KUBERNETES_USE_CONFIGMAPS', 'true'] as const] : []),
@@ -168,16 +164,16 @@ export function podEnvironment(manifest: Manifest, settings: Settings, spiloJson
     ...verificationVariables(tlsFiles(manifest).verifyWith),
     ...memberRestTls(manifest).variables,
   ]
-  const fixed = entries.map(([name, value]) => (isObject(value) ? { name, ...value } : { name, value }))
+  const fixed = entries.map(([name, value]) => (typeof value === 'string' ? { name, value } : { name, ...value }))
   const taken = new Set(entries.map(([name]) => name.toUpperCase()))
-  const userEntries = spec.pod.env.filter((entry) => isObject(entry) && !taken.has(textAt(entry, 'name').toUpperCase()))
+  const userEntries = spec.pod.env.filter(({ name }) => !taken.has(name.toUpperCase()))
   const credentials = Object.entries({
     GOOGLE_APPLICATION_CREDENTIALS: settings.gcp_credentials,
     AZURE_STORAGE_ACCOUNT: settings.wal_az_storage_account,
     ...Object.fromEntries(loginVariables(settings)),
   }).flatMap(([name, value]) => (value === '' ? [] : [{ name, value }]))
   const fromSettings = [...bucketEntries(manifest, settings), ...credentials].filter(
-    ({ name }) => !userEntries.some((entry) => textAt(entry, 'name') === name),
+    ({ name }) => !userEntries.some((entry) => (entry.name ?? '') === name),
   )
   return [...fixed, ...fromSettings, ...userEntries]
 }
@@ -186,7 +182,7 @@ export function podEnvironment(manifest: Manifest, settings: Settings, spiloJson
  * Builds the variables for the bucket that the settings name for all clusters without `spec.backup`. The path has the cluster's UID, so it never
  * collides with the backups of an earlier cluster of the same name.
  */
-function bucketEntries({ uid, spec }: Manifest, settings: Settings): readonly { name: string; value?: string }[] {
+function bucketEntries({ uid, spec }: Manifest, settings: Settings): readonly EnvVar[] {
   if (spec.backup !== null) return []
   const named = Object.entries({ WAL_S3_BUCKET: settings.wal_s3_bucket, WAL_GS_BUCKET: settings.wal_gs_bucket })
     .map(([name, value]) => ({ name, value }))

@@ -48,7 +48,7 @@ test("the pod templates that the operator's first release has written stay uncha
     mapAt(object, 'metadata'),
   )
   assert.deepEqual(template, before)
-  const deployment = { spec: { template: mapAt(stored, 'pooler') } }
+  const deployment: JsonObject = { spec: { template: mapAt(stored, 'pooler') } }
   const [pooler] = poolerObjects(manifest, settings, 'primary', deployment)
   assert.deepEqual(valueAt(pooler, 'spec', 'template'), stored['pooler'])
 })
@@ -200,7 +200,7 @@ test('pg_hba rules without a local line still let the agent log in', () => {
 test('with a lazy image update, old pods are not replaced if the new template differs from theirs only in its images', () => {
   const digest = (spec: JsonObject): string => JSON.stringify(withoutImages(made(spec).template))
   const annotations = { [IMAGE_REVISIONS]: JSON.stringify({ digest: digest({}), revisions: ['first'] }) }
-  const set = { metadata: { annotations }, status: { updateRevision: 'second' } }
+  const set = { metadata: { annotations }, status: { replicas: 3, updateRevision: 'second' } }
   const pods = ['older', 'first', 'second'].map((hash) => ({
     metadata: { labels: { 'controller-revision-hash': hash } },
   }))

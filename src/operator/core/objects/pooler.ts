@@ -2,22 +2,23 @@
  * Builds the Kubernetes objects of a connection pooler, for the primary or for the replicas. Each of its pods runs PgBouncer and `matriarch router`,
  * which follows the members and points PgBouncer at the right server.
  */
-import type { JsonObject } from '../../../cluster/text/json.ts'
 import { type AppliedPasswords, passwordAnnotation } from '../databases/applied-passwords.ts'
-import { mapAt } from '../fields.ts'
+import type { Container, EnvVar, PodTemplate } from '../kinds/parts.ts'
+import { type AnyObject, type Deployment, fromSecret, objectOf, type Service } from '../kubernetes.ts'
 import type { Manifest, PoolerSpec } from '../manifest/manifest.ts'
 import { withPodOptions } from '../manifest/pod-options.ts'
 import {
   agentsSecret,
   appliedSecret,
-  labelsOf,
+  metadataOf,
   podsService,
   poolerName,
   RESTARTED_AT,
   type Role,
   secretOf,
 } from '../names.ts'
-import { durationMs, type Settings } from '../settings.ts'
+import { gracePeriodSeconds, type Settings } from '../settings.ts'
+import { budgetObject } from './budgets.ts'
 import { hasSecondDefaultsOrLater, SECOND_DEFAULTS } from './defaults.ts'
 import { affinity } from './placement.ts'
 import { withDefaultResources } from './resources.ts'
@@ -35,20 +36,6 @@ const INIT = ['/usr/bin/tini', '--']
 
 export const POOLER_LABELS = { application: 'db-connection-pooler' } as const
 
-type ObjectReference = Readonly<Record<'apiVersion' | 'kind' | 'namespace' | 'name', string>>
-
-export function poolerReferences(
-  manifest: Pick<Manifest, 'namespace' | 'name'>,
-  role: Role,
-): Readonly<Record<'deployment' | 'service' | 'budget', ObjectReference>> {
-  const names = { namespace: manifest.namespace, name: poolerName(manifest.name, role) }
-  return {
-    deployment: { apiVersion: 'apps/v1', kind: 'Deployment', ...names },
-    service: { apiVersion: 'v1', kind: 'Service', ...names },
-    budget: { apiVersion: 'policy/v1', kind: 'PodDisruptionBudget', ...names },
-  }
-}
-
 /**
  * Builds the Deployment with PgBouncer and a router, its Service and its disruption budget, if the manifest wants this pooler.
  * @param before the current Deployment, whose selector is immutable
@@ -59,23 +46,23 @@ export function poolerObjects(
   manifest: Manifest,
   settings: Settings,
   role: Role,
-  before?: JsonObject,
+  before?: Deployment,
   applied: Pick<AppliedPasswords, 'poolerChanges' | 'nextRouters'> | null = null,
-): readonly JsonObject[] {
+): readonly [] | readonly [Deployment, Service, AnyObject] {
   const { pooler, instances, pod } = manifest.spec
   const service = pooler?.services[role]
   if (!pooler || !service) return []
   const name = poolerName(manifest.name, role)
-  const metadata = { name, namespace: manifest.namespace, labels: labelsOf(manifest, settings) }
+
   // Pooler pods must not have the cluster's labels, because agents treat every pod with those labels as a member.
   const poolerLabels = { ...POOLER_LABELS, 'connection-pooler': name }
-  const matchLabels = before ? mapAt(before, 'spec', 'selector', 'matchLabels') : poolerLabels
+  const matchLabels = before ? (before.spec?.selector?.matchLabels ?? {}) : poolerLabels
   // A restart of the cluster leaves the pooler running, because it holds the clients' connections meanwhile.
   const { [RESTARTED_AT]: _, ...annotations } = pod.annotations
-  // The first release had other defaults for pods. An annotation marks a template with the later ones, so that older pods are not replaced for them.
-  const hasNewerDefaults = hasSecondDefaultsOrLater(manifest, before && mapAt(before, 'spec', 'template'))
+
+  const hasNewerDefaults = hasSecondDefaultsOrLater(manifest, before?.spec?.template)
   const routerVariables = routerPasswords(manifest.name, applied?.nextRouters)
-  const template = {
+  const template: Required<PodTemplate> = {
     metadata: {
       labels: { ...matchLabels, ...poolerLabels },
       annotations: {
@@ -87,7 +74,7 @@ export function poolerObjects(
     spec: {
       automountServiceAccountToken: false,
       enableServiceLinks: false,
-      terminationGracePeriodSeconds: Math.ceil((durationMs(settings.pod_terminate_grace_period) ?? 300_000) / 1000),
+      terminationGracePeriodSeconds: gracePeriodSeconds(settings),
       securityContext: podSecurity({ platformAssignsUser: pod.platformAssignsUser }),
       ...affinity(manifest, settings, poolerLabels),
       tolerations: pod.tolerations,
@@ -101,47 +88,38 @@ export function poolerObjects(
     },
   }
   const strategy = { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: 0, maxSurge: 1 } }
-  // Whether the operator's settings give this pooler's Service a load balancer.
+
   const isBalanced =
     settings[role === 'primary' ? 'enable_master_pooler_load_balancer' : 'enable_replica_pooler_load_balancer']
   return [
-    {
-      apiVersion: 'apps/v1',
-      kind: 'Deployment',
-      metadata,
+    objectOf('Deployment', {
+      metadata: metadataOf(manifest, settings, name),
       spec: {
         replicas: instances === 0 ? 0 : pooler.instances,
         selector: { matchLabels },
         strategy,
         template: withPodOptions(template, pod.options),
       },
-    },
+    }),
     clientService(manifest, settings, { name, role, service, isBalanced, selector: poolerLabels }),
-    {
-      apiVersion: 'policy/v1',
-      kind: 'PodDisruptionBudget',
-      metadata,
-      // Only one pod may be unavailable, so a drain waits while another pod of this pooler is not ready.
-      spec: {
-        maxUnavailable: settings.enable_pod_disruption_budget ? 1 : '100%',
-        selector: { matchLabels: poolerLabels },
-      },
-    },
+    // Only one pod may be unavailable, so a drain waits while another pod of this pooler is not ready.
+    budgetObject(manifest, settings, name, {
+      maxUnavailable: settings.enable_pod_disruption_budget ? 1 : '100%',
+      selector: { matchLabels: poolerLabels },
+    }),
   ]
 }
-
-const secret = (name: string, key: string): JsonObject => ({ secretKeyRef: { name, key } })
 
 /**
  * Builds the variables with the router's passwords. During a password change, the main variable keeps the old password, because an older image
  * reads only that variable and must still find the leader.
  */
-function routerPasswords(cluster: string, next: readonly string[] = []): readonly JsonObject[] {
+function routerPasswords(cluster: string, next: readonly string[] = []): readonly EnvVar[] {
   if (next.length === 0)
-    return [{ name: 'RESTAPI_ROUTER_PASSWORD', valueFrom: secret(agentsSecret(cluster), 'router-password') }]
+    return [{ name: 'RESTAPI_ROUTER_PASSWORD', ...fromSecret(agentsSecret(cluster), 'router-password') }]
   return [
-    { name: 'RESTAPI_ROUTER_PASSWORD', valueFrom: secret(appliedSecret(cluster), 'routerOfPoolers') },
-    { name: 'RESTAPI_ROUTER_NEXT_PASSWORDS', valueFrom: secret(appliedSecret(cluster), 'nextRouters') },
+    { name: 'RESTAPI_ROUTER_PASSWORD', ...fromSecret(appliedSecret(cluster), 'routerOfPoolers') },
+    { name: 'RESTAPI_ROUTER_NEXT_PASSWORDS', ...fromSecret(appliedSecret(cluster), 'nextRouters') },
   ]
 }
 
@@ -150,8 +128,8 @@ function container(
   settings: Settings,
   pooler: PoolerSpec,
   role: Role,
-  routerVariables: readonly JsonObject[],
-): JsonObject {
+  routerVariables: readonly EnvVar[],
+): Container {
   const tls = tlsFiles(manifest)
   const rest = poolerRestTls(manifest)
   const hasParameters = Object.keys(pooler.parameters).length > 0
@@ -168,12 +146,12 @@ function container(
   return {
     name: 'connection-pooler',
     // The operator's image is preferred to the manifest's, because a new image for the members would otherwise end all client connections.
-    image: settings.docker_image || manifest.spec.image,
+    image: settings.docker_image || (manifest.spec.image ?? ''),
     imagePullPolicy: 'IfNotPresent',
     ports: [{ containerPort: 5432, protocol: 'TCP' }],
     env: [
       ...[...values, ...tls.variables, ...rest.variables].map(([name, value]) => ({ name, value })),
-      { name: 'POOLER_PASSWORD', valueFrom: secret(secretOf(manifest, pooler.user, settings), 'password') },
+      { name: 'POOLER_PASSWORD', ...fromSecret(secretOf(manifest, pooler.user, settings)) },
       ...routerVariables,
     ],
     resources: withDefaultResources(pooler.resources, settings, 'connection_pooler_default'),

@@ -1,5 +1,5 @@
-import type { JsonObject } from '../../../cluster/text/json.ts'
-import { mapAt, textAt } from '../fields.ts'
+import { plainText } from '../kinds/field.ts'
+import type { Resources } from '../kinds/parts.ts'
 import { amountOf } from '../manifest/quantity.ts'
 import type { Settings } from '../settings.ts'
 
@@ -8,14 +8,15 @@ import type { Settings } from '../settings.ts'
  * amount that the manifest gives, since Kubernetes refuses a request above its limit.
  */
 export function withDefaultResources(
-  given: JsonObject,
+  given: Resources,
   settings: Settings,
   prefix: 'default' | 'connection_pooler_default' | 'logical_backup',
-): JsonObject {
-  const requests = { ...mapAt(given, 'requests') }
-  const limits = { ...mapAt(given, 'limits') }
+): Resources {
+  const requests = { ...given.requests }
+  const limits = { ...given.limits }
   for (const name of ['cpu', 'memory'] as const) {
-    const own = { request: amountAt(requests, name), limit: amountAt(limits, name) }
+    // A sidecar's amounts may be written as numbers.
+    const own = { request: plainText(requests[name] ?? ''), limit: plainText(limits[name] ?? '') }
     let request = own.request || settings[`${prefix}_${name}_request`]
     let limit = own.limit || settings[`${prefix}_${name}_limit`]
     if (prefix === 'connection_pooler_default' && name === 'memory' && !own.limit) limit = atLeast(limit, POOLER_MEMORY)
@@ -44,8 +45,4 @@ function raisedRequest(request: string, limit: string, { max_memory_request: mos
 
 function atLeast(limit: string, least: string): string {
   return amountOf(limit) > 0 && amountOf(limit) < amountOf(least) ? least : limit
-}
-
-function amountAt(amounts: JsonObject, name: string): string {
-  return typeof amounts[name] === 'number' ? String(amounts[name]) : textAt(amounts, name)
 }

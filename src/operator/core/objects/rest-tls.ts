@@ -1,6 +1,7 @@
 // The parts of the pods' specifications that put TLS on the agents' REST API, and let poolers, probes and Prometheus use it.
 
-import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
+import type { Container, Texts, Volume, VolumeMount } from '../kinds/parts.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { podsService, restSecret } from '../names.ts'
 
@@ -20,10 +21,10 @@ const SCHEME = 'operator.matriarch/rest-scheme'
 /** What a pod's specification gains for TLS on the REST API. */
 interface RestTls {
   readonly scheme: 'http' | 'https'
-  readonly volumes: readonly JsonObject[]
-  readonly mounts: readonly JsonObject[]
+  readonly volumes: readonly Volume[]
+  readonly mounts: readonly VolumeMount[]
   readonly variables: readonly (readonly [name: string, value: string])[]
-  readonly annotations: Readonly<Record<string, string>>
+  readonly annotations: Texts
 }
 
 const PLAIN: RestTls = { scheme: 'http', volumes: [], mounts: [], variables: [], annotations: {} }
@@ -64,15 +65,14 @@ export function poolerRestTls({ name, spec }: Manifest): RestTls {
 }
 
 /** Switches probes of the REST API to HTTPS. Otherwise they would fail, and the kubelet would restart the container for ever. */
-export function withRestProbes(container: JsonObject, { spec }: Manifest): JsonObject {
+export function withRestProbes(container: Container, { spec }: Manifest): Container {
   if (!spec.pod.secureConnections) return container
-  const secured = ([key, probe]: [string, Json]): [string, Json] => {
-    if (!key.endsWith('Probe') || !isObject(probe) || !isObject(probe['httpGet'])) return [key, probe]
-    const { port } = probe['httpGet']
-    const isRest = port === 8008 || port === 'restapi'
-    return [key, isRest ? { ...probe, httpGet: { ...probe['httpGet'], scheme: 'HTTPS' } } : probe]
-  }
-  return Object.fromEntries(Object.entries(container).map(secured))
+  const secured = (['livenessProbe', 'readinessProbe', 'startupProbe'] as const).flatMap((key) => {
+    const { httpGet } = container[key] ?? {}
+    const isRest = httpGet?.port === 8008 || httpGet?.port === 'restapi'
+    return isRest ? [[key, { ...container[key], httpGet: { ...httpGet, scheme: 'HTTPS' } }] as const] : []
+  })
+  return { ...container, ...Object.fromEntries(secured) }
 }
 
 /** The fields of a PodMonitor's endpoint that make Prometheus use TLS with those pods that have it. */

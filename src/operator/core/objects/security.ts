@@ -1,6 +1,5 @@
-import type { JsonObject } from '../../../cluster/text/json.ts'
-import { mapAt, valueAt } from '../fields.ts'
-import type { PodSpec } from '../manifest/manifest.ts'
+import type { Container, PodSpec } from '../kinds/parts.ts'
+import type { ClusterSpec } from '../manifest/manifest.ts'
 
 /** PostgreSQL runs with these IDs in the image. */
 const USER = 101
@@ -8,8 +7,8 @@ const GROUP = 103
 
 /** With this context and `containerSecurity`, a pod meets the level `restricted` of Kubernetes' Pod Security Standards. */
 export function podSecurity(
-  pod: Partial<Pick<PodSpec, 'runAsUser' | 'runAsGroup' | 'fsGroup' | 'platformAssignsUser'>>,
-): JsonObject {
+  pod: Partial<Pick<ClusterSpec['pod'], 'runAsUser' | 'runAsGroup' | 'fsGroup' | 'platformAssignsUser'>>,
+): NonNullable<PodSpec['securityContext']> {
   // OpenShift's `restricted-v2` refuses a pod that names IDs outside the range of its namespace. It assigns a user ID with group 0, under which the
   // image runs too.
   const [user, group] = pod.platformAssignsUser ? [null, null] : [USER, GROUP]
@@ -27,7 +26,10 @@ export function podSecurity(
  * Builds a container's security context. The root file system is read-only, except with another user ID than the default, because earlier images add
  * such a user to /etc/passwd.
  */
-export function containerSecurity(user: number | null, capabilities: readonly string[] = []): JsonObject {
+export function containerSecurity(
+  user: number | null,
+  capabilities: readonly string[] = [],
+): NonNullable<Container['securityContext']> {
   return {
     allowPrivilegeEscalation: false,
     readOnlyRootFilesystem: (user ?? USER) === USER,
@@ -40,9 +42,9 @@ export function containerSecurity(user: number | null, capabilities: readonly st
  * `runAsNonRoot`, or the kubelet would not start it.
  * @param isLeftBare the container already runs without a security context, and adding one would replace the pods
  */
-export function withSecurity(container: JsonObject, isLeftBare: boolean): JsonObject {
-  if (valueAt(container, 'securityContext', 'runAsUser') === 0)
-    return { ...container, securityContext: { runAsNonRoot: false, ...mapAt(container, 'securityContext') } }
+export function withSecurity(container: Container, isLeftBare: boolean): Container {
+  if (container.securityContext?.runAsUser === 0)
+    return { ...container, securityContext: { runAsNonRoot: false, ...container.securityContext } }
   if (isLeftBare) return container
   return { securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } }, ...container }
 }

@@ -1,8 +1,8 @@
 import { agentKind } from '../../../cluster/agent-kind.ts'
-import type { JsonObject } from '../../../cluster/text/json.ts'
-import { textAt } from '../fields.ts'
+import { memberKeyOf } from '../agent-answers.ts'
+import type { Texts } from '../kinds/parts.ts'
+import { labelOf, objectOf, type Pod, type Service } from '../kubernetes.ts'
 import type { Manifest, ServiceSpec } from '../manifest/manifest.ts'
-import { memberKeyOf } from '../member-key.ts'
 import { labelsOf, podsService, ROLE, type Role, replicaService, roleLabels } from '../names.ts'
 import type { Settings } from '../settings.ts'
 
@@ -13,11 +13,7 @@ const NO_CLIENT_RANGE = '127.0.0.1/32'
  * Builds the Services for the primary, for the replicas, and for routers that discover members. With Endpoints as the DCS, a fourth one keeps
  * Kubernetes from deleting the Endpoints that hold the configuration.
  */
-export function services(
-  manifest: Manifest,
-  settings: Settings,
-  pods: readonly JsonObject[] = [],
-): readonly JsonObject[] {
+export function services(manifest: Manifest, settings: Settings, pods: readonly Pod[] = []): readonly Service[] {
   const { name, spec } = manifest
   const { primary, replica } = spec.services
   // With Endpoints as the DCS, the agents write the leader's address themselves, and a selector would overwrite it.
@@ -56,11 +52,10 @@ export function services(
  * node counts as not ready even while its primary runs and keeps the lock. It is unsafe if a deposed primary could keep the label, because then
  * only readiness takes that pod out of the Service.
  */
-function isLeaderLabelReliable(pods: readonly JsonObject[], settings: Settings): boolean {
-  const labelled = pods.filter((pod) => textAt(pod, 'metadata', 'labels', settings.pod_role_label) === ROLE.primary)
+function isLeaderLabelReliable(pods: readonly Pod[], settings: Settings): boolean {
+  const labelled = pods.filter((pod) => labelOf(pod, settings.pod_role_label) === ROLE.primary)
   // Under Patroni, a new leader may leave the leader label on the old leader's pod.
-  const runsPatroni = (pod: JsonObject): boolean =>
-    agentKind({ agentVersion: textAt(memberKeyOf(pod), 'version') }) === 'patroni'
+  const runsPatroni = (pod: Pod): boolean => agentKind({ agentVersion: memberKeyOf(pod).version ?? '' }) === 'patroni'
   return labelled.length <= 1 && !pods.some(runsPatroni)
 }
 
@@ -70,7 +65,7 @@ interface ClientService {
   readonly service: ServiceSpec
   /** Whether the operator's settings make this Service a load balancer. A type in the manifest overrides that. */
   readonly isBalanced: boolean
-  readonly selector: JsonObject | null
+  readonly selector: Texts | null
   readonly ignoresReadiness?: boolean
 }
 
@@ -79,7 +74,7 @@ export function clientService(
   manifest: Manifest,
   settings: Settings,
   { name, role, service, isBalanced, selector, ignoresReadiness }: ClientService,
-): JsonObject {
+): Service {
   const { nodePort } = service
   const type = service.type ?? (isBalanced ? 'LoadBalancer' : 'ClusterIP')
   const annotations = {
@@ -89,7 +84,7 @@ export function clientService(
     ...settings.custom_service_annotations,
     ...service.annotations,
   }
-  const { sources } = manifest.spec.services
+  const { allowedSourceRanges: sources } = manifest.spec.services
   const labels = { [settings.pod_role_label]: ROLE[role] }
   return serviceObject(
     manifest,
@@ -107,11 +102,11 @@ export function clientService(
           ...(type === 'NodePort' && nodePort !== null ? { nodePort } : {}),
         },
       ],
-      ...(type === 'LoadBalancer' ? { externalTrafficPolicy: settings.external_traffic_policy } : {}),
-      // Without source ranges Kubernetes opens a load balancer to all addresses, so the default admits none.
-      ...(type === 'LoadBalancer'
-        ? { loadBalancerSourceRanges: sources.length > 0 ? sources : [NO_CLIENT_RANGE] }
-        : {}),
+      ...(type === 'LoadBalancer' && {
+        externalTrafficPolicy: settings.external_traffic_policy,
+        // Without source ranges Kubernetes opens a load balancer to all addresses, so the default admits none.
+        loadBalancerSourceRanges: sources.length > 0 ? sources : [NO_CLIENT_RANGE],
+      }),
       ...(selector ? { selector } : {}),
       ...(ignoresReadiness ? { publishNotReadyAddresses: true } : {}),
     },
@@ -134,18 +129,14 @@ function serviceObject(
   manifest: Manifest,
   settings: Settings,
   name: string,
-  { labels = {}, annotations = {} }: Partial<Record<'labels' | 'annotations', Readonly<Record<string, string>>>>,
-  spec: JsonObject,
-): JsonObject {
-  return {
-    apiVersion: 'v1',
-    kind: 'Service',
-    metadata: {
-      name,
-      namespace: manifest.namespace,
-      labels: { ...labels, ...labelsOf(manifest, settings) },
-      annotations,
-    },
-    spec,
+  { labels = {}, annotations = {} }: Partial<Record<'labels' | 'annotations', Texts>>,
+  spec: NonNullable<Service['spec']>,
+): Service {
+  const metadata = {
+    name,
+    namespace: manifest.namespace,
+    labels: { ...labels, ...labelsOf(manifest, settings) },
+    annotations,
   }
+  return objectOf('Service', { metadata, spec })
 }

@@ -2,17 +2,18 @@
  * Builds the StatefulSet of a cluster's members from its manifest. Any change of the pod template replaces all pods. So the builder also looks at the
  * running template (`before`): a cluster keeps the defaults that it was created with, and an upgrade of the operator replaces no pod.
  */
-import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
-import { withKeysVolume } from '../backups/section.ts'
 import { passwordAnnotation } from '../databases/applied-passwords.ts'
-import { listAt, mapAt, textAt } from '../fields.ts'
-import { DATA_MOUNT, type Manifest } from '../manifest/manifest.ts'
+import type { AdditionalVolume } from '../kinds/cluster.ts'
+import { entriesOf } from '../kinds/field.ts'
+import type { Container, EnvFromSource, EnvVar, PodTemplate, Texts, Volume, VolumeMount } from '../kinds/parts.ts'
+import { containersOf, fromSecret, objectOf, type StatefulSet } from '../kubernetes.ts'
+import type { Manifest } from '../manifest/manifest.ts'
 import { withPodOptions } from '../manifest/pod-options.ts'
 import { accountOf, inherited, labelsOf, secretOf } from '../names.ts'
 import { originSecretOf } from '../origin/clone.ts'
-import { durationMs, listOf, type Settings } from '../settings.ts'
+import { gracePeriodSeconds, type Settings } from '../settings.ts'
 import { claimTemplates } from '../storage/claims.ts'
-import { VOLUMES, WAL_MOUNT } from '../storage/spec.ts'
+import { DATA_MOUNT, VOLUMES, WAL_MOUNT } from '../storage/spec.ts'
 import { cloudIdentity } from './cloud-identity.ts'
 import { hasSecondDefaultsOrLater, SECOND_DEFAULTS } from './defaults.ts'
 import { exporterContainer } from './monitoring.ts'
@@ -29,18 +30,16 @@ export interface StatefulSetFacts {
   /** This is `SPILO_CONFIGURATION`. Its `bootstrap` section stays as at the first start, since a change would replace the pods to no effect. */
   readonly firstConfiguration: string
   /** The current pod template, or a pod. A new cluster has neither. */
-  readonly before?: JsonObject | undefined
+  readonly before?: PodTemplate | undefined
   /** How often the system passwords that members hold have changed. A new count replaces the pods. */
   readonly passwordChanges?: number
 }
 
 /** The update strategy is `OnDelete`: the operator replaces the pods one by one, because Kubernetes does not know which is the leader. */
-export function statefulSet(manifest: Manifest, settings: Settings, facts: StatefulSetFacts): JsonObject {
+export function statefulSet(manifest: Manifest, settings: Settings, facts: StatefulSetFacts): StatefulSet {
   const { name, namespace, spec } = manifest
   const labels = labelsOf(manifest, settings)
-  return {
-    apiVersion: 'apps/v1',
-    kind: 'StatefulSet',
+  return objectOf('StatefulSet', {
     metadata: { name, namespace, labels: { ...labels, ...(spec.team ? { team: spec.team } : {}) } },
     spec: {
       replicas: facts.replicas,
@@ -52,7 +51,7 @@ export function statefulSet(manifest: Manifest, settings: Settings, facts: State
       persistentVolumeClaimRetentionPolicy: claimRetention(manifest, settings, facts.replicas),
       volumeClaimTemplates: claimTemplates(spec),
     },
-  }
+  })
 }
 
 /**
@@ -60,7 +59,7 @@ export function statefulSet(manifest: Manifest, settings: Settings, facts: State
  * cluster that is or will be scaled to 0. A StatefulSet with an owner reference goes with the CRD, so it retains them
  * too, and the operator deletes them with the manifest.
  */
-function claimRetention({ spec, isGuarded }: Manifest, settings: Settings, replicas: number): JsonObject {
+function claimRetention({ spec, isGuarded }: Manifest, settings: Settings, replicas: number): Texts {
   const policy = (key: string, isSafe: boolean): string =>
     isSafe && settings.persistent_volume_claim_retention_policy[key] === 'delete' ? 'Delete' : 'Retain'
   return {
@@ -72,34 +71,24 @@ function claimRetention({ spec, isGuarded }: Manifest, settings: Settings, repli
   }
 }
 
-function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetFacts): JsonObject {
+function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetFacts): Required<PodTemplate> {
   const { pod, team } = manifest.spec
-  // The operator's defaults come in generations (defaults.ts), and "new" here means the second or a later one. A cluster that was created with the
-  // first generation keeps it, because a newer one would change its template.
   const hasNewDefaults = hasSecondDefaultsOrLater(manifest, facts.before)
-  const runningContainers = ['containers', 'initContainers'].flatMap((key) => listAt(facts.before, 'spec', key))
-  const withContainerDefaults = (container: JsonObject): JsonObject => {
-    const runsWithoutSecurityContext = runningContainers.some(
-      (one) => textAt(one, 'name') === container['name'] && !mapAt(one)['securityContext'],
+
+  const withContainerDefaults = (container: Container): Container => {
+    const runsWithoutSecurityContext = containersOf(facts.before).some(
+      ({ name, securityContext }) => name === container.name && !securityContext,
     )
     // With the first defaults, a container that already runs without a security context gets none. With the newer ones, each container gets a
     // security context and default resources.
     if (!hasNewDefaults) return withSecurity(container, runsWithoutSecurityContext)
-    const resources = withDefaultResources(mapAt(container, 'resources'), settings, 'default')
+    const resources = withDefaultResources(container.resources ?? {}, settings, 'default')
     return withSecurity({ ...container, resources }, false)
   }
-  const labels = {
-    ...inherited(manifest, settings, 'labels'),
-    ...labelsOf(manifest, settings),
-    ...(team ? { team } : {}),
-  }
+  const matchLabels = labelsOf(manifest, settings)
   const image = manifest.spec.image ?? settings.docker_image
-  const {
-    containers: sidecars,
-    volumes,
-    mounts,
-  } = sidecarsAndVolumes(withKeysVolume(manifest, image, facts.before), settings)
-  const postgres: JsonObject = {
+  const { sidecars, volumes, mounts } = sidecarsAndVolumes(withKeysVolume(manifest, image, facts.before), settings)
+  const postgres: Container = {
     name: 'postgres',
     image,
     imagePullPolicy: 'IfNotPresent',
@@ -109,7 +98,7 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
     ],
     env: [
       ...(hasNewDefaults ? [{ name: 'ADD_IMAGE_DEFAULTS', value: 'true' }] : []).filter(
-        ({ name }) => !pod.env.some((own) => textAt(own, 'name') === name),
+        ({ name }) => !pod.env.some((own) => (own.name ?? '') === name),
       ),
       ...podEnvironment(manifest, settings, facts.firstConfiguration),
       ...(manifest.spec.walVolume ? [{ name: 'PGWAL', value: WAL_MOUNT }] : []),
@@ -123,20 +112,20 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
       failureThreshold: 6,
       timeoutSeconds: 3,
     },
-    securityContext: containerSecurity(pod.runAsUser, listOf(settings.additional_pod_capabilities)),
+    securityContext: containerSecurity(pod.runAsUser, entriesOf(settings.additional_pod_capabilities)),
     // This lets the status quote why the container has ended.
     ...(hasNewDefaults ? { terminationMessagePolicy: 'FallbackToLogsOnError' } : {}),
     ...(pod.livenessProbe === null ? {} : { livenessProbe: pod.livenessProbe }),
   }
   return {
     metadata: {
-      labels,
+      labels: { ...inherited(manifest, settings, 'labels'), ...matchLabels, ...(team ? { team } : {}) },
       annotations: {
         ...inherited(manifest, settings, 'annotations'),
         ...settings.custom_pod_annotations,
         ...cloudIdentity(settings).podAnnotations,
         ...pod.annotations,
-        // `SECOND_DEFAULTS` is the annotation by which later reconciles see that this template has the newer defaults.
+
         ...(hasNewDefaults ? SECOND_DEFAULTS : {}),
         ...memberRestTls(manifest).annotations,
         ...passwordAnnotation(facts.passwordChanges ?? 0),
@@ -145,14 +134,9 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
     spec: {
       serviceAccountName: accountOf(manifest.name, settings),
       // A clean shutdown of the primary needs time for a checkpoint.
-      terminationGracePeriodSeconds: Math.ceil((durationMs(settings.pod_terminate_grace_period) ?? 300_000) / 1000),
+      terminationGracePeriodSeconds: gracePeriodSeconds(settings),
       securityContext: podSecurity(pod),
-      ...affinity(
-        manifest,
-        settings,
-        labelsOf(manifest, settings),
-        !settings.pod_antiaffinity_preferred_during_scheduling,
-      ),
+      ...affinity(manifest, settings, matchLabels, !settings.pod_antiaffinity_preferred_during_scheduling),
       containers: [postgres, ...sidecars.map(withContainerDefaults), ...exporterContainer(manifest, settings)].map(
         (one) => withRestProbes(one, manifest),
       ),
@@ -160,7 +144,7 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
       volumes,
       ...(pod.tolerations.length > 0 ? { tolerations: pod.tolerations } : {}),
       ...(pod.spread.length > 0
-        ? { topologySpreadConstraints: pod.spread.map((one) => withSelector(one, labelsOf(manifest, settings))) }
+        ? { topologySpreadConstraints: pod.spread.map((one) => ({ labelSelector: { matchLabels }, ...one })) }
         : {}),
       ...(pod.scheduler === null ? {} : { schedulerName: pod.scheduler }),
       ...(pod.priorityClass === null ? {} : { priorityClassName: pod.priorityClass }),
@@ -168,13 +152,8 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
   }
 }
 
-/** Gives a topology spread constraint the cluster's labels as its selector, unless it has a selector of its own. */
-function withSelector(constraint: Json, labels: JsonObject): Json {
-  return isObject(constraint) ? { labelSelector: { matchLabels: labels }, ...constraint } : constraint
-}
-
 /** Lists the `envFrom` of a member: the operator's ConfigMap and Secret for all pods, the Secret about the source of a clone, and the user's own. */
-export function environmentSources({ name, spec }: Manifest, settings: Settings): readonly Json[] {
+export function environmentSources({ name, spec }: Manifest, settings: Settings): readonly EnvFromSource[] {
   const { pod_environment_configmap: map, pod_environment_secret: secret } = settings
   return [
     ...(map === '' ? [] : [{ configMapRef: { name: map.split('/').at(-1) ?? map } }]),
@@ -186,10 +165,10 @@ export function environmentSources({ name, spec }: Manifest, settings: Settings)
 }
 
 interface SidecarsAndVolumes {
-  readonly containers: readonly JsonObject[]
-  readonly volumes: readonly Json[]
+  readonly sidecars: readonly Container[]
+  readonly volumes: readonly Volume[]
   /** These are the mounts of the PostgreSQL container. */
-  readonly mounts: readonly Json[]
+  readonly mounts: readonly VolumeMount[]
 }
 
 /**
@@ -198,34 +177,24 @@ interface SidecarsAndVolumes {
  */
 function sidecarsAndVolumes(manifest: Manifest, settings: Settings): SidecarsAndVolumes {
   const { pod, volume } = manifest.spec
-  const data = {
-    name: 'pgdata',
-    mountPath: DATA_MOUNT,
-    ...(volume.subPath === null ? {} : { [volume.isSubPathExpr ? 'subPathExpr' : 'subPath']: volume.subPath }),
-  }
+  const data = { name: VOLUMES.data.name, mountPath: DATA_MOUNT, ...subPathOf(volume) }
   const wal = manifest.spec.walVolume ? [{ name: VOLUMES.wal.name, mountPath: WAL_MOUNT }] : []
   const tls = tlsFiles(manifest)
   const rest = memberRestTls(manifest)
   const identity = cloudIdentity(settings)
-  const targets = (added: JsonObject): readonly string[] => {
-    const named = Array.isArray(added['targetContainers']) ? (added['targetContainers'] as readonly string[]) : []
-    return named.length === 0 ? ['postgres'] : named
-  }
-  const mountsFor = (container: string): readonly Json[] =>
+  const mountsFor = (container: string): readonly VolumeMount[] =>
     pod.volumes
-      .filter((added) => targets(added).some((target) => target === container || target === 'all'))
-      .map(({ name, mountPath, subPath, isSubPathExpr }) => ({
-        name: name as Json,
-        mountPath: mountPath as Json,
-        ...(typeof subPath === 'string' ? { [isSubPathExpr ? 'subPathExpr' : 'subPath']: subPath } : {}),
-      }))
+      .filter(({ targetContainers: targets = [] }) =>
+        targets.length === 0 ? container === 'postgres' : targets.includes(container) || targets.includes('all'),
+      )
+      .map(({ name = '', mountPath = '', ...added }) => ({ name, mountPath, ...subPathOf(added) }))
   const mounts = [
     data,
     ...wal,
-    ...(pod.sharedMemory ? [{ name: 'dshm', mountPath: '/dev/shm' }] : []),
-    // `SCRATCH` has the empty volumes for /run and /tmp. A user's own volume at such a path takes precedence.
+    ...(pod.hasShmVolume ? [{ name: 'dshm', mountPath: '/dev/shm' }] : []),
+    // A user's own volume at /run or /tmp takes precedence.
     ...SCRATCH.mounts.filter(
-      ({ mountPath }) => !mountsFor('postgres').some((own) => textAt(own, 'mountPath') === mountPath),
+      ({ mountPath }) => !mountsFor('postgres').some((own) => (own.mountPath ?? '') === mountPath),
     ),
     ...tls.mounts,
     ...rest.mounts,
@@ -235,47 +204,74 @@ function sidecarsAndVolumes(manifest: Manifest, settings: Settings): SidecarsAnd
   return {
     mounts,
     volumes: [
-      ...(pod.sharedMemory ? [{ name: 'dshm', emptyDir: { medium: 'Memory' } }] : []),
+      ...(pod.hasShmVolume ? [{ name: 'dshm', emptyDir: { medium: 'Memory' } }] : []),
       ...SCRATCH.volumes,
       ...tls.volumes,
       ...rest.volumes,
       ...identity.volumes,
-      ...pod.volumes.map(({ name, volumeSource }) => ({
-        name: name as Json,
-        ...(isObject(volumeSource) ? volumeSource : {}),
-      })),
+      ...pod.volumes.map(({ name = '', volumeSource }) => ({ name, ...volumeSource })),
     ],
-    containers: pod.sidecars.map((sidecar) => ({
+    sidecars: pod.sidecars.map((sidecar) => ({
       ...sidecar,
       env: [
         ...sidecarEnvironment(manifest, settings).filter(
-          ({ name }) => !listAt(sidecar, 'env').some((own) => textAt(own, 'name') === name),
+          ({ name }) => !sidecar.env?.some((own) => (own.name ?? '') === name),
         ),
-        ...listAt(sidecar, 'env'),
+        ...(sidecar.env ?? []),
       ],
-      volumeMounts: withOwnMounts([data, ...wal, ...identity.mounts, ...mountsFor(textAt(sidecar, 'name'))], sidecar),
+      volumeMounts: withOwnMounts([data, ...wal, ...identity.mounts, ...mountsFor(sidecar.name ?? '')], sidecar),
     })),
   }
 }
 
+function subPathOf({ subPath = null, isSubPathExpr }: AdditionalVolume): Pick<VolumeMount, 'subPath' | 'subPathExpr'> {
+  return subPath === null ? {} : isSubPathExpr ? { subPathExpr: subPath } : { subPath }
+}
+
 /** Merges the given mounts with the container's own. At the same path, the container's own mount wins. */
-function withOwnMounts(given: readonly Json[], container: JsonObject): readonly Json[] {
-  const mounts = [...given, ...listAt(container, 'volumeMounts')]
-  return [...new Map(mounts.map((mount) => [textAt(mount, 'mountPath'), mount])).values()]
+function withOwnMounts(given: readonly VolumeMount[], container: Container): readonly VolumeMount[] {
+  const mounts = [...given, ...(container.volumeMounts ?? [])]
+  return [...new Map(mounts.map((mount) => [mount.mountPath ?? '', mount])).values()]
 }
 
 /** The variables that every sidecar gets, unless it sets them itself. They include the superuser's login. */
-function sidecarEnvironment(manifest: Manifest, settings: Settings): readonly JsonObject[] {
+function sidecarEnvironment(manifest: Manifest, settings: Settings): readonly EnvVar[] {
   const user = settings.super_username
-  const from = (name: string, fieldPath: string): JsonObject => ({ name, valueFrom: { fieldRef: { fieldPath } } })
+  const from = (name: string, fieldPath: string): EnvVar => ({ name, valueFrom: { fieldRef: { fieldPath } } })
   return [
     from('POD_NAME', 'metadata.name'),
     from('POD_NAMESPACE', 'metadata.namespace'),
     { name: 'CLUSTER_NAME', value: manifest.name },
     { name: 'POSTGRES_USER', value: user },
-    {
-      name: 'POSTGRES_PASSWORD',
-      valueFrom: { secretKeyRef: { name: secretOf(manifest, user, settings), key: 'password' } },
-    },
+    { name: 'POSTGRES_PASSWORD', ...fromSecret(secretOf(manifest, user, settings)) },
   ]
+}
+
+/** The image reads the files of this volume again when they change, and prefers them to the variables of the same names. */
+const KEYS_VOLUME = { name: 'backup-keys', mountPath: '/etc/backup-keys' } as const
+
+/**
+ * Mounts the storage credentials as a volume, through which a corrected Secret reaches running pods. Pods that have the credentials only as
+ * variables get the volume with their next image, so that an upgrade of the operator replaces no pod.
+ * @param before the current pod template, or a pod
+ */
+function withKeysVolume(manifest: Manifest, image: string, before: PodTemplate | undefined): Manifest {
+  const { backup, pod } = manifest.spec
+  const keys = backup?.secrets.filter(({ variable }) => variable !== null) ?? []
+  const [container] = before?.spec?.containers ?? []
+  const has = (list: 'env' | 'volumeMounts', name: string | null): boolean =>
+    (container?.[list] ?? []).some((one) => one.name === name)
+  // The pods already have this image and all the variables, so the volume would be the only reason to replace them.
+  const wouldReplacePods =
+    container?.image === image &&
+    keys.every(({ variable }) => has('env', variable)) &&
+    !has('volumeMounts', KEYS_VOLUME.name)
+  // One of the user's own volumes has that name or path.
+  const isTaken = pod.volumes.some(
+    ({ name, mountPath }) => name === KEYS_VOLUME.name || mountPath === KEYS_VOLUME.mountPath,
+  )
+  if (keys.length === 0 || wouldReplacePods || isTaken) return manifest
+  const sources = keys.map(({ name, key, variable }) => ({ secret: { name, items: [{ key, path: variable ?? '' }] } }))
+  const volumes = [...pod.volumes, { ...KEYS_VOLUME, volumeSource: { projected: { sources } } }]
+  return { ...manifest, spec: { ...manifest.spec, pod: { ...pod, volumes } } }
 }

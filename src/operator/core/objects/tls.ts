@@ -1,10 +1,10 @@
-import type { JsonObject } from '../../../cluster/text/json.ts'
+import type { Volume, VolumeMount } from '../kinds/parts.ts'
 import type { Manifest } from '../manifest/manifest.ts'
 import { certificateSecret } from '../names.ts'
 
 export interface TlsFiles {
-  readonly volumes: readonly JsonObject[]
-  readonly mounts: readonly JsonObject[]
+  readonly volumes: readonly Volume[]
+  readonly mounts: readonly VolumeMount[]
   /** These variables tell the image where the files are. */
   readonly variables: readonly (readonly [name: string, path: string])[]
   /** The CA file against which servers are verified, or `null` if they are not. */

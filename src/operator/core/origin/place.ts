@@ -5,7 +5,7 @@
  * A "place" is the whole set of those variables, including credentials. Its "address" is the part that names the bucket or path.
  */
 
-export type Variables = Readonly<Record<string, string>>
+import type { Texts } from '../kinds/parts.ts'
 
 /** The image reads these variables to reach a repository (docs/image.md). */
 const REPOSITORY_VARIABLE =
@@ -14,12 +14,12 @@ const ADDRESS_VARIABLE =
   /^(WAL_\w+_BUCKET|WAL[EG]_\w+_PREFIX|PGBACKREST_REPO1_(PATH|HOST|S3_BUCKET|GCS_BUCKET|AZURE_CONTAINER))$/
 const PATH_VARIABLES = ['WALG_FILE_PREFIX', 'GOOGLE_APPLICATION_CREDENTIALS', 'WALG_S3_CA_CERT_FILE']
 
-function only(variables: Variables, isKept: (name: string, value: string) => boolean): Variables {
+function only(variables: Texts, isKept: (name: string, value: string) => boolean): Texts {
   return Object.fromEntries(Object.entries(variables).filter(([name, value]) => isKept(name, value)))
 }
 
 /** Picks the variables that locate the backup repository or give access to it. */
-export function placeOf(variables: Variables): Variables {
+export function placeOf(variables: Texts): Texts {
   return only(variables, (name) => REPOSITORY_VARIABLE.test(name))
 }
 
@@ -27,7 +27,7 @@ export function isRepositoryAddressVariable(variable: string): boolean {
   return ADDRESS_VARIABLE.test(variable)
 }
 
-export function hasAddress(place: Variables): boolean {
+export function hasAddress(place: Texts): boolean {
   return Object.entries(place).some(([name, value]) => ADDRESS_VARIABLE.test(name) && value !== '')
 }
 
@@ -35,7 +35,7 @@ export function hasAddress(place: Variables): boolean {
  * Explains why WAL-G would mix the WAL of two major versions in this repository. It returns `null` if the image gives each version its own
  * archive.
  */
-export function whyVersionsShareArchive(place: Variables): string | null {
+export function whyVersionsShareArchive(place: Texts): string | null {
   const mixed = 'WAL-G would write the WAL of both versions into one archive'
   if (!hasAddress(place)) return `${mixed}. Name its place in spec.env, such as WAL_S3_BUCKET`
   const fixed = Object.keys(
@@ -45,7 +45,7 @@ export function whyVersionsShareArchive(place: Variables): string | null {
 }
 
 /** Identifies a repository without its credentials, so that new keys do not make it another repository. */
-export function addressOf(place: Variables): string {
+export function addressOf(place: Texts): string {
   const named = only(place, (name) => ADDRESS_VARIABLE.test(name) || /SCOPE|ENDPOINT|USE_WALG|BACKUP_TOOL/.test(name))
   return Object.entries(named)
     .map(([name, value]) => `${name}=${value}`)
@@ -53,12 +53,12 @@ export function addressOf(place: Variables): string {
     .join('\n')
 }
 
-export function withoutAddress(place: Variables): Variables {
+export function withoutAddress(place: Texts): Texts {
   return only(place, (name) => !ADDRESS_VARIABLE.test(name))
 }
 
 /** Finds a file or folder that the repository needs and that lies in none of these mounts. */
-export function unmountedPath(place: Variables, mounts: readonly string[]): string | undefined {
+export function unmountedPath(place: Texts, mounts: readonly string[]): string | undefined {
   return PATH_VARIABLES.flatMap((name) => place[name] || []).find(
     (path) => !mounts.some((mount) => `${path}/`.startsWith(mount.endsWith('/') ? mount : `${mount}/`)),
   )

@@ -1,5 +1,5 @@
 import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
-import { valueAt } from '../fields.ts'
+import { asMap } from '../kinds/field.ts'
 
 /** Paths of the values that the operator has set, as JSON texts of lists of keys: `["postgresql","parameters","work_mem"]`. */
 export type ManagedPaths = readonly string[]
@@ -16,22 +16,22 @@ export function configurationPatch(current: JsonObject, wanted: JsonObject, mana
     .map((path) => JSON.parse(path) as readonly string[])
   const deletions = removed
     .flatMap((path) => pathsToDelete(path, wanted))
-    .filter((path) => valueAt(current, ...path) !== undefined)
+    .filter((path) => settingAt(current, path) !== undefined)
   const changed = wantedPaths
     .map((path) => JSON.parse(path) as readonly string[])
-    .filter((path) => !isSame(valueAt(current, ...path), valueAt(wanted, ...path)))
+    .filter((path) => !isSame(settingAt(current, path), settingAt(wanted, path)))
   if (deletions.length === 0 && changed.length === 0) return null
   let patch: JsonObject = {}
   for (const path of deletions) patch = withValue(patch, path, null)
-  for (const path of changed) patch = withValue(patch, path, valueAt(wanted, ...path) ?? null)
+  for (const path of changed) patch = withValue(patch, path, settingAt(wanted, path) ?? null)
   return patch
 }
 
 /** A slot is removed as a whole. If only its values were removed, it would be a physical slot that holds WAL for ever. */
 function pathsToDelete(path: readonly string[], wanted: JsonObject): readonly (readonly string[])[] {
   const slot = path.slice(0, 2)
-  if (isSlot(slot) && valueAt(wanted, ...slot) === undefined) return [slot]
-  return valueAt(wanted, ...path) === undefined ? [path] : []
+  if (isSlot(slot) && settingAt(wanted, slot) === undefined) return [slot]
+  return settingAt(wanted, path) === undefined ? [path] : []
 }
 
 function isSlot(path: readonly string[]): boolean {
@@ -61,4 +61,9 @@ function withValue(document: JsonObject, path: readonly string[], value: Json): 
   const [key = '', ...rest] = path
   const inner = document[key]
   return { ...document, [key]: rest.length === 0 ? value : withValue(isObject(inner) ? inner : {}, rest, value) }
+}
+
+/** Looks into the dynamic configuration, which may hold anything. */
+export function settingAt(configuration: Json | undefined, path: readonly string[]): Json | undefined {
+  return path.reduce((part, key) => asMap(part)[key], configuration)
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { judgeRestarts, type RestartRecord, withRestart } from './futile-restarts.ts'
+import type { RestartRecord } from '../kinds/status.ts'
+import { judgeRestarts, withRestart } from './futile-restarts.ts'
 import { nextRestart, type WaitingMember } from './restart-order.ts'
 
 const reasons = [{ parameter: 'max_connections', from: '200', to: '100' }]

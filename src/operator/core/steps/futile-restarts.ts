@@ -2,20 +2,9 @@
  * The operator restarts a member whose parameters wait for a restart. If the restart does not apply them, the member would ask again for ever. So
  * each restart is recorded, and one that has changed nothing is reported instead of repeated.
  */
-import type { Json } from '../../../cluster/text/json.ts'
-import { listAt, textAt, valueAt } from '../fields.ts'
-import { isLowering, type WaitingMember } from './restart-order.ts'
 
-/** Records a restart that the operator has carried out. It is kept in `status.restarts`, so that it survives the operator's own restart. */
-export type RestartRecord = {
-  readonly member: string
-  /** The changes that were pending. */
-  readonly changes: string
-  /** This is the manifest's generation. A changed manifest allows a new attempt. */
-  readonly generation: number
-  readonly attempts: number
-  readonly atMs: number
-}
+import type { RestartRecord } from '../kinds/status.ts'
+import { isLowering, type WaitingMember } from './restart-order.ts'
 
 export interface RestartVerdict {
   /** A restart can still help these members. */
@@ -43,15 +32,15 @@ const REPLICA_ATTEMPTS = 2
  */
 export function judgeRestarts(
   waiting: readonly WaitingMember[],
-  stored: Json | undefined,
+  stored: readonly RestartRecord[],
   { generation, nowMs }: { readonly generation: number; readonly nowMs: number },
 ): RestartVerdict {
   const isFresh = ({ atMs }: RestartRecord): boolean => Math.abs(nowMs - atMs) < SETTLE_MS
   const stillWaitingMember = ({ member, changes }: RestartRecord): WaitingMember | undefined =>
     waiting.find((one) => one.name === member && changesOf(one) === changes)
-  const records = listAt(stored)
-    .map(readRecord)
-    .filter((record) => record.generation === generation && (isFresh(record) || stillWaitingMember(record)))
+  const records = stored.filter(
+    (record) => record.generation === generation && (isFresh(record) || stillWaitingMember(record)),
+  )
   const futile = records.flatMap((record) => {
     const member = stillWaitingMember(record)
     return member && !isFresh(record) && (member.isLeader || record.attempts >= REPLICA_ATTEMPTS) ? [member] : []
@@ -97,10 +86,4 @@ function changesOf({ reasons }: WaitingMember): string {
     .map(({ parameter, from, to }) => `${parameter} (${from} to ${to})`)
     .sort()
     .join(', ')
-}
-
-function readRecord(stored: Json): RestartRecord {
-  const number = (key: string): number => Number(valueAt(stored, key)) || 0
-  const [member, changes] = [textAt(stored, 'member'), textAt(stored, 'changes')]
-  return { member, changes, generation: number('generation'), attempts: number('attempts'), atMs: number('atMs') }
 }

@@ -4,7 +4,7 @@ import { DEFAULT_SETTINGS } from '../settings.ts'
 import { whyPodsUseOtherDcs } from './other-store.ts'
 
 function judge(usesMaps: boolean, ...variables: string[]): string {
-  const pod = { spec: { containers: [{ env: variables.map((name) => ({ name, value: 'true' })) }] } }
+  const pod = { spec: { containers: [{ name: 'postgres', env: variables.map((name) => ({ name, value: 'true' })) }] } }
   return whyPodsUseOtherDcs([pod], { ...DEFAULT_SETTINGS, kubernetes_use_configmaps: usesMaps }) ?? 'the same'
 }
 

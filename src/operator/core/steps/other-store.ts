@@ -1,5 +1,4 @@
-import type { JsonObject } from '../../../cluster/text/json.ts'
-import { listAt, textAt } from '../fields.ts'
+import { nameOf, type Pod } from '../kubernetes.ts'
 import type { Settings } from '../settings.ts'
 
 /**
@@ -7,12 +6,12 @@ import type { Settings } from '../settings.ts'
  * leader, and become a second primary.
  * @returns why the cluster must not be touched
  */
-export function whyPodsUseOtherDcs(pods: readonly JsonObject[], settings: Settings): string | null {
+export function whyPodsUseOtherDcs(pods: readonly Pod[], settings: Settings): string | null {
   for (const pod of pods) {
-    const name = textAt(pod, 'metadata', 'name')
-    const variables = listAt(listAt(pod, 'spec', 'containers')[0], 'env')
+    const name = nameOf(pod)
+    const variables = pod.spec?.containers?.[0]?.env ?? []
     const has = (variable: string): boolean =>
-      variables.some((one) => textAt(one, 'name') === variable && textAt(one, 'value') !== '')
+      variables.some((one) => (one.name ?? '') === variable && Boolean(one.value))
     const [usesKubernetes, usesConfigMaps] = [has('DCS_ENABLE_KUBERNETES_API'), has('KUBERNETES_USE_CONFIGMAPS')]
     if (!usesKubernetes && has('ETCD_HOST'))
       return `pod ${name} keeps its lock in etcd: this operator needs Kubernetes as the DCS`

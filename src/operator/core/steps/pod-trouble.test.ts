@@ -25,7 +25,7 @@ test("a failed first start is quoted in initdb's words, in every state of its cr
     const running = { running: { startedAt: new Date(0).toISOString() } }
     for (const state of [lastState, { waiting: { reason: 'CrashLoopBackOff' } }, running])
       assert.equal(
-        presentCrash({ status: { containerStatuses: [{ name: 'postgres', state, lastState }] } }, 1000),
+        presentCrash({ status: { containerStatuses: [{ name: 'postgres', state, lastState }] } } as JsonObject, 1000),
         `container postgres has ended (exit code 1): initdb failed: ${cause}`,
       )
   }

@@ -1,31 +1,32 @@
 /** Finds out from a pod's status why it does not run, so that the cluster's status can quote the reason. */
-import type { Json, JsonObject } from '../../../cluster/text/json.ts'
-import { listAt, textAt, valueAt } from '../fields.ts'
+
+import type { ContainerStatus } from '../kinds/parts.ts'
+import { containerStatusesOf, type Pod } from '../kubernetes.ts'
 
 const TEXT_MAX = 300
 
 /** Quotes Kubernetes' reason for not running a pod, such as no node with room or a missing image. It returns `null` if there is none. */
-export function podTrouble(pod: JsonObject): string | null {
-  const reasonText = (state: Json | undefined): string =>
-    [textAt(state, 'reason'), textAt(state, 'message')].filter(Boolean).join(': ').slice(0, TEXT_MAX)
-  const unscheduled = listAt(pod, 'status', 'conditions').filter(
-    (one) => textAt(one, 'type') === 'PodScheduled' && textAt(one, 'status') === 'False',
+export function podTrouble(pod: Pod): string | null {
+  const reasonText = (state?: { readonly reason?: string; readonly message?: string }): string =>
+    [state?.reason ?? '', state?.message ?? ''].filter(Boolean).join(': ').slice(0, TEXT_MAX)
+  const unscheduled = (pod.status?.conditions ?? []).filter(
+    (one) => one.type === 'PodScheduled' && one.status === 'False',
   )
-  const waiting = containersIn(pod).map((one) => crashOf(one) ?? reasonText(valueAt(one, 'state', 'waiting')))
+  const waiting = containerStatusesOf(pod).map((one) => crashOf(one) ?? reasonText(one.state?.waiting))
   return [...unscheduled.map(reasonText), ...waiting].find(Boolean) ?? null
 }
 
 /** Describes the crash of a container that has ended and does not run, or has only just been restarted. */
-export function presentCrash(pod: JsonObject, nowMs: number): string | null {
-  return containersIn(pod).map(crashOf).find(Boolean) ?? recentCrash(pod, nowMs)
+export function presentCrash(pod: Pod, nowMs: number): string | null {
+  return containerStatusesOf(pod).map(crashOf).find(Boolean) ?? recentCrash(pod, nowMs)
 }
 
 /** A kubelet reports a crash loop as `terminated` and `waiting` in turn. Both get one text, because each new text would cause an Event. */
-function crashOf(container: Json): string | null {
-  const ending = valueAt(container, 'state', 'terminated')
-  if (ending && valueAt(ending, 'exitCode') !== 0) return crashText(container, ending)
-  const last = valueAt(container, 'lastState', 'terminated')
-  const isBackingOff = textAt(container, 'state', 'waiting', 'reason') === 'CrashLoopBackOff'
+function crashOf(container: ContainerStatus): string | null {
+  const ending = container.state?.terminated
+  if (ending && ending.exitCode !== 0) return crashText(container, ending)
+  const last = container.lastState?.terminated
+  const isBackingOff = container.state?.waiting?.reason === 'CrashLoopBackOff'
   return last && isBackingOff ? crashText(container, last) : null
 }
 
@@ -33,23 +34,17 @@ function crashOf(container: Json): string | null {
 const STABLE_AFTER_MS = 30_000
 
 /** Describes the crash of a container that has only just been restarted. Between two crashes its pod is ready and shows no error. */
-export function recentCrash(pod: JsonObject, nowMs: number): string | null {
-  const crashed = containersIn(pod).find(
-    (one) =>
-      valueAt(one, 'lastState', 'terminated') &&
-      nowMs - Date.parse(textAt(one, 'state', 'running', 'startedAt')) < STABLE_AFTER_MS,
+export function recentCrash(pod: Pod, nowMs: number): string | null {
+  const crashed = containerStatusesOf(pod).find(
+    (one) => one.lastState?.terminated && nowMs - Date.parse(one.state?.running?.startedAt ?? '') < STABLE_AFTER_MS,
   )
-  return crashed ? crashText(crashed, valueAt(crashed, 'lastState', 'terminated')) : null
+  return crashed ? crashText(crashed, crashed.lastState?.terminated) : null
 }
 
-function containersIn(pod: JsonObject): readonly Json[] {
-  return ['initContainerStatuses', 'containerStatuses'].flatMap((key) => listAt(pod, 'status', key))
-}
-
-function crashText(container: Json, ending: Json | undefined): string {
-  const how = [textAt(ending, 'reason'), `exit code ${Number(valueAt(ending, 'exitCode'))}`].filter(Boolean).join(', ')
-  const error = lastError(textAt(ending, 'message'))
-  return `container ${textAt(container, 'name')} has ended (${how})${error && `: ${error}`}`
+function crashText(container: ContainerStatus, ending: NonNullable<ContainerStatus['state']>['terminated']): string {
+  const how = [ending?.reason ?? '', `exit code ${ending?.exitCode}`].filter(Boolean).join(', ')
+  const error = lastError(ending?.message ?? '')
+  return `container ${container.name ?? ''} has ended (${how})${error && `: ${error}`}`
 }
 
 /** Picks the error of initdb, PostgreSQL or the image from the end of a container's log, or else the last line. */

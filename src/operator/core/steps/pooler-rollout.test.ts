@@ -22,7 +22,10 @@ test('a pooler whose pods all have the current template but are not ready, as du
 
 test("a new pooler pod that does not run is reported at once, and the wait for it is overdue after the Deployment's progress deadline", () => {
   const containerStatuses = [{ state: { waiting: { reason: 'ErrImagePull', message: 'not found' } } }]
-  const pods = [{ metadata: { name: 'old' } }, { metadata: { name: 'new' }, status: { containerStatuses } }]
+  const pods: JsonObject[] = [
+    { metadata: { name: 'old' } },
+    { metadata: { name: 'new' }, status: { containerStatuses } },
+  ]
   const cause = 'pod new does not run: ErrImagePull: not found'
   assert.deepEqual(poolerRollout(deployment({}), pods), {
     kind: 'wait',
@@ -44,7 +47,7 @@ test('the wait for an old pooler pod to terminate is overdue a minute after its 
   const deletionTimestamp = '2026-01-01T00:05:00Z'
   const at = (seconds: number, metadata: JsonObject) =>
     waitForPoolerPodEnd(
-      { metadata: { name: 'old', ...metadata }, spec: { nodeName: 'n1' } },
+      { metadata: { name: 'old', ...metadata }, spec: { nodeName: 'n1', containers: [] } },
       'lacks a password',
       Date.parse(deletionTimestamp) + seconds * 1000,
     )
@@ -59,7 +62,8 @@ test('the status quotes a parameter that the PgBouncer of a new pod does not kno
     'UTC [7] ERROR unknown parameter: pgbouncer/max_db_client_connections\nUTC [7] FATAL cannot load config file\n'
   const lastState = { terminated: { exitCode: 1, message } }
   const container = { name: 'pooler', state: { waiting: { reason: 'CrashLoopBackOff' } }, lastState }
-  const { reason } = poolerRollout(deployment({}), [{ status: { containerStatuses: [container] } }])
+  const pod: JsonObject = { status: { containerStatuses: [container] } }
+  const { reason } = poolerRollout(deployment({}), [pod])
   assert.match(
     reason,
     /container pooler has ended \(exit code 1\): ERROR unknown parameter: pgbouncer\/max_db_client_connections$/,

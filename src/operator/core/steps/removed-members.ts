@@ -4,8 +4,9 @@
  * Invariant: a name is listed only while neither the manifest nor the StatefulSet wants its pod. So a member that is merely down, or part of a
  * stopped cluster, keeps its alarm.
  */
+import * as v from 'valibot'
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { listAt } from '../fields.ts'
+import { goodItems, read } from '../../../cluster/text/schema.ts'
 import { ordinalOf } from '../names.ts'
 import type { RolloutStep } from './rollout.ts'
 
@@ -24,7 +25,7 @@ export interface RemovalFacts {
 }
 
 export function removedIn(configuration: JsonObject | null): readonly string[] {
-  return listAt(configuration, 'removed_members').filter((name) => typeof name === 'string')
+  return read(goodItems(v.string()), configuration?.['removed_members']) ?? []
 }
 
 /** @returns the change of the dynamic configuration, or `null` if the agents know all that they need */

@@ -9,8 +9,7 @@
 import { defaultReplication, suitsStrictMode } from '../../../cluster/settings/default-replication.ts'
 import { clusterSettings, DEFAULT_TIMING, syncMode } from '../../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { parseBool } from '../../../cluster/text/values.ts'
-import { textAt } from '../fields.ts'
+import { parseBool, textForm } from '../../../cluster/text/values.ts'
 import { configurationPatch, type ManagedPaths } from './configuration-patch.ts'
 
 const MODE = 'synchronous_mode'
@@ -98,7 +97,7 @@ export function followSize(facts: SizeFacts): SizeVerdict {
   const standbys = members.filter(({ isLeader, isHealthy }) => mayGrow && !isLeader && isHealthy)
   const voters = standbys.filter((one) => one.isSynchronous).length
   // A preference for a site leaves out standbys that would vote if the preferred ones were gone.
-  const hasReserves = voters > 0 && /^prefer_/i.test(textAt(configuration, 'synchronous_cross_site'))
+  const hasReserves = voters > 0 && /^prefer_/i.test(textForm(configuration['synchronous_cross_site']))
   const size = Math.min(instances, Math.max(before, 1 + (hasReserves ? standbys.length : voters)))
   const [old, due] = [defaultsFor(before), defaultsFor(size)]
   // A value that the manifest has named and no longer names is gone from the configuration.

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Member, nextStep, type Pod, type RolloutFacts } from './rollout.ts'
+import { type Member, type MemberPod, nextStep, type RolloutFacts } from './rollout.ts'
 
-const pod = (ordinal: number, changes: Partial<Pod> = {}): Pod => ({
+const pod = (ordinal: number, changes: Partial<MemberPod> = {}): MemberPod => ({
   name: `db-${ordinal}`,
   uid: `uid-${ordinal}`,
   ordinal,
@@ -133,7 +133,7 @@ test("a crashing sidecar in the leader's outdated pod does not stop the update t
 })
 
 test('that update still waits if the new template crashes too, or if the leader itself may be failing', () => {
-  const beside = (changes: Partial<Pod>, leader: Partial<Member> = {}): string =>
+  const beside = (changes: Partial<MemberPod>, leader: Partial<Member> = {}): string =>
     step({
       pods: [pod(0, { ...old, ...sidecarCrashes, ...changes }), pod(1, old), pod(2)],
       members: [member(0, leader), member(1), member(2)],

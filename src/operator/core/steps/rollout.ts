@@ -9,7 +9,7 @@ import type { Protection } from '../objects/budgets.ts'
 import { nextRestart, type WaitingMember } from './restart-order.ts'
 
 /** Describes one member pod as Kubernetes reports it. */
-export interface Pod {
+export interface MemberPod {
   readonly name: string
   readonly uid: string
   readonly ordinal: number
@@ -81,7 +81,7 @@ export interface RolloutFacts {
   readonly isOrdered?: boolean
   /** How many pods the cluster had before it was stopped. */
   readonly stoppedWith?: number
-  readonly pods: readonly Pod[]
+  readonly pods: readonly MemberPod[]
   /** It is `null` if no agent answers. */
   readonly members: readonly Member[] | null
   /** In synchronous mode, only a synchronous standby can take over without losing commits. */
@@ -130,7 +130,7 @@ const podTroubleWait = (reason: string, patienceMs?: number): Wait => ({
 export type RolloutStep =
   | { readonly kind: 'nothing' }
   | Wait
-  | { readonly kind: 'replace'; readonly pod: Pod; readonly reason: string }
+  | { readonly kind: 'replace'; readonly pod: MemberPod; readonly reason: string }
   | { readonly kind: 'switchover'; readonly from: string; readonly to: string; readonly reason: string }
   | { readonly kind: 'restart'; readonly member: string; readonly parameters: readonly string[] }
   /** This sets the StatefulSet's `replicas`. */
@@ -165,7 +165,7 @@ export function nextStep(facts: RolloutFacts): RolloutStep {
 }
 
 /** Waits for a pod that is ending. On a lost node it never ends by itself, so that wait is overdue at once. */
-function waitForPod({ name, nodeName, node }: Pod): Wait {
+function waitForPod({ name, nodeName, node }: MemberPod): Wait {
   const reason = `pod ${name} is ending${nodeName === undefined ? '' : ` on node ${nodeName}`}`
   if (node?.state !== 'lost') return podTroubleWait(reason)
   const advice = 'If that node is switched off for good, delete the Node; a local volume also needs its claim deleted'
@@ -223,7 +223,7 @@ const OUTDATED = 'its template has changed'
  * The next step for a cluster of the wanted size: replace an outdated replica, then move the leader and replace its pod, then restart members for
  * changed parameters.
  */
-function updateStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
+function updateStep(facts: RolloutFacts, leaderPod: MemberPod | undefined): RolloutStep {
   const { pods, members, replicas: currentSize } = facts
   const outdated = pods.filter((pod) => !pod.isCurrent && pod !== leaderPod)
   // Replacing a pod that does not work loses nothing, and it may be the old template that keeps the pod from working. A pod that is not ready
@@ -246,7 +246,7 @@ function updateStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutSte
     return { kind: 'replace', pod: cutOff[0], reason: OUTDATED }
   // The new template may be the repair of a sidecar. So the update does not wait for the leader's old pod, as long as the leader itself works.
   // The exception is a pod that has to be ready before Kubernetes would create a deleted replica again.
-  const blocksLaterPods = ({ ordinal }: Pod): boolean => facts.isOrdered === true && ordinal < currentSize - 1
+  const blocksLaterPods = ({ ordinal }: MemberPod): boolean => facts.isOrdered === true && ordinal < currentSize - 1
   const awaited = pods.filter((pod) => pod.isCurrent || !isWorkingLeader(facts, pod) || blocksLaterPods(pod))
   const obstacle = whyNotCaughtUp(facts, awaited)
   if (obstacle !== null) return obstacle
@@ -273,7 +273,7 @@ function updateStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutSte
 }
 
 /** The leader's agent has to answer too, because the member key and the container's status can both outlive the agent. */
-function isWorkingLeader({ members }: RolloutFacts, { name, isServerReady = false, node }: Pod): boolean {
+function isWorkingLeader({ members }: RolloutFacts, { name, isServerReady = false, node }: MemberPod): boolean {
   const leader = members?.find((member) => member.isLeader && member.name === name)
   return leader !== undefined && leader.isHealthy && !leader.isOutOfReach && isServerReady && !isNotReady(node)
 }
@@ -289,14 +289,14 @@ function restartStep({ restarts, isConfigPropagating, members }: RolloutFacts): 
 }
 
 /** Kubernetes removes the pods with the highest ordinals, even if one of them is the leader. So the leader has to move first. */
-function scaleDownStep(facts: RolloutFacts, leaderPod: Pod | undefined): RolloutStep {
+function scaleDownStep(facts: RolloutFacts, leaderPod: MemberPod | undefined): RolloutStep {
   const { wanted, pods, replicas: currentSize } = facts
   if (!leaderPod) return podTroubleWait('no member is the leader: it is not known which pods can go')
   // Strict mode may not have ended yet, and commits would then wait for a pod that is gone.
   if (facts.isSynchronous && facts.isConfigPropagating)
     return { kind: 'wait', reason: 'the members are reading the configuration' }
-  const below = (limit: number): readonly Pod[] => pods.filter(({ ordinal }) => ordinal < limit)
-  const countHealthy = (some: readonly Pod[]): number => some.filter(({ name }) => isHealthy(facts, name)).length
+  const below = (limit: number): readonly MemberPod[] => pods.filter(({ ordinal }) => ordinal < limit)
+  const countHealthy = (some: readonly MemberPod[]): number => some.filter(({ name }) => isHealthy(facts, name)).length
   // No pod is removed while those that stay have fewer healthy members than the smaller cluster could have.
   if (countHealthy(below(wanted)) < Math.min(wanted, countHealthy(pods))) {
     const wait = whyNotCaughtUp(facts, below(wanted)) ?? podTroubleWait('a pod is missing', POD_FAILURE_MS)
@@ -314,7 +314,12 @@ function scaleDownStep(facts: RolloutFacts, leaderPod: Pod | undefined): Rollout
 }
 
 /** Chooses among `candidates` the member that takes over from the leader `from`, or waits if none can. */
-function switchoverStep(facts: DrainFacts, from: Pod, candidates: readonly Pod[], reason: string): RolloutStep {
+function switchoverStep(
+  facts: DrainFacts,
+  from: MemberPod,
+  candidates: readonly MemberPod[],
+  reason: string,
+): RolloutStep {
   const streaming = (facts.members ?? []).filter(
     (member) =>
       !member.isLeader &&
@@ -363,7 +368,7 @@ export function unfitText(from: string, to: string, defect: string): string {
  * Only a person may give up a logical slot, because its consumer then needs a new snapshot. So the cluster's status names the slots, and the wait
  * counts as a failure once the agent reports `slot_not_ready`.
  */
-function waitForSlots(from: Pod, { name, unreadySlots = [], areSlotsOverdue = false }: Member): RolloutStep {
+function waitForSlots(from: MemberPod, { name, unreadySlots = [], areSlotsOverdue = false }: Member): RolloutStep {
   const slots = `logical slot${unreadySlots.length > 1 ? 's' : ''} ${unreadySlots.join(', ')}`
   const command = `${promoteCommand(from.name, name)} --allow-slot-loss`
   const reason = `${name} cannot take over from ${from.name} before it is ready for ${slots}. Keep the consumer running, or accept a gap: ${command}`
@@ -371,7 +376,7 @@ function waitForSlots(from: Pod, { name, unreadySlots = [], areSlotsOverdue = fa
 }
 
 /** Explains why not all of these pods run, stream and have caught up. It returns `null` if they do. */
-function whyNotCaughtUp(facts: RolloutFacts, pods: readonly Pod[]): Wait | null {
+function whyNotCaughtUp(facts: RolloutFacts, pods: readonly MemberPod[]): Wait | null {
   const stuck = pods.find(({ trouble }) => trouble !== null)
   if (stuck) {
     const wait = podTroubleWait(`pod ${stuck.name} does not run: ${stuck.trouble}`, waitLimitFor(stuck))
@@ -393,7 +398,7 @@ function whyNotCaughtUp(facts: RolloutFacts, pods: readonly Pod[]): Wait | null 
 }
 
 /** Returns how long to wait for a pod that does not run. There is no limit while an init container works, because it may take any time. */
-function waitLimitFor({ trouble, hasRestarted }: Pod): number | undefined {
+function waitLimitFor({ trouble, hasRestarted }: MemberPod): number | undefined {
   if (trouble === 'PodInitializing' && !hasRestarted) return undefined
   return trouble === 'ContainerCreating' ? START_MS : POD_FAILURE_MS
 }
@@ -407,3 +412,6 @@ function lagOf({ members }: RolloutFacts, name: string): number {
   const member = members?.find((one) => one.name === name)
   return member?.isLeader ? 0 : (member?.lagBytes ?? Number.POSITIVE_INFINITY)
 }
+
+export const hasHealthyLeader = (members: readonly Member[] | null): boolean =>
+  members?.some(({ isLeader, isHealthy }) => isLeader && isHealthy) === true

@@ -1,37 +1,20 @@
+import * as v from 'valibot'
 import { parseJson } from '../../../cluster/text/json.ts'
-import { textAt, valueAt } from '../fields.ts'
+import { type Output, object, or, orAbsent, read } from '../../../cluster/text/schema.ts'
 
 /** The kubectl plugin requests a switchover in an annotation of the manifest. The operator replaces the request with its answer. */
 export const SWITCHOVER_REQUEST = 'operator.matriarch/switchover'
 export const SWITCHOVER_ANSWER = 'operator.matriarch/switchover-answer'
 
+const pod = v.pipe(v.string(), v.nonEmpty())
+const isSet = or(v.boolean(), false)
+
 /** The request also names the old leader (`from`), so that a request which is read late or twice does not switch over from a later leader. */
-export interface SwitchoverRequest {
-  readonly from: string
-  readonly to: string
-  readonly allowSlotLoss: boolean
-  readonly allowUnfit: boolean
-}
+const REQUEST = object({ from: pod, to: pod, allowSlotLoss: isSet, allowUnfit: isSet })
 
-export interface SwitchoverAnswer {
-  readonly isDone: boolean
-  readonly text: string
-  /** The old leader has not reported the result, because a drain ends its pod as soon as it has handed over. */
-  readonly isUnknown?: boolean
-}
+/** `isUnknown`: the old leader has not reported the result, because a drain ends its pod as soon as it has handed over. */
+const ANSWER = object({ isDone: v.boolean(), text: or(v.string(), ''), isUnknown: orAbsent(v.boolean()) })
+export type SwitchoverAnswer = Output<typeof ANSWER>
 
-export function parseSwitchoverRequest(annotation: string): SwitchoverRequest | null {
-  const document = parseJson(annotation)
-  const [from, to] = [textAt(document, 'from'), textAt(document, 'to')]
-  const allows = (field: string): boolean => valueAt(document, field) === true
-  return from === '' || to === ''
-    ? null
-    : { from, to, allowSlotLoss: allows('allowSlotLoss'), allowUnfit: allows('allowUnfit') }
-}
-
-export function parseSwitchoverAnswer(annotation: string): SwitchoverAnswer | null {
-  const document = parseJson(annotation)
-  const isDone = valueAt(document, 'isDone')
-  if (typeof isDone !== 'boolean') return null
-  return { isDone, text: textAt(document, 'text'), isUnknown: valueAt(document, 'isUnknown') === true }
-}
+export const parseSwitchoverRequest = (text: string): Output<typeof REQUEST> | null => read(REQUEST, parseJson(text))
+export const parseSwitchoverAnswer = (text: string): SwitchoverAnswer | null => read(ANSWER, parseJson(text))

@@ -2,9 +2,8 @@
  * The PersistentVolumeClaims of the members' data and WAL. With `maxSize` the operator grows them beyond the manifest's `size`, so the size in force
  * is derived from the claims themselves.
  */
-import type { JsonObject } from '../../../cluster/text/json.ts'
 import { namesText } from '../../../cluster/text/quantities.ts'
-import { listAt, textAt } from '../fields.ts'
+import { annotationOf, type Kinds, nameOf, objectOf } from '../kubernetes.ts'
 import { amountOf } from '../manifest/quantity.ts'
 import { ordinalOf } from '../names.ts'
 import { type ClaimSpec, type StorageSpec, VOLUMES, type VolumeKind, volumesOf } from './spec.ts'
@@ -26,25 +25,25 @@ export interface Claim {
 }
 
 /** @returns `null` if the claim belongs to no member */
-export function readClaim(object: JsonObject, cluster: string): Claim | null {
-  const name = textAt(object, 'metadata', 'name')
+export function readClaim(object: Kinds['PersistentVolumeClaim'], cluster: string): Claim | null {
+  const name = nameOf(object)
   const kind = name.startsWith(`${VOLUMES.wal.name}-`) ? 'wal' : 'data'
   // A member's claim is named VOLUME-CLUSTER-NUMBER, and `ordinalOf` is -1 for any other name.
   if (ordinalOf(name, `${VOLUMES[kind].name}-${cluster}`) < 0) return null
   const conditionMessages = (types: RegExp): string =>
-    listAt(object, 'status', 'conditions')
-      .filter((one) => types.test(textAt(one, 'type')) && textAt(one, 'status') === 'True')
-      .map((one) => textAt(one, 'message') || textAt(one, 'type'))
+    (object.status?.conditions ?? [])
+      .filter((one) => types.test(one.type ?? '') && one.status === 'True')
+      .map((one) => one.message || (one.type ?? ''))
       .join('; ')
-  const requested = textAt(object, 'spec', 'resources', 'requests', 'storage')
-  const isBound = ['Bound', 'Lost'].includes(textAt(object, 'status', 'phase'))
+  const requested = object.spec?.resources?.requests?.['storage'] ?? ''
+  const isBound = ['Bound', 'Lost'].includes(object.status?.phase ?? '')
   return {
     name,
     kind,
     pod: name.slice(VOLUMES[kind].name.length + 1),
     requested,
-    capacity: isBound ? textAt(object, 'status', 'capacity', 'storage') || requested : null,
-    isGrown: textAt(object, 'metadata', 'annotations', GROWN_FROM) !== '',
+    capacity: isBound ? object.status?.capacity?.['storage'] || requested : null,
+    isGrown: annotationOf(object, GROWN_FROM) !== '',
     error: conditionMessages(/^(Controller|Node)ResizeError$/),
     wait: conditionMessages(/^FileSystemResizePending$/),
   }
@@ -94,17 +93,17 @@ export function whyWalVolumeStays({ walVolume }: StorageSpec, claims: readonly C
   return `spec.walVolume is missing, but the members' WAL, with committed transactions, is on ${namesText(used)}: put the section back`
 }
 
-export function claimTemplates(spec: StorageSpec): readonly JsonObject[] {
-  return volumesOf(spec).map(([kind, { size, storageClass, selector }]) => ({
-    apiVersion: 'v1',
-    kind: 'PersistentVolumeClaim',
-    metadata: { name: VOLUMES[kind].name },
-    spec: {
-      accessModes: ['ReadWriteOnce'],
-      volumeMode: 'Filesystem',
-      resources: { requests: { storage: size } },
-      ...(storageClass === null ? {} : { storageClassName: storageClass }),
-      ...(selector === null ? {} : { selector }),
-    },
-  }))
+export function claimTemplates(spec: StorageSpec): readonly Kinds['PersistentVolumeClaim'][] {
+  return volumesOf(spec).map(([kind, { size, storageClass, selector }]) =>
+    objectOf('PersistentVolumeClaim', {
+      metadata: { name: VOLUMES[kind].name },
+      spec: {
+        accessModes: ['ReadWriteOnce'],
+        volumeMode: 'Filesystem',
+        resources: { requests: { storage: size } },
+        ...(storageClass === null ? {} : { storageClassName: storageClass }),
+        ...(selector === null ? {} : { selector }),
+      },
+    }),
+  )
 }

@@ -6,9 +6,9 @@
  */
 
 import { parseProblems } from '../../../cluster/reports/member-problem.ts'
-import type { Json } from '../../../cluster/text/json.ts'
 import { bytesText, spanText } from '../../../cluster/text/quantities.ts'
-import { listAt, textAt, valueAt } from '../fields.ts'
+import { read } from '../../../cluster/text/schema.ts'
+import { MEMBER_REPORT } from '../agent-answers.ts'
 import { amountOf } from '../manifest/quantity.ts'
 import { type Claim, sizeInForce } from './claims.ts'
 import { type ClaimSpec, VOLUMES, type VolumeKind } from './spec.ts'
@@ -51,22 +51,18 @@ const [MI, GI] = [2 ** 20, 2 ** 30]
 
 /**
  * Reads the free space of a member's data or WAL disk from its agent's report.
- * @param report the answer to `GET /dashboard/member`
+ * @param answer the answer to `GET /dashboard/member`
  * @returns `null` if the agent reports no such disk
  */
-export function readDisk(report: Json, kind: VolumeKind): Disk | null {
-  const disk = listAt(report, 'dashboard', 'disks').find((one) => textAt(one, 'of') === kind)
-  const number = (key: string): number | null => {
-    const value = valueAt(disk, key)
-    return typeof value === 'number' && value >= 0 ? value : null
-  }
-  const [freeBytes, totalBytes] = [number('free_bytes'), number('total_bytes')]
-  if (freeBytes === null || !totalBytes) return null
-  const holder = textAt(disk, 'retained_by').slice(0, 100)
-  const isFailing = parseProblems(valueAt(report, 'problems')).some(({ code }) => code === 'archive_fails')
+export function readDisk(answer: unknown, kind: VolumeKind): Disk | null {
+  const report = read(MEMBER_REPORT, answer)
+  const disk = report?.dashboard?.disks?.find(({ of }) => of === kind)
+  if (!disk?.total_bytes || disk.free_bytes === null) return null
+  const holder = disk.retained_by.slice(0, 100)
+  const isFailing = parseProblems(report?.problems).some(({ code }) => code === 'archive_fails')
   const by = holder === 'the archiver' && isFailing ? 'failing WAL archiving' : holder
-  const retained = by === '' ? null : { by, bytes: number('retained_bytes') ?? 0 }
-  return { freeBytes, totalBytes, fullInMs: number('full_in_ms'), retained }
+  const retained = by === '' ? null : { by, bytes: disk.retained_bytes ?? 0 }
+  return { freeBytes: disk.free_bytes, totalBytes: disk.total_bytes, fullInMs: disk.full_in_ms, retained }
 }
 
 /**

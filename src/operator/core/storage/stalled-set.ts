@@ -4,14 +4,24 @@
  * create a pod in place of the first old one, finds the name taken, and stalls: it neither creates nor removes a pod with a higher ordinal. Until
  * the last old pod is replaced, the operator creates and removes those pods itself.
  */
-import type { Json, JsonObject } from '../../../cluster/text/json.ts'
-import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
+
+import type { LabelSelector } from '../kinds/parts.ts'
+import {
+  type AnyObject,
+  isDeleted,
+  labelOf,
+  nameOf,
+  namespaceOf,
+  objectOf,
+  type Pod,
+  type StatefulSet,
+} from '../kubernetes.ts'
 import { ordinalOf } from '../names.ts'
 
 export interface ManualPodWork {
   /** The claims and pods of the missing members, with each member's claims before its pod. The StatefulSet controller adopts the pods. */
-  readonly create: readonly JsonObject[]
-  readonly remove: readonly JsonObject[]
+  readonly create: readonly AnyObject[]
+  readonly remove: readonly Pod[]
 }
 
 const REVISION = 'controller-revision-hash'
@@ -20,21 +30,21 @@ const REVISION = 'controller-revision-hash'
  * `stalling`: old pods without the WAL volume. `surplus`: pods beyond `replicas`. `missing`: ordinals without a pod.
  */
 function classifyPods(
-  set: JsonObject,
-  pods: readonly JsonObject[],
+  set: StatefulSet,
+  pods: readonly Pod[],
 ): {
-  readonly stalling: readonly JsonObject[]
-  readonly surplus: readonly JsonObject[]
+  readonly stalling: readonly Pod[]
+  readonly surplus: readonly Pod[]
   readonly missing: readonly number[]
 } {
-  const name = textAt(set, 'metadata', 'name')
-  const volumes = listAt(set, 'spec', 'volumeClaimTemplates').map((one) => textAt(one, 'metadata', 'name'))
-  const ordinal = (pod: JsonObject): number => ordinalOf(textAt(pod, 'metadata', 'name'), name)
-  const replicas = Number(valueAt(set, 'spec', 'replicas'))
-  const lacksVolume = (pod: JsonObject): boolean =>
+  const name = nameOf(set)
+  const volumes = (set.spec?.volumeClaimTemplates ?? []).map((one) => nameOf(one))
+  const ordinal = (pod: Pod): number => ordinalOf(nameOf(pod), name)
+  const replicas = Number(set.spec?.replicas)
+  const lacksVolume = (pod: Pod): boolean =>
     ordinal(pod) >= 0 &&
     ordinal(pod) < replicas &&
-    !volumes.every((volume) => listAt(pod, 'spec', 'volumes').some((one) => textAt(one, 'name') === volume))
+    !volumes.every((volume) => (pod.spec?.volumes ?? []).some((one) => (one.name ?? '') === volume))
   return {
     // The first claim template is that of the data, and a second one that of the WAL.
     stalling: volumes.length < 2 ? [] : pods.filter(lacksVolume),
@@ -43,73 +53,72 @@ function classifyPods(
   }
 }
 
-const exclusionsOf = (set: JsonObject | null): readonly Json[] => listAt(set, 'spec', 'selector', 'matchExpressions')
+const exclusionsOf = (set: StatefulSet | null): NonNullable<LabelSelector['matchExpressions']> =>
+  set?.spec?.selector?.matchExpressions ?? []
 
 /**
  * Makes the StatefulSet's selector exclude the pods without a WAL volume. A selector is immutable, so the StatefulSet is recreated when the last of
  * them has been replaced.
  * @param before the current StatefulSet
  */
-export function withoutOldPods(wanted: JsonObject, before: JsonObject | null, pods: readonly JsonObject[]): JsonObject {
+export function withoutOldPods(wanted: StatefulSet, before: StatefulSet | null, pods: readonly Pod[]): StatefulSet {
   const { stalling, missing } = classifyPods(wanted, pods)
-  const hasWal = listAt(wanted, 'spec', 'volumeClaimTemplates').length > 1
+  const hasWal = (wanted.spec?.volumeClaimTemplates ?? []).length > 1
   // The selector needs no exclusion once every pod exists and has the WAL volume.
   if (!hasWal || stalling.length + missing.length === 0) return wanted
   // The old pods are excluded by their revisions. An exclusion that the StatefulSet already has is kept as it is, because each change of the selector
   // would recreate the StatefulSet.
-  const values = [...new Set(stalling.map((pod) => textAt(pod, 'metadata', 'labels', REVISION)))].filter(Boolean).sort()
-  const inForce = exclusionsOf(before).filter((one) => textAt(one, 'key') === REVISION)
+  const values = [...new Set(stalling.map((pod) => labelOf(pod, REVISION)))].filter(Boolean).sort()
+  const inForce = exclusionsOf(before).filter((one) => one.key === REVISION)
   const matchExpressions =
     inForce.length > 0 || values.length === 0 ? inForce : [{ key: REVISION, operator: 'NotIn', values }]
-  if (matchExpressions.length === 0) return wanted
-  const spec = mapAt(wanted, 'spec')
-  return { ...wanted, spec: { ...spec, selector: { ...mapAt(spec, 'selector'), matchExpressions } } }
+  const { spec } = wanted
+  if (matchExpressions.length === 0 || !spec) return wanted
+  return { ...wanted, spec: { ...spec, selector: { ...spec.selector, matchExpressions } } }
 }
 
 /**
  * The pods that the operator must create and remove while the StatefulSet controller is stalled.
  * @param set the object from the API, after its controller has observed it
  */
-export function manualPodWork(set: JsonObject, pods: readonly JsonObject[]): ManualPodWork {
+export function manualPodWork(set: StatefulSet, pods: readonly Pod[]): ManualPodWork {
   const { stalling, surplus, missing } = classifyPods(set, pods)
   // The operator goes on while the selector excludes any pod, because the StatefulSet controller is not told when such a pod has gone.
   if (stalling.length === 0 && exclusionsOf(set).length === 0) return { create: [], remove: [] }
   return {
     create: missing.flatMap((i) => memberObjects(set, i)),
-    remove: surplus.filter((pod) => textAt(pod, 'metadata', 'deletionTimestamp') === ''),
+    remove: surplus.filter((pod) => !isDeleted(pod)),
   }
 }
 
 /** Builds the claims and the pod of one member, with the names and labels that the StatefulSet controller would give them. */
-function memberObjects(set: JsonObject, ordinal: number): readonly JsonObject[] {
-  const [namespace, name] = [textAt(set, 'metadata', 'namespace'), `${textAt(set, 'metadata', 'name')}-${ordinal}`]
-  const template = mapAt(set, 'spec', 'template')
-  const claims = listAt(set, 'spec', 'volumeClaimTemplates').map((one) => {
-    const volume = textAt(one, 'metadata', 'name')
-    return { volume, claimName: `${volume}-${name}`, spec: mapAt(one, 'spec') }
+function memberObjects(set: StatefulSet, ordinal: number): readonly AnyObject[] {
+  const [namespace, name] = [namespaceOf(set), `${nameOf(set)}-${ordinal}`]
+  const template = set.spec?.template
+  const claims = (set.spec?.volumeClaimTemplates ?? []).map((one) => {
+    const volume = nameOf(one)
+    return { volume, claimName: `${volume}-${name}`, spec: one.spec ?? {} }
   })
   const labels = {
-    ...mapAt(template, 'metadata', 'labels'),
-    [REVISION]: textAt(set, 'status', 'updateRevision'),
+    ...template?.metadata?.labels,
+    [REVISION]: set.status?.updateRevision ?? '',
     'statefulset.kubernetes.io/pod-name': name,
     'apps.kubernetes.io/pod-index': String(ordinal),
   }
   const volumes = [
     ...claims.map(({ volume, claimName }) => ({ name: volume, persistentVolumeClaim: { claimName } })),
-    ...listAt(template, 'spec', 'volumes'),
+    ...(template?.spec?.volumes ?? []),
   ]
   return [
-    ...claims.map(({ claimName, spec }) => ({
-      apiVersion: 'v1',
-      kind: 'PersistentVolumeClaim',
-      metadata: { name: claimName, namespace, labels: mapAt(set, 'spec', 'selector', 'matchLabels') },
-      spec,
-    })),
-    {
-      apiVersion: 'v1',
-      kind: 'Pod',
-      metadata: { ...mapAt(template, 'metadata'), name, namespace, labels },
-      spec: { ...mapAt(template, 'spec'), hostname: name, subdomain: textAt(set, 'spec', 'serviceName'), volumes },
-    },
+    ...claims.map(({ claimName, spec }) =>
+      objectOf('PersistentVolumeClaim', {
+        metadata: { name: claimName, namespace, labels: set.spec?.selector?.matchLabels ?? {} },
+        spec,
+      }),
+    ),
+    objectOf('Pod', {
+      metadata: { ...template?.metadata, name, namespace, labels },
+      spec: { containers: [], ...template?.spec, hostname: name, subdomain: set.spec?.serviceName ?? '', volumes },
+    }),
   ]
 }

@@ -50,7 +50,8 @@ test('each Secret, ConfigMap, claim or key that a pod template requires is repor
     { name: 'two', projected: { sources: [{ configMap: { name: 'p' } }] } },
     { name: 'three', persistentVolumeClaim: { claimName: 'v' } },
   ]
-  const needs = requiredObjectsOf({ spec: { containers: [{ env }], initContainers: [{ envFrom }], volumes } })
+  const template: JsonObject = { spec: { containers: [{ env }], initContainers: [{ envFrom }], volumes } }
+  const needs = requiredObjectsOf(template)
   assert.deepEqual(
     needs.map((need) => whyUnmet(need, need.name === 's' ? { data: { a: '' } } : null)),
     [
@@ -63,7 +64,7 @@ test('each Secret, ConfigMap, claim or key that a pod template requires is repor
 })
 
 test('the Secrets Store CSI driver may provide a missing Secret or a key of its own Secret, and nothing else', () => {
-  const template = { spec: { volumes: [{ csi: { driver: 'secrets-store.csi.k8s.io' } }] } }
+  const template: JsonObject = { spec: { volumes: [{ csi: { driver: 'secrets-store.csi.k8s.io' } }] } }
   const need = { kind: 'Secret', name: 's', keys: ['a'] } as const
   const managed = { metadata: { labels: { 'secrets-store.csi.k8s.io/managed': 'true' } } }
   assert.deepEqual(
@@ -108,7 +109,7 @@ test("a pod that tries out the new template holds the change back only if it fai
   const inState = (state: JsonObject): JsonObject => ({ metadata, status: { containerStatuses: [{ state }] } })
   const waiting = (reason: string): JsonObject => inState({ waiting: { reason } })
   const [done, full, unmatched] = [inState({ terminated: {} }), unplaced('Insufficient memory'), unplaced('no match')]
-  const bound = { metadata, spec: { nodeName: 'n2', volumes: [{ persistentVolumeClaim: {} }] } }
+  const bound: JsonObject = { metadata, spec: { nodeName: 'n2', volumes: [{ persistentVolumeClaim: {} }] } }
   const rows: readonly (readonly [Trials, number, string])[] = [
     [{}, 0, 'start'],
     [{ here: done }, 1, 'passed'],
@@ -131,7 +132,11 @@ test("a pod that tries out the new template holds the change back only if it fai
   ]
   for (const [trials, seconds, expected] of rows)
     assert.equal(judgeTrials(trials, PLAN, seconds * 1000).kind, expected, `${seconds} s: ${JSON.stringify(trials)}`)
-  const withImage = { ...PLAN, template: { spec: { containers: [{ image: 'next' }] } }, before: sized({}) }
+  const withImage = {
+    ...PLAN,
+    template: { spec: { containers: [{ name: 'postgres', image: 'next' }] } },
+    before: sized({}),
+  }
   for (const [trials, expected] of [
     [{ here: unmatched }, /"place":"anywhere"/],
     [{ here: unmatched, anywhere: waiting('ImagePullBackOff') }, /refused/],
@@ -142,7 +147,8 @@ test("a pod that tries out the new template holds the change back only if it fai
   ] as const)
     assert.match(JSON.stringify(judgeTrials(trials, withImage, 50_000)), expected)
   assert.doesNotMatch(JSON.stringify(trialSpecs('anywhere', PLAN)), /n1|pgdata/)
-  const raised = { ...PLAN, template: { spec: { ...mapAt(PLAN.template, 'spec'), priorityClassName: 'high' } } }
+  const template: JsonObject = { spec: { ...mapAt(PLAN.template, 'spec'), priorityClassName: 'high' } }
+  const raised = { ...PLAN, template }
   assert.equal(judgeTrials({ here: full, elsewhere: full }, raised, 50_000).kind, 'unknown')
   assert.equal(trialSpecs('here', raised)[0]?.['priorityClassName'], 'low')
 })

@@ -9,16 +9,19 @@
  *
  * Invariant: a trial holds a change back only for a reason that would also stop the successor.
  */
-import type { Json, JsonObject } from '../../../cluster/text/json.ts'
-import { listAt, mapAt, textAt, valueAt } from '../fields.ts'
+import type { JsonObject } from '../../../cluster/text/json.ts'
+import { withoutUnset } from '../kinds/field.ts'
+import type { ContainerStatus, PodSpec, PodTemplate, Resources, Texts } from '../kinds/parts.ts'
+import { conditionOf, containersOf, type Pod } from '../kubernetes.ts'
+import { REQUIRED } from '../objects/placement.ts'
 import { podTrouble } from '../steps/pod-trouble.ts'
-import { containersOf, shareOf } from './quota.ts'
+import { shareOf } from './quota.ts'
 
 /** Names one of the three trial pods. */
 export type TrialPodKind = 'here' | 'anywhere' | 'elsewhere'
 
 /** Each value is the trial pod, or Kubernetes' reason for not creating it. */
-export type Trials = Readonly<Partial<Record<TrialPodKind, JsonObject | string>>>
+export type Trials = Readonly<Partial<Record<TrialPodKind, Pod | string>>>
 
 /**
  * `start` asks the caller to create that trial pod. `pending` and `refused` hold the change back. With `unknown` the trial proves nothing, and the
@@ -33,8 +36,6 @@ export type TrialVerdict =
 const REFUSED_AFTER_MS = 45_000
 /** A trial pod that neither starts nor fails holds a change back for at most this long. */
 const UNKNOWN_AFTER_MS = 300_000
-/** The field of a node affinity that holds its mandatory terms. */
-const REQUIRED = 'requiredDuringSchedulingIgnoredDuringExecution'
 /** These limits let `true` start. They take no room on a node, because the requests are given explicitly and so do not default to the limits. */
 const LEAST_LIMITS: Readonly<Record<string, number>> = { cpu: 0.1, memory: 64 * 2 ** 20 }
 /** The kubelet gives one of these reasons for a container only after it has pulled the image. */
@@ -42,27 +43,28 @@ const PULLED = /^(CreateContainerError|RunContainerError|CrashLoopBackOff)$/
 /** With one of these reasons the kubelet cannot pull a container's image, or cannot build its configuration. */
 const NOT_STARTABLE = /Image|Registry|Signature|CreateContainerConfigError/
 
-const pick = (object: JsonObject, keys: readonly string[]): JsonObject =>
-  Object.fromEntries(keys.flatMap((key) => (object[key] === undefined ? [] : [[key, object[key]]])))
+function pick<T extends object, K extends keyof T>(object: T | undefined, keys: readonly K[]): Pick<T, K> {
+  return withoutUnset(Object.fromEntries(keys.map((key) => [key, object?.[key]]))) as Pick<T, K>
+}
 
 /** Returns what a whole pod of this template requests of each resource, in cores or bytes. */
-function requestsOf(template: Json | undefined): Readonly<Record<string, number>> {
+function requestsOf(template: PodTemplate | undefined): Readonly<Record<string, number>> {
   const names = containersOf(template).flatMap((one) =>
-    ['requests', 'limits'].flatMap((key) => Object.keys(mapAt(one, 'resources', key))),
+    Object.keys({ ...one.resources?.requests, ...one.resources?.limits }),
   )
   return Object.fromEntries([...new Set(names)].sort().map((name) => [name, shareOf(template, name)]))
 }
 
-const imagesOf = (template: JsonObject): readonly string[] => containersOf(template).map((one) => textAt(one, 'image'))
+const imagesOf = (template: PodTemplate): readonly string[] => containersOf(template).map((one) => one.image ?? '')
 
 /** Returns the parts of a template that a trial tests. */
-export function trialSubject(template: JsonObject): JsonObject {
-  const spec = mapAt(template, 'spec')
-  const scheduler = textAt(spec, 'schedulerName') || 'default-scheduler'
+export function trialSubject(template: PodTemplate): JsonObject {
+  const { spec } = template
+  const scheduler = spec?.schedulerName || 'default-scheduler'
   return {
     ...pick(spec, ['nodeSelector', 'tolerations', 'imagePullSecrets']),
     scheduler,
-    nodeAffinity: mapAt(spec, 'affinity', 'nodeAffinity'),
+    nodeAffinity: spec?.affinity?.nodeAffinity ?? {},
     images: imagesOf(template),
     requests: requestsOf(template),
   }
@@ -70,8 +72,8 @@ export function trialSubject(template: JsonObject): JsonObject {
 
 export interface TrialPlan {
   /** The members' new and current pod templates. */
-  readonly template: JsonObject
-  readonly before: JsonObject
+  readonly template: PodTemplate
+  readonly before: PodTemplate
   /** The first trial pod goes to this node, on which a member runs. */
   readonly node: string
   /**
@@ -82,10 +84,10 @@ export interface TrialPlan {
 }
 
 /** @returns the specs to try in order, because a quota may have no room for the first */
-export function trialSpecs(place: TrialPodKind, plan: TrialPlan): readonly JsonObject[] {
+export function trialSpecs(place: TrialPodKind, plan: TrialPlan): readonly PodSpec[] {
   const { template, before, node, claims } = plan
   const fullRequests = requestsOf(template)
-  const affinityOfTemplate = mapAt(template, 'spec', 'affinity', 'nodeAffinity')
+  const affinityOfTemplate = template.spec?.affinity?.nodeAffinity ?? {}
   if (place === 'anywhere') return [{ ...specOf(plan, {}), affinity: { nodeAffinity: affinityOfTemplate } }]
   if (place === 'elsewhere') {
     // No container mounts these volumes, so they only guide the scheduler.
@@ -98,30 +100,30 @@ export function trialSpecs(place: TrialPodKind, plan: TrialPlan): readonly JsonO
   }
   // The trial pod `here` requests only the growth, and is pinned to the node by adding that node's name to every term of the affinity.
   const growth = Object.entries(fullRequests).map(([name, amount]) => [name, amount - shareOf(before, name)] as const)
-  const terms = listAt(affinityOfTemplate, REQUIRED, 'nodeSelectorTerms')
+  const terms = affinityOfTemplate[REQUIRED]?.nodeSelectorTerms ?? []
   const onNode = { key: 'metadata.name', operator: 'In', values: [node] }
-  const nodeSelectorTerms = (terms.length > 0 ? terms : [{}]).map((term) => ({
-    ...mapAt(term),
-    matchFields: [...listAt(term, 'matchFields'), onNode],
+  const nodeSelectorTerms = (terms.length > 0 ? terms : [{}]).map((term: (typeof terms)[number]) => ({
+    ...term,
+    matchFields: [...(term.matchFields ?? []), onNode],
   }))
   const spec = specOf(plan, Object.fromEntries(growth.filter(([, amount]) => amount > 0)))
   return [{ ...spec, affinity: { nodeAffinity: { [REQUIRED]: { nodeSelectorTerms } } } }]
 }
 
 /** Builds the spec of a trial pod, apart from its affinity and volumes. The first container carries all of `requests`. */
-function specOf({ template, before }: TrialPlan, requests: Readonly<Record<string, number>>): JsonObject {
-  const spec = mapAt(template, 'spec')
-  const ofPod = ['nodeSelector', 'tolerations', 'imagePullSecrets', 'schedulerName', 'securityContext']
+function specOf({ template, before }: TrialPlan, requests: Readonly<Record<string, number>>): PodSpec {
+  const { spec } = template
+  const ofPod = ['nodeSelector', 'tolerations', 'imagePullSecrets', 'schedulerName', 'securityContext'] as const
   return {
     ...pick(spec, [...ofPod, 'serviceAccountName']),
     // With a higher priority than the members', a trial could preempt one of them.
-    ...pick(mapAt(before, 'spec'), ['priorityClassName']),
+    ...pick(before.spec, ['priorityClassName']),
     restartPolicy: 'Never',
     terminationGracePeriodSeconds: 0,
     automountServiceAccountToken: false,
     enableServiceLinks: false,
     containers: containersOf(template).map((one, i) => ({
-      ...pick(mapAt(one), ['name', 'image', 'imagePullPolicy', 'securityContext']),
+      ...pick(one, ['name', 'image', 'imagePullPolicy', 'securityContext']),
       command: ['true'],
       resources: resourcesOf(i === 0 ? requests : {}),
     })),
@@ -129,8 +131,8 @@ function specOf({ template, before }: TrialPlan, requests: Readonly<Record<strin
 }
 
 /** CPU and memory are always named, because a quota may demand that, and a LimitRange would add its defaults. */
-function resourcesOf(requests: Readonly<Record<string, number>>): JsonObject {
-  const amounts = (least: Readonly<Record<string, number>>): JsonObject =>
+function resourcesOf(requests: Readonly<Record<string, number>>): Resources {
+  const amounts = (least: Readonly<Record<string, number>>): Texts =>
     Object.fromEntries(
       Object.keys({ ...LEAST_LIMITS, ...requests }).map((name) => {
         const amount = Math.max(requests[name] ?? 0, least[name] ?? 0)
@@ -158,46 +160,41 @@ export function judgeTrials(
   if (elsewhere === undefined) return { kind: 'start', place: 'elsewhere' }
   if (typeof elsewhere === 'string') return { kind: 'unknown', reason: elsewhere }
   // A trial with the member's claims ends once it has a node, so that the volume is never attached for it.
-  const hasClaims = listAt(elsewhere, 'spec', 'volumes').some((one) => valueAt(one, 'persistentVolumeClaim'))
-  if (hasClaims && textAt(elsewhere, 'spec', 'nodeName') !== '') return { kind: 'passed' }
+  const hasClaims = (elsewhere.spec?.volumes ?? []).some((one) => one.persistentVolumeClaim)
+  if (hasClaims && elsewhere.spec?.nodeName) return { kind: 'passed' }
   if (!isUnschedulable(elsewhere)) return judgeStart(elsewhere, nowMs)
   const reason = podTrouble(elsewhere) ?? ''
   // No node takes `elsewhere`, but the successor may still fit, because the old pod frees its place. That is so if the member's node has refused
   // `here` for having too many pods. If there is no pod `here`, that node was not tested, so any refusal for too many pods or a lack of resources
   // leaves the question open.
   const mayFit = herePod ? /Too many pods/.test(podTrouble(herePod) ?? '') : /Insufficient|Too many pods/.test(reason)
-  const [newPriorityClass, oldPriorityClass] = [template, before].map((one) => textAt(one, 'spec', 'priorityClassName'))
+  const [newPriorityClass, oldPriorityClass] = [template, before].map((one) => one.spec?.priorityClassName ?? '')
   // The trial pod has the old priority class, so its refusal proves nothing for a successor with another one.
   return mayFit || newPriorityClass !== oldPriorityClass
     ? { kind: 'unknown', reason }
     : refusal(elsewhere, reason, nowMs)
 }
 
-function isUnschedulable(pod: JsonObject): boolean {
-  return listAt(pod, 'status', 'conditions').some(
-    (one) => textAt(one, 'type') === 'PodScheduled' && textAt(one, 'reason') === 'Unschedulable',
-  )
-}
+const isUnschedulable = (pod: Pod): boolean => conditionOf(pod.status, 'PodScheduled')?.reason === 'Unschedulable'
 
-const ageMs = (pod: JsonObject, nowMs: number): number =>
-  nowMs - Date.parse(textAt(pod, 'metadata', 'creationTimestamp'))
+const ageMs = (pod: Pod, nowMs: number): number => nowMs - Date.parse(pod.metadata?.creationTimestamp ?? '')
 
 /** Holds the change back: as `pending` while the trial pod is young, and then as `refused`. */
-function refusal(pod: JsonObject, reason: string, nowMs: number): TrialVerdict {
+function refusal(pod: Pod, reason: string, nowMs: number): TrialVerdict {
   return { kind: ageMs(pod, nowMs) >= REFUSED_AFTER_MS ? 'refused' : 'pending', reason }
 }
 
 /** Judges a trial pod that the scheduler has not refused. It has passed once the kubelet has pulled all its images. */
-function judgeStart(pod: JsonObject, nowMs: number): TrialVerdict {
-  const containers = listAt(pod, 'status', 'containerStatuses')
-  const waitsFor = (container: Json): string => textAt(container, 'state', 'waiting', 'reason')
+function judgeStart(pod: Pod, nowMs: number): TrialVerdict {
+  const containers = pod.status?.containerStatuses ?? []
+  const waitsFor = (container: ContainerStatus): string => container.state?.waiting?.reason ?? ''
   const failing = containers.find((one) => NOT_STARTABLE.test(waitsFor(one)))
   if (failing) return refusal(pod, podTrouble({ status: { containerStatuses: [failing] } }) ?? '', nowMs)
-  const hasImage = (one: Json): boolean =>
-    PULLED.test(waitsFor(one)) || ['running', 'terminated'].some((state) => valueAt(one, 'state', state))
+  const hasImage = (one: ContainerStatus): boolean =>
+    PULLED.test(waitsFor(one)) || Boolean(one.state?.running ?? one.state?.terminated)
   // A kubelet that rejects or evicts a pod gives the pod itself a reason.
-  const ending = textAt(pod, 'status', 'reason')
-  if (ending !== '') return { kind: 'unknown', reason: `${ending}: ${textAt(pod, 'status', 'message')}` }
+  const ending = pod.status?.reason ?? ''
+  if (ending !== '') return { kind: 'unknown', reason: `${ending}: ${pod.status?.message ?? ''}` }
   if (containers.length > 0 && containers.every(hasImage)) return { kind: 'passed' }
   const kind = ageMs(pod, nowMs) >= UNKNOWN_AFTER_MS ? 'unknown' : 'pending'
   return { kind, reason: 'it has not started' }

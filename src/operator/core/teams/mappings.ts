@@ -2,24 +2,22 @@
  * The members of the team that owns a cluster (`teamId`) get database roles in it. A `PostgresTeam` object extends that access to further teams and
  * people, as under Zalando's operator.
  */
-import type { JsonObject } from '../../../cluster/text/json.ts'
-import { listAt, mapAt } from '../fields.ts'
-import { API_VERSION } from '../manifest/manifest.ts'
-import { plainDefinition } from '../plain-definition.ts'
-import { listOf, type Settings } from '../settings.ts'
 
-export const POSTGRES_TEAM = { apiVersion: API_VERSION, kind: 'PostgresTeam' } as const
+import { isTexts } from '../../../cluster/text/json.ts'
+import { entriesOf } from '../kinds/field.ts'
+import type { Kinds } from '../kubernetes.ts'
+import type { Settings } from '../settings.ts'
 
 const FIELDS = ['additionalTeams', 'additionalSuperuserTeams', 'additionalMembers'] as const
 
 /** The merged content of all `PostgresTeam` objects. Each field maps a team to the names of further teams or members. */
 export type TeamMappings = Readonly<Record<(typeof FIELDS)[number], ReadonlyMap<string, readonly string[]>>>
 
-export function teamMappings(objects: readonly JsonObject[]): TeamMappings {
-  const merged = (field: string): ReadonlyMap<string, readonly string[]> => {
+export function teamMappings(objects: readonly Kinds['PostgresTeam'][]): TeamMappings {
+  const merged = (field: (typeof FIELDS)[number]): ReadonlyMap<string, readonly string[]> => {
     const byTeam = new Map<string, readonly string[]>()
-    for (const [team, names] of objects.flatMap((object) => Object.entries(mapAt(object, 'spec', field))))
-      byTeam.set(team, [...(byTeam.get(team) ?? []), ...listAt(names).filter((name) => typeof name === 'string')])
+    for (const [team, names] of objects.flatMap((object) => Object.entries(object.spec?.[field] ?? {})))
+      byTeam.set(team, [...(byTeam.get(team) ?? []), ...(isTexts(names) ? names : [])])
     return byTeam
   }
   return {
@@ -45,7 +43,7 @@ export function teamsOf(owner: string, mappings: TeamMappings, settings: Setting
     return owner === '' ? [] : [...found].slice(1)
   }
   const superusers = new Set([
-    ...listOf(settings.postgres_superuser_teams),
+    ...entriesOf(settings.postgres_superuser_teams),
     ...(settings.enable_postgres_team_crd_superusers ? reachableTeams(mappings.additionalSuperuserTeams) : []),
     ...(settings.enable_team_superuser ? [owner] : []),
   ])
@@ -57,11 +55,4 @@ export function teamsOf(owner: string, mappings: TeamMappings, settings: Setting
       isMapped: FIELDS.some((field) => mappings[field].has(name)),
       additionalMembers: mappings.additionalMembers.get(name) ?? [],
     }))
-}
-
-export function teamDefinition(): JsonObject {
-  const byTeam = { type: 'object', additionalProperties: { type: 'array', items: { type: 'string' } } }
-  const spec = { type: 'object', properties: Object.fromEntries(FIELDS.map((field) => [field, byTeam])) }
-  const names = { kind: POSTGRES_TEAM.kind, plural: 'postgresteams', singular: 'postgresteam', shortNames: ['pgteam'] }
-  return plainDefinition(names, { type: 'object', required: ['spec'], properties: { spec } })
 }

@@ -2,24 +2,18 @@
 // `kubectl apply`, before the operator sees it. `self` is the new object and `oldSelf` the stored one.
 
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { STORAGE_FIELDS } from '../backups/section.ts'
-import { CLUSTER_NAME, NAME_MAX } from './manifest.ts'
+import { CLUSTER_NAME, NAME_MAX, REPOSITORY_KINDS } from './cluster.ts'
 
 /**
  * Existing clusters may have names this long, although new ones are limited to `NAME_MAX`. A stricter rule for existing objects would make the API
  * server refuse updates of their status, and block their deletion.
  */
-const STORED_NAME_MAX = 58
+export const STORED_NAME_MAX = 58
 
 /**
- * Builds a CEL validation rule. `words` is a CEL expression for the error text. The API server uses `message` if it cannot evaluate that expression.
+ * The API server uses `message` if it cannot evaluate `messageExpression`.
  */
-const rule = (holds: string, message: string, more: { fieldPath?: string; words?: string } = {}): JsonObject => ({
-  rule: holds,
-  message,
-  ...(more.fieldPath === undefined ? {} : { fieldPath: more.fieldPath }),
-  ...(more.words === undefined ? {} : { messageExpression: more.words }),
-})
+const rule = (holds: string, message: string, more: JsonObject = {}): JsonObject => ({ rule: holds, message, ...more })
 
 /**
  * Builds a CEL rule that compares a field's new value, by `holds`, with its previous value in the spec and with its actual value in the status. One
@@ -37,7 +31,7 @@ const isAtLeast = (size: string, least: string): string =>
 const neverShrinks = (field: string, unless = ''): JsonObject =>
   rule(unless + holdsForSpecOrStatus(`spec.${field}.size`, `${field}Size`, isAtLeast), 'a volume cannot shrink', {
     fieldPath: `.spec.${field}.size`,
-    words: `'a volume cannot shrink from ' + oldSelf.spec.${field}.size + ' to ' + self.spec.${field}.size`,
+    messageExpression: `'a volume cannot shrink from ' + oldSelf.spec.${field}.size + ' to ' + self.spec.${field}.size`,
   })
 
 /** The status gets `walVolumeSize` as soon as one claim is bound. Until then the WAL volume may still change or go. */
@@ -52,14 +46,12 @@ export const OBJECT_RULES: readonly JsonObject[] = [
     `self.metadata.name.size() <= ${STORED_NAME_MAX} && self.metadata.name.matches('${CLUSTER_NAME.source}')`,
     `metadata.name: expected a letter, then lower-case letters, digits and "-", at most ${NAME_MAX} characters`,
   ),
-  {
-    ...rule(
-      `oldSelf.hasValue() || self.metadata.name.size() <= ${NAME_MAX}`,
-      `metadata.name: expected at most ${NAME_MAX} characters`,
-    ),
+  rule(
+    `oldSelf.hasValue() || self.metadata.name.size() <= ${NAME_MAX}`,
+    `metadata.name: expected at most ${NAME_MAX} characters`,
     // With this, the rule also runs when the object is created, and so has no `oldSelf`.
-    optionalOldSelf: true,
-  },
+    { optionalOldSelf: true },
+  ),
   neverShrinks('volume'),
   neverShrinks('walVolume', `!has(self.spec.walVolume) || ${NO_WAL_VOLUME} || `),
   rule(
@@ -76,7 +68,7 @@ export const OBJECT_RULES: readonly JsonObject[] = [
     'PostgreSQL cannot go back to an older major version',
     {
       fieldPath: '.spec.postgresql.version',
-      words:
+      messageExpression:
         "'PostgreSQL cannot go back from ' + oldSelf.spec.postgresql.version + ' to ' + self.spec.postgresql.version",
     },
   ),
@@ -95,8 +87,8 @@ export const SPEC_RULES: readonly JsonObject[] = [
     ),
   ),
   rule(
-    `!has(self.backup) || [${STORAGE_FIELDS.map((field) => `has(self.backup.${field})`).join(', ')}].exists_one(one, one)`,
-    `expected exactly one of ${STORAGE_FIELDS.join(', ')} in spec.backup`,
+    `!has(self.backup) || [${REPOSITORY_KINDS.map((field) => `has(self.backup.${field})`).join(', ')}].exists_one(one, one)`,
+    `expected exactly one of ${REPOSITORY_KINDS.join(', ')} in spec.backup`,
     { fieldPath: '.backup' },
   ),
   rule(
