@@ -229,6 +229,7 @@ export class Agent {
       settings,
       server: ownServer({ ha: this.#ha, server }),
       login: () => ownLogin(server),
+      connector: server.ports.sql.connector,
       log: log.log('upgrade'),
       signal: this.#stopping.signal,
     })

@@ -26,8 +26,8 @@ export function parseWalRecord(line: string): WalRecord | null {
   return { resourceManager, lsn, previous, bytes: Number(bytes), xid: Number(xid), description: description.trim() }
 }
 
-export function isSegmentSwitch({ resourceManager, description }: WalRecord): boolean {
-  return resourceManager === 'XLOG' && /^switch$/i.test(description)
+export function isSegmentSwitch({ resourceManager, description }: Partial<WalRecord>): boolean {
+  return resourceManager === 'XLOG' && /^switch$/i.test(description ?? '')
 }
 
 /** Returns the time of a commit or rollback, or `null` if the record is neither. */
@@ -45,7 +45,10 @@ export interface WalSizes {
  * Returns the LSN at which a record ends, as PostgreSQL reports it. That includes the page headers within the record and the alignment. A
  * segment switch takes up the rest of its segment.
  */
-export function recordEnd(record: WalRecord, { pageBytes, segmentBytes }: WalSizes): Lsn {
+export function recordEnd(
+  record: Pick<WalRecord, 'lsn' | 'bytes'> & Partial<WalRecord>,
+  { pageBytes, segmentBytes }: WalSizes,
+): Lsn {
   let at: number = record.lsn
   let left = record.bytes
   for (let room = pageBytes - (at % pageBytes); left > room; room = pageBytes - (at % pageBytes)) {

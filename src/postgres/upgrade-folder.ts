@@ -9,7 +9,7 @@ import { processIds, signalProcess, titleOf, workingDirectoryOf } from './proces
 
 /** In a data directory these entries belong to one major version. All else is the administrator's: configuration, certificates, logs. */
 const VERSION_SPECIFIC =
-  /^(?:base|global|PG_VERSION|pg_(?:commit_ts|dynshmem|logical|multixact|notify|replslot|serial|snapshots|stat|stat_tmp|subtrans|tblspc|twophase|wal|xact)|pg_upgrade_output\.d|postmaster\.\w+|backup_(?:label|manifest).*|\w+\.signal)$/
+  /^(?:base|global|PG_VERSION|pg_(?:commit_ts|dynshmem|logical|multixact|notify|replslot|serial|snapshots|stat|stat_tmp|subtrans|tblspc|twophase|wal|xact)|pg_upgrade_output\.d|pgsql_tmp\.upgrade|postmaster\.\w+|backup_(?:label|manifest).*|\w+\.signal)$/
 /** The programs that are killed if they still work in the folder. The shell of an administrator who looks around there does not match. */
 const UPGRADE_PROGRAMS = /\b(?:postgres|initdb|pg_\w+|vacuumdb|psql)\b/
 const KILL_ROUNDS = 100
@@ -18,7 +18,7 @@ const KILL_PAUSE_MS = 50
 /**
  * The folder beside the data directory in which pg_upgrade converts the data during an in-place major upgrade. The data directory moves to `old`,
  * pg_upgrade fills `new`, and one of the two then moves back. The location of the directories shows how far it has come, and each step is one rename,
- * so `moveDataBack` can continue after any crash.
+ * so `moveDataBack` can continue after any crash. A replica that links its files fills `new` itself, before its data directory moves.
  */
 export class UpgradeFolder {
   readonly path: string

@@ -1,7 +1,6 @@
 import { leaderMember, memberNamed } from '../../cluster/keys/view.ts'
 import { needsMoreLocks, withDoubledLocks } from '../../cluster/settings/lock-table.ts'
 import { syncMode } from '../../cluster/settings/settings.ts'
-import { localTimeMs } from '../../cluster/text/timestamp.ts'
 import { setSystemIdentifier } from '../../ha/bootstrap/bootstrap.ts'
 import { forgetDivergence } from '../../ha/data/divergence.ts'
 import { whileClientsWait } from '../../ha/demotion/waiting-clients.ts'
@@ -11,8 +10,8 @@ import { obstacleToCopy } from '../../ha/recovery/clone.ts'
 import { permissionToLaunch, recordStartRequested } from '../../ha/recovery/start.ts'
 import { type Cycle, holdsLock, journalAction, withDcsBudget } from '../../ha/world.ts'
 import { pollUntil, withBudget } from '../../ports/clock.ts'
-import { checkpointMark } from '../../upgrade/core/in-place/descent.ts'
 import { type InPlaceRecord, nextStep, withInPlaceRecord } from '../../upgrade/core/in-place/record.ts'
+import { lastCheckpointOf } from '../../upgrade/in-place/link-standby.ts'
 
 /**
  * The steps of a major upgrade with pg_upgrade, which in-place.ts puts in order. The upgrade record, in the dynamic configuration, holds the phase
@@ -88,9 +87,8 @@ export async function awaitRollbackReplica(c: Cycle, name: string): Promise<void
 /** Reads where the WAL of the stopped primary ends. It must run before pg_upgrade, which starts the old server again. */
 export async function endOfWal(c: Cycle): Promise<Pick<InPlaceRecord, 'lastCheckpoint'>> {
   const control = await c.dataDirectory.controlData(c.signal)
-  if (control?.clusterState !== 'shut down' || !control.checkpointTimeline || !control.checkpointLsn) return {}
-  const seconds = localTimeMs(control.items['Time of latest checkpoint'] ?? '') / 1000
-  return { lastCheckpoint: checkpointMark(control.checkpointTimeline, control.checkpointLsn, seconds) }
+  const lastCheckpoint = control?.clusterState === 'shut down' ? lastCheckpointOf(control) : null
+  return lastCheckpoint === null ? {} : { lastCheckpoint }
 }
 
 /** Resets what the agent remembers about the data directory, which now holds other data. */

@@ -14,6 +14,7 @@ import { pollUntil } from '../../ports/clock.ts'
 import type { PartnerCopy } from '../../ports/control.ts'
 import type { Log } from '../../ports/log.ts'
 import { whyOldDataCannotStay } from '../../postgres/clone/old-data.ts'
+import type { SqlConnector } from '../../postgres/connection/sql.ts'
 import { peekSystemIdentifier } from '../../postgres/control-data.ts'
 import { moveDataDirectoryAside } from '../../postgres/data-change/move-aside.ts'
 import { errorText } from '../../postgres/files.ts'
@@ -30,6 +31,7 @@ import {
   inPlaceRecordOf,
 } from '../../upgrade/core/in-place/record.ts'
 import { checkCluster, checkSlots } from '../../upgrade/in-place/last-checks.ts'
+import { withdrawOffer } from '../../upgrade/in-place/link-offer.ts'
 import {
   checkAgainstRunningServer,
   convertInPlace,
@@ -48,6 +50,7 @@ import {
   stopServer,
   updateUpgradeRecord,
 } from './in-place-steps.ts'
+import { awaitReplay, beginLinkOffer, linkOwnFiles, noteReplicaUpgrade, startLinked } from './linking.ts'
 import { BinarySelector } from './programs.ts'
 
 interface Parts {
@@ -56,6 +59,7 @@ interface Parts {
   readonly server: Server
   /** The login with which PostgreSQL's programs reach this member's server. */
   readonly login: () => Login
+  readonly connector: SqlConnector
   readonly log: Log
   /** Aborts when the agent ends. */
   readonly signal: AbortSignal
@@ -74,7 +78,8 @@ const WAY_BACK_TAGS: Tags = { nostream: true, nofailover: true, noloadbalance: t
  * 2. In `converting`, each replica confirms that it has the new binaries and will not take over (`promise`). The leader then stops its server, moves
  * its data into the work directory and runs pg_upgrade (`convert`). Up to here the upgrade can be called off.
  * 3. In `starting`, the leader moves the new data into place (`settle files`), and starts as the primary again (`lead`).
- * 4. In `upgraded`, one replica can keep the old data for a rollback (the way back). The others delete theirs, and copy the leader.
+ * 4. In `upgraded`, one replica can keep the old data for a rollback (the way back). The others link their files into the new
+ * cluster, or else delete them and copy the leader (`link or copy`). The way back does that in `finished`.
  *
  * The duty `serve` means that there is nothing to do. A `Generation` is the old or the new version with its system identifier (`system`). The one *in
  * force* is the new one from `starting` on, and the old one before that and in a rollback.
@@ -98,6 +103,8 @@ export class InPlaceUpgrade {
    * reads the disk, and a hung disk would block the agent.
    */
   #hasNoUpgrade = false
+  /** The system identifier of the data from which this run of the agent has removed the list of links. */
+  #withdrawn: string | null = null
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -135,11 +142,19 @@ export class InPlaceUpgrade {
     if (record === null && this.#hasNoUpgrade) return
     const { kind } = await this.#duty(this.#view)
     this.#hasNoUpgrade = record === null && kind === 'serve'
-    if (kind === 'serve') return
+    if (kind === 'serve') return this.#withdrawSpentOffer(this.#view, record)
     if (kind === 'prepare' && record) return void this.#prepare(record)
     // A running copy or restart may finish as long as the upgrade can be called off, or has been. In any later phase it is cancelled.
     if (record && record.phase !== 'called off' && !canBeCalledOff(record)) await actions.cancel()
     actions.begin(longAction('upgrade'), (signal) => this.#runDuties(signal))
+  }
+
+  /** Removes the list of links and its pack once every member runs the new version. A member that is absent then takes a whole copy. */
+  async #withdrawSpentOffer({ members }: ClusterView, record: InPlaceRecord | null): Promise<void> {
+    if (record?.phase !== 'finished' || this.#withdrawn === record.new.system) return
+    if (members.some(({ data }) => data.state !== 'running')) return
+    this.#withdrawn = record.new.system
+    await withdrawOffer(this.#dataDir).catch((error: unknown) => this.#parts.log.warning(errorText(error)))
   }
 
   /** Returns the reasons why this member could not store and run a copy of the upgraded partner site while it keeps its present data. */
@@ -252,18 +267,51 @@ export class InPlaceUpgrade {
         return this.#lead(c, record)
       case 'stay down':
       case 'keep the way back':
-        return stayDown(c)
+        return this.#stayDown(c, record)
+      case 'link or copy':
+        return this.#linkOrCopy(c, record)
       case 'delete data':
-        await stayDown(c)
-        // The data are deleted only if the leader can deliver a new copy now.
-        if (await isLeaderLost(c)) return
-        await c.dataDirectory.remove()
-        return reloadDataIdentity(c)
+        return this.#deleteData(c)
       case 'put data aside':
         await stayDown(c)
         await moveDataDirectoryAside(this.#dataDir, c.log, `.before-back-${record.step}`)
         return reloadDataIdentity(c)
     }
+  }
+
+  async #stayDown(c: Cycle, record: InPlaceRecord): Promise<void> {
+    if (record.links !== undefined && generationInForce(record) === record.new) await awaitReplay(c)
+    await stayDown(c)
+  }
+
+  /** The data are deleted only if the leader can deliver a new copy now. */
+  async #deleteData(c: Cycle, beforeDeleting?: () => Promise<void>): Promise<void> {
+    await stayDown(c)
+    if ((await isLeaderLost(c)) || c.signal.aborted) return
+    await beforeDeleting?.()
+    await c.dataDirectory.remove()
+    await reloadDataIdentity(c)
+  }
+
+  async #linkOrCopy(c: Cycle, record: InPlaceRecord): Promise<void> {
+    const { settings, connector, log } = this.#parts
+    await this.#stayDown(c, record)
+    if (await isLeaderLost(c)) return
+    this.#meter.report('linking the data files')
+    const whyNotLinked = await linkOwnFiles(c, record, { config: settings.config, connector }).then(
+      () => null,
+      errorText,
+    )
+    this.#meter.end()
+    await this.#cleanUpWorkDirectory(c, record)
+    const obstacle = whyNotLinked ?? (await startLinked(c))
+    if (c.signal.aborted) return
+    if (obstacle === null) {
+      log.info('Upgrade in place: this member has linked its own files')
+      return noteReplicaUpgrade(c, 'linked', "it had replayed exactly the old primary's WAL")
+    }
+    log.warning(`Upgrade in place: this member needs a whole copy, because ${obstacle}`)
+    await this.#deleteData(c, () => noteReplicaUpgrade(c, 'copied', obstacle))
   }
 
   /**
@@ -354,14 +402,19 @@ export class InPlaceUpgrade {
       c.postgres.setRole('uninitialized')
       if (record.kept !== null) await awaitRollbackReplica(c, record.kept)
       const end = await endOfWal(c)
+      const offerLinks = await beginLinkOffer(c, this.#dataDir)
       await new UpgradeFolder(this.#dataDir).moveDataIn()
       this.#meter.report('pg_upgrade')
       const problem = await this.#whileConverting(c.signal, (signal) =>
         convertInPlace(prepared, signal, { clock: c.clock, onProgress: this.#meter.report }),
       )
       if (problem !== null) throw new Error(problem)
+      this.#meter.report('packing the catalogs for the replicas')
+      const offer = await this.#whileConverting(c.signal, offerLinks)
       return () =>
-        isLeader(c) ? { phase: 'starting', ...end } : { phase: 'called off', reason: `${c.name} has lost the lock` }
+        isLeader(c)
+          ? { phase: 'starting', ...end, ...offer }
+          : { phase: 'called off', reason: `${c.name} has lost the lock` }
     })
   }
 

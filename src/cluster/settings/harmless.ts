@@ -73,7 +73,7 @@ function exposureOf(path: Path, value: Json): Exposure {
       return plainIf(key !== 'command' && Object.hasOwn(BACKUP_SETTINGS, key))
     case 'upgrade':
     case 'upgrade_in_place':
-      return key === 'reason' ? 'secret' : 'visible'
+      return key === 'reason' || key === 'replicas' ? 'secret' : 'visible'
     default:
       if (!Object.hasOwn(SETTINGS, section)) return 'secret'
       // PostgreSQL loads a slot's output plugin as a library, also from a path.

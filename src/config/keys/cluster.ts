@@ -89,6 +89,11 @@ export const CLUSTER_KEYS: readonly Key[] = [
     ready: ['Replicas that do not take over while the leader converts.', { schema: { type: 'array' } }],
     adopted: ['`demote-cluster --rejoin` has taken this section over from the partner site.', { type: 'boolean' }],
     last_checkpoint: ["Timeline, position and time of the old primary's shutdown checkpoint.", { type: 'string' }],
+    links: ['Digest of the list from which the replicas link their files.', { type: 'string' }],
+    replicas: [
+      'For each replica, whether it has linked its files or takes a whole copy, and why.',
+      { type: 'mapping' },
+    ],
     reason: ['Why the upgrade was aborted.', { type: 'string' }],
   }),
   ...section('bootstrap.dcs', 'reload', {

@@ -175,7 +175,7 @@ told(
       { limitMs: 3 * LIMIT_MS, env: { PGPASSWORD: password } },
     )
     assert.equal(checked.code, 0, `${checked.stdout}${checked.stderr}`)
-    await ends(newer.upgrade('finish', '--force'), 0, /is reinitialized/)
+    await ends(newer.upgrade('finish', '--force'), 0, /links its files, or else is reinitialized/)
     await readyForUpgrade(cluster)
     assert.deepEqual(await notesOf(cluster.member('db2')), await notesOf(leader))
     assert.doesNotMatch((await ctl(cluster, ['status'])).stdout, /gap/)

@@ -99,7 +99,7 @@ told(
   async (scene) => {
     const { cluster, newer } = scene
     await ends(newer.upgrade('finish'), 1, /Type the name of the cluster/)
-    await ends(newer.upgrade('finish', '--force'), 0, /is reinitialized/)
+    await ends(newer.upgrade('finish', '--force'), 0, /links its files, or else is reinitialized/)
     const leader = await cluster.healthy(LIMIT_MS)
     for (const member of cluster.members) assert.equal(await majorOf(member), NEWER.major)
     await ends(newer.upgrade('back', '--force'), 1, /no way back/)

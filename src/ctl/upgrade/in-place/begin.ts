@@ -88,7 +88,7 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
   )
   terminal.write(checkText(scope, checked))
   if (hasBlockingFinding(checked)) throw new CtlError('Nothing was changed')
-  // `kept` is the replica that keeps the old data, and the `copied` ones are reinitialized from the upgraded leader.
+  // `kept` is the replica that keeps the old data, and the `copied` ones follow the upgraded leader.
   const { leader, kept, copied } = plan
   // The check can take minutes, so the cluster is read again.
   const { view: latest } = (await readSnapshot(session, scope, null)).groups[0]
@@ -99,7 +99,7 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
       ? 'There is no replica: the only way back is a backup.'
       : `${kept} stops and keeps the old data as the way back.`,
     copied.length > 0
-      ? `Reinitialized: ${copied.join(', ')}. Until then no member can take over from ${leader}.`
+      ? `These replicas link their own files, or else are reinitialized: ${copied.join(', ')}. Until then no member can take over from ${leader}.`
       : `No member can take over from ${leader} before the upgrade is finished.`,
   ]
   terminal.write(`\n${lines.join('\n')}\n${strictModeText(group.settings, true)}`)

@@ -65,19 +65,22 @@ export async function rollBackInPlace(session: Session, upgrade: InPlaceState, f
   terminal.write(`Success: ${inPlaceText(done)}${partnerText(done)}`)
 }
 
-/** Ends the upgrade for good: the replica that kept the old version's data is reinitialized, so no rollback is possible afterwards. */
+/** Ends the upgrade for good: the replica that kept the old version's data gives them up, so no rollback is possible afterwards. */
 export async function finishInPlace(session: Session, upgrade: InPlaceState, force: boolean): Promise<void> {
   const { record, scope, group } = upgrade
   if (record.phase === 'finished') return session.terminal.write(inPlaceText(upgrade))
   if (record.phase !== 'upgraded' || !primaryRuns(group.view)) throw refusal('It cannot be finished now', upgrade)
   if (!force && record.kept !== null) {
     session.terminal.write(
-      `${record.kept} deletes the data of PostgreSQL ${record.old.major}: then there is no way back\n`,
+      `${record.kept} gives up the data of PostgreSQL ${record.old.major}: then there is no way back\n`,
     )
     await confirmName(session.terminal, scope)
   }
   await writeNextPhase(session, upgrade, { phase: 'finished' })
-  const copy = record.kept === null ? '' : `. ${record.kept} is reinitialized: matriarchctl list ${scope}`
+  const copy =
+    record.kept === null
+      ? ''
+      : `. ${record.kept} links its files, or else is reinitialized: matriarchctl upgrade status ${scope}`
   session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.new.major}${copy}\n${partnerText(upgrade)}`)
 }
 
@@ -90,8 +93,11 @@ export async function abortInPlace(session: Session, upgrade: InPlaceState): Pro
   session.terminal.write(`Success: ${scope} stays on PostgreSQL ${record.old.major}\n`)
 }
 
-function writeNextPhase(session: Session, upgrade: InPlaceState, changes: Partial<InPlaceRecord>): Promise<void> {
-  return writeInPlace(session, { ...upgrade, record: nextStep(upgrade.record, changes) })
+async function writeNextPhase(session: Session, upgrade: InPlaceState, changes: Partial<InPlaceRecord>): Promise<void> {
+  // While the user was asked, a replica may have noted its way in the record. After another step, or a new pause, the write fails.
+  const latest = await readInPlace(session, upgrade.scope)
+  const base = latest?.record.step === upgrade.record.step && !latest.group.settings.paused ? latest : upgrade
+  return writeInPlace(session, { ...base, record: nextStep(base.record, changes) })
 }
 
 function refusal(text: string, upgrade: InPlaceState): CtlError {

@@ -3,6 +3,7 @@
 
 import { type ClusterView, leaderMember, memberNamed } from '../../../cluster/keys/view.ts'
 import { parsePartnerSite } from '../../../cluster/partner-site.ts'
+import { replicaUpgradeText } from '../../../cluster/reports/replica-upgrade.ts'
 import type { WorkProgress } from '../../../cluster/reports/work-progress.ts'
 import { parseJson } from '../../../cluster/text/json.ts'
 import { elapsedMs, later } from '../../../cluster/time.ts'
@@ -118,14 +119,18 @@ export function primaryRuns(view: ClusterView): boolean {
   return leader?.role === 'primary' && leader.state === 'running'
 }
 
-/** Describes the phase, and the problems that block members. */
+/** Describes the phase, the way that each replica has taken, and the problems that block members. */
 export function inPlaceText(upgrade: InPlaceState): string {
   const stuck = upgrade.group.view.members.flatMap(({ name, data }) =>
     data.problems
       .filter(({ code }) => code === 'upgrade_stuck' || code === 'cannot_start')
       .map(({ text }) => `  ${name}: ${text}\n`),
   )
-  return `${phaseText(upgrade)}\n${stuck.join('')}`
+  const { phase, replicas = {} } = upgrade.record
+  const ways = Object.entries(phase === 'upgraded' || phase === 'finished' ? replicas : {}).map(
+    ([name, way]) => `  ${name}: ${replicaUpgradeText(way)}\n`,
+  )
+  return `${phaseText(upgrade)}\n${[...ways, ...stuck].join('')}`
 }
 
 /** Tells the user what to do in the partner site, if there is one. This cluster does not know whether that has been done already. */

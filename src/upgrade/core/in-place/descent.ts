@@ -33,8 +33,9 @@ export function recordIfUpgradedFromOwn(own: Lineage, { system, record }: Lineag
   if (!record || generationInForce(record).system !== system)
     return 'it has no record of an in-place upgrade to these data'
   if (record.phase === 'starting' || record.phase === 'returning') return 'its upgrade or rollback has not ended yet'
-  // `kept` and `ready` are cleared, because they name the partner's members.
-  const adopted = { ...record, kept: null, ready: [], adopted: true } as const
+  // `kept`, `ready` and `replicas` are cleared, because they name the partner's members.
+  const { replicas: _replicas, links: _links, ...ofData } = record
+  const adopted = { ...ofData, kept: null, ready: [], adopted: true } as const
   const isUpgraded = record.new.system === system
   // The partner has left these data behind: the old ones by its upgrade, or the new ones by a rollback (the phase `returned`).
   const givenUp = isUpgraded ? record.old : record.new

@@ -1,6 +1,6 @@
 /*
  * In an in-place upgrade the leader runs pg_upgrade on its own data, one replica (`kept`) stays down with the old data for a rollback, and the others
- * are copied anew. This file derives each member's next step from the upgrade record in the DCS. Its phases are `preparing`, `converting`, `starting`
+ * link their files or are copied anew. This file derives each member's next step from the upgrade record in the DCS. Its phases are `preparing`, `converting`, `starting`
  * (the new version is in force from here on), `upgraded` and `finished`. An abort ends in `called off`, and a rollback goes through `returning` to
  * `returned`. A member's system identifier shows whether its data are of the old or the new version.
  */
@@ -47,6 +47,8 @@ export type Duty =
   | { readonly kind: 'stay down' | 'keep the way back' }
   /** The member gives up its data, which is of the version that is no longer in force. The usual cycle then copies the leader. */
   | { readonly kind: 'delete data' | 'put data aside' }
+  /** The member links the files of its old data into the new cluster. If it cannot, it deletes them, as for `delete data`. */
+  | { readonly kind: 'link or copy' }
 
 /** What a member has to do for an upgrade in place now. Each duty can be begun again after a crash. */
 export function dutyOf(facts: DutyFacts): Duty {
@@ -91,6 +93,7 @@ function dutyAfterVersionChange(facts: DutyFacts, record: InPlaceRecord): Duty {
   // Another member's primary runs, and the DCS has the system identifier of the version in force.
   const isReplaced = leaderRuns && lockOwner !== name && clusterSystem === generationInForce(record).system
   if (!isReplaced || isPaused) return { kind: 'stay down' }
+  if (!isRolledBack) return { kind: 'link or copy' }
   // After a rollback the former leader's data hold the commits made on the new version, so they are kept.
-  return { kind: isRolledBack && name === record.leader ? 'put data aside' : 'delete data' }
+  return { kind: name === record.leader ? 'put data aside' : 'delete data' }
 }

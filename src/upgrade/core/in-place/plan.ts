@@ -1,6 +1,6 @@
 /*
  * Checks that a cluster can be upgraded in place, and divides its members: the leader runs pg_upgrade, one replica (`kept`) keeps the old data for a
- * rollback, and the other replicas (`copied`) are reinitialized.
+ * rollback, and the other replicas (`copied`) link their files or are reinitialized.
  */
 import { agentKind, outdatedRefusals } from '../../../cluster/agent-kind.ts'
 import { isNofailover } from '../../../cluster/keys/tags.ts'

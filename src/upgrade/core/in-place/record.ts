@@ -3,6 +3,7 @@
  * configuration. Its phases go from `preparing` through `converting`, `starting` and `upgraded` to `finished`. An abort ends in `called off`, and a
  * rollback goes through `returning` to `returned`.
  */
+import { parseReplicaUpgrades, type ReplicaUpgrades } from '../../../cluster/reports/replica-upgrade.ts'
 import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
 
 /** The key of the record in the dynamic configuration. */
@@ -15,7 +16,7 @@ const PHASES = [
   'converting',
   /** From here on, the new version is in force. The leader swaps the directories and updates the DCS. */
   'starting',
-  /** One replica keeps the old data, and the others are reinitialized. */
+  /** One replica keeps the old data, and the others link their files or are reinitialized. */
   'upgraded',
   /** The rollback was given up, so the old data are deleted. */
   'finished',
@@ -39,7 +40,7 @@ export interface Generation {
 
 /**
  * The state of an in-place upgrade in the DCS. It alone says which version is in force. It is changed only by compare-and-set, and each change
- * increments `step`.
+ * except one of `replicas` increments `step`.
  */
 export interface InPlaceRecord {
   readonly step: number
@@ -60,6 +61,9 @@ export interface InPlaceRecord {
   readonly adopted?: true
   /** Identifies the old primary's shutdown checkpoint, with which the old version's WAL ends. Matriarch before 5.4 did not write it. */
   readonly lastCheckpoint?: string
+  /** The SHA-256 of the list from which the replicas link their files. It is absent if the leader has made none. */
+  readonly links?: string
+  readonly replicas?: ReplicaUpgrades
 }
 
 /**
@@ -69,7 +73,7 @@ export interface InPlaceRecord {
 export function inPlaceRecordOf(dynamic: JsonObject | undefined): InPlaceRecord | null {
   const section = dynamic?.[IN_PLACE_SECTION]
   if (!isObject(section)) return null
-  const { step, leader, kept, ready, reason, last_checkpoint: lastCheckpoint } = section
+  const { step, leader, kept, ready, reason, last_checkpoint: lastCheckpoint, links, replicas } = section
   const phase = PHASES.find((one) => one === section['phase'])
   const [old, next] = [parseGeneration(section['old']), parseGeneration(section['new'])]
   if (!phase || !old || !next || !isCount(step) || typeof leader !== 'string') return null
@@ -90,6 +94,8 @@ export function inPlaceRecordOf(dynamic: JsonObject | undefined): InPlaceRecord 
     ...unchecked,
     ...(section['adopted'] === true && { adopted: true as const }),
     ...(typeof lastCheckpoint === 'string' && { lastCheckpoint }),
+    ...(typeof links === 'string' && { links }),
+    ...(isObject(replicas) && { replicas: parseReplicaUpgrades(replicas) }),
   }
 }
 
