@@ -95,6 +95,7 @@ before(async () => {
   await leader.configure('autovacuum = off\n')
   await leader.start()
   await leader.sql('CREATE DATABASE second')
+  await leader.sql("SELECT pg_create_physical_replication_slot('for_both', true)")
   standby = await leader.standby()
   lagging = await leader.standby()
   await fs.rename(join(standby.dataDir, 'pg_wal'), join(standby.root, 'wal'))
@@ -118,9 +119,9 @@ before(async () => {
   old = await surveyOldCluster(leader.dataDir, control, signal)
   upgraded = join(leader.root, 'new')
   await run(NEWER.binDir, 'initdb', '-D', upgraded, '-U', 'postgres', '-E', 'UTF8', '--locale=C', '-kN')
+  await fs.copyFile(join(leader.dataDir, 'postgresql.conf'), join(upgraded, 'postgresql.conf'))
   const clusters = ['-b', leader.binDir, '-B', NEWER.binDir, '-d', leader.dataDir, '-D', upgraded]
   await run(NEWER.binDir, 'pg_upgrade', ...clusters, '-U', 'postgres', '--link', '--no-sync')
-  await fs.copyFile(join(leader.dataDir, 'postgresql.conf'), join(upgraded, 'postgresql.conf'))
   record = {
     old: { major: 0, binDir: null, system: control.systemIdentifier },
     lastCheckpoint: lastCheckpointOf(control) ?? '',
@@ -203,7 +204,7 @@ test('a linked standby replays what the new primary wrote meanwhile, and after i
 
   await startNew(standby.dataDir)
   const position = await sql(leader, 'SELECT pg_current_wal_lsn()')
-  await sql(leader, 'CHECKPOINT')
+  await sql(leader, 'CREATE TABLE last ()')
   await replays(position)
   const orders = await sql(standby, "SELECT pg_relation_filepath('orders')")
   assert.equal((await fs.stat(join(standby.dataDir, orders))).ino, ino)
