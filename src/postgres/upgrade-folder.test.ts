@@ -85,6 +85,26 @@ for (const [decided, expected] of [
     assert.ok(change > 3)
   })
 
+test('a replica that was killed while it linked its files keeps its old data, even if the new cluster has its control file already', async () => {
+  const data = join(mkdtempSync(join(root, 'host-')), 'data')
+  cluster(data, 15n)
+  const folder = new UpgradeFolder(data)
+  await folder.make()
+  cluster(folder.newData, 17n)
+  await folder.moveDataBack('17', systemClock, signal)
+  assert.equal(await peekSystemIdentifier(data), '15')
+  assert.deepEqual(readdirSync(join(data, '..')), ['data'])
+})
+
+test("the list of links from an earlier upgrade does not replace the new cluster's", async () => {
+  const data = await converted()
+  const folder = new UpgradeFolder(data)
+  mkdirSync(join(folder.oldData, 'pgsql_tmp.upgrade/earlier'), { recursive: true })
+  mkdirSync(join(folder.newData, 'pgsql_tmp.upgrade/present'), { recursive: true })
+  await folder.moveDataBack('17', systemClock, signal)
+  assert.deepEqual(readdirSync(join(data, 'pgsql_tmp.upgrade')), ['present'])
+})
+
 test('a folder with the name of the upgrade folder that an administrator has made is left alone', async () => {
   const data = join(root, 'own')
   mkdirSync(`${data}.upgrade`, { mode: 0o700 })

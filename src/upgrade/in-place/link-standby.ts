@@ -69,7 +69,7 @@ export async function buildFromLinks(linking: Linking, signal: AbortSignal): Pro
   // The control file is that of a primary. Without this file the data could be started as a second one.
   await writeFile(join(newData, 'standby.signal'), '')
   // The server has synced the linked files at its stop.
-  const written = [...list.sent.map(({ path }) => path), 'standby.signal', ...list.folders, '.']
+  const written = [...list.sent.map(({ path }) => path), 'standby.signal', ...list.folders, '.', '..']
   await inBatches(written, signal, (path) => syncDirectory(join(newData, path)))
 }
 
