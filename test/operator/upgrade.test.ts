@@ -26,6 +26,8 @@ useKubernetes((image) => withPostgres(image, installed))
 const PODS = ['orders-0', 'orders-1']
 const STATE =
   "SELECT current_setting('server_version_num')::int / 10000, string_agg(word, ' ' ORDER BY word) FROM notes"
+const WAYS = `SELECT value ->> 'way', value ->> 'why'
+  FROM json_each(pg_read_file('patroni.dynamic.json')::json #> '{upgrade_in_place,replicas}')`
 
 const setVersion = (version: string): Promise<string> =>
   applyCluster('orders', {
@@ -98,6 +100,7 @@ story(
     await agree(/To finish/)
     await running('orders')
     for (const pod of PODS) await answers(pod, STATE, `${newer}|a`)
+    await answers(await running('orders'), WAYS, "linked|it had replayed exactly the old primary's WAL")
     await assert.rejects(setVersion(older), /cannot go back/)
     await run('kubectl matriarch backup orders')
   },

@@ -37,6 +37,7 @@ told('a replica links its own files, and one whose replay is behind takes a whol
   await streams(scene, linked, /db2: it has linked its own files/)
   assert.equal(await inodeOfOrders(linked), inodes.get(linked))
   await streams(scene, behind, /db3: it takes a whole copy .* replay has not ended at/)
+  assert.match((await ctl(cluster, ['status'])).stdout, /it takes a whole copy/)
   await nothingIsLost(scene)
 })
 

@@ -2,6 +2,7 @@
 
 import { OUTDATED } from '../../agent-kind.ts'
 import { addressRemedy } from '../../reports/answerer.ts'
+import { type ReplicaUpgrade, replicaUpgradeText } from '../../reports/replica-upgrade.ts'
 import { commandLine } from '../../text/command-line.ts'
 import { bytesText, spanText } from '../../text/quantities.ts'
 import { CANNOT_FOLLOW, CANNOT_RUN } from '../causes.ts'
@@ -295,6 +296,14 @@ export const MEMBERS = {
     ],
   }),
   // A cold standby takes over as safely as a warm one.
+  replica_upgraded: concluded<ReplicaUpgrade>({
+    code: 'status',
+    severity: 'note',
+    meaning: 'In an in-place upgrade of the last day, the replica has linked its own files, or takes a whole copy.',
+    remedy: 'None is needed.',
+    say: replicaUpgradeText,
+    remedies: () => [propose('wait', 'That needs no action.')],
+  }),
   cache_cold: concluded<{ readonly obstacle: string }>({
     code: 'status',
     severity: 'note',

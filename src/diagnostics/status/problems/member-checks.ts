@@ -6,7 +6,10 @@ import { isNofailover } from '../../../cluster/keys/tags.ts'
 import { isSystemIdentifier, lockOwner, memberNamed } from '../../../cluster/keys/view.ts'
 import { type Found, found } from '../../../cluster/problems/table.ts'
 import { closesSite, type MemberProblem, needsAction } from '../../../cluster/reports/member-problem.ts'
+import { parseReplicaUpgrades } from '../../../cluster/reports/replica-upgrade.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
+import { isObject } from '../../../cluster/text/json.ts'
+import { own } from '../../../cluster/text/schema.ts'
 import {
   type AnsweringMember,
   answeringMembers,
@@ -42,7 +45,18 @@ export function problemsOfMember(member: SeenMember, facts: ClusterFacts): reado
     ...(faults.length > 0 ? faults : notReady({ ...member, report }, facts)),
     ...(data && isOutdated(data) ? [found('release_outdated', null)] : []),
     ...report.problems.filter(isNote),
+    ...recentUpgrade({ ...member, report }, facts),
   ]
+}
+
+const UPGRADE_SHOWN_MS = 86_400_000
+
+function recentUpgrade({ name, report }: AnsweringMember, { view }: ClusterFacts): readonly Found[] {
+  const record = view.config?.document['upgrade_in_place']
+  if (!isObject(record) || (record['phase'] !== 'upgraded' && record['phase'] !== 'finished')) return []
+  const upgrade = own(parseReplicaUpgrades(record['replicas']), name)
+  const isRecent = upgrade && report.wallMs !== null && report.wallMs - upgrade.at < UPGRADE_SHOWN_MS
+  return isRecent ? [found('replica_upgraded', upgrade)] : []
 }
 
 type Check = (member: AnsweringMember, facts: ClusterFacts) => Found | readonly Found[] | null | false

@@ -29,9 +29,15 @@ test('only an unchanged file of the old cluster is linked, and of an unlogged ta
   const file = (path: string, identity: string) => ({ path: `base/${path}`, identity, bytes: 1 })
   const old = [file('1/20', 'a'), file('1/20.1', 'b'), file('1/20_vm', 'c'), file('1/21', 'd'), file('1/22', 'e')]
   const { linked, sent } = divideFiles(old, [
-    ...[file('5/30', 'a'), file('5/30.1', 'b'), file('5/30_vm', 'c')],
-    ...[file('5/31', 'd, written to'), file('5/1259', 'new')],
-    ...[file('5/32', 'e'), file('5/32_fsm', 'f'), file('5/32.1', 'g'), file('5/32_init', 'h')],
+    file('5/30', 'a'),
+    file('5/30.1', 'b'),
+    file('5/30_vm', 'c'),
+    file('5/31', 'd, written to'),
+    file('5/1259', 'new'),
+    file('5/32', 'e'),
+    file('5/32_fsm', 'f'),
+    file('5/32.1', 'g'),
+    file('5/32_init', 'h'),
   ])
   assert.deepEqual(
     linked.map(({ from, path }) => `${from} ${path}`),
@@ -52,7 +58,7 @@ test("a standby gets neither the leader's configuration, nor its slots, statisti
 
 test('a list is read as it was written, and refused if it is cut short or of another format', () => {
   assert.deepEqual(parseLinkList(JSON.stringify(LIST)), LIST)
-  assert.match(String(parseLinkList(JSON.stringify(LIST).slice(0, -1))), /is damaged/)
+  assert.match(JSON.stringify(parseLinkList(JSON.stringify(LIST).slice(0, -1))), /is damaged/)
   assert.match(parsed({ format: 2 }), /is damaged/)
   assert.match(parsed({ sent: [{ path: 'global/1', bytes: -1 }] }), /is damaged/)
 })
