@@ -2,10 +2,11 @@
  * The command `matriarch observe`, which watches a cluster that Patroni runs and must change nothing. This file reads the options and Patroni's
  * configuration, and starts the observer's loop and REST server, or prints its report. `src/observe/` gets only the reading ports built here.
  */
+
 import { parseArgs } from 'node:util'
 import { parseListen } from '../api/server/listen.ts'
 import { RestServer } from '../api/server/rest-server.ts'
-import { MemberProblems } from '../cluster/reports/member-problem.ts'
+import { MemberProblems, memberProblem } from '../cluster/reports/member-problem.ts'
 import type { ClusterSettings } from '../cluster/settings/settings.ts'
 import { errorText } from '../cluster/text/error-text.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
@@ -222,7 +223,7 @@ function hostPortsOf(config: () => Config, server: ServerReader, log: Log): Obse
   })
   const check = async (settings: ClusterSettings): Promise<Checkup> => {
     const found = await withBudget(clock, CHECKUP_MS, NEVER_ABORTED, ({ signal }) => server.checkup(signal))
-    const defects = typeof found === 'string' ? [] : checkupDefects(found)
+    const defects = typeof found === 'string' ? null : checkupDefects(found, [])
     const commits = await server.commitSettings(NEVER_ABORTED)
     return {
       // A text in place of the server's report says why there is none.
@@ -233,7 +234,11 @@ function hostPortsOf(config: () => Config, server: ServerReader, log: Log): Obse
       repository: null,
       latent_faults: await server.latentFaults(settings, NEVER_ABORTED),
       local_commit_sources: commits?.localCommitSources ?? [],
-      problems: [...problems.list, ...defects.flatMap(({ code, text }) => (text === null ? [] : [{ code, text }]))],
+      problems: [
+        ...problems.list,
+        ...(defects?.libraries ? [memberProblem('library_missing', defects.libraries)] : []),
+        ...(defects?.collations ? [memberProblem('collation_mismatch', defects.collations)] : []),
+      ],
     }
   }
   // Requests that arrive during a checkup share its result.
@@ -245,7 +250,7 @@ function hostPortsOf(config: () => Config, server: ServerReader, log: Log): Obse
     checkup: (settings) => (checking ??= check(settings).finally(() => (checking = null))),
     async examine(seen) {
       reportWriteLimit({ problems, log }, seen?.writeLimit)
-      problems.report('disk_full', (await disks.measure(clock.now(), null)).problem ?? null)
+      problems.report('disk_full', (await disks.measure(clock.now(), null)).problem)
     },
   }
 }

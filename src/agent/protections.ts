@@ -1,3 +1,4 @@
+import { doctorFinding } from '../cluster/problems/doctor.ts'
 import type { LatentFault } from '../ports/checkup.ts'
 
 interface Protections {
@@ -13,19 +14,7 @@ interface Protections {
  */
 export function missingProtections({ outranksServer, lockRefusal }: Protections): readonly LatentFault[] {
   const found: LatentFault[] = []
-  if (outranksServer === false)
-    found.push({
-      code: 'agent_priority',
-      severity: 'note',
-      text: 'the agent has no higher CPU priority than PostgreSQL, so busy queries can delay its heartbeats',
-      todo: 'Its systemd unit needs LimitNICE=-15, as the packaged one has. A container may not grant that: set MATRIARCH_CHILD_NICE=15 there.',
-    })
-  if (lockRefusal !== null)
-    found.push({
-      code: 'agent_pageable',
-      severity: 'note',
-      text: `the agent's code can be paged out, which delays its heartbeats: ${lockRefusal}`,
-      todo: 'Its systemd unit needs LimitMEMLOCK=256M, as the packaged one has. A container may not grant that: raise its memlock ulimit, or leave room for the page cache.',
-    })
+  if (outranksServer === false) found.push(doctorFinding('agent_priority', null))
+  if (lockRefusal !== null) found.push(doctorFinding('agent_pageable', { error: lockRefusal }))
   return found
 }

@@ -132,8 +132,8 @@ export class LeaseGuard implements Fence {
    * lasts.
    */
   #reportProblem(problem: string | null): void {
-    const text = `There is no lease guard, the agent alone ends a primary whose lease has run out: ${problem}`
-    if (this.#deps.problems.report('no_lease_guard', problem === null ? null : text)) this.#deps.log.error(text)
+    const { problems, log } = this.#deps
+    problems.report('no_lease_guard', problem === null ? null : { error: problem }, (text) => log.error(text))
   }
 
   /** @returns why no guard runs, which is `nothing to guard` if PostgreSQL is down; `null`: one does */

@@ -157,9 +157,6 @@ export function journalProblemChanges(ha: Pick<Ha, 'memory' | 'journal' | 'probl
   journalSeen(ha, 'problems', { texts: list.map(({ text }) => text), codes: list.map(({ code }) => code) })
 }
 
-const DAMAGED_PAGES =
-  'PostgreSQL has read pages with a wrong checksum here, and its log names the files. Another member may have the only intact copy of them: do not reinitialize one from this member'
-
 /**
  * The member key's fields for the WAL position, timeline and replication state. The same observation also updates the problems of archiving and
  * checksums, and whether this standby has WAL past the point where the cluster left its timeline (`isLeftBehind`).
@@ -170,8 +167,7 @@ async function walPositionFields(
   signal: AbortSignal,
 ): Promise<JsonObject> {
   updateReport(ha.memory, { archive: reportArchiving(ha, observation) })
-  if (ha.problems.report('checksum_failures', observation.checksumFailures ? DAMAGED_PAGES : null))
-    ha.log.error(DAMAGED_PAGES)
+  ha.problems.report('checksum_failures', observation.checksumFailures ? {} : null, (text) => ha.log.error(text))
   // The timeline that the agent remembers for this server may be outdated after a promotion.
   correctTimeline(ha.memory, observation)
   if (!observation.inRecovery) {
@@ -223,6 +219,5 @@ function reportWrite(ha: Pick<Ha, 'memory' | 'problems' | 'log'>, outcome: Store
   updateReport(ha.memory, { failedWrites })
   if (outcome.kind === 'done') return void ha.problems.report('dcs_write_fails', null)
   if (outcome.kind === 'unknown' && failedWrites <= LOST_WRITES_TOLERATED) return
-  const text = `Writes to the DCS fail, and a failover needs them: ${outcome.reason}`
-  if (ha.problems.report('dcs_write_fails', text)) ha.log.error(text)
+  ha.problems.report('dcs_write_fails', { error: outcome.reason }, (text) => ha.log.error(text))
 }

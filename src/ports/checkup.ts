@@ -1,3 +1,4 @@
+import { type DoctorFinding } from '../cluster/problems/doctor.ts'
 import { type MemberProblem } from '../cluster/reports/member-problem.ts'
 /** What a member finds in its own PostgreSQL. Each member checks itself, because a standby has the primary's catalogs but its own libraries. */
 export type ServerCheckup = {
@@ -20,13 +21,8 @@ export type ServerCheckup = {
   readonly unchecked: readonly string[]
 }
 
-/** A fault that shows only after a change of leader or agent. docs/doctor.md lists the values of `code`. */
-export type LatentFault = {
-  readonly code: string
-  readonly severity: 'error' | 'unknown' | 'warning' | 'note'
-  /** `matriarch observe` serves this text without credentials, so it quotes no pg_hba.conf rule and no value of a setting. */
-  readonly text: string
-  readonly todo: string
+/** A fault that shows only after a change of leader or agent. docs/problems.md lists the values of `code`. */
+export type LatentFault = DoctorFinding & {
   /** The pg_hba.conf rules that the text refers to. */
   readonly quotes?: readonly string[]
 }

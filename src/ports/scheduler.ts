@@ -3,7 +3,7 @@
  * agent supplies a `Job`, the function that does the work.
  */
 import { TASKS, type TaskName, type TaskSchedule } from '../cluster/background-tasks.ts'
-import type { MemberProblems, ProblemWithReasons } from '../cluster/reports/member-problem.ts'
+import type { MemberProblems, Observed, ProblemCode } from '../cluster/reports/member-problem.ts'
 import { errorText } from '../cluster/text/error-text.ts'
 import { backoff, type Instant, later } from '../cluster/time.ts'
 import { type Clock, withBudget } from './clock.ts'
@@ -17,7 +17,7 @@ export interface TaskOutcome {
   /** Runs again after this time, without waiting for a cycle. */
   readonly repeatMs?: number
   /** The problem that the member reports under the task's problem code. `null` clears it, and `undefined` leaves it as it is. */
-  readonly problem?: ProblemWithReasons | string | null
+  readonly problem?: Observed<ProblemCode> | null
 }
 
 export interface Job {
@@ -150,9 +150,7 @@ export class Scheduler {
     // If the task's key changed during the run, `dueAt` is already set and must stay.
     if (repeatMs === undefined) task.dueAt ??= later(clock.now(), pauseMs)
     else void clock.sleep(repeatMs, signal).then(() => signal.aborted || this.#start(task))
-    // `report` returns true only for a problem that is news, so the same problem is not logged after every run.
-    if (code && problem !== undefined && problems.report(code, problem) && logsProblem)
-      log.error(typeof problem === 'string' ? problem : String(problem?.text))
+    if (code && problem !== undefined) problems.report(code, problem, (text) => logsProblem && log.error(text))
   }
 
   /** Logs an exception unless it repeats the task's last one. */

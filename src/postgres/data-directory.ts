@@ -112,8 +112,8 @@ export class LocalDataDirectory implements DataDirectory {
       .write({ kind: 'copy' })
       .catch((error: unknown) => log.warning(errorText(error)))
     await removeDataDirectory(this.path, log).catch((error: unknown) => {
-      const text = `${this.path} can be neither deleted nor moved aside: ${errorText(error)}`
-      problems.report('cannot_copy', { text, reasons: ['old_data_immovable'] })
+      const headline = `${this.path} can be neither deleted nor moved aside`
+      problems.report('cannot_copy', { headline, detail: errorText(error), reasons: ['old_data_immovable'] })
       throw error
     })
     await note().remove()

@@ -34,7 +34,7 @@ test(
       await writeWal(cluster, primary, DISK_MB - writtenMb)
       assert.match(primary.logSince(), new RegExp(`Gave up replication slot '${lost.name}'`))
       assert.ok(!primary.logSince().includes(`Gave up replication slot '${kept.name}'`))
-      await statusMatches(cluster, new RegExp(`gave up the WAL of slot ${lost.name}`))
+      await statusMatches(cluster, new RegExp(`stopped retaining WAL for slot ${lost.name}`))
       assert.equal(await cluster.healthy(DISK_LIMIT_MS), primary)
     }),
 )

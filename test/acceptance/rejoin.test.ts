@@ -194,7 +194,7 @@ told(
       const { members = [] } = ((await next.rest('GET', '/cluster'))?.json ?? {}) as { members?: ConfigDocument[] }
       assert.equal(members.find(({ name }) => name === old.name)?.['replay_lag'], 'unknown')
       await until('the log says it too', LIMIT_MS, () =>
-        /ERROR: This member cannot follow the leader: .*cannot log in as rewinder/.test(old.logSince(from)),
+        /ERROR: This member is not repaired: .*cannot log in as rewinder/.test(old.logSince(from)),
       )
       const log = old.logSince(from)
       assert.doesNotMatch(log, /of last year/)

@@ -47,7 +47,6 @@ const ADVISERS: Readonly<Record<string, string>> = {
   'ha/data/dead-timeline.ts': "A comparison with the leader's server is repeated each minute.",
   'ha/rebuild/verdict.ts': "The leader's server has all its commits; otherwise the advice begins with a copy.",
   'postgres/bootstrap-marker.ts': 'These are the data of a failed bootstrap.',
-  'postgres/clone/replacement.ts': 'It names the check that comes first.',
   'postgres/rewind/start-guard.ts': 'The data are half made, and the advice requires a leader.',
   'postgres/wal/wal-place.ts': 'The WAL is lost, and the advice requires a leader.',
   'raft/node/joining.ts': 'The data directory is kept. A standby that follows anyway saves its unreplayed WAL.',

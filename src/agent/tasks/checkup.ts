@@ -2,9 +2,10 @@ import { repositoryAccess } from '../../backup/access.ts'
 import { backupTool } from '../../backup/tools/choose.ts'
 import { TASKS } from '../../cluster/background-tasks.ts'
 import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { doctorFinding } from '../../cluster/problems/doctor.ts'
 import { connectionRemedy } from '../../cluster/problems/known-errors.ts'
-import type { ProblemCode } from '../../cluster/reports/member-problem.ts'
-import { AMCHECK_SINCE, type CheckingProgram, missingProgramsText } from '../../cluster/reports/missing-program.ts'
+import { type Wording } from '../../cluster/problems/wording.ts'
+import { AMCHECK_SINCE, type CheckingProgram, missingPrograms } from '../../cluster/reports/missing-program.ts'
 import { BY_ROLE, type RehearsedLogin } from '../../cluster/reports/rehearsal.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
@@ -150,9 +151,7 @@ export class Checkups {
       ha.problems.list.some(({ code, text }) => code === 'parameter_refused' && text.includes(fault))
     const faults = [...accessFaults, ...(parameterFaults ?? []).filter((fault) => !isReportedElsewhere(fault))]
     const ignoresReloads = parameterFaults?.some((fault) => /unrecognized|syntax error|could not open/.test(fault))
-    const effect = ignoresReloads ? '. It also ignores reloads, which a failover needs' : ''
-    const problem =
-      faults.length === 0 ? null : `PostgreSQL could not load this at its next start: ${faults.join('; ')}${effect}`
+    const problem = faults.length === 0 ? null : { faults, ignoresReloads: ignoresReloads ?? false }
     return { problem, failed: parameterFaults === null && accessFaults.length === 0 }
   }
 
@@ -190,22 +189,24 @@ export class Checkups {
     const before = problems.list
     this.#lastCleanFileCheck = null
     await runTask('accessFiles')
-    const programs = { code: 'program_missing', text: await this.#missingPrograms() } as const
-    for (const { code, text } of [...checkupDefects(outcome.found), programs])
-      if (problems.report(code, text)) log.warning(`Checkup: ${text}`)
+    const warn = (text: string): void => log.warning(`Checkup: ${text}`)
+    const { libraries, collations } = checkupDefects(outcome.found, outcome.collationVersions)
+    problems.report('library_missing', libraries, warn)
+    problems.report('collation_mismatch', collations, warn)
+    problems.report('program_missing', await this.#missingPrograms(), warn)
     this.#awaitsFirstCheckup = false
     if (problems.list !== before) wake()
     return { nextMs: Math.max(TASKS.checkup.everyMs, outcome.databases * PER_DATABASE_MS) }
   }
 
-  async #missingPrograms(): Promise<string | null> {
+  async #missingPrograms(): Promise<Wording | null> {
     const { ha, config, server } = this.#parts
     const { binName, binDir } = config().postgresql
     const testsBackups = ha.memory.settings.backup && server.ports.sql.serverVersion >= AMCHECK_SINCE * 10000
     const missing: CheckingProgram[] = []
     for (const name of testsBackups ? (['pg_waldump', 'pg_amcheck'] as const) : (['pg_waldump'] as const))
       if ((await realHostProbes.findExecutable(binName[name] ?? name, binDir)) === null) missing.push(name)
-    return missing.length === 0 ? null : missingProgramsText(missing, binDir)
+    return missing.length === 0 ? null : missingPrograms(missing, binDir)
   }
 
   /** Tries the login that a diverged member needs on the leader before a rewind or a new copy. Returns the reason if it is refused. */
@@ -242,9 +243,9 @@ export class Checkups {
     const questions = new UpstreamQueries({ config, connector: server.ports.sql.connector, clock: ha.clock })
     const refused = (user: 'replication' | 'rewind', peer: string, error: string): LatentFault => {
       const when = peer === lockOwner(view) ? 'on a new connection' : 'after a change of leader'
-      const text = `it could not ${user === 'rewind' ? 'be rewound' : 'replicate'} from ${peer} ${when}: ${error}`
-      const todo = connectionRemedy(error) ?? `Look for the cause in the PostgreSQL log of ${peer}.`
-      return { code: `${user}_login`, severity: 'warning', text, todo }
+      const headline = `it could not ${user === 'rewind' ? 'be rewound' : 'replicate'} from ${peer} ${when}`
+      const advice = connectionRemedy(error) ?? `Look for the cause in the PostgreSQL log of ${peer}.`
+      return doctorFinding(`${user}_login`, { headline, detail: error, advice })
     }
     const faultsOf = async ({
       member: peer,
@@ -253,8 +254,8 @@ export class Checkups {
       ageMs,
     }: RehearsedLogin): Promise<readonly LatentFault[]> => {
       if (outcome === 'unanswered') {
-        const text = `not checked: whether ${name} could replicate from ${peer} (${error})`
-        return [{ code: 'not_checked', severity: 'unknown', text, todo: connectionRemedy(error) ?? 'Check again.' }]
+        const what = `whether ${name} could replicate from ${peer} (${error})`
+        return [doctorFinding('not_checked', { what, advice: connectionRemedy(error) ?? 'Check again.' })]
       }
       const member = memberNamed(view, peer)
       // `ageMs` is `null` if no replication login to that member was attempted. The rewind login to the leader is left to `#tryRewindLogin`.
@@ -290,17 +291,9 @@ function outputPlugins({ useSlots, permanentSlots }: ClusterSettings): readonly 
   )
 }
 
-/** Returns the text for each kind of defect, or `null` if the server does not have that defect. */
-export function checkupDefects(
-  found: ServerCheckup,
-): readonly { readonly code: ProblemCode; readonly text: string | null }[] {
-  const defects = [
-    ['library_missing', 'libraries that functions or slots need are not installed', found.missing_libraries],
-    ['collation_mismatch', 'collations differ from their recorded versions', found.changed_collations],
-  ] as const
-  // The count comes before the names, because cluster/reports/fitness.ts parses it and the text may be cut.
-  return defects.map(([code, what, names]) => ({
-    code,
-    text: names.length === 0 ? null : `${what} (${names.length}): ${names.join(', ')}`,
-  }))
+/** The facts of each defect, or `null` if the server does not have it. */
+export function checkupDefects(found: ServerCheckup, versions: readonly string[]) {
+  const listed = (names: readonly string[]) => (names.length === 0 ? null : { names, count: names.length })
+  const collations = listed(found.changed_collations)
+  return { libraries: listed(found.missing_libraries), collations: collations && { ...collations, versions } }
 }

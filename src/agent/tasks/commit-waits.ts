@@ -36,7 +36,11 @@ export class CommitWaits {
 }
 
 /** A listed name counts as a standby unless it is this member's own, or that of a member that is stopped or has only left its slot behind. */
-export function whyNoCommitsAsPrimary(own: string, names: string, { members, status }: ClusterView): string | null {
+export function whyNoCommitsAsPrimary(
+  own: string,
+  names: string,
+  { members, status }: ClusterView,
+): { readonly standbyNames: string } | null {
   const parsed = parseStandbyNames(names)
   if (!parsed || parsed.hasStar || parsed.members.length === 0) return null
   const mayStream = (name: string): boolean => {
@@ -45,7 +49,5 @@ export function whyNoCommitsAsPrimary(own: string, names: string, { members, sta
       ? member.name !== own && member.data.state !== 'stopped'
       : !status.retainSlots.includes(slotName(name))
   }
-  return wouldCommitsWait(names, parsed.members.filter(mayStream))
-    ? `as the primary it would take no commits, because synchronous_standby_names is '${names}', and too few of those would be its standbys`
-    : null
+  return wouldCommitsWait(names, parsed.members.filter(mayStream)) ? { standbyNames: names } : null
 }

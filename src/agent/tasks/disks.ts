@@ -1,13 +1,12 @@
 import { stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { MemberProblems, ProblemWithReasons } from '../../cluster/reports/member-problem.ts'
+import type { MemberProblems, Observed } from '../../cluster/reports/member-problem.ts'
 import { parseInteger } from '../../cluster/text/values.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Config } from '../../config/types.ts'
 import { raftDataDir } from '../../dcs/raft/index.ts'
 import { NEARLY_FULL } from '../../diagnostics/status/problems/disks.ts'
 import type { DiskSpace } from '../../ports/insight.ts'
-import { type TaskOutcome } from '../../ports/scheduler.ts'
 import type { WalSample } from '../../postgres/wal-space/keeper.ts'
 import { readSpace } from '../../postgres/wal-space/wal-disk.ts'
 import { DiskTrend, RETAINED_WAL_FORECAST } from './disk-trend.ts'
@@ -44,7 +43,7 @@ export class Disks {
   }
 
   /** Takes one sample of each disk. `wal` is the last sample of the task `walSpace`, whose `retention` says what retains WAL, if anything does. */
-  async measure(now: Instant, wal: WalSample | null): Promise<TaskOutcome> {
+  async measure(now: Instant, wal: WalSample | null): Promise<{ readonly problem: Observed<'disk_full'> | null }> {
     const { postgresql, store } = this.#config()
     const paths = {
       data: postgresql.dataDir,
@@ -122,36 +121,25 @@ async function deviceOf(path: string | null): Promise<number | null> {
   return path === null ? null : ((await stat(path).catch(() => null))?.dev ?? null)
 }
 
-/** For each disk: what is on it, the end of the message when it is full, and the end of the message when it is almost full. */
-const PROBLEM_PHRASES = {
-  data: ['its data directory', 'PostgreSQL cannot write. Never delete files in pg_wal', 'PostgreSQL ends'],
-  wal: ['its WAL (pg_wal)', 'PostgreSQL cannot write. Never delete files in pg_wal', 'PostgreSQL ends'],
-  raft: ['its Raft log (raft.data_dir)', 'or this member loses the DCS', 'this member loses the DCS'],
-} as const
-
 /**
- * Reports the first disk that is full or almost full. The limit for the latter is 2% of the disk, but at least 64 MB and at most 2 GB. The text has
- * no figures, because it is published in the member key, which would otherwise be rewritten in every cycle.
+ * Reports the first disk that is full or almost full. The limit for the latter is 2% of the disk, but at least 64 MB and at most 2 GB.
  */
-export function diskProblem(disks: readonly Space[]): ProblemWithReasons | null {
+export function diskProblem(disks: readonly Space[]): Observed<'disk_full'> | null {
   for (const { of, freeBytes, totalBytes } of disks) {
-    const [what, effect, risk] = PROBLEM_PHRASES[of]
     const reasons = of === 'raft' ? [] : (['disk_of_postgres'] as const)
-    if (freeBytes < FULL_BYTES)
-      return { text: `the disk of ${what} is full: make room, ${effect}`, reasons: [...reasons, 'no_space'] }
+    if (freeBytes < FULL_BYTES) return { of, lack: 'is full', reasons: [...reasons, 'no_space'] }
     if (freeBytes < Math.max(ALMOST_FULL_BYTES, Math.min(totalBytes * 0.02, 2 * GB)))
-      return { text: `the disk of ${what} is almost full: make room before ${risk}`, reasons }
+      return { of, lack: 'is almost full', reasons }
   }
   return null
 }
 
-async function inodeProblem(paths: Readonly<Record<'data' | 'wal', string>>): Promise<ProblemWithReasons | null> {
+async function inodeProblem(paths: Readonly<Record<'data' | 'wal', string>>): Promise<Observed<'disk_full'> | null> {
   for (const kind of ['data', 'wal'] as const) {
     const found = await statfs(paths[kind]).catch(() => null)
     const lack = inodeLack(found)
     if (lack === null) continue
-    const text = `the disk of ${PROBLEM_PHRASES[kind][0]} ${lack}: move other files away (see df -i). Never delete files in pg_wal`
-    return { text, reasons: found?.ffree === 0 ? ['disk_of_postgres', 'no_inodes'] : ['disk_of_postgres'] }
+    return { of: kind, lack, reasons: found?.ffree === 0 ? ['disk_of_postgres', 'no_inodes'] : ['disk_of_postgres'] }
   }
   return null
 }
@@ -160,7 +148,9 @@ async function inodeProblem(paths: Readonly<Record<'data' | 'wal', string>>): Pr
  * Describes a lack of inodes: fewer are free than both 2% and `FEW_INODES`. A file system without a limit on inodes, such as Btrfs, reports that it
  * has none at all.
  */
-export function inodeLack(found: { readonly files: number; readonly ffree: number } | null): string | null {
+export function inodeLack(
+  found: { readonly files: number; readonly ffree: number } | null,
+): 'has no free inodes' | 'has few inodes left' | null {
   if (!found || found.ffree < 0 || found.ffree >= Math.min(found.files * 0.02, FEW_INODES)) return null
   return found.ffree === 0 ? 'has no free inodes' : 'has few inodes left'
 }

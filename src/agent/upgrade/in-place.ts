@@ -206,8 +206,7 @@ export class InPlaceUpgrade {
       isRejoining: rejoinedMembers(view.config?.document ?? {})?.includes(name) === false,
     })
     this.#isWayBack = duty.kind === 'keep the way back'
-    const text = `it keeps the data of PostgreSQL ${record?.old.major} as the way back, and cannot take over. When you have tested the new version: matriarchctl upgrade finish`
-    if (problems.report('way_back', this.#isWayBack ? text : null)) wake()
+    if (problems.report('way_back', this.#isWayBack ? { major: String(record?.old.major) } : null)) wake()
     if (duty.kind === 'serve') problems.report('upgrade_stuck', null)
     return duty
   }
@@ -237,7 +236,7 @@ export class InPlaceUpgrade {
       last = duty.kind
       if (isNew) log.info(`Upgrade in place: ${duty.kind}`)
       const problem = c && (await this.#runDuty(c, duty).then(() => null, errorText))
-      if (ha.problems.report('upgrade_stuck', problem && `the in-place upgrade is blocked: ${problem}`))
+      if (ha.problems.report('upgrade_stuck', problem ? { error: problem } : null))
         log.error(`Upgrade in place: ${problem}`)
       // The loop waits for news only if neither the duty nor the upgrade record has changed.
       const isUnchanged = !isNew && ha.memory.store.view?.config?.version === c?.view.config?.version

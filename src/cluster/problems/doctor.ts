@@ -302,8 +302,8 @@ export const DOCTOR = {
 
 type Table = typeof DOCTOR
 
-/** A finding as `doctor` prints it, and as members send it. */
-export interface DoctorFinding {
+/** A finding as `doctor` prints it, and as members send it. `matriarch observe` serves it without credentials, so a member's quotes no rule or setting. */
+export type DoctorFinding = {
   readonly code: string
   readonly severity: Severity | 'unknown'
   readonly text: string

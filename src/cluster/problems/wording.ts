@@ -1,6 +1,8 @@
 /** The sentence of a problem, in the parts that screens show or leave out separately. No code takes the whole text apart again. */
+
 import * as v from 'valibot'
 import { line, nonEmptyText, type Output, object, orAbsent } from '../text/schema.ts'
+import { inOneLine } from '../text/values.ts'
 
 const part = /* @__PURE__ */ line(1000, nonEmptyText)
 
@@ -25,6 +27,14 @@ export function wordingOf(said: Wording | string): Wording {
 /** What is wrong, without the advice. */
 export function statementOf({ headline, detail, joint }: Wording): string {
   return detail ? `${headline}${joint ?? ': '}${detail}` : headline
+}
+
+/** Cuts the detail before the advice, which may be what keeps a DBA from destroying data. */
+export function shortTextOf(wording: Wording, max: number): string {
+  const excess = textOf(wording).length - max
+  const { detail } = wording
+  if (excess <= 0 || !detail) return inOneLine(textOf(wording), max)
+  return inOneLine(textOf({ ...wording, detail: inOneLine(detail, Math.max(40, detail.length - excess)) }), max)
 }
 
 export function textOf(said: Wording | string): string {

@@ -1,4 +1,4 @@
-import type { MemberProblem } from './member-problem.ts'
+import { type MemberProblem, reportedWording } from './member-problem.ts'
 
 /** These are the system's messages for ENOSPC and EDQUOT. */
 const NO_ROOM = /(No space left on device|Disk quota exceeded)$/
@@ -18,7 +18,7 @@ export function diskFault(
   const reasons = problem?.reasons ?? []
   const isExhausted = wasFaulty || reasons.includes('no_space') || reasons.includes('no_inodes')
   // The disk of the Raft log does not concern PostgreSQL.
-  if (problem && reasons.includes('disk_of_postgres') && isExhausted) return problem.text.replace(/:.*/s, '')
+  if (problem && reasons.includes('disk_of_postgres') && isExhausted) return reportedWording(problem).headline
   const fails = testWrite?.kind === 'failed' || NO_ROOM.test(testWrite?.reason ?? '')
   return fails ? `a test write to the disk fails: ${testWrite?.reason}` : null
 }

@@ -44,7 +44,9 @@ function received(...report: Parameters<MemberProblems['report']>): readonly str
 }
 
 test('a problem has only the reasons that it publishes, whatever its text says', () => {
-  assert.deepEqual(received('cannot_rewind', { text: 'other words', reasons: ['new_copy_helps'] }), ['new_copy_helps'])
+  assert.deepEqual(received('cannot_rewind', { headline: 'other words', reasons: ['new_copy_helps'] }), [
+    'new_copy_helps',
+  ])
   assert.deepEqual(received('cannot_rewind', 'A new copy helps: matriarchctl reinit'), [])
 })
 

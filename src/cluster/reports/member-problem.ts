@@ -3,7 +3,7 @@
 import * as v from 'valibot'
 import type { Reported, Sentence } from '../problems/kind.ts'
 import { REPORTED } from '../problems/reported/index.ts'
-import { textOf, WORDING, type Wording, wordingOf } from '../problems/wording.ts'
+import { shortTextOf, textOf, WORDING, type Wording, wordingOf } from '../problems/wording.ts'
 import type { Json, JsonObject } from '../text/json.ts'
 import { json, line, listOf, nonEmptyText, object, or, orAbsent, read, text } from '../text/schema.ts'
 import { inOneLine } from '../text/values.ts'
@@ -16,17 +16,18 @@ export const PROBLEM_CODES = Object.keys(REPORTED) as readonly ProblemCode[]
 type ReasonOf<Code extends ProblemCode> = NonNullable<Table[Code]['reasons']>[number]
 
 /** What the code that observes a problem has to say about it. */
-export type FactsOf<Code extends ProblemCode> = Code extends unknown
+type FactsOf<Code extends ProblemCode> = Code extends unknown
   ? (Table[Code] extends Sentence<infer Facts> ? Facts : Wording) & { readonly reasons?: readonly ReasonOf<Code>[] }
   : never
 
 /** For a problem that its observer words, a plain text is its headline. */
-export type Observed<Code extends ProblemCode> = FactsOf<Code> | string | ProblemWithReasons
-
-export interface ProblemWithReasons {
-  readonly text: string
-  readonly reasons: readonly ReasonOf<ProblemCode>[]
-}
+export type Observed<Code extends ProblemCode> = Code extends unknown
+  ?
+      | FactsOf<Code>
+      | (Table[Code] extends Sentence<unknown> ? never : string)
+      | (Code extends 'restore_hangs' ? string : never)
+      | (Code extends 'archive_fails' ? { readonly text: string; readonly reasons: readonly 'cause_in_log'[] } : never)
+  : never
 
 export interface MemberProblem {
   readonly code: ProblemCode
@@ -68,17 +69,15 @@ export function reportedWording({ code, text, facts }: Pick<MemberProblem, 'code
 
 /** The text for the log, which is not cut. */
 export function problemText<Code extends ProblemCode>(code: Code, observed: Observed<Code>): string {
-  if (typeof observed === 'string') return observed
-  if ('text' in observed) return observed.text
-  return textOf(reportedWording({ code, text: '', facts: observed }))
+  return typeof observed === 'string' ? observed : textOf(reportedWording({ code, text: '', facts: observed }))
 }
 
 export function memberProblem<Code extends ProblemCode>(code: Code, observed: Observed<Code>): MemberProblem {
-  const text = inOneLine(problemText(code, observed), TEXT_MAX)
-  if (typeof observed === 'string') return checked({ code, text, reasons: [] })
-  const { reasons = [], ...facts } = observed
-  if ('text' in facts) return checked({ code, text, reasons })
-  return checked({ code, text, reasons, facts, subjects: reportedKind(code).subjects?.(facts as JsonObject) })
+  if (typeof observed === 'string') return checked({ code, text: inOneLine(observed, TEXT_MAX), reasons: [] })
+  const { reasons = [], ...facts } = observed as JsonObject & Pick<MemberProblem, 'reasons'>
+  if (typeof facts['text'] === 'string') return checked({ code, text: inOneLine(facts['text'], TEXT_MAX), reasons })
+  const text = shortTextOf(reportedWording({ code, text: '', facts }), TEXT_MAX)
+  return checked({ code, text, reasons, facts, subjects: reportedKind(code).subjects?.(facts) })
 }
 
 /** Keeps the reasons that the code has, and subjects and facts of the right form and size. */

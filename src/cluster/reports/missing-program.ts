@@ -1,3 +1,5 @@
+import { type Wording } from '../problems/wording.ts'
+
 /** The programs without which a member still runs, and the safeguard that it then lacks. */
 const WITHOUT = {
   pg_waldump: 'the WAL is not checked before a start',
@@ -10,7 +12,10 @@ export type CheckingProgram = keyof typeof WITHOUT
 export const AMCHECK_SINCE = 14
 
 /** @param binDir empty for PATH */
-export function missingProgramsText(programs: readonly CheckingProgram[], binDir: string): string {
+export function missingPrograms(programs: readonly CheckingProgram[], binDir: string): Wording {
   const loss = programs.map((program) => WITHOUT[program]).join(', and ')
-  return `there is no ${programs.join(' or ')} in ${binDir || 'PATH'}, so ${loss}. On Red Hat and Fedora, install postgresql-contrib`
+  return {
+    headline: `there is no ${programs.join(' or ')} in ${binDir || 'PATH'}, so ${loss}`,
+    advice: 'On Red Hat and Fedora, install postgresql-contrib',
+  }
 }

@@ -7,7 +7,7 @@ import { certificatesIn, type FileTexts, isSignedBy } from './certificates.ts'
  * Describes an unfinished CA rotation, or returns `null`. `rotate-ca` adds the new CA first and drops the old one last, so two CAs with this
  * cluster's name in the CA file show that it has not ended. CAs with other names were added by the user, and are ignored.
  */
-export function unfinishedRotation(document: JsonObject, texts: FileTexts): string | null {
+export function unfinishedRotation(document: JsonObject, texts: FileTexts): { readonly signer: 'old' | 'new' } | null {
   const files = hostTls(document)
   if (!files) return null
   const prefix = `CN=${textAt(document, ['scope']).slice(0, 50)}`
@@ -17,6 +17,5 @@ export function unfinishedRotation(document: JsonObject, texts: FileTexts): stri
   const [own] = certificatesIn(texts.get(files.certificate) ?? '')
   const newest = ours.at(-1)
   if (ours.length < 2 || !own || !newest) return null
-  const signer = isSignedBy(own, newest) ? 'new' : 'old'
-  return `rotate-ca is unfinished: it trusts the old and the new CA, and its certificate is from the ${signer} one`
+  return { signer: isSignedBy(own, newest) ? 'new' : 'old' }
 }

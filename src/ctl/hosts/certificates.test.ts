@@ -94,14 +94,14 @@ test('a rotation is reported as unfinished by each member that trusts both CAs, 
   assert.equal(await reported(), null)
   world.input = ['n']
   await run('certificates', 'rotate-ca', '--ca', at('new'))
-  assert.match((await reported()) ?? '', /unfinished: .* is from the old one/)
+  assert.deepEqual(await reported(), { signer: 'old' })
   assert.match(
     (await run('certificates', 'status')).out,
     /db1 .*orders CA +\|.* yes +\|\n\| db1 .*orders CA \d.* no +\|/,
   )
   state.lostAt = state.changes + 4
   await run('certificates', 'rotate-ca', '--ca', at('new'), '--force')
-  assert.match((await reported()) ?? '', /unfinished: .* is from the new one/)
+  assert.deepEqual(await reported(), { signer: 'new' })
   await run('certificates', 'rotate-ca', '--ca', at('new'), '--force')
   assert.equal(await reported(), null)
 })

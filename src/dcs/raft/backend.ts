@@ -84,8 +84,8 @@ export class MemberBackend implements Backend {
         onOutsiders: (addresses) => this.#reportOutsiders(addresses),
         // With a Raft log that is only slow, a member can keep a lock that it has. With one that fails, it cannot.
         onStorage: (problem) => {
-          const effect = `it can neither vote nor ${this.#node?.isLogWriteSlow ? 'take' : 'hold'} the lock`
-          this.#deps.problems?.report('raft_storage', problem && `${effect}, its Raft log fails: ${problem}`)
+          const isOnlySlow = this.#node?.isLogWriteSlow ?? false
+          this.#deps.problems?.report('raft_storage', problem ? { error: problem, isOnlySlow } : null)
         },
       },
     )
@@ -111,11 +111,8 @@ export class MemberBackend implements Backend {
   #reportOutsiders(addresses: readonly string[]): void {
     // Whether `matriarchctl recover` has founded this group in place of an earlier one.
     const isRecovered = this.#node !== null && replacedGroups(this.#node.replica) !== null
-    const advice = isRecovered
-      ? 'stays out with its Raft log from before matriarchctl recover, and may hold commits that the cluster lacks. Copy its data directory, and read docs/disaster-recovery.md before you take it back'
-      : `stays out with the Raft log of another group, and may hold the real data: do not empty it. If the members here have no data, run matriarchctl recover there; see "Another group's log" in docs/disaster-recovery.md`
-    const text = addresses.length === 0 ? null : `${addresses.join(', ')}: ${advice}`
-    if (this.#deps.problems?.report('raft_outsider', text)) this.#deps.log.warning(`raft: ${text}`)
+    const facts = addresses.length === 0 ? null : { addresses, isRecovered }
+    this.#deps.problems?.report('raft_outsider', facts, (text) => this.#deps.log.warning(`raft: ${text}`))
   }
 
   /**

@@ -59,8 +59,8 @@ export async function letStandbysCatchUp(c: Scope, voterStatuses: readonly PeerS
   const verdict = mustCatchUp(c) ? await pollStandbys(c, voterStatuses) : await findOnlyDelayed(c)
   const waitedMs = Math.round(elapsedMs(since, clock.now()))
   if (verdict?.kind === 'wait') {
-    const text = `PostgreSQL stays read-only: ${verdict.because}`
-    if (waitedMs >= REPORT_MS && c.problems.report('clients_not_admitted', text)) log.warning(text)
+    if (waitedMs >= REPORT_MS)
+      c.problems.report('clients_not_admitted', { because: verdict.because }, (text) => log.warning(text))
     // The next cycle begins at once. That is not needed during a long wait without any standby, because the key of a returning member wakes the loop.
     if (possibleStandbys(c).length > 0 || waitedMs < REPORT_MS) c.alarm.set(clock.now())
     // `limit` is the time limit of this wait, if it has one.

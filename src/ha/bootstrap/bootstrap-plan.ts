@@ -106,6 +106,7 @@ export interface BootstrapObstacle {
   readonly kind: 'data' | 'absent'
   readonly member: string | null
   readonly text: string
+  readonly advice?: string
   readonly reason?: 'members_absent'
 }
 
@@ -129,13 +130,14 @@ export function bootstrapObstacle({ name, members, listed, ownProblems }: Earlie
     return {
       kind: 'absent',
       member: null,
-      text: 'a member has data that were set aside for a copy. Stop its agent, and move them back',
+      text: 'a member has data that were set aside for a copy',
+      advice: 'Stop its agent, and move them back',
     }
   const absent = listed.filter((entry) => entry !== name && !members.some((member) => matchesEntry(member, entry)))
   if (absent.length === 0) return null
   const [is, its] = absent.length === 1 ? ['is', 'its agent'] : ['are', 'their agents']
-  const text = `${namesText(absent)} ${is} absent and may hold the data of an earlier cluster. Waiting for ${its} to start`
-  return { kind: 'absent', member: null, text, reason: 'members_absent' }
+  const text = `${namesText(absent)} ${is} absent and may hold the data of an earlier cluster`
+  return { kind: 'absent', member: null, text, advice: `Waiting for ${its} to start`, reason: 'members_absent' }
 }
 
 function matchesEntry({ name, data }: Member, entry: string): boolean {

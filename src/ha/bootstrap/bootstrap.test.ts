@@ -59,7 +59,7 @@ test('no cluster is created until every member in bootstrap.members is present a
 
 test('if a member stays out of the Raft group because it has the log of an earlier group, a bootstrap request is refused for that reason, and no member is reported as absent', async () => {
   const s = listing('d')
-  s.problems.report('raft_outsider', 'stays out')
+  s.problems.report('raft_outsider', { addresses: ['n3:2380'], isRecovered: false })
   assert.match((await request(s)).text, /a member has the Raft log of an earlier group/)
   await s.cycle()
   assert.doesNotMatch(JSON.stringify(s.problems.list), /absent/)
@@ -132,7 +132,9 @@ test('a bootstrapping member does not take the lock if another member has overwr
 
 test('while a member has old data that were set aside for a copy, a new cluster is created only on a bootstrap request', async () => {
   const own = listing()
-  Object.assign(own.ha.copies, { reportOldData: async () => own.problems.report('old_data_kept', 'data.replaced') })
+  Object.assign(own.ha.copies, {
+    reportOldData: async () => own.problems.report('old_data_kept', { path: 'data.replaced', state: 'needed' }),
+  })
   const other = listing().member('c', { role: 'uninitialized', problems: [{ code: 'old_data_kept', text: 'x' }] })
   for (const s of [own, other]) {
     assert.equal((await s.cycle()).rule, 'wait-for-leader')

@@ -113,9 +113,12 @@ function mustWaitForData(
   const obstacle = signOfEarlierData(c)
   // The configuration is judged last, because a member of an existing cluster must not be told to change its passwords.
   const cause = obstacle?.text ?? c.bootstrap.refusal(Boolean(settings.standbyCluster))
-  const text = `No new cluster is created: ${cause}`
-  const problem = cause === null ? null : { text, reasons: obstacle?.reason ? [obstacle.reason] : [] }
-  if (c.problems.report('bootstrap_waits', problem)) c.log.warning(text)
+  const advised = {
+    ...(obstacle?.advice && { advice: obstacle.advice }),
+    reasons: obstacle?.reason ? [obstacle.reason] : [],
+  }
+  const problem = cause === null ? null : { headline: 'No new cluster is created', detail: cause, ...advised }
+  c.problems.report('bootstrap_waits', problem, (text) => c.log.warning(text))
   // `lockedView` is the last view that had a leader. `missingSince` is the time since which the `initialize` key of that cluster has been gone.
   const wasInitialized = isSystemIdentifier(memory.store.lockedView?.initialize ?? null)
   const missingSince = memory.bootstrap.missingSince ?? (wasInitialized ? clock.now() : null)

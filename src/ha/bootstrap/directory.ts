@@ -57,8 +57,8 @@ export async function examineDirectory(c: DiskScope & Pick<Cycle, 'problems'>): 
   for (const [level, text] of notes) log[level](text)
   // This clears the problem `data_unusable`, unless the disk hangs and so shows nothing.
   if (disk.kind !== 'hanging' && problem?.code !== 'data_unusable') problems.report('data_unusable', null)
-  if (problem && problems.report(problem.code, problem.text))
-    log.error(`This member cannot be started: ${problem.text}`)
+  if (problem)
+    problems.report(problem.code, problem.wording, (text) => log.error(`This member cannot be started: ${text}`))
   return verdict
 }
 

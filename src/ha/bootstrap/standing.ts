@@ -6,9 +6,11 @@
  * - The `initialize` key names one database, and data with another system identifier never join.
  * - Only complete data may have their system identifier written to that key, and a DCS record counts only for the database that wrote it.
  */
+
 import { clusterTimeline } from '../../cluster/keys/history.ts'
 import { type ClusterView, isLocked, isSystemIdentifier } from '../../cluster/keys/view.ts'
 import { upgradeSystems } from '../../cluster/partner-site.ts'
+import { type Wording } from '../../cluster/problems/wording.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
 import type { MarkedWork } from '../../ports/postgres-recovery.ts'
 import { type CycleResult, fatal, result } from '../messages.ts'
@@ -50,15 +52,19 @@ export interface Obstacle {
 
 export interface DataDirectoryVerdict {
   readonly obstacle: Obstacle | null
-  readonly problem?: { readonly code: 'data_unusable' | 'foreign_data'; readonly text: string }
+  readonly problem?: { readonly code: 'data_unusable' | 'foreign_data'; readonly wording: Wording }
   /** Lines for the log. */
   readonly notes?: readonly (readonly [level: 'warning' | 'error' | 'critical', text: string])[]
   /** The system identifier to write to the `initialize` key, which makes it the cluster's. */
   readonly registers?: string
 }
 
-const INCOMPLETE =
-  'pg_controldata finds no database in its data directory: the copy is incomplete or damaged, or postgresql.bin_dir is wrong. Check the kernel log for disk errors first. It may hold the real data: see docs/data-safety.md before you replace it'
+const INCOMPLETE = {
+  headline: 'pg_controldata finds no database in its data directory',
+  detail: 'the copy is incomplete or damaged, or postgresql.bin_dir is wrong',
+  advice:
+    'Check the kernel log for disk errors first. It may hold the real data: see docs/data-safety.md before you replace it',
+}
 
 export function judgeDataDirectory(facts: StandingFacts): DataDirectoryVerdict {
   const { disk, paused, holdsLock } = facts
@@ -77,7 +83,7 @@ export function judgeDataDirectory(facts: StandingFacts): DataDirectoryVerdict {
       // A running server may take writes, so its lock is not released.
       return {
         obstacle: { outcome: result('system-id-invalid'), releasesLock: holdsLock && !facts.isRunning },
-        problem: { code: 'data_unusable', text: INCOMPLETE },
+        problem: { code: 'data_unusable', wording: INCOMPLETE },
       }
     case 'unfinished': {
       if (paused)
@@ -96,7 +102,10 @@ export function judgeDataDirectory(facts: StandingFacts): DataDirectoryVerdict {
       const next = result('directory-inaccessible', disk.reason)
       return {
         obstacle: { ...releasingLock(result('lock-released-directory-inaccessible'), next), server: 'stop' },
-        problem: { code: 'data_unusable', text: `its data directory cannot be read: ${disk.reason}` },
+        problem: {
+          code: 'data_unusable',
+          wording: { headline: 'its data directory cannot be read', detail: disk.reason },
+        },
         notes: [
           ['error', `The agent cannot read the data directory. Check its mount, owner and permissions: ${disk.reason}`],
         ],
@@ -156,10 +165,15 @@ function foreignDataStanding(
         ],
       ],
     }
-  const text = `system ID mismatch: its data is of ${system}, the cluster is ${initialize}. It stays out, and may hold the real data: do not empty or reinitialize it. Find out which is the right one: see "Another system identifier" in docs/disaster-recovery.md`
+  const wording = {
+    headline: 'system ID mismatch',
+    detail: `its data is of ${system}, the cluster is ${initialize}`,
+    advice:
+      'It stays out, and may hold the real data: do not empty or reinitialize it. Find out which is the right one: see "Another system identifier" in docs/disaster-recovery.md',
+  }
   return {
     obstacle: { outcome: fatal('system-id-mismatch') },
-    problem: { code: 'foreign_data', text },
+    problem: { code: 'foreign_data', wording },
     notes: [['critical', `system ID mismatch, node ${name} belongs to a different cluster: ${both}`]],
   }
 }

@@ -61,7 +61,7 @@ test('data with a gap in their WAL are not rewound, because pg_rewind would miss
 
 test('a replica that does not stream advises matriarchctl reinit outright only if the leader has all its WAL, and after a copy if it is behind on an earlier timeline', async () => {
   for (const [source, advice, reason] of [
-    [leader(5000, null), /a new copy helps: matriarchctl reinit$/, 'new_copy_helps'],
+    [leader(5000, null), /so reinitialize it: matriarchctl reinit$/, 'new_copy_helps'],
     [leader(500, null), /real data: it has more WAL than the leader/],
     [leader(5000, 2000), /Copy its data directory, then run matriarchctl reinit$/, 'earlier_timeline'],
     [leader(5000, null, '7000000000000000002'), /real data: the leader's system identifier differs/],

@@ -67,6 +67,9 @@ const RISK_TEXTS: Readonly<Record<Exclude<DataVerdict, 'replaceable'>, string>> 
  * @param advice what helps if its data are replaceable
  */
 export function adviceOn(verdict: DataVerdict | undefined, advice: string): string {
-  if (verdict === 'replaceable') return advice
-  return `It may hold the real data: ${RISK_TEXTS[verdict ?? 'unproven']}. Copy its data directory, then see docs/data-safety.md`
+  return verdict === 'replaceable' ? advice : `It ${realDataWarning(verdict ?? 'unproven')}`
+}
+
+export function realDataWarning(verdict: keyof typeof RISK_TEXTS): string {
+  return `may hold the real data: ${RISK_TEXTS[verdict]}. Copy its data directory, then see docs/data-safety.md`
 }

@@ -45,7 +45,7 @@ test('a replica whose rewind user has a wrong password reports that, with the na
     ['cannot_rewind'],
   )
   assert.match(s.problems.list[0]?.text ?? '', /cannot log in as rewind_user.*It may hold the real data/)
-  assert.equal(s.log.filter((line) => line.startsWith('ERROR This member cannot follow')).length, 1)
+  assert.equal(s.log.filter((line) => line.startsWith('ERROR This member is not repaired')).length, 1)
 })
 
 test('a diverged replica that cannot be rewound reports its timeline, its position and that use_pg_rewind is off', async () => {
@@ -92,7 +92,10 @@ test('a replica that may hold commits which the leader lacks logs once that it c
   memory.divergence = { ...memory.divergence, judged: { ...memory.divergence.judged, verdict: 'more-wal' } }
   s.problems.report('cannot_rewind', null)
   reportDeadTimeline(s.ha)
-  assert.match(s.log.at(-1) ?? '', /^ERROR This member cannot follow the leader: use_pg_rewind is off/)
+  assert.match(
+    s.log.at(-1) ?? '',
+    /^ERROR This member is not repaired: it cannot follow the leader: use_pg_rewind is off/,
+  )
   assert.match(s.problems.list[0]?.text ?? '', /^it cannot follow the leader: use_pg_rewind is off/)
 })
 

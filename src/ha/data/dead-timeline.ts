@@ -5,8 +5,7 @@
  */
 import { clusterTimeline, isSkippedTimeline, sharedWalEnd } from '../../cluster/keys/history.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
-import type { ProblemWithReasons } from '../../cluster/reports/member-problem.ts'
-import { inOneLine } from '../../cluster/text/values.ts'
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import { printLsn } from '../../cluster/wal/lsn.ts'
 import { type Timeline, UNKNOWN_TIMELINE } from '../../cluster/wal/timeline.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
@@ -20,17 +19,8 @@ import { clearFailedRepair, repairAwaitsResume } from './divergence.ts'
  * The problem's text has a size limit. It consists of the reason why the repair has failed, which is cut to fit, and an advice. This is the longest
  * reason, in characters, beside the short advice to run `reinit`.
  */
-const REASON_MAX = 160
 /** The advice where `reinit` is refused: on a leader, and in a cluster without one. */
 const NO_SOURCE = 'No leader to copy from: see docs/backups.md'
-/** The longest reason beside the long advice for data that may not be replaced. */
-const SHORT_REASON_MAX = 80
-/** The longest reason for a refused login. The server's error text says what to repair, so the WAL position is left out to make room for it. */
-const LOGIN_REASON_MAX = 145
-/** The longest reason for a disk error. It gets all the room that is left, because the path comes at its end. */
-const DISK_REASON_MAX = 195
-/** A prefix for the problem's text. It is removed for the log line, which begins with similar words of its own. */
-const CANNOT_FOLLOW = 'it cannot follow the leader: '
 const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no space left|structure needs cleaning/i
 
 /**
@@ -65,50 +55,56 @@ export function isOnDeadTimeline({ memory }: Pick<Ha, 'memory'>): boolean {
 export function reportDeadTimeline(ha: Pick<Ha, 'name' | 'memory' | 'log' | 'postgres' | 'problems'>): void {
   const { log, problems, postgres } = ha
   const problem = postgres.role === 'primary' || postgres.role === 'promoted' ? null : whyUnrepaired(ha)
-  const text = typeof problem === 'string' ? problem : problem?.text
-  // `report` returns true only for news, so the error is not logged in every cycle.
-  if (problems.report('cannot_rewind', problem))
-    log.error(`This member cannot follow the leader: ${text?.replace(CANNOT_FOLLOW, '')}`)
+  problems.report('cannot_rewind', problem, (text) => log.error(`This member is not repaired: ${text}`))
 }
 
 /**
  * The text of the problem, with advice that depends on whether the data may be replaced; `null`: there is nothing to report. The first case that
- * applies words it: the repair waits for a pause to end, a disk error, a refused login, data that may hold commits which the leader lacks, diverged
+ * applies words it: the repair waits for a pause to end, a disk error, data that may hold commits which the leader lacks, diverged
  * data, and a failed start.
  */
-function whyUnrepaired(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'>): ProblemWithReasons | string | null {
+function whyUnrepaired(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'>): Observed<'cannot_rewind'> | null {
   const { divergence, position, start, store, settings } = ha.memory
   const hasDiverged = isOnDeadTimeline(ha) || divergence.lastRepair === 'failed'
   // `verdict` is what the last comparison of this member's WAL with the leader's has found: whether the local data may be discarded (`replaceable`).
   // `obstacle` is why the last comparison or repair has failed.
   const verdict = divergence.judged?.verdict
   if (awaitsRepair(divergence) && divergence.obstacle === null && repairAwaitsResume(ha))
-    return "its data are not in the leader's history. The agent rewinds or replaces them when the pause ends"
+    return {
+      headline: "its data are not in the leader's history",
+      advice: 'The agent rewinds or replaces them when the pause ends',
+    }
   if (divergence.obstacle === null || !(hasDiverged || start.failed)) return null
-  const because = inOneLine(divergence.obstacle, verdict === 'replaceable' ? REASON_MAX : SHORT_REASON_MAX)
+  const detail = divergence.obstacle
   const leader = store.view && leaderMember(store.view)
   // In a standby cluster, `reinit` is advised only if another member leads and runs.
   const hasCopySource = !settings.standbyCluster || (leader?.data.state === 'running' && leader.name !== ha.name)
-  const advice = adviceOn(verdict, hasCopySource ? 'A new copy helps: matriarchctl reinit' : NO_SOURCE)
-  const withAdvice = (text: string): ProblemWithReasons => ({
-    text: `${text}. ${advice}`,
-    reasons: verdict === 'replaceable' && hasCopySource ? ['new_copy_helps'] : [],
-  })
-  const diskError = DISK_ERROR.exec(divergence.obstacle)?.[0]
+  const advice = adviceOn(verdict, hasCopySource ? 'Reinitialize it: matriarchctl reinit' : NO_SOURCE)
+  const reasons = verdict === 'replaceable' && hasCopySource ? (['new_copy_helps'] as const) : []
+  const diskError = DISK_ERROR.exec(detail)?.[0]
   if (diskError)
-    return `a disk error (${diskError}) keeps it from rejoining: ${inOneLine(divergence.obstacle, DISK_REASON_MAX)}. Check the disk and the kernel log`
-  if (hasDiverged && divergence.obstacle.startsWith('cannot log in'))
-    return withAdvice(`${CANNOT_FOLLOW}${inOneLine(divergence.obstacle, LOGIN_REASON_MAX)}`)
-  if (mayHoldRealData(verdict)) return withAdvice(`${CANNOT_FOLLOW}${because}`)
+    return {
+      headline: `a disk error (${diskError}) keeps it from rejoining`,
+      detail,
+      advice: 'Check the disk and the kernel log',
+    }
+  // Without a comparison, as after a refused login, the error matters more than the position.
+  if (mayHoldRealData(verdict) || (hasDiverged && verdict === undefined))
+    return { headline: 'it cannot follow the leader', detail, advice }
   if (hasDiverged) {
     const where =
       position.timeline === null || position.lsn === null
         ? ''
         : ` (timeline ${position.timeline}, ${printLsn(position.lsn)})`
-    return withAdvice(`its data${where} are not in the leader's history, and were not repaired: ${because}`)
+    return {
+      headline: `its data${where} are not in the leader's history, and were not repaired`,
+      detail,
+      advice,
+      reasons,
+    }
   }
   // A failed start alone proves no divergence, least of all if it is known to have another cause.
-  const startFailure = ha.problems.list.find(({ code }) => code === 'cannot_start')?.text ?? ''
-  if (/FATAL:|PANIC:|cannot be started/.test(startFailure) && !/timeline/.test(startFailure)) return null
-  return withAdvice(`PostgreSQL does not start, and cannot be rewound: ${because}`)
+  const failure = ha.problems.list.find(({ code }) => code === 'cannot_start')
+  if (failure && !failure.reasons?.includes('cause_in_log') && !failure.text.includes('timeline')) return null
+  return { headline: 'PostgreSQL does not start, and cannot be rewound', detail, advice, reasons }
 }

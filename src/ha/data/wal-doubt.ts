@@ -3,7 +3,9 @@
  * promotion would then lose commits. So it keeps a marker with the evidence (an `IncompleteWalMarker`), and neither votes nor leads until that no
  * longer applies.
  */
+
 import { isLocked, leaderMember } from '../../cluster/keys/view.ts'
+import { textOf, type Wording } from '../../cluster/problems/wording.ts'
 import { later } from '../../cluster/time.ts'
 import type { IncompleteWalMarker } from '../../cluster/wal/wal-end.ts'
 import { observeServer, type ServerScope, streamedTimeline, walPosition } from '../local-server.ts'
@@ -24,10 +26,14 @@ export const NEW_COPY: IncompleteWalMarker = { kind: 'copy', evidence: 'its data
  * The kinds of marker are `copy` (a new copy), `lost` (the WAL ends before a position that this member had confirmed), `unreadable` (the WAL is
  * damaged) and `unreadable primary` (the same on a former primary, which streaming does not cure).
  */
-export function incompleteWalText({ kind, evidence }: IncompleteWalMarker): string {
+function incompleteWal({ kind, evidence: headline }: IncompleteWalMarker): Wording {
   if (kind === 'unreadable primary')
-    return `${evidence}. It neither votes nor leads. ${ADVICE}. It needs a new copy once one of them leads`
-  return kind === 'unreadable' ? `${evidence}. ${UNTIL_STREAMED}. ${ADVICE}` : `${evidence}. ${UNTIL_STREAMED}`
+    return { headline, advice: `It neither votes nor leads. ${ADVICE}. Reinitialize it once one of them leads` }
+  return { headline, advice: kind === 'unreadable' ? `${UNTIL_STREAMED}. ${ADVICE}` : UNTIL_STREAMED }
+}
+
+export function incompleteWalText(marker: IncompleteWalMarker): string {
+  return textOf(incompleteWal(marker))
 }
 
 /**
@@ -41,10 +47,11 @@ export async function setIncompleteWalMarker(c: IncompleteWalScope, doubt: Incom
 
 function rememberAndReport({ memory, problems, log }: IncompleteWalScope, doubt: IncompleteWalMarker | null): void {
   memory.wal = { isRead: true, doubt }
-  const text = doubt && incompleteWalText(doubt)
   // Every `reinit` in a synchronous mode marks its new copy as possibly lacking WAL, so that is no reason for a warning.
   const level = doubt?.kind === 'copy' ? 'info' : 'warning'
-  if (problems.report('wal_incomplete', text)) log[level](`This member may lack WAL: ${text}`)
+  problems.report('wal_incomplete', doubt && incompleteWal(doubt), (text) =>
+    log[level](`This member may lack WAL: ${text}`),
+  )
 }
 
 /** Reads the marker that this member may lack WAL, which an earlier agent may have left, and removes it if it no longer applies. */

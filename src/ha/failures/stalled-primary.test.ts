@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { printStatus, type Status } from '../../cluster/keys/status.ts'
 import type { JournalEvent } from '../../cluster/reports/journal-event.ts'
 import { longAction } from '../../cluster/reports/long-action.ts'
+import { type Observed } from '../../cluster/reports/member-problem.ts'
 import { PROGRESSING, parseProgress, progressJson } from '../../cluster/reports/progress.ts'
 import { type JsonObject, printJson } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
@@ -445,31 +446,25 @@ test('three crashes in five minutes are reported, until they are five minutes ol
   assert.deepEqual([await p.run(2), p.causes], [null, []])
 })
 
-const reasonsOf = (text: string) =>
-  [
-    ...(text.includes('Raft') ? [] : (['disk_of_postgres'] as const)),
-    ...(text.includes('is full') ? (['no_space'] as const) : []),
-    ...(text.includes('inodes') ? (['no_inodes'] as const) : []),
-  ] as const
-const NO_INODES = 'the disk of its data directory has no free inodes: move other files away'
-const ALMOST_FULL = 'the disk of its WAL (pg_wal) is almost full: make room'
+type Disk = Observed<'disk_full'>
+const NO_INODES: Disk = { of: 'data', lack: 'has no free inodes', reasons: ['disk_of_postgres', 'no_inodes'] }
+const FULL: Disk = { of: 'wal', lack: 'is full', reasons: ['disk_of_postgres', 'no_space'] }
+const ALMOST_FULL: Disk = { of: 'wal', lack: 'is almost full', reasons: ['disk_of_postgres'] }
 
 /** A primary that crashes before each cycle. */
 function crashing(
   p: Primary,
   seconds: number,
-  diskAt: (second: number) => string | null = () => null,
+  diskAt: (second: number) => Disk | null = () => null,
 ): Promise<number | null> {
   return p.run(seconds, (second) => {
     p.activity = { checkpointerPid: p.scene.nowMs }
-    const text = diskAt(second)
-    p.scene.ha.problems.report('disk_full', text && { text, reasons: reasonsOf(text) })
+    p.scene.ha.problems.report('disk_full', diskAt(second))
   })
 }
 
 test('a crash loop fails over when the disk of its host is full or has no inodes', async () => {
-  for (const text of [NO_INODES, 'the disk of its WAL (pg_wal) is full: make room'])
-    assert.equal(await crashing(new Primary(), 60, () => text), 14)
+  for (const text of [NO_INODES, FULL]) assert.equal(await crashing(new Primary(), 60, () => text), 14)
 })
 
 test('a crash loop fails over when a test write fails', async () => {
@@ -484,7 +479,7 @@ test('a crash loop fails over when a test write fails', async () => {
 })
 
 test('a crash loop that the disk does not explain causes no failover', async () => {
-  for (const text of [null, ALMOST_FULL, 'the disk of its Raft log (raft.data_dir) is full: make room']) {
+  for (const text of [null, ALMOST_FULL, { of: 'raft', lack: 'is full', reasons: ['no_space'] } satisfies Disk]) {
     const p = new Primary()
     assert.deepEqual([await crashing(p, 60, () => text), p.causes], [null, ['crash_loop']])
   }
@@ -499,7 +494,7 @@ test('a crash loop on a full disk fails over neither in a pause nor to a member 
   assert.equal(await crashing(new Primary({ pause: true }), 60, () => NO_INODES), null)
   const p = new Primary()
   const key = JSON.parse(p.scene.keys.get('members/b') ?? '') as JsonObject
-  p.scene.keys.set('members/b', printJson({ ...key, problems: [{ code: 'disk_full', text: ALMOST_FULL }] }))
+  p.scene.keys.set('members/b', printJson({ ...key, problems: [{ code: 'disk_full', text: 'almost full' }] }))
   assert.equal(await crashing(p, 60, () => NO_INODES), null)
   assert.equal(progressVerdict(p.scene.ha).failover?.blockedBy, 'candidate_stalled')
 })
@@ -617,7 +612,7 @@ test('a second stall within 10 minutes causes a failover once the Raft log hangs
   const p = new Primary().hangDisk()
   p.scene.keys.set('status', printJson({ stall_failover_at: Math.floor(p.scene.ha.clock.wallMs() / 1000) }))
   assert.deepEqual([await p.run(40), p.blockedBy], [null, 'rate_limit'])
-  p.scene.problems.report('raft_storage', 'a write hangs')
+  p.scene.problems.report('raft_storage', { error: 'a write hangs', isOnlySlow: true })
   assert.equal(await p.run(10), 0)
 })
 
@@ -633,7 +628,7 @@ for (const [config, seconds] of [
   test(`with ${printJson(config)}, a primary whose Raft log hangs with its disk fails over ${seconds ? `after ${seconds} s` : 'never'}`, async () => {
     const p = new Primary().hangDisk()
     p.scene.config(config)
-    p.scene.problems.report('raft_storage', 'a write hangs')
+    p.scene.problems.report('raft_storage', { error: 'a write hangs', isOnlySlow: true })
     assert.equal(await p.run(200), seconds)
   })
 
@@ -649,7 +644,7 @@ test('starvation puts off a failover only for what the agent alone has seen, and
     const { clock } = p.scene.ha
     clock.starvedMs = (since) => share * (clock.now() - since)
     p.peers.leader = leader
-    p.scene.problems.report('raft_storage', problem)
+    p.scene.problems.report('raft_storage', problem === null ? null : { error: problem, isOnlySlow: true })
     return p.run(200)
   }
   assert.deepEqual([await failsOverAfter(0, 'unavailable'), await failsOverAfter(0.5, 'unavailable')], [20, 40])

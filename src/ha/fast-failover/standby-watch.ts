@@ -40,9 +40,9 @@ export class StandbyWatch {
         samples = look?.kind === 'observed' ? [...samples, look.observation].slice(-SAMPLES) : []
         const { stuck, slow, isOffered } = judgeSenders(samples, this.#standbys(), c.memory.settings)
         offers = isOffered ? offers + 1 : 0
-        const text = `Commits wait for seconds, because the synchronous standby ${slow.join(', ')} takes WAL too slowly`
-        const isNewlySlow = c.problems.report('standby_slow', slow.length > 0 ? text : null)
-        if (isNewlySlow) c.log.warning(text)
+        const isNewlySlow = c.problems.report('standby_slow', slow.length > 0 ? { standbys: slow } : null, (text) =>
+          c.log.warning(text),
+        )
         if ((await this.#recordHung(stuck)) || isNewlySlow || (isOffered && offers <= OFFERS_MAX)) c.wake()
       }
     } finally {

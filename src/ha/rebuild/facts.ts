@@ -3,11 +3,12 @@
  * (verdict.ts): which WAL the standby waits for, and whether the leader has all its commits. If the WAL is not gone, it words the real cause for
  * `status`.
  */
+
 import { isStarting } from '../../cluster/instance.ts'
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { lastSlotCopiesText } from '../../cluster/last-slots.ts'
-import type { ProblemWithReasons } from '../../cluster/reports/member-problem.ts'
-import { inOneLine } from '../../cluster/text/values.ts'
+import { type Wording } from '../../cluster/problems/wording.ts'
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import type { RemovedWal, WalSearch } from '../../cluster/wal/missing-wal.ts'
 import { observedWalEnd } from '../../cluster/wal/wal-end.ts'
 import type { WalSearchRequest } from '../../ports/postgres-data.ts'
@@ -27,9 +28,6 @@ import type { RebuildFacts } from './verdict.ts'
 
 export type FactScope = Pick<Cycle, 'name' | 'view' | 'settings' | 'signal' | 'memory' | 'clock' | 'identity'> &
   Pick<Cycle, 'postgres' | 'recovery' | 'dataDirectory' | 'slots'>
-
-/** The longest text, in characters, that leaves room for the advice within the size limit of a problem's text. */
-const BEFORE_ADVICE_MAX = 160
 
 /**
  * Whether WAL really arrives. A WAL receiver calls itself `streaming` even in the moment before its source refuses the request, so the source must
@@ -128,9 +126,9 @@ const UPSTREAM_IS_AWAY =
   /Connection refused|closed the connection|closed unexpectedly|the database system is |terminating |no COPY in progress|EOF detected|reset by peer|slot "[^"]*" does not exist|forked off|highest timeline/
 
 /** What `status` says about a standby that does not stream, until the search for its WAL has a result. */
-export function loggedStreamProblem(logged: StreamError | null): ProblemWithReasons | null {
+export function loggedStreamProblem(logged: StreamError | null): Observed<'cannot_reach_leader'> | null {
   if (logged?.kind !== 'logged' || UPSTREAM_IS_AWAY.test(logged.text)) return null
-  return { text: `it does not stream: ${logged.text}`, reasons: ['wal_not_known_missing'] }
+  return { headline: 'it does not stream', detail: logged.text, reasons: ['wal_not_known_missing'] }
 }
 
 interface OtherFindings {
@@ -150,32 +148,34 @@ export function streamProblemAfterSearch(
   { end }: WalSearchRequest,
   wal: Exclude<WalSearch, RemovedWal>,
   { data, rewindObstacle, logged }: OtherFindings,
-): ProblemWithReasons | null {
+): Observed<'cannot_reach_leader'> | null {
   if (end === null || wal.kind === 'archived') return null
   if (rewindObstacle !== null && !mayHoldRealData(data))
-    return { text: `it does not stream, because it has diverged and cannot be rewound: ${rewindObstacle}`, reasons: [] }
-  const text = causeText(wal, logged)
+    return { headline: 'it does not stream, because it has diverged and cannot be rewound', detail: rewindObstacle }
   // Advice about the data leaves less room for the error text. So it is left out if the data were not compared only because the leader could not be
   // asked.
   const wasLeaderUnreachable = wal.kind === 'unknown' && data === 'unproven'
   return {
-    text:
-      !wasLeaderUnreachable && mayHoldRealData(data)
-        ? `${inOneLine(text, BEFORE_ADVICE_MAX)}. ${adviceOn(data, '')}`
-        : text,
+    ...causeOf(wal, logged),
+    ...(!wasLeaderUnreachable && mayHoldRealData(data) && { advice: adviceOn(data, '') }),
     // `offered`: a source has the WAL, so the cause lies elsewhere. Otherwise the search had no result.
     reasons: [wal.kind === 'offered' ? 'cause_in_log' : 'wal_not_known_missing'],
   }
 }
 
 /** PostgreSQL's own error is preferred to that of the agent's search. If it only says that a segment is gone, the search knows more. */
-function causeText(wal: Extract<WalSearch, { kind: 'offered' | 'unknown' }>, logged: StreamError | null): string {
+function causeOf(wal: Extract<WalSearch, { kind: 'offered' | 'unknown' }>, logged: StreamError | null): Wording {
   if (logged?.kind === 'logged' && !logged.text.includes('has already been removed'))
-    return `it does not stream: ${logged.text}`
-  if (wal.kind === 'unknown') return `it does not stream, and nothing shows that WAL is missing: ${wal.reason}`
+    return { headline: 'it does not stream', detail: logged.text }
+  if (wal.kind === 'unknown')
+    return { headline: 'it does not stream, and nothing shows that WAL is missing', detail: wal.reason }
   const log =
     logged?.kind === 'unreadable'
       ? `its agent cannot read the log (${logged.reason})`
       : 'its agent recognizes no cause in the log'
-  return `it does not stream although ${wal.by} has the WAL that it needs, and ${log}`
+  return {
+    headline: `it does not stream although ${wal.by} has the WAL that it needs`,
+    joint: ', ',
+    detail: `and ${log}`,
+  }
 }

@@ -115,12 +115,12 @@ const REFUSED: readonly (readonly [string, (s: Scene) => unknown, RegExp])[] = [
   [
     'another member is being rebuilt',
     (s) => s.member('c', { rebuild_claim: 1, state: 'creating replica' }),
-    /c gets a new copy first/,
+    /c is rebuilt first/,
   ],
   [
     'a new member is waiting for its first copy',
     (s) => s.member('c', { role: 'uninitialized', state: 'stopped' }),
-    /c gets a new copy first/,
+    /c is rebuilt first/,
   ],
 ]
 

@@ -11,10 +11,11 @@
  * `memory.rebuild` keeps the results between the cycles: `logged` is the error in the log, `found.wal` the result of the last search, and
  * `found.data` the proof of step 3. `claim` is the time of the claim, and lasts until the new copy streams or is stuck too.
  */
+
 import { isStarting } from '../../cluster/instance.ts'
 import { isLocked } from '../../cluster/keys/view.ts'
+import { textOf } from '../../cluster/problems/wording.ts'
 import { longAction } from '../../cluster/reports/long-action.ts'
-import type { ProblemWithReasons } from '../../cluster/reports/member-problem.ts'
 import { elapsedMs, later } from '../../cluster/time.ts'
 import type { WalSearchRequest } from '../../ports/postgres-data.ts'
 import { type Upstream, upstreamName } from '../../ports/upstream.ts'
@@ -69,7 +70,7 @@ export async function rebuildIfWalIsGone(c: RebuildScope): Promise<CycleResult |
   if (action?.kind === 'reinitialize') change(memory, NOT_STUCK)
   const begun = action ? null : await examineStandby(c)
   const { problem } = memory.rebuild
-  if (c.problems.report('cannot_reach_leader', problem)) c.log.error(`This member gets no WAL: ${problem?.text}`)
+  c.problems.report('cannot_reach_leader', problem, (text) => c.log.error(`This member gets no WAL: ${text}`))
   return begun
 }
 
@@ -197,7 +198,7 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
   const isCopyAdvised =
     verdict.kind === 'refused' && verdict.refusal === 'off' && (data === 'replaceable' || data === 'superseded')
   const reason = data === 'superseded' ? 'earlier_timeline' : 'new_copy_helps'
-  const problem: ProblemWithReasons = { text: verdict.text, reasons: isCopyAdvised ? [reason] : [] }
+  const problem = { ...verdict.wording, reasons: isCopyAdvised ? ([reason] as const) : [] }
   if (verdict.kind === 'refused') {
     const keepsClaim = verdict.refusal === 'not its turn' && facts.turn.kind === 'wait' && facts.turn.keepsClaim
     change(memory, { problem, ...(keepsClaim ? {} : { claim: null }) })
@@ -266,7 +267,8 @@ async function isStillDue(ha: RebuildScope, proof: ReplacementProof, signal: Abo
   const data = await proveDataReplaceable(before, wanted, wal)
   const c = await freshCycle(ha, signal)
   if (!c || c.view.leader?.name !== upstreamName(wanted.leader) || data !== proof) return false
-  const { kind, text } = judgeRebuild(rebuildFacts(c, wanted, wal, data))
+  const { kind, wording } = judgeRebuild(rebuildFacts(c, wanted, wal, data))
+  const text = textOf(wording)
   if (kind === 'rebuild') ha.log.warning(`Rebuilding this replica: ${text}`)
   return kind === 'rebuild'
 }

@@ -2,11 +2,12 @@
  * A standby whose next WAL segment was removed can never catch up, and needs a new copy (a rebuild). That gives up its data, which may hold the only
  * copy of some commits, slots or pages. These pure rules decide whether the agent may do so unasked, and tell `status` why not.
  */
+import { type Wording } from '../../cluster/problems/wording.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { type Instant, later } from '../../cluster/time.ts'
 import type { RemovedWal } from '../../cluster/wal/missing-wal.ts'
-import { adviceOn } from '../data/data-verdict.ts'
+import { adviceOn, realDataWarning } from '../data/data-verdict.ts'
 import type { RebuildTurn } from '../data/rebuild-turn.ts'
 import type { Backoff, ReplacementProof } from '../state/rebuild.ts'
 
@@ -39,7 +40,7 @@ const REASON_MAX = 100
 const REBUILDABLE = {
   replaceable: {
     on: 'The leader has all its commits, and it is being rebuilt',
-    off: 'The leader has all its commits, and a new copy helps: matriarchctl reinit',
+    off: 'The leader has all its commits, so reinitialize it: matriarchctl reinit',
   },
   inconsistent: {
     on: 'It cannot start without that WAL, so it is being rebuilt, and its old data are kept',
@@ -71,11 +72,11 @@ const REFUSALS = {
   'archive may have it': ({ wal }) =>
     wal.whyArchiveMayHaveIt && `the archive may have it: ${wal.whyArchiveMayHaveIt}. Repair the access to it`,
   'standby cluster': ({ settings }) =>
-    settings.standbyCluster && 'a standby cluster makes no new copy by itself. See docs/data-safety.md',
-  'no proof': ({ data }) => !isRebuildable(data) && adviceOn(data, '').replace(/^It/, 'it'),
+    settings.standbyCluster && 'a standby cluster rebuilds no member by itself. See docs/data-safety.md',
+  'no proof': ({ data }) => !isRebuildable(data) && `it ${realDataWarning(data)}`,
   'other cause': ({ hadOtherCause }) =>
     hadOtherCause && `it did not stream while that WAL was still there. ${adviceOn('unproven', '')}`,
-  delayed: ({ wal }) => wal.isDelayed && 'it is a delayed replica, and a new copy would end its view of the past',
+  delayed: ({ wal }) => wal.isDelayed && 'it is a delayed replica, and a rebuild would end its view of the past',
   'last slots': ({ slotLossText: lastSlots }) => lastSlots,
   'checksum failures': ({ damagedMember }) =>
     damagedMember && `${damagedMember} has checksum failures, so this member may have the only intact pages`,
@@ -89,25 +90,25 @@ const REFUSALS = {
     backoff !== null &&
     now < backoff.until &&
     `rebuild ${backoff.attempts} changed nothing (${inOneLine(backoff.reason, REASON_MAX)}), so the next waits ${backoff.pauseMs / 60_000} min`,
-  'not its turn': ({ turn }) => turn.kind === 'wait' && `${turn.member} gets a new copy first`,
+  'not its turn': ({ turn }) => turn.kind === 'wait' && `${turn.member} is rebuilt first`,
 } satisfies Readonly<Record<string, (facts: RebuildFacts) => string | false | null>>
 
 export type Refusal = keyof typeof REFUSALS
 
 export type RebuildVerdict =
   /** `claim`: the member may rebuild once the DCS shows that it is its turn. */
-  | { readonly kind: 'rebuild' | 'claim'; readonly text: string }
-  | { readonly kind: 'refused'; readonly refusal: Refusal; readonly text: string }
+  | { readonly kind: 'rebuild' | 'claim'; readonly wording: Wording }
+  | { readonly kind: 'refused'; readonly refusal: Refusal; readonly wording: Wording }
 
 /** Whether a standby that lacks WAL gives its data up for a new copy. The text is for `status`. */
 export function judgeRebuild(facts: RebuildFacts): RebuildVerdict {
-  const lack = `it lacks WAL (${facts.wal.said})`
+  const headline = `it lacks WAL (${facts.wal.said})`
   for (const refusal of Object.keys(REFUSALS) as readonly Refusal[]) {
     const because = REFUSALS[refusal](facts)
-    if (because) return { kind: 'refused', refusal, text: `${lack}. Not rebuilt: ${because}` }
+    if (because) return { kind: 'refused', refusal, wording: { headline, advice: `Not rebuilt: ${because}` } }
   }
-  const text = `${lack}. ${rebuildAdvice(facts.data, 'on')}`
-  return { kind: facts.turn.kind === 'go' ? 'rebuild' : 'claim', text }
+  const wording = { headline, advice: rebuildAdvice(facts.data, 'on') }
+  return { kind: facts.turn.kind === 'go' ? 'rebuild' : 'claim', wording }
 }
 
 /** The pause between rebuilds that change nothing grows from 10 minutes to a day. A restart of the agent resets it. */

@@ -77,7 +77,7 @@ test('a member of a standby cluster whose rewind has failed advises reinit only 
     await s.cycle()
     return s.problems.list.find(({ code }) => code === 'cannot_rewind')?.text.split('no WAL. ')[1]
   }
-  assert.equal(await adviceWith('b', 'running'), 'A new copy helps: matriarchctl reinit')
+  assert.equal(await adviceWith('b', 'running'), 'Reinitialize it: matriarchctl reinit')
   for (const leader of ['a', 'b', null])
     assert.equal(await adviceWith(leader, 'starting'), 'No leader to copy from: see docs/backups.md', String(leader))
 })
@@ -175,7 +175,7 @@ test('a pg_rewind that fails says why, in the log and in the member key, and is 
   assert.ok(s.said(`ERROR pg_rewind failed although its source b is a working primary: ${reason}`))
   const [problem] = s.problems.list
   assert.equal(problem?.code, 'cannot_rewind')
-  assert.match(problem.text, /could not open file "pg_wal.*A new copy helps: matriarchctl reinit/)
+  assert.match(problem.text, /could not open file "pg_wal.*Reinitialize it: matriarchctl reinit/)
   assert.deepEqual(problem.reasons, ['new_copy_helps'])
   assert.equal(s.server.alive, true, 'it serves readers of old data meanwhile')
 

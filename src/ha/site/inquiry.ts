@@ -283,14 +283,14 @@ function rememberVerdict(
  * the other members take that problem as proof.
  */
 function reportVerdict({ problems, log }: Scope, verdict: SiteStartVerdict): void {
-  const closed = verdict.kind === 'closed' ? `this site stays closed to prevent split-brain: ${verdict.reason}` : null
-  const held =
-    verdict.kind === 'held' ? `this site stays closed until split-brain is ruled out: ${verdict.reason}` : null
-  const isNew = [problems.report('site_replaced', closed), problems.report('site_held', held)].includes(true)
-  if (isNew) log.error(`PostgreSQL is neither started nor promoted, and ${closed ?? held}. ${HOW_TO_OPEN}`)
-  if (closed ?? held) problems.report('partner_in_doubt', null)
+  const onClosed = (text: string): void =>
+    log.error(`PostgreSQL is neither started nor promoted, and ${text}. ${HOW_TO_OPEN}`)
+  problems.report('site_replaced', verdict.kind === 'closed' ? { evidence: verdict.reason } : null, onClosed)
+  problems.report('site_held', verdict.kind === 'held' ? { evidence: verdict.reason } : null, onClosed)
+  if (verdict.kind === 'closed' || verdict.kind === 'held') problems.report('partner_in_doubt', null)
   // A verdict with a `doubt` lets the site take writes although the partner may be a primary.
   if (!('doubt' in verdict)) return
-  const text = `this site was not kept closed, so check the partner site for split-brain: ${verdict.doubt}`
-  if (problems.report('partner_in_doubt', text)) log.warning(`The agent has no proof of a promotion, and ${text}`)
+  problems.report('partner_in_doubt', { evidence: verdict.doubt }, (text) =>
+    log.warning(`The agent has no proof of a promotion, and ${text}`),
+  )
 }

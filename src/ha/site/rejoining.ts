@@ -48,8 +48,9 @@ export function endRejoinWait(c: { readonly memory: Pick<Memory, 'rejoinRefusal'
 }
 
 function reportWait({ problems, log }: Scope, obstacle: string | null): void {
-  const text = obstacle && `it cannot rejoin the partner site yet, and its data are unchanged: ${obstacle}`
-  if (problems.report('site_rejoin_waits', text)) log.error(`This member waits: ${text}`)
+  problems.report('site_rejoin_waits', obstacle ? { obstacle } : null, (text) =>
+    log.error(`This member waits: ${text}`),
+  )
 }
 
 async function setDataAside(c: Scope): Promise<string | null> {

@@ -1,4 +1,4 @@
-import type { ProblemWithReasons } from '../../cluster/reports/member-problem.ts'
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { WalSearch } from '../../cluster/wal/missing-wal.ts'
@@ -44,7 +44,7 @@ export interface Rebuild {
   readonly claim: number | null
   readonly backoff: Backoff | null
   /** The reason that `status` shows; `null`: none was found. */
-  readonly problem: ProblemWithReasons | null
+  readonly problem: Observed<'cannot_reach_leader'> | null
 }
 
 /** A standby that needs WAL from `leader`, and has got none since `since`. */

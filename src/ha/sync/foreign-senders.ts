@@ -17,7 +17,7 @@ import { memberNames } from './names.ts'
 import { recordPromotionTime, setAwaitingStandbysSince, updateSyncMemory } from './readiness.ts'
 import {
   canConfirm,
-  foreignSenderText,
+  foreignSender,
   holdsSlotOf,
   judgeSenderIdentity,
   mayHaveForeignSender,
@@ -115,9 +115,8 @@ export function reportForeignSenders({
   log,
 }: Pick<Ha, 'memory' | 'postgres' | 'problems' | 'log'>): void {
   const isJudged = postgres.role === 'primary' && syncMode(memory.settings) !== 'off'
-  const texts = isJudged
-    ? [...memory.sync.nameUses].flatMap(([name, nameState]) => foreignSenderText(name, nameState) ?? [])
+  const [first = null] = isJudged
+    ? [...memory.sync.nameUses].flatMap(([name, nameState]) => foreignSender(name, nameState) ?? [])
     : []
-  const [text = null] = texts
-  if (problems.report('foreign_sender', text) && text) log.error(text)
+  problems.report('foreign_sender', first, (text) => log.error(text))
 }

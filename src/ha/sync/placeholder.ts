@@ -4,9 +4,11 @@
  * (src/postgres/core/sync-names.ts). This file decides whether a promotion needs proof that the checkpointer has read the setting, and reports when
  * that proof is missing for long.
  */
+
 import { isNofailover } from '../../cluster/keys/tags.ts'
 import { lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import { NameSet } from '../../cluster/name-set.ts'
+import { type Wording } from '../../cluster/problems/wording.ts'
 import { minimumSync, syncMode, wantedSync } from '../../cluster/settings/settings.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
@@ -73,18 +75,23 @@ export async function reportUnenforcedWait(c: Scope): Promise<null> {
 }
 
 /** Says why a primary's commits may not wait for a standby, or why a standby's promotion would be delayed. `null`: there is nothing to report. */
-async function whyUnenforced(c: Scope): Promise<string | null> {
+async function whyUnenforced(c: Scope): Promise<Wording | string | null> {
   const { postgres, settings } = c
   const seen = syncMode(settings) === 'off' || postgres.state !== 'running' ? null : await observeServer(c)
   // Nothing is reported if the server does not show its checkpointer, or if the checkpointer is known to have read the setting.
   if (!seen?.activity?.checkpointerPid || willCommitsWait(c, seen)) return null
   const busy = "PostgreSQL's checkpointer has not been seen to read synchronous_standby_names"
-  if (!seen.inRecovery) return seen.synchronousStandbyNames ? `commits may have only one copy: ${busy}` : null
+  if (!seen.inRecovery)
+    return seen.synchronousStandbyNames ? { headline: 'commits may have only one copy', detail: busy } : null
   if (isNofailover(c.identity().tags) || !needsProofToPromote(c, seen)) return null
   const waits = 'a promotion would wait until the running restartpoint ends'
   // In a pause only a busy checkpointer is reported, because an idle one would read the setting at once during a promotion.
   if (settings.paused) return isCheckpointerIdle(seen) ? null : `${waits}, because the cluster is paused`
   return seen.synchronousStandbyNames
-    ? `${waits}: ${busy}`
-    : `a promotion would wait for a running restartpoint: PostgreSQL has not read the placeholder in synchronous_standby_names. Correct any error in its configuration files, and run matriarchctl restart for ${c.name}`
+    ? { headline: waits, detail: busy }
+    : {
+        headline: 'a promotion would wait for a running restartpoint',
+        detail: 'PostgreSQL has not read the placeholder in synchronous_standby_names',
+        advice: `Correct any error in its configuration files, and run matriarchctl restart for ${c.name}`,
+      }
 }

@@ -5,8 +5,10 @@
  * - the member key, when it shows that the member has received WAL that was written after this sender became the only one with its name.
  * Addresses are only compared with earlier ones, never with `conn_url`, so NAT and proxies do not matter.
  */
+
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import type { Member } from '../../cluster/keys/member.ts'
+import { type Wording } from '../../cluster/problems/wording.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
 import type { WalSender } from '../../ports/postgres-sql.ts'
@@ -141,7 +143,7 @@ function seenSender(sender: WalSender, before: SenderNameState | undefined, { se
 }
 
 /** The text of the problem `foreign_sender` that the leader reports; `null`: no WAL sender with this name is suspected of being foreign. */
-export function foreignSenderText(name: string, nameState: SenderNameState): string | null {
+export function foreignSender(name: string, nameState: SenderNameState): Wording | null {
   if (!mayHaveForeignSender(nameState)) return null
   const live = nameState.senders.filter(({ isStale }) => !isStale)
   const from = [...new Set(live.map(({ address }) => address ?? 'a local socket'))].sort().join(' and ')
@@ -149,5 +151,6 @@ export function foreignSenderText(name: string, nameState: SenderNameState): str
     nameState.verdict === 'duplicate'
       ? `${live.length} replication connections, from ${from}, use the application_name of ${name}`
       : `A replication connection from ${from} uses the application_name of ${name}, and nothing shows that it is that member`
-  return `${found}. So ${name} is no synchronous standby. Find the foreign client in pg_stat_replication, and rename or stop it`
+  const advice = `So ${name} is no synchronous standby. Find the foreign client in pg_stat_replication, and rename or stop it`
+  return { headline: found, advice }
 }

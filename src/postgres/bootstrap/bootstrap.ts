@@ -172,8 +172,8 @@ export class ClusterBootstrap implements Bootstrap {
       return true
     }
     server.setState('initdb failed')
-    const remedy = 'Correct bootstrap.initdb or the host, and start the agent again'
-    if (!signal.aborted) problems.report('cannot_start', `initdb failed: ${failure}. ${remedy}`)
+    const advice = 'Correct bootstrap.initdb or the host, and start the agent again'
+    if (!signal.aborted) problems.report('cannot_start', { headline: 'initdb failed', detail: failure, advice })
     return false
   }
 

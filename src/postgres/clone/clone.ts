@@ -187,7 +187,10 @@ export class ReplicaCopies implements Copies {
     const oldDirectory = (await oldDirectories(dataDirectory.path)).at(-1)
     const kept = oldDirectory ? ` (its old data are in ${oldDirectory.path})` : ''
     if (!signal.aborted)
-      problems.report('cannot_copy', `no copy of the cluster's data could be made${kept}: ${this.#lastFailure}`)
+      problems.report('cannot_copy', {
+        headline: `no copy of the cluster's data could be made${kept}`,
+        detail: this.#lastFailure,
+      })
     return false
   }
 

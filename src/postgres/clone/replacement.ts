@@ -69,7 +69,10 @@ export class OldDataKeeper {
       log.warning(`The source has had ${failures} checksum failures: this member may have the only intact pages`)
     const fate = await this.#decideFate(request, signal)
     if (fate.kind === 'refused' && !signal.aborted) {
-      problems.report('cannot_copy', `no new copy was made, and its data are unchanged: ${fate.reason}`)
+      problems.report('cannot_copy', {
+        headline: 'it was not reinitialized, and its data are unchanged',
+        detail: fate.reason,
+      })
       this.#refusalShownUntil = later(clock.now(), REFUSAL_SHOWN_MS)
     }
     return fate
@@ -206,10 +209,8 @@ export class OldDataKeeper {
       if (answer === 'no') this.#aheadOfLeader.add(path)
     }
     const aheadPath = spared.find((path) => this.#aheadOfLeader.has(path))
-    const text =
-      aheadPath &&
-      `its data from before the last copy stay in ${aheadPath}, and may have commits that the present leader lacks. Delete them if the primary lacks no rows`
-    if (problems.report('old_data_kept', text ?? null)) log.warning(`This member keeps old data: ${text}`)
+    const kept = aheadPath ? ({ path: aheadPath, state: 'ahead' } as const) : null
+    problems.report('old_data_kept', kept, (text) => log.warning(`This member keeps old data: ${text}`))
     await deleteReplacedData(dataDirectory.path, log, because, { ...deletion, only: deletable }).catch(
       (error: unknown) => log.error(`The old data could not be removed: ${errorText(error)}`),
     )
@@ -237,8 +238,8 @@ export class OldDataKeeper {
     const kind = wanted === 'kept' ? wanted : await this.#recordLeaderPosition(leader, signal)
     this.#oldDataWaitSince = clock.now()
     const moved = await setDataAside(dataDirectory.path, kind, clock.wallMs(), log).catch((error: unknown) => {
-      const text = `no copy is made: the old data cannot be set aside: ${errorText(error)}`
-      problems.report('cannot_copy', { text, reasons: ['old_data_immovable'] })
+      const detail = `the old data cannot be set aside: ${errorText(error)}`
+      problems.report('cannot_copy', { headline: 'no copy is made', detail, reasons: ['old_data_immovable'] })
       throw error
     })
     dataDirectory.forgetSystemIdentifier()
@@ -280,11 +281,7 @@ export class OldDataKeeper {
     const { dataDirectory, problems, server } = this.#parts
     const old = (await oldDirectories(dataDirectory.path)).find(({ suffix }) => suffix.startsWith('.replaced'))
     if (!old) this.#oldDataWaitSince = null
-    const advice =
-      server.role === 'uninitialized'
-        ? 'Keep them: the agent deletes them when they are no longer needed'
-        : 'Delete them if the primary lacks no rows'
-    const text = old && `its data from before the last copy are still in ${old.path}. ${advice}`
-    problems.report('old_data_kept', text ?? null)
+    const state = server.role === 'uninitialized' ? 'needed' : 'unproven'
+    problems.report('old_data_kept', old ? { path: old.path, state } : null)
   }
 }

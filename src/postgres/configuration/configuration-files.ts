@@ -256,7 +256,10 @@ export class ConfigurationFiles implements ServerFiles {
     const problems = await provideDirectories(this.config(role).postgresql, parameters)
     for (const problem of problems) log.error(problem)
     if (problems.length > 0) {
-      this.#parts.problems.report('cannot_start', `PostgreSQL cannot be started: ${problems.join('; ')}`)
+      this.#parts.problems.report('cannot_start', {
+        headline: 'PostgreSQL cannot be started',
+        detail: problems.join('; '),
+      })
       return null
     }
     await this.commitWait.beforeStart()

@@ -71,10 +71,8 @@ export class Logins {
     if (failure.sqlState === undefined && elapsedMs(since, at) < REPORT_BROKEN_AFTER_MS) return
     const user = config().postgresql.superuser.username ?? defaultUser()
     // The SQLSTATE class 28 is a refused authorization.
-    const isAccess = failure.sqlState?.startsWith('28') === true
-    const advice = isAccess ? '. See postgresql.authentication.superuser in its file, and pg_hba.conf' : ''
-    const text = `the agent cannot log in to its own PostgreSQL as ${user}: ${error}${advice}`
-    if (problems.report('cannot_log_in', text)) log.error(text)
+    const isRefused = failure.sqlState?.startsWith('28') === true
+    problems.report('cannot_log_in', { user, error, isRefused }, (text) => log.error(text))
   }
 }
 

@@ -355,11 +355,8 @@ export class SqlSessions implements ServerSql {
   /** Reports the problem `cannot_query` while the server answers the status query with an error, and clears it otherwise. */
   #reportRefusal({ isQueryRefused, ...result }: StatusQueryResult): ObservationOutcome {
     const { log, problems } = this.#context
-    const text =
-      isQueryRefused && result.kind === 'unreachable'
-        ? `the agent cannot query its own PostgreSQL: ERROR: ${result.reason}`
-        : null
-    if (problems.report('cannot_query', text) && text) log.error(text)
+    const refusal = isQueryRefused && result.kind === 'unreachable' ? { error: result.reason } : null
+    problems.report('cannot_query', refusal, (text) => log.error(text))
     return result
   }
 

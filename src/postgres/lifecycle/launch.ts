@@ -2,7 +2,7 @@
  * One start of PostgreSQL, from its request until the server accepts connections or exits. It owns its postmaster and the one user callback that it
  * fires, such as `on_start`, so a start that fails or is abandoned passes nothing on to the next server.
  */
-import type { ProblemWithReasons } from '../../cluster/reports/member-problem.ts'
+import type { Observed } from '../../cluster/reports/member-problem.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { CallbackName, Callbacks } from '../../ports/postgres.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
@@ -17,18 +17,20 @@ interface LaunchParts extends Pick<Context, 'clock' | 'log' | 'problems'> {
   readonly files: { backupConfiguration(): Promise<void> }
 }
 
-/** This text is reported if the agent has not read PostgreSQL's reason. */
-const ENDED_AT_START = `PostgreSQL ends while it starts, and the agent can read no FATAL line. Look in the output of the agent (${'KUBERNETES_SERVICE_HOST' in process.env ? 'kubectl logs' : 'journalctl'}), in log_directory or in syslog`
+/** This is reported if the agent has not read PostgreSQL's reason. */
+const ENDED_AT_START = {
+  headline: 'PostgreSQL ends while it starts, and the agent can read no FATAL line',
+  advice: `Look in the output of the agent (${'KUBERNETES_SERVICE_HOST' in process.env ? 'kubectl logs' : 'journalctl'}), in log_directory or in syslog`,
+  reasons: ['cause_in_log'],
+} as const
 
 /**
  * A standby opens as soon as it is consistent, and may then exit at the same WAL record as before. An exit within this time counts as a failed start.
  */
 const STANDBY_STABLE_MS = 10_000
 
-function failureText(fatal: string | null): ProblemWithReasons {
-  return fatal
-    ? { text: `PostgreSQL does not start: ${fatal}`, reasons: [] }
-    : { text: ENDED_AT_START, reasons: ['cause_in_log'] }
+function startFailure(fatal: string | null): Observed<'cannot_start'> {
+  return fatal ? { headline: 'PostgreSQL does not start', detail: fatal } : ENDED_AT_START
 }
 
 /** Whether a standby has exited soon after it opened. All starts of one data directory share this. */
@@ -109,7 +111,7 @@ export class Launch {
       problems.report('cannot_copy', null)
       this.fireCallback()
       sql.onServerAccepting()
-    } else problems.report('cannot_start', failureText(fatal))
+    } else problems.report('cannot_start', startFailure(fatal))
   }
 
   /** Clears the suspicion of a crash loop, and `cannot_start`, if the same postmaster still runs after `STANDBY_STABLE_MS`. */
@@ -134,8 +136,8 @@ export class Launch {
     // The failure is reported before the log is read, because the next start may begin at once, and must know of it.
     const isReported = (): boolean => problems.list.some(({ code }) => code === 'cannot_start')
     this.#crashLoop.isSuspected = true
-    if (!isReported()) problems.report('cannot_start', failureText(null))
+    if (!isReported()) problems.report('cannot_start', startFailure(null))
     const fatal = await this.log?.failure(clock, server.watchSignal, { hadClients: true }).catch(() => null)
-    if (fatal && isReported()) problems.report('cannot_start', failureText(fatal))
+    if (fatal && isReported()) problems.report('cannot_start', startFailure(fatal))
   }
 }

@@ -57,7 +57,7 @@ function standby(t: TestContext, paused: boolean) {
 test('in a pause, if the DBA promotes a standby during the restartpoint that precedes its restart, the restart is called off, and the problem shutdown_waits is cleared', async (t) => {
   const { host, problems, lifecycle, promote } = standby(t, true)
   host.duringCheckpoint = () => {
-    problems.report('shutdown_waits', 'the shutdown of PostgreSQL waits for a CHECKPOINT')
+    problems.report('shutdown_waits', { awaited: 'a CHECKPOINT' })
     promote()
   }
   assert.equal(await lifecycle.follow(RESTART, never), 'failed')

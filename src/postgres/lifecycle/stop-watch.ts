@@ -21,6 +21,8 @@ import type { LifecycleParts } from './start.ts'
 import { type ChildProcessTitle, checkpointProgress, sampleStop } from './stop-progress.ts'
 
 const REPORT_AFTER_MS = 600
+/** Until then a wait is part of an ordinary shutdown, and needs no repair. */
+const BRIEF_MS = 10_000
 
 type Parts = Pick<LifecycleParts, 'clock' | 'config' | 'log' | 'problems' | 'settings'>
 
@@ -63,7 +65,7 @@ export async function watchStop(
       stalledMs: progressAge(`${disconnected.size} ${sample.progress}`, clock.now()),
       blocksWrites: blocksWritesNow(request),
     }
-    if (facts.phaseMs >= REPORT_AFTER_MS) report(parts, waitsFor({ ...facts, senders: sample.senders }))
+    report(parts, waitsFor({ ...facts, senders: sample.senders }), facts.phaseMs)
     const step = planStop(facts, limits)
     if (step.kind === 'end-senders')
       for (const { pid, name } of step.senders) {
@@ -92,15 +94,15 @@ export async function watchCheckpoint(
   const since = clock.now()
   const progressAge = unchangedTimer(since)
   while (await awaitNextPoll(clock, signal)) {
-    if (elapsedMs(since, clock.now()) >= REPORT_AFTER_MS) report(parts, 'a CHECKPOINT')
+    report(parts, 'a CHECKPOINT', elapsedMs(since, clock.now()))
     if (stallMs !== null && progressAge(checkpointProgress(postmaster), clock.now()) >= stallMs) break
   }
   return 'stalled'
 }
 
-function report({ log, problems }: Parts, what: string): void {
-  const text = `the shutdown of PostgreSQL waits for ${what}`
-  if (problems.report('shutdown_waits', text)) log.info(text)
+function report({ log, problems }: Parts, awaited: string, forMs: number): void {
+  if (forMs < REPORT_AFTER_MS) return
+  problems.report('shutdown_waits', { awaited, reasons: forMs < BRIEF_MS ? ['brief'] : [] }, (text) => log.info(text))
 }
 
 async function awaitNextPoll(clock: Clock, signal: AbortSignal): Promise<boolean> {

@@ -63,6 +63,7 @@ function databaseQuery(version: number): string {
     UNION ${defaultCollationQuery(version)})
   SELECT to_json(ARRAY(SELECT format('%I in %I (%s, here %s)', name, current_database(), recorded, coalesce(actual, 'none'))
       FROM used WHERE recorded IS NOT NULL AND recorded IS DISTINCT FROM actual)) AS changed,
+    to_json(ARRAY(SELECT format('%s/%s', recorded, actual) FROM used WHERE recorded IS NOT NULL AND recorded IS DISTINCT FROM actual)) AS versions,
     EXISTS (SELECT FROM used WHERE recorded IS NULL) AS unversioned,
     to_json(ARRAY(SELECT DISTINCT probin FROM pg_proc
       WHERE oid >= 16384 AND prolang = (SELECT oid FROM pg_language WHERE lanname = 'c'))) AS libraries,
@@ -82,7 +83,9 @@ export async function checkServer(
   clock: Clock,
   signal: AbortSignal,
   plugins: readonly string[] = [],
-): Promise<{ readonly found: ServerCheckup; readonly databases: number } | string> {
+): Promise<
+  { readonly found: ServerCheckup; readonly databases: number; readonly collationVersions: readonly string[] } | string
+> {
   const keywords = { ...superuserKeywords, application_name: 'Matriarch checkup', options: OPTIONS }
   const ask: Ask = (sql, { dbname, parameters = [] } = {}) =>
     queryOnce(
@@ -115,7 +118,9 @@ export async function checkServer(
     physical_slots: texts(server, 'slots'),
     unchecked,
   }
-  return { found, databases: databases.length }
+  // A locale that is not installed has no version.
+  const collationVersions = [...new Set([...all('versions'), ...(changed.length > 0 ? ['no locale'] : [])])].sort()
+  return { found, databases: databases.length, collationVersions }
 }
 
 /** Runs `databaseQuery` in each database. `changed` names those whose locale is not installed, and `unchecked` says what could not be checked. */

@@ -2,8 +2,10 @@
  * For `matriarchctl doctor`: finds what lets a stranger in. A new cluster has none of it by default, but an older one
  * keeps its user's files. These findings are for authenticated readers only.
  */
+
 import { isPrivilegedRoleSql } from '../../cluster/connections/privileged-roles.ts'
 import { ADMISSION, hasAdmissionSql } from '../../cluster/connections/router-lookup.ts'
+import { doctorFinding } from '../../cluster/problems/doctor.ts'
 import { isLoopback, splitHostPort } from '../../cluster/text/host-port.ts'
 import { namesText } from '../../cluster/text/quantities.ts'
 import { isTruthy, textForm } from '../../cluster/text/values.ts'
@@ -37,33 +39,27 @@ export async function lookupFaults(ask: (sql: string) => Promise<SqlOutcome>): P
         ? `each application host can read the SCRAM secret of the privileged role ${name}, which was in use at the upgrade`
         : `since the upgrade the routers no longer look up the privileged role ${name}, so it may be unable to log in there`
     const todo = `If it logs in through a router, run ALTER ROLE ${name} SET ${ADMISSION} = on, and else ALTER ROLE ${name} RESET ${ADMISSION}.`
-    return { code: 'lookup_privileged', severity: 'warning', text, todo }
+    return doctorFinding('lookup_privileged', { headline: text, advice: todo })
   })
 }
 
 function notChecked(what: string, outcome: Exclude<SqlOutcome, { kind: 'rows' }>): LatentFault {
-  const text = `not checked: ${what} (${failureText(outcome)})`
-  return { code: 'not_checked', severity: 'unknown', text, todo: 'Remove the cause and check again.' }
+  return doctorFinding('not_checked', { what: `${what} (${failureText(outcome)})` })
 }
 
 function openRaftGroup({ store: { kind, section } }: Config): LatentFault[] {
   if (kind !== 'raft' || isTruthy(section['password']) || isTruthy(section['cert'])) return []
   const isLocal = isLoopback(splitHostPort(textForm(section['bind_addr'] || section['self_addr']), null).host)
-  return [
-    {
-      code: 'raft_open',
-      severity: isLocal ? 'warning' : 'error',
-      text: "the Raft group has no password, so every account on a member's host can run commands on all servers",
-      todo: 'Pause the cluster, stop all agents and witnesses, set the same raft.password in their files, start them, and resume.',
-    },
-  ]
+  return [doctorFinding('raft_open', { isLocal })]
 }
 
 function publishedPasswords({ local }: Config): LatentFault[] {
   const keys = publishedPasswordKeys(local)
   if (keys.length === 0) return []
   const text = `the manual or an example prints the value of ${namesText(keys)}`
-  return [{ code: 'password_published', severity: 'error', text, todo: 'See "Change passwords" in docs/security.md.' }]
+  return [
+    doctorFinding('password_published', { headline: text, advice: 'See "Change passwords" in docs/security.md.' }),
+  ]
 }
 
 function serverFaults(outcome: SqlOutcome): LatentFault[] {
@@ -79,16 +75,6 @@ function serverFaults(outcome: SqlOutcome): LatentFault[] {
   ]
 }
 
-const TRUST: LatentFault = {
-  code: 'trust_rule',
-  severity: 'error',
-  text: 'pg_hba.conf admits logins without a password',
-  todo: 'Replace trust with scram-sha-256, or with peer on the socket, in postgresql.pg_hba or else in the file. Then reload.',
-}
+const TRUST = doctorFinding('trust_rule', null)
 
-const NO_CHECKSUMS: LatentFault = {
-  code: 'checksums_off',
-  severity: 'note',
-  text: 'data checksums are off, so a damaged page gives wrong results and no error',
-  todo: 'Run pg_checksums --enable on each stopped replica, switch over, and do the same on the former primary.',
-}
+const NO_CHECKSUMS = doctorFinding('checksums_off', null)

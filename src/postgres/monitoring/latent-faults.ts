@@ -2,9 +2,11 @@
  * For `matriarchctl doctor`: finds what works today and would fail after a change of leader, such as a rewind that cannot run, a missing script, or
  * an unwritable directory for diverged WAL. Nothing here writes a file or runs a program.
  */
+
 import { constants } from 'node:fs'
 import { access, readdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { doctorFinding } from '../../cluster/problems/doctor.ts'
 import { quoteIdentifier, quoteLiteral } from '../../cluster/text/sql.ts'
 import type { Config } from '../../config/types.ts'
 import { realHostProbes } from '../../config/validation/world.ts'
@@ -30,17 +32,11 @@ async function rewindFaults({ postgresql }: Config, ask: RunQuery): Promise<read
   if (!useRewind) return removeOnDivergedTimelines ? [] : [NO_REWIND]
   const role = rewind?.username || null
   const outcome = await ask(rewindQuery(role))
-  if (outcome.kind !== 'rows') {
-    const text = `not checked: whether pg_rewind would work (${failureText(outcome)})`
-    return [{ code: 'not_checked', severity: 'unknown', text, todo: 'Remove the cause and check again.' }]
-  }
+  if (outcome.kind !== 'rows')
+    return [doctorFinding('not_checked', { what: `whether pg_rewind would work (${failureText(outcome)})` })]
   const { has_hints: hasHints, has_role: hasRole, denied } = outcome.rows[0] ?? {}
-  const obstacle = (reason: string, todo: string): LatentFault => ({
-    code: 'rewind_impossible',
-    severity: 'warning',
-    text: `${CANNOT_REJOIN}: ${reason}`,
-    todo,
-  })
+  const obstacle = (detail: string, advice: string): LatentFault =>
+    doctorFinding('rewind_impossible', { headline: CANNOT_REJOIN, detail, advice })
   const program = binName['pg_rewind'] ?? 'pg_rewind'
   const readOnly = await readOnlyFiles(dataDir)
   return [
@@ -61,12 +57,7 @@ async function rewindFaults({ postgresql }: Config, ask: RunQuery): Promise<read
   ].filter((fault) => fault !== false)
 }
 
-const NO_REWIND: LatentFault = {
-  code: 'rewind_off',
-  severity: 'note',
-  text: 'use_pg_rewind is off, so a former primary with diverged WAL stays out until you reinitialize it',
-  todo: 'If it should rejoin by itself, run matriarchctl edit-config --set postgresql.use_pg_rewind=true.',
-}
+const NO_REWIND = doctorFinding('rewind_off', null)
 
 /** A standby has the catalogs of its primary, so each member can answer for the leader. */
 function rewindQuery(role: string | null): string {
@@ -83,12 +74,10 @@ function roleFault(role: string, denied: readonly string[] | null): LatentFault 
   const name = quoteIdentifier(role)
   const functions = (denied ?? REWIND_FUNCTIONS).map((one) => `pg_catalog.${one}`).join(', ')
   const lack = denied ? `may not execute ${denied.join(', ')}` : 'does not exist'
-  return {
-    code: 'rewind_login',
-    severity: 'warning',
-    text: `pg_rewind would fail after a failover, because the role ${role} of postgresql.authentication.rewind ${lack}`,
-    todo: `${denied ? 'On the primary,' : 'Create it on the primary, with LOGIN and its password. Then,'} in the database that the agents use, run: GRANT EXECUTE ON FUNCTION ${functions} TO ${name};`,
-  }
+  return doctorFinding('rewind_login', {
+    headline: `pg_rewind would fail after a failover, because the role ${role} of postgresql.authentication.rewind ${lack}`,
+    advice: `${denied ? 'On the primary,' : 'Create it on the primary, with LOGIN and its password. Then,'} in the database that the agents use, run: GRANT EXECUTE ON FUNCTION ${functions} TO ${name};`,
+  })
 }
 
 /**
@@ -116,12 +105,7 @@ async function scriptFaults({ postgresql }: Config): Promise<readonly LatentFaul
     const reason = command ? await whyNotRunnable(command) : null
     if (reason === null) continue
     const blocksPromotion = key === 'pre_promote'
-    faults.push({
-      code: 'script_missing',
-      severity: blocksPromotion ? 'error' : 'warning',
-      text: `postgresql.${key} cannot be run${blocksPromotion ? ', so this member would not be promoted' : ''}: ${reason}`,
-      todo: "Install the program on this host, executable for the agent's user, or correct the setting.",
-    })
+    faults.push(doctorFinding('script_missing', { key, error: reason, blocksPromotion }))
   }
   return faults
 }
@@ -143,14 +127,7 @@ async function divergedWalDirFaults({ divergedWal, postgresql }: Config): Promis
   while ((await writeError(nearestExisting)) === 'ENOENT') nearestExisting = dirname(nearestExisting)
   // EROFS proves nothing, because `matriarch observe` may run as a service that sees every file system as read-only.
   if (!['EACCES', 'ENOTDIR'].includes((await writeError(nearestExisting)) ?? '')) return []
-  return [
-    {
-      code: 'diverged_wal_dir',
-      severity: 'warning',
-      text: `it could not save diverged WAL before a rewind or a new copy, because the agent's user may not write in ${nearestExisting}`,
-      todo: `Create ${divergedWal.dir} for the agent's user with mode 700, or set diverged_wal.dir in the member's file to a directory that this user owns.`,
-    },
-  ]
+  return [doctorFinding('diverged_wal_dir', { dir: divergedWal.dir, unwritable: nearestExisting })]
 }
 
 /**

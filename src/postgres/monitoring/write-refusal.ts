@@ -29,28 +29,15 @@ export function writeLimitQuery(version: ServerVersion): string {
       THEN 'near wraparound' END FROM pg_database WHERE datconnlimit <> -2)`
 }
 
-const FREEZE =
-  'Look for an old transaction, prepared transaction or replication slot that holds back VACUUM, then run VACUUM in the databases with the greatest age(datfrozenxid) or mxid_age(datminmxid)'
-
-/** The texts contain no current figures, which would change the member key in each cycle. */
-const TEXTS: Readonly<Record<WriteLimit, string>> = {
-  wraparound: `PostgreSQL refuses writes to prevent transaction ID wraparound. ${FREEZE}`,
-  'read-only':
-    'default_transaction_read_only is on for the whole server. Turn it off where it is set, unless that is intended',
-  'near wraparound': `a database is over 1.5 billion transaction IDs or multixact IDs old, and PostgreSQL refuses writes at 2.1 billion. ${FREEZE}`,
-}
-
 export function isWriteLimit(value: unknown): value is WriteLimit {
-  return typeof value === 'string' && Object.hasOwn(TEXTS, value)
+  return value === 'wraparound' || value === 'near wraparound' || value === 'read-only'
 }
 
 export function reportWriteLimit(
   { problems, log }: { readonly problems: MemberProblems; readonly log: Log },
   limit: Observation['writeLimit'],
 ): void {
-  const current = limit === 'near wraparound' ? 'wraparound_near' : 'writes_refused'
-  for (const code of ['writes_refused', 'wraparound_near'] as const) {
-    const text = limit && code === current ? TEXTS[limit] : null
-    if (problems.report(code, text) && text) log.warning(text)
-  }
+  const warn = (text: string): void => log.warning(text)
+  problems.report('writes_refused', limit && limit !== 'near wraparound' ? { limit } : null, warn)
+  problems.report('wraparound_near', limit === 'near wraparound' ? {} : null, warn)
 }

@@ -37,9 +37,8 @@ export class KilledProcesses {
     const { clock, log, problems } = this.#context
     this.#known = [...this.#known, ...processes].filter(isSameProcessAlive)
     if (await withBudget(clock, REPORT_AFTER_MS, signal, (budget) => this.waitForEnd(budget.signal))) return
-    const pids = [...new Set(this.#known.map(({ pid }) => pid))].join(', ')
-    const text = `PostgreSQL was killed, but some of its processes hang in I/O (state D). They accept no writes. PostgreSQL is not started or rewound until they exit: check the storage, or reboot the host. PIDs: ${pids}`
-    if (problems.report('processes_hang', text)) log.warning(text)
+    const pids = [...new Set(this.#known.map(({ pid }) => String(pid)))]
+    problems.report('processes_hang', { pids }, (text) => log.warning(text))
     await this.waitForEnd(signal)
     problems.report('processes_hang', null)
   }

@@ -87,10 +87,8 @@ export class ArchivedTimelines {
     const later = await this.#findLaterTimeline(command, current ?? own, signal)
     // The cluster's timeline is read again, because a promotion in this cluster during the search may have archived the later one.
     const isForeign = later !== null && current !== null && current === primaryTimeline(cluster())
-    const text = isForeign
-      ? `the archive has ${historyFileName(later)}, but this cluster is on timeline ${current}. Another server, such as a restored copy, archives to the same place. A restore to the latest timeline would follow that server`
-      : null
-    if (problems.report('foreign_timeline', text) && text !== null) log.error(text)
+    const facts = isForeign ? { file: historyFileName(later), timeline: current } : null
+    problems.report('foreign_timeline', facts, (text) => log.error(text))
   }
 
   /**
@@ -120,8 +118,7 @@ export class ArchivedTimelines {
       if (await this.#archivePlaceholders(command, wal, signal)) this.#confirmedTimeline = own
       return
     }
-    const text = `another server has archived its own timeline ${own}: ${historyFileName(own)} differs from this primary's. A restore or a replica may replay that server's WAL. Move its files out of the archive, and take a new backup`
-    if (problems.report('timeline_collision', text)) log.error(text)
+    problems.report('timeline_collision', { file: historyFileName(own), timeline: own }, (text) => log.error(text))
   }
 
   /**

@@ -8,8 +8,10 @@
  * section, the leader reports gaps (`archive_gap`), because it reads the archive and sees the new backup that makes a gap harmless. Only without that
  * section are gaps reported here.
  */
+
 import { readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
+import { type Wording } from '../../cluster/problems/wording.ts'
 import { clusterSettings } from '../../cluster/settings/settings.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { inheritedSegments, type WalBacklog } from '../../cluster/wal/archiving.ts'
@@ -50,7 +52,7 @@ export class ArchiveBacklog {
   readonly #parts: BacklogParts
   /** The two possible texts of `wal_not_archived`: one about segments that could not be copied, and one about the copies. */
   #unsaved: { readonly text: string } | null = null
-  #copiesText: string | null = null
+  #copiesText: Wording | null = null
   /**
    * The segment in which this member's WAL ended (`backlog.unfinished`) at the last call of `archiveFormerPrimaryWal`. A repeated promotion at that
    * position archives nothing again.
@@ -229,14 +231,20 @@ export class ArchiveBacklog {
   }
 
   #report(): void {
-    const text = this.#unsaved?.text ?? this.#copiesText
-    if (this.#parts.problems.report('wal_not_archived', text)) this.#parts.log.error(String(text))
+    const { problems, log } = this.#parts
+    problems.report('wal_not_archived', this.#unsaved?.text ?? this.#copiesText, (text) => log.error(text))
   }
 }
 
-function unarchivedText({ folder, copies, missing }: Unarchived, reportsGaps: boolean): string | null {
+function unarchivedText({ folder, copies, missing }: Unarchived, reportsGaps: boolean): Wording | null {
   if (reportsGaps && missing.length > 0)
-    return `the archive may lack ${rangeText(missing)}, and PITR cannot pass such a gap. Start the former primary, or take a new backup and then delete ${folder}`
+    return {
+      headline: `the archive may lack ${rangeText(missing)}, and PITR cannot pass such a gap`,
+      advice: `Start the former primary, or take a new backup and then delete ${folder}`,
+    }
   if (copies.length === 0) return null
-  return `archive_command has not taken ${rangeText(copies)}, and PITR cannot pass such a gap. The agent keeps trying with the copies in ${folder}`
+  return {
+    headline: `archive_command has not taken ${rangeText(copies)}, and PITR cannot pass such a gap`,
+    advice: `The agent keeps trying with the copies in ${folder}`,
+  }
 }

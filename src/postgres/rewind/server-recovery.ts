@@ -335,8 +335,8 @@ export class ServerRecovery extends UpstreamQueries implements Recovery {
       await this.#parts.server.endOrphans()
       return await singleUserRecovery(this.#parts, this.#parts.server.envToIgnoreStalePid(), signal)
     } catch (error) {
-      const text = `the crash recovery of PostgreSQL cannot begin: ${errorText(error)}`
-      if (this.#parts.problems.report('cannot_start', text)) this.#parts.log.error(text)
+      const failure = { headline: 'the crash recovery of PostgreSQL cannot begin', detail: errorText(error) }
+      this.#parts.problems.report('cannot_start', failure, (text) => this.#parts.log.error(text))
       return 'failed'
     }
   }

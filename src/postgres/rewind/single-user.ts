@@ -65,6 +65,6 @@ export async function singleUserRecovery(
   if (code === 0) return 'done'
   log.error(`Crash recovery in single-user mode failed (${failure ?? `exit code ${code}`}): ${stderr.trim()}`)
   const fatal = fatalLine(stderr)
-  if (fatal) problems.report('cannot_start', `the crash recovery of PostgreSQL failed: ${fatal}`)
+  if (fatal) problems.report('cannot_start', { headline: 'the crash recovery of PostgreSQL failed', detail: fatal })
   return 'failed'
 }

@@ -1,4 +1,5 @@
 import { basename } from 'node:path'
+import { textOf } from '../../cluster/problems/wording.ts'
 import type { MarkedWork, NewDataSource, UnfinishedData } from '../../ports/postgres-recovery.ts'
 import { BootstrapMarker } from '../bootstrap-marker.ts'
 import { oldDataSuffix, oldDirectories } from '../clone/old-data.ts'
@@ -124,10 +125,11 @@ export class StartGuard implements UnfinishedData {
   async #moveAside(what: 'half rewound' | 'an unfinished copy'): Promise<void> {
     const { log, problems } = this.#context
     await moveDataDirectoryAside(this.#dataDir, log).catch((error: unknown) => {
-      const text = `${this.#dataDir} is ${what}, and cannot be moved aside: ${errorText(error)}. Nothing was deleted. Once another member leads, matriarchctl reinit replaces it`
+      const detail = `${this.#dataDir} is ${what}, and cannot be moved aside: ${errorText(error)}`
+      const advice = 'Nothing was deleted. Once another member leads, matriarchctl reinit replaces it'
       const reasons = what === 'half rewound' ? (['half_rewound_immovable'] as const) : []
-      problems.report('cannot_start', { text: `PostgreSQL cannot be started: ${text}`, reasons })
-      throw new Error(text)
+      problems.report('cannot_start', { headline: 'PostgreSQL cannot be started', detail, advice, reasons })
+      throw new Error(`${detail}. ${advice}`)
     })
     problems.report('cannot_start', null)
   }
@@ -213,11 +215,15 @@ export class StartGuard implements UnfinishedData {
       markedWork(marker) === 'setup'
         ? 'For a new attempt, move its files away. To use them without that setup'
         : 'It needs a leader. Only if you have restored other data there'
-    const explanation = `The data directory is not started: ${because}. ${remedy}`
-    const text = `${explanation}, run: rm ${quotedPaths.join(' ')}`
+    const whole = {
+      headline: 'The data directory is not started',
+      detail: because,
+      advice: `${remedy}, run: rm ${quotedPaths.join(' ')}`,
+    }
     this.#isReported = true
-    const shown = text.length <= SHOWN_MAX ? text : `${explanation}, run the command in the agent's log`
-    if (problems.report('cannot_start', shown)) log.error(text)
+    const shown =
+      textOf(whole).length <= SHOWN_MAX ? whole : { ...whole, advice: `${remedy}, run the command in the agent's log` }
+    problems.report('cannot_start', shown, () => log.error(textOf(whole)))
   }
 
   async #killOrphans(): Promise<void> {

@@ -1,13 +1,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { printSlotRecords, type SlotRecord, SlotRecords, type SlotStates } from '../../cluster/keys/logical-slots.ts'
+import { textOf } from '../../cluster/problems/wording.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
-import { gapText, slotRecords } from './gaps.ts'
+import { gapProblem, slotRecords } from './gaps.ts'
+
+function gapText(...records: Parameters<typeof gapProblem>): string | null {
+  const problem = gapProblem(...records)
+  return problem && textOf(problem)
+}
 
 const BEFORE: SlotRecord = { lsn: lsn(80), timeline: timeline(1), database: 'd', plugin: 'p', failover: false }
 const at = (position: number, more: Partial<SlotFact> = {}): SlotFact =>

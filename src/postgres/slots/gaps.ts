@@ -6,6 +6,7 @@
  * `acknowledged_slot_gaps`. With the cause `ahead`, the slot is intact, but its consumer has received changes that the promoted server never had.
  * `hasSlotGap` is true for all other causes. A record is `presumed` if the last primary may have had the slot without recording it.
  */
+
 import {
   entryForSlot,
   type GapCause,
@@ -16,6 +17,7 @@ import {
   type SlotStates,
 } from '../../cluster/keys/logical-slots.ts'
 import { givesUpLogicalSlots } from '../../cluster/last-slots.ts'
+import { type Wording } from '../../cluster/problems/wording.ts'
 import { isOfPermanentSlot, isSameDefinition, isStillWanted } from '../../cluster/removed-slots.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { type Lsn, printLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
@@ -183,7 +185,7 @@ const CAUSES: Readonly<Record<GapCause, string>> = {
 }
 
 /** The text of the member's problem about slot gaps; `null`: there is no gap. */
-export function gapText(records: SlotRecords): string | null {
+export function gapProblem(records: SlotRecords): Wording | null {
   const gaps = Object.entries(records).flatMap(([name, { gap, lsn, presumed, plugin }]) =>
     gap ? [{ name, lsn, presumed, plugin, ...gap }] : [],
   )
@@ -193,8 +195,9 @@ export function gapText(records: SlotRecords): string | null {
   const more = gaps.length > 1 ? ` (${gaps.length} slots have gaps)` : ''
   const presumedNote = first.presumed ? ', and the last primary may have created it just before it failed' : ''
   const type = first.cause === 'expendable' && first.plugin === '' ? 'Physical' : 'Logical'
-  return (
-    `${type} slot ${first.name} has a gap at ${position}${more}: ${CAUSES[first.cause]}${presumedNote}. ` +
-    `To resynchronize its consumer, first run: matriarchctl edit-config -s acknowledged_slot_gaps.${first.name}=${position}`
-  )
+  return {
+    headline: `${type} slot ${first.name} has a gap at ${position}${more}`,
+    detail: `${CAUSES[first.cause]}${presumedNote}`,
+    advice: `To resynchronize its consumer, first run: matriarchctl edit-config -s acknowledged_slot_gaps.${first.name}=${position}`,
+  }
 }

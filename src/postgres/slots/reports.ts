@@ -1,7 +1,7 @@
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Context } from '../context.ts'
 import { isOwnFailoverSlot, ownSlotFate } from './failover-slots.ts'
-import { gapText } from './gaps.ts'
+import { gapProblem } from './gaps.ts'
 import type { PlanInput, SlotStep } from './plan.ts'
 
 /** How long a slot copy may be unready before that is reported. A new copy of a failover slot takes up to a minute on a healthy cluster. */
@@ -25,11 +25,7 @@ export class SlotReports {
     const now = clock.now()
     this.#unreadySince = shortfall === null ? null : (this.#unreadySince ?? now)
     const isLasting = this.#unreadySince !== null && elapsedMs(this.#unreadySince, now) >= UNREADY_TOLERATED_MS
-    const advice = 'Check that the consumer runs, hot_standby_feedback and, for a failover slot, sync_replication_slots'
-    problems.report(
-      'slot_not_ready',
-      isLasting ? `This member ${shortfall}: a failover to it may leave a gap. ${advice}` : null,
-    )
+    problems.report('slot_not_ready', isLasting && shortfall !== null ? { shortfall } : null)
   }
 
   /**
@@ -63,13 +59,11 @@ export class SlotReports {
     )
     this.#logNewErrors([...errors, ...active, ...unusable])
     problems.report('slot_unusable', unusable.join('; ') || null)
-    const unmanaged = slotsWithStep('leave-unmanaged').toSorted().join(', ')
-    const warning = `A failover loses a logical slot that is not in slots, and the agent drops an unused one that fills the disk. Add to slots or ignore_slots: ${unmanaged}`
-    // `problems.report` returns whether the problem is new, so each is logged once.
-    if (problems.report('slot_unmanaged', unmanaged === '' ? null : warning)) log.warning(warning)
+    const slots = slotsWithStep('leave-unmanaged').toSorted()
+    problems.report('slot_unmanaged', slots.length === 0 ? null : { slots }, (text) => log.warning(text))
     // Only the leader reports gaps, which in a standby cluster is in recovery too.
-    const gap = observation.inRecovery && input.situation.role !== 'standby_leader' ? null : gapText(records)
-    if (problems.report('slot_gap', gap) && gap) log.error(gap)
+    const gap = observation.inRecovery && input.situation.role !== 'standby_leader' ? null : gapProblem(records)
+    problems.report('slot_gap', gap, (text) => log.error(text))
   }
 
   /** Logs errors about slots. An error lasts for many cycles, and is logged only when it appears. */

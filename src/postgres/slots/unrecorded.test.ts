@@ -5,6 +5,7 @@ import { memberDataFrom } from '../../cluster/keys/member.ts'
 import { parseStatus } from '../../cluster/keys/status.ts'
 import { version } from '../../cluster/keys/stored.ts'
 import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
+import { textOf } from '../../cluster/problems/wording.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import { type JsonObject, printJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
@@ -12,8 +13,13 @@ import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
 import type { SlotSituation } from '../core/wanted-slots.ts'
-import { gapText, slotRecords } from './gaps.ts'
+import { gapProblem, slotRecords } from './gaps.ts'
 import { isUnrecorded, withGapsOfReportedSlots, withPresumedSlots, withSlotsAtShutdown } from './unrecorded.ts'
+
+function gapText(...records: Parameters<typeof gapProblem>): string | null {
+  const problem = gapProblem(...records)
+  return problem && textOf(problem)
+}
 
 const PERMANENT = { slots: { l: { database: 'd', plugin: 'p' } } }
 const ledBy = (name: string) => ({ last_leader: { name, conn_url: 'c', api_url: 'a', version: '4', lease_ms: 1 } })

@@ -1,13 +1,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { printSlotRecords, SlotRecords } from '../../cluster/keys/logical-slots.ts'
+import { textOf } from '../../cluster/problems/wording.ts'
 import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings.ts'
 import * as s from '../../cluster/text/schema.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
-import { gapText, slotRecords } from '../slots/gaps.ts'
+import { gapProblem, slotRecords } from '../slots/gaps.ts'
 import { withGapsOfGivenUpSlots } from './given-up.ts'
+
+function gapText(...records: Parameters<typeof gapProblem>): string | null {
+  const problem = gapProblem(...records)
+  return problem && textOf(problem)
+}
 
 const BASE = {
   name: 's',

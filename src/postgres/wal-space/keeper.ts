@@ -28,7 +28,7 @@ import {
 } from './verdict.ts'
 import { firstUnarchived, least, readWalDisk, type WalDisk } from './wal-disk.ts'
 import { readWalUsers, WAL_USERS } from './wal-users.ts'
-import { givenUpText, holderName, retentionText } from './words.ts'
+import { holderName, retentionProblem } from './words.ts'
 
 /** What `WalKeeper` needs of the agent. */
 export interface WalKeeperHost {
@@ -217,14 +217,13 @@ export class WalKeeper implements GivenUpSlots {
     // The unused rest of the current segment counts as room, so that the figure shrinks evenly and not in steps.
     const left = roomBytes + disk.segmentBytes - (users.end % disk.segmentBytes)
     this.#retention = by && isFilling ? { by, bytes: heldBytes, roomBytes: left } : null
-    const text = holder && isFilling ? retentionText(holder) : null
-    if (problems.report('wal_retained', text)) log.warning(String(text))
+    problems.report('wal_retained', holder && isFilling ? retentionProblem(holder) : null, (text) => log.warning(text))
     for (const [name, at] of this.#advanced)
       if (!users.slots.some((slot) => slot.name === name && slot.position <= at)) this.#advanced.delete(name)
     // Only the leader reports slots that were given up. If a standby gives one up, its consumer may still get that WAL from the leader.
     const isLeader = lockOwner(view) === config().name
     const missed = [...this.#advanced.keys()].filter((name) => !host.isOfRemovedMember?.(name))
-    problems.report('slot_given_up', isLeader ? givenUpText(missed) : null)
+    problems.report('slot_given_up', isLeader && missed.length > 0 ? { slots: missed } : null)
   }
 
   /** Ends the slot's consumer, and drops a logical slot or advances a physical one. Returns why that has failed, or `null`. */

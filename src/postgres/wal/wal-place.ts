@@ -61,13 +61,12 @@ export async function moveWalToWalDir(
   if (walDir !== null && (await lstat(wal)).isSymbolicLink()) {
     const real = await requireWalBehindLink(dataDir)
     const isThere = isInside(real, await realpath(walDir).catch(() => walDir))
-    if (!isThere) obstacle = `it is a link to ${real}. A new copy of this member has it in the right place`
+    if (!isThere) obstacle = `it is a link to ${real}. Reinitializing this member puts it in the right place`
   } else if (walDir !== null) {
     obstacle = await move(dataDir, walDir, log, signal).then(() => null, errorText)
     await finishOrUndoWalMove(dataDir)
   }
-  const text = obstacle && `pg_wal is not in ${walDir}: ${obstacle}`
-  if (problems.report('wal_dir_unused', text)) log.error(String(text))
+  problems.report('wal_dir_unused', obstacle ? { walDir: String(walDir), obstacle } : null, (text) => log.error(text))
 }
 
 /**

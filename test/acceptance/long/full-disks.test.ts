@@ -39,7 +39,7 @@ test(
       const [kept, lost] = cluster.members.filter((one) => one !== primary) as [Member, Member]
       await lost.killHost()
       t.diagnostic(`least free: ${await writeWal(cluster, primary, 10 * DISK_MB)} MB`)
-      await statusMatches(cluster, new RegExp(`gave up the WAL of slot ${lost.name}`))
+      await statusMatches(cluster, new RegExp(`stopped retaining WAL for slot ${lost.name}`))
       assert.ok(!primary.logSince().includes(`Gave up replication slot '${kept.name}'`))
       await primary.sql('CREATE TABLE later AS SELECT 1 AS id')
       await lost.start()
@@ -320,7 +320,7 @@ test(
       )
       const text = await statusMatches(
         cluster,
-        /n3: it can neither vote nor hold the lock, its Raft log fails: no space left/,
+        /n3: it can neither vote nor hold the leader lock, its Raft log fails: no space left/,
       )
       t.diagnostic(text)
       assert.doesNotMatch(text, /Check the network/)

@@ -60,7 +60,7 @@ export class StoreQuorum {
     for (const { name, agent } of hosts.values()) {
       const reached = running.filter((other) => network.isOpenBothWays(name, other))
       for (const other of reached) this.#heardAt.set(`${name}>${other}`, scheduler.now)
-      agent?.ha.problems.report('raft_storage', canWrite(name) ? null : 'a write to its Raft log hangs')
+      agent?.ha.problems.report('raft_storage', canWrite(name) ? null : { error: 'a write hangs', isOnlySlow: true })
       const end = this.#withheld.get(name)
       const hasMajority = reached.filter(canWrite).length > this.#voters.length / 2
       if (!hasMajority && !end) this.#withheld.set(name, store.trouble(name, { kind: 'no majority' }))

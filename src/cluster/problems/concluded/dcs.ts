@@ -68,7 +68,7 @@ export const DCS = {
   }>({
     severity: 'error',
     meaning: 'The DCS does not answer.',
-    remedy: '[Repair it](dcs-failures.md).',
+    remedy: '[Repair it](troubleshooting.md#the-dcs-does-not-answer).',
     say: ({ teller, forMs }) => `${teller} has heard nothing from the DCS for ${spanText(forMs)}`,
     remedies({ isRaft, hasFailsafe, startFirst }) {
       const start = `If ${namesText(startFirst, 'or')} is down, start it first, or a failover may lose its last commits.`

@@ -138,7 +138,7 @@ export const STORAGE = {
   }>({
     code: 'status',
     severity: ({ are }) => (are === 'recent' ? 'warning' : 'note'),
-    meaning: 'The member had [commits that the leader lacks](diverged-wal.md).',
+    meaning: 'The member had [commits that the leader lacks](data-safety.md#commits-lost-in-a-failover).',
     remedy: 'Check whether to repeat them.',
     subjects: ({ wal }) => [divergedWalId(wal)],
     say({ wal, are }) {
@@ -151,7 +151,7 @@ export const STORAGE = {
         wal.saved_bytes > 0 ? ` ${move} or delete the directory to clear this message.` : ''
       if (are === 'undone') return [propose('wait', savedWalText(wal))]
       if (are === 'unacknowledged') return [propose('wait', `${UNACKNOWLEDGED} ${savedWalText(wal)}${clear('Move')}`)]
-      const repeat = 'Check whether the application has to repeat these writes (docs/diverged-wal.md).'
+      const repeat = 'Check whether the application has to repeat these writes (docs/data-safety.md).'
       return [propose('inspect', `${savedWalText(wal)} ${repeat}${clear('Then move')}`)]
     },
   }),

@@ -53,7 +53,7 @@ export const CONFIGURATION = {
     },
   ),
   configuration_differs: worded({
-    meaning: 'A file that the agent writes was [edited](operations.md#edited-configuration-files).',
+    meaning: 'A file that the agent writes was [edited](operations.md#settings-without-effect).',
     remedy: 'Put your own settings into `postgresql.base.conf`, and access rules into `postgresql.pg_hba`.',
     causes: { own: ['disk_full'] },
   }),
@@ -125,7 +125,7 @@ export const CONFIGURATION = {
     {
       meaning: 'Collation versions differ, so indexes can give wrong results.',
       remedy:
-        'Install the same ICU and glibc on all hosts, and restart PostgreSQL. To [keep the new version](doctor.md#unfit-members), `REINDEX` and refresh the recorded version.',
+        'Install the same ICU and glibc on all hosts, and restart PostgreSQL. To [keep the new version](monitoring.md#unfit-members), `REINDEX` and refresh the recorded version.',
       defect: 'has other collation versions',
       subjects: ({ versions }) => versions,
       say: ({ names, count }) => ({

@@ -24,7 +24,7 @@ export const DCS = {
   raft_waits: reported(
     { because: line, partners: lines },
     {
-      meaning: 'The agent waits for its [Raft group](raft.md).',
+      meaning: 'The agent waits for its [Raft group](choose-dcs.md#built-in-raft).',
       remedy: 'Run `matriarchctl status` on its host.',
       say: ({ because }) => ({ headline: 'its agent waits for the Raft group', detail: because }),
       remedies({ facts, manual }) {
@@ -39,7 +39,7 @@ export const DCS = {
     {
       meaning: 'A host has the log of another Raft group.',
       remedy:
-        'It may hold the real data. See [what lets it join](raft.md#another-groups-log), or [take it back](disaster-recovery.md#most-hosts-are-lost).',
+        'It may hold the real data. See [what lets it join](disaster-recovery.md#another-groups-log), or [take it back](disaster-recovery.md#most-hosts-are-lost).',
       isShared: 'always',
       subjects: ({ addresses }) => addresses,
       say: ({ addresses, isRecovered }) =>
@@ -53,7 +53,7 @@ export const DCS = {
           : {
               headline: `${addresses.join(', ')}: stays out with the Raft log of another group, and may hold the real data`,
               detail: 'do not empty it',
-              advice: `If the members here have no data, run matriarchctl recover there; see "Another group's log" in docs/raft.md`,
+              advice: `If the members here have no data, run matriarchctl recover there; see "Another group's log" in docs/disaster-recovery.md`,
             },
     },
   ),
@@ -78,7 +78,7 @@ export const DCS = {
   ),
   bootstrap_waits: worded({
     meaning:
-      'No cluster is [created](raft.md#creating-the-cluster), because another member may have data or a password is unfit.',
+      'No cluster is [created](choose-dcs.md#creating-the-cluster), because another member may have data or a password is unfit.',
     remedy: 'Start the member that has the data, or correct the named passwords.',
     reasons: ['members_absent'],
     isShared: 'always',
@@ -99,13 +99,14 @@ export const DCS = {
   }),
   dcs_outdated: worded({
     meaning: 'The DCS is older than the data.',
-    remedy: 'Start all members. A [manual failover](dcs-failures.md) loses the commits that only an absent member has.',
+    remedy:
+      'Start all members. A [manual failover](troubleshooting.md#the-dcs-does-not-answer) loses the commits that only an absent member has.',
   }),
   dcs_write_fails: reported(
     { error: line },
     {
       meaning: 'Writes to the DCS fail, which prevents failover.',
-      remedy: 'Check its [quota, disk and permissions](dcs-failures.md).',
+      remedy: 'Check its [quota, disk and permissions](troubleshooting.md#the-dcs-does-not-answer).',
       isShared: 'if alike',
       causes: { own: ['no_dcs', 'raft_storage'], any: ['dcs_silent'] },
       say: ({ error }) => ({ headline: 'Writes to the DCS fail, and a failover needs them', detail: error }),

@@ -40,7 +40,7 @@ export const REPLICATION = {
     reasons: ['wal_not_known_missing', 'new_copy_helps', 'earlier_timeline', 'cause_in_log'],
     causes: { own: ['disk_full', 'disk_stalled', 'cannot_rewind'], any: ['logins_wait'] },
     overrulesAdvice: ({ reasons }, { hasSourceForCopy }) =>
-      reasons.includes('earlier_timeline') || (reasons.includes('new_copy_helps') && !hasSourceForCopy),
+      !hasSourceForCopy && (reasons.includes('earlier_timeline') || reasons.includes('new_copy_helps')),
     remedies({ text, reasons, advice, usual }, around) {
       // Its position suggests that it has not diverged, but nothing can prove that any more.
       if (reasons.includes('earlier_timeline'))
@@ -53,7 +53,7 @@ export const REPLICATION = {
   cannot_rewind: worded({
     meaning: 'The member cannot follow the leader, or be rewound.',
     remedy:
-      'Remove the obstacle. It may hold [commits that the leader lacks](diverged-wal.md), so copy its data directory before you [reinitialize](#before-you-reinitialize) it.',
+      'Remove the obstacle. It may hold [commits that the leader lacks](data-safety.md#commits-lost-in-a-failover), so copy its data directory before you [reinitialize](#before-you-reinitialize) it.',
     reasons: ['new_copy_helps'],
     overrulesAdvice: ({ reasons }, { hasSourceForCopy }) => reasons.includes('new_copy_helps') && !hasSourceForCopy,
     remedies({ reasons, usual }, around) {

@@ -34,7 +34,7 @@ export const SERVER = {
   manual_recovery: reported(
     {},
     {
-      meaning: 'The agent [leaves a recovery alone](by-hand.md#pause) that it did not start.',
+      meaning: 'The agent [leaves a recovery alone](operations.md#pause) that it did not start.',
       remedy: 'Let the recovery finish before you resume the cluster.',
       say: () => ({
         headline: 'it is in a recovery that the agent did not start',
@@ -48,7 +48,7 @@ export const SERVER = {
     {
       meaning: 'The agent started restored data without your recovery target.',
       remedy:
-        'Use [`matriarchctl restore` or `clone`](backups.md#pitr-of-the-whole-cluster), or [restore in a pause](by-hand.md#pitr-in-a-pause).',
+        'Use [`matriarchctl restore` or `clone`](backups.md#pitr-of-the-whole-cluster), or [restore in a pause](disaster-recovery.md#pitr-in-a-pause).',
       say: ({ target }) => ({
         headline: `its data were restored with ${target}, but the agent does not use that target, so the data are newer`,
         advice: 'For a PITR, run matriarchctl restore --at, or matriarchctl clone --at',
@@ -104,7 +104,7 @@ export const SERVER = {
   foreign_data: worded({
     meaning: 'The data have another system identifier, so the agent exits.',
     remedy:
-      'This member may hold the real data. [Find out which cluster is the right one](raft.md#another-system-identifier) before you remove anything.',
+      'This member may hold the real data. [Find out which cluster is the right one](disaster-recovery.md#another-system-identifier) before you remove anything.',
   }),
   data_unusable: worded({
     meaning: 'The data directory is unreadable or holds no database.',
@@ -220,6 +220,6 @@ export const SERVER = {
   }),
   citus_nodes: worded({
     meaning: 'The coordinator cannot update its nodes.',
-    remedy: "Check that the coordinator can log in to that [group's](citus.md) primary.",
+    remedy: "Check that the coordinator can log in to that [group's](cdc.md#citus) primary.",
   }),
 }

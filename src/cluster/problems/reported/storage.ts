@@ -96,14 +96,15 @@ export const STORAGE = {
   ),
   wal_retained: worded({
     severity: 'warning',
-    meaning: 'Retained WAL is [filling the disk](disk-space.md).',
+    meaning: 'Retained WAL is [filling the disk](troubleshooting.md#when-pg_wal-is-full).',
     remedy: 'Repair what retains it.',
   }),
   wal_dir_unused: reported(
     { walDir: line, obstacle: line },
     {
       meaning: '`pg_wal` could not be moved to `postgresql.wal_dir`.',
-      remedy: 'Mount or enlarge [that disk](disk-space.md#a-separate-disk-for-the-wal). Then restart PostgreSQL there.',
+      remedy:
+        'Mount or enlarge [that disk](troubleshooting.md#a-separate-disk-for-the-wal). Then restart PostgreSQL there.',
       say: ({ walDir, obstacle }) => ({ headline: `pg_wal is not in ${walDir}`, detail: obstacle }),
     },
   ),
@@ -114,7 +115,7 @@ export const STORAGE = {
   slot_given_up: reported(
     { slots: lines },
     {
-      meaning: 'The leader has [stopped retaining WAL](disk-space.md) for a slot.',
+      meaning: 'The leader has [stopped retaining WAL](troubleshooting.md#when-pg_wal-is-full) for a slot.',
       remedy: 'Bring the member back. Without an archive, [reinitialize](#before-you-reinitialize) it.',
       say: ({ slots }) => ({
         headline: `To keep its disk from filling up, it has stopped retaining WAL for slot ${slots.join(', ')}`,

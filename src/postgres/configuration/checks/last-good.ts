@@ -121,12 +121,10 @@ export class LastGoodParameters {
   ): Promise<boolean> {
     const { good } = await this.#read()
     const values = planFallback(tried, good, control)
-    const names = Object.keys(values).join(', ')
-    if (names === '') return false
+    const names = Object.keys(values)
+    if (names.length === 0) return false
     this.#fallback = { good, failed: configured, values }
-    const text = `PostgreSQL does not start with the changed ${names}, and keeps the last good values: ${reason}`
-    this.#parts.problems.report('parameters_reverted', text)
-    this.#parts.log.error(text)
+    this.#parts.problems.report('parameters_reverted', { names, error: reason }, (text) => this.#parts.log.error(text))
     return true
   }
 

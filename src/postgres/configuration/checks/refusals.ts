@@ -1,4 +1,4 @@
-import type { ProblemWithReasons } from '../../../cluster/reports/member-problem.ts'
+import type { Observed } from '../../../cluster/reports/member-problem.ts'
 import { inOneLine } from '../../../cluster/text/values.ts'
 import { nullableText, type SqlRow, textColumn } from '../../connection/sql.ts'
 import type { LeftOut, Setting } from '../../core/settings-plan.ts'
@@ -181,7 +181,7 @@ export class RefusedConfigCheck {
   }
 
   /** Reports the settings that the agent leaves out of postgresql.conf. PostgreSQL never sees them, so its log does not mention them. */
-  #leftOutReport(): ProblemWithReasons | null {
+  #leftOutReport(): Observed<'parameter_refused'> | null {
     const { refusedValues, verdicts } = this.#files.state
     // Many configurations still have a trigger file, which PostgreSQL 16 has abolished. That is only logged, and is no problem.
     const leftOut = (...reasons: readonly LeftOut[]) =>
@@ -209,7 +209,7 @@ export class RefusedConfigCheck {
     ]
     const text = sentences.filter(Boolean).join('; ')
     const isLibrary = [...refusedByServer, ...refusedByPlan].some(({ name }) => name.endsWith('_preload_libraries'))
-    return text === '' ? null : { text, reasons: isLibrary ? ['preload_library_refused'] : [] }
+    return text === '' ? null : { headline: text, reasons: isLibrary ? ['preload_library_refused'] : [] }
   }
 }
 

@@ -3,8 +3,10 @@
  * files (pg_hba.conf and the like) from the configuration alone. Patroni rewrites them only at a restart or a change of the configuration, so an edit
  * by hand may have been in force for years.
  */
+
 import { join } from 'node:path'
 import type { Role } from '../../../cluster/instance.ts'
+import { doctorFinding } from '../../../cluster/problems/doctor.ts'
 import { type ClusterSettings, syncMode } from '../../../cluster/settings/settings.ts'
 import { parseBool } from '../../../cluster/text/values.ts'
 import { isEnforced } from '../../../config/enforced-parameters.ts'
@@ -85,10 +87,10 @@ function ruleFaults(file: AccessFile, path: string, text: string, lines: readonl
   const withoutOptions = (rule: string): string => rule.replace(/ \S*=.*/, ' ...')
   return [
     {
-      code: 'rules_dropped',
-      severity: 'warning',
-      text: `the first start of Matriarch would ${changes.join(', and ') || `change the order of the rules in ${path}`}`,
-      todo: `Before you exchange the agent, make postgresql.${file.replace('.conf', '')} list the rules that you need, in the member's file if it is set there, and otherwise with edit-config.`,
+      ...doctorFinding('rules_dropped', {
+        headline: `the first start of Matriarch would ${changes.join(', and ') || `change the order of the rules in ${path}`}`,
+        advice: `Before you exchange the agent, make postgresql.${file.replace('.conf', '')} list the rules that you need, in the member's file if it is set there, and otherwise with edit-config.`,
+      }),
       quotes: [
         ...dropped.map(({ rule }) => `- ${withoutOptions(rule)}`),
         ...added.map((rule) => `+ ${withoutOptions(rule)}`),
@@ -145,15 +147,10 @@ function settingFaults(path: string, names: readonly string[]): readonly LatentF
   const text = `the first start of Matriarch would drop these lines of ${path}, which the configuration lacks or sets otherwise: ${names.join(', ')}`
   const todo =
     'Before you exchange the agent, put the settings that you need into postgresql.parameters or postgresql.recovery_conf, and an include into postgresql.base.conf.'
-  return [{ code: 'settings_dropped', severity: 'warning', text, todo }]
+  return [doctorFinding('settings_dropped', { headline: text, advice: todo })]
 }
 
 function unreadable(path: string): LatentFault {
-  const text = `not checked: what the first start of Matriarch would drop, because ${path} is missing or unreadable`
-  return {
-    code: 'not_checked',
-    severity: 'unknown',
-    text,
-    todo: "Run this as PostgreSQL's user, once the member has data.",
-  }
+  const what = `what the first start of Matriarch would drop, because ${path} is missing or unreadable`
+  return doctorFinding('not_checked', { what, advice: "Run this as PostgreSQL's user, once the member has data." })
 }

@@ -15,8 +15,6 @@ type Parts = Pick<Context, 'config' | 'settings' | 'clock' | 'log' | 'problems'>
 
 const TARGET = /^recovery_target(_name|_time|_xid|_lsn)?$/
 const IGNORED_TARGET_SHOWN_MS = 86_400_000
-const REPORT =
-  'it is in a recovery that the agent did not start. The agent leaves it alone, and applies configuration changes afterwards. Let it finish before you resume the cluster'
 
 /**
  * Finds and reports a recovery that the DBA has prepared or started, such as a PITR in a pause. The agent must leave its files alone: without its
@@ -55,7 +53,7 @@ export class ManualRecovery {
       isReplayPaused: seen !== null && seen.at >= since && seen.replayPaused,
     })
     if (identity !== null) this.#last = { server: identity, isManual, since }
-    if (problems.report('manual_recovery', isManual ? REPORT : null)) log.warning(`PostgreSQL: ${REPORT}`)
+    problems.report('manual_recovery', isManual ? {} : null, (text) => log.warning(`PostgreSQL: ${text}`))
     return isManual
   }
 
@@ -75,8 +73,7 @@ export class ManualRecovery {
     const target = isTakenOver && (await this.#signal()) === 'recovery' ? await this.#target() : null
     if (target !== null) {
       this.#targetIgnoredAt = clock.now()
-      const text = `its data were restored with ${target}, but the agent does not use that target, so the data are newer. For a PITR, run matriarchctl restore --at, or matriarchctl clone --at`
-      if (problems.report('recovery_target_ignored', text)) log.error(`PostgreSQL: ${text}`)
+      problems.report('recovery_target_ignored', { target }, (text) => log.error(`PostgreSQL: ${text}`))
     } else if (clock.now() - this.#targetIgnoredAt > IGNORED_TARGET_SHOWN_MS)
       problems.report('recovery_target_ignored', null)
   }

@@ -137,8 +137,7 @@ export class AlterSystemOverrides {
         ([name, file]) => overrides.has(name) && managedLines(file, files.config(), parameters),
       ).map(([name, file]) => `${name} (the configured rules are written to ${file})`),
     ]
-    const later = this.isKeptInPause ? `. The agent removes ${SYNC_NAMES} when the pause ends` : ''
-    const text = `postgresql.auto.conf overrides ${unsafe.join(', ')}. Use ALTER SYSTEM RESET and reload${later}`
-    if (problems.report('parameter_overridden', unsafe.length > 0 ? text : null)) log.error(text)
+    const facts = unsafe.length === 0 ? null : { overrides: unsafe, isKeptInPause: this.isKeptInPause }
+    problems.report('parameter_overridden', facts, (text) => log.error(text))
   }
 }
