@@ -1,32 +1,32 @@
 import { readFile, rm } from 'node:fs/promises'
-import { isObject, parseJson } from '../cluster/text/json.ts'
+import * as v from 'valibot'
+import { parseJson } from '../cluster/text/json.ts'
+import * as s from '../cluster/text/schema.ts'
 import { writeFile } from '../files/write.ts'
 
 /**
  * This file lies beside the data directory while `matriarchctl restore` runs. If the command is interrupted, the file tells the next run that the
  * leftover directories and the cluster's pause come from a restore.
  */
-export interface RestoreMarker {
-  readonly pid: number
-  /** The options that say what is restored. */
-  readonly target: string
-  /** The restore itself has paused the cluster. */
-  readonly hasPaused: boolean
-  /** The restore has already resumed the cluster, so a pause that the next run finds is the DBA's. */
-  readonly hasResumed?: boolean
-}
+export type RestoreMarker = s.Output<typeof RestoreMarker>
+export const RestoreMarker = s.lazy(() =>
+  s.object({
+    pid: v.pipe(s.number, v.gtValue(0)),
+    /** The options that say what is restored. */
+    target: s.text,
+    /** The restore itself has paused the cluster. */
+    hasPaused: s.flag,
+    /** The restore has already resumed the cluster, so a pause that the next run finds is the DBA's. */
+    hasResumed: v.fallback(v.optional(s.boolean), false),
+  }),
+)
 
 export function restoreMarkerFile(dataDir: string): string {
   return `${dataDir}.restoring`
 }
 
 export async function readRestoreMarker(dataDir: string): Promise<RestoreMarker | null> {
-  const note = parseJson(await readFile(restoreMarkerFile(dataDir), 'utf8').catch(() => ''))
-  if (!isObject(note)) return null
-  const { pid, target, hasPaused, hasResumed } = note
-  return typeof pid === 'number' && pid > 0 && typeof target === 'string'
-    ? { pid, target, hasPaused: hasPaused === true, hasResumed: hasResumed === true }
-    : null
+  return s.read(RestoreMarker, parseJson(await readFile(restoreMarkerFile(dataDir), 'utf8').catch(() => '')))
 }
 
 export function writeRestoreMarker(dataDir: string, note: Omit<RestoreMarker, 'pid'>): Promise<void> {

@@ -3,8 +3,11 @@
  * configuration. Its phases go from `preparing` through `converting`, `starting` and `upgraded` to `finished`. An abort ends in `called off`, and a
  * rollback goes through `returning` to `returned`.
  */
-import { parseReplicaUpgrades, type ReplicaUpgrades } from '../../../cluster/reports/replica-upgrade.ts'
-import { isObject, type Json, type JsonObject } from '../../../cluster/text/json.ts'
+
+import * as v from 'valibot'
+import { parseReplicaUpgrades } from '../../../cluster/reports/replica-upgrade.ts'
+import { isObject, type JsonObject } from '../../../cluster/text/json.ts'
+import * as s from '../../../cluster/text/schema.ts'
 
 /** The key of the record in the dynamic configuration. */
 export const IN_PLACE_SECTION = 'upgrade_in_place'
@@ -30,86 +33,59 @@ const PHASES = [
 export type InPlacePhase = (typeof PHASES)[number]
 
 /** The cluster under one major version. */
-export interface Generation {
-  readonly major: number
-  /** The folder of its programs on the leader's host, or `null` for the usual places. */
-  readonly binDir: string | null
-  /** Its system identifier, or `null` if the cluster has not been created yet. */
-  readonly system: string | null
-}
+export type Generation = s.Output<typeof Generation>
+export const Generation = s.lazy(() =>
+  s.snakeCase({
+    major: s.positiveCount,
+    /** The folder of its programs on the leader's host, or `null` for the usual places. */
+    binDir: s.orNull(s.text),
+    /** Its system identifier, or `null` if the cluster has not been created yet. */
+    system: s.orNull(s.text),
+  }),
+)
 
 /**
  * The state of an in-place upgrade in the DCS. It alone says which version is in force. It is changed only by compare-and-set, and each change
  * except one of `replicas` increments `step`.
  */
-export interface InPlaceRecord {
-  readonly step: number
-  readonly phase: InPlacePhase
-  readonly old: Generation
-  readonly new: Generation
-  /** The member that converts its data. From `returning` on, it is the last leader of the new version. */
-  readonly leader: string
-  /** The replica that keeps the old data, or `null` if no rollback is possible. */
-  readonly kept: string | null
-  /** Replicas that have the new programs, and do not take over while the phase is `converting`. */
-  readonly ready: readonly string[]
-  /** The reason why the upgrade was called off. */
-  readonly reason: string | null
-  /** The upgrade was begun without `upgrade check`, so the leader also makes the trial restore of the schema while it prepares. */
-  readonly unchecked?: true
-  /** `demote-cluster --rejoin` has copied this record from the partner site. Such a record only selects the binaries, and gives no member a duty. */
-  readonly adopted?: true
-  /** Identifies the old primary's shutdown checkpoint, with which the old version's WAL ends. Matriarch before 5.4 did not write it. */
-  readonly lastCheckpoint?: string
-  /** The SHA-256 of the list from which the replicas link their files. It is absent if the leader has made none. */
-  readonly links?: string
-  readonly replicas?: ReplicaUpgrades
-}
+export type InPlaceRecord = s.Output<typeof InPlaceRecord>
+export const InPlaceRecord = s.lazy(() =>
+  s.snakeCase({
+    step: s.positiveCount,
+    phase: v.picklist(PHASES),
+    old: Generation,
+    new: Generation,
+    /** The member that converts its data. From `returning` on, it is the last leader of the new version. */
+    leader: s.text,
+    /** The replica that keeps the old data, or `null` if no rollback is possible. */
+    kept: s.orNull(s.text),
+    /** Replicas that have the new programs, and do not take over while the phase is `converting`. */
+    ready: s.listOf(s.text),
+    /** The reason why the upgrade was called off. */
+    reason: s.orNull(s.text),
+    /** The upgrade was begun without `upgrade check`, so the leader also makes the trial restore of the schema while it prepares. */
+    unchecked: s.mark,
+    /** `demote-cluster --rejoin` has copied this record from the partner site. Such a record only selects the binaries, and gives no member a duty. */
+    adopted: s.mark,
+    /** Identifies the old primary's shutdown checkpoint, with which the old version's WAL ends. Matriarch before 5.4 did not write it. */
+    lastCheckpoint: s.orAbsent(s.text),
+    /** The SHA-256 of the list from which the replicas link their files. It is absent if the leader has made none. */
+    links: s.orAbsent(s.text),
+    replicas: s.orAbsent(s.parsed(s.json, (ways) => (isObject(ways) ? parseReplicaUpgrades(ways) : null))),
+  }),
+)
 
 /**
  * @param dynamic the dynamic configuration
  * @returns `null` if it has no record, or none that can be read
  */
 export function inPlaceRecordOf(dynamic: JsonObject | undefined): InPlaceRecord | null {
-  const section = dynamic?.[IN_PLACE_SECTION]
-  if (!isObject(section)) return null
-  const { step, leader, kept, ready, reason, last_checkpoint: lastCheckpoint, links, replicas } = section
-  const phase = PHASES.find((one) => one === section['phase'])
-  const [old, next] = [parseGeneration(section['old']), parseGeneration(section['new'])]
-  if (!phase || !old || !next || !isCount(step) || typeof leader !== 'string') return null
+  const record = s.read(InPlaceRecord, dynamic?.[IN_PLACE_SECTION])
+  if (!record) return null
+  const { phase, old, new: next } = record
   // The new cluster gets its system identifier during `preparing`. So only that phase, and an upgrade that was called off, may lack it.
   const needsBoth = phase !== 'preparing' && phase !== 'called off'
-  if (old.system === null || old.system === next.system || (needsBoth && next.system === null)) return null
-  const names = Array.isArray(ready) ? (ready as readonly Json[]).filter((name) => typeof name === 'string') : []
-  const unchecked = section['unchecked'] === true ? { unchecked: true as const } : {}
-  return {
-    step,
-    phase,
-    old,
-    new: next,
-    leader,
-    kept: textOrNull(kept),
-    ready: names,
-    reason: textOrNull(reason),
-    ...unchecked,
-    ...(section['adopted'] === true && { adopted: true as const }),
-    ...(typeof lastCheckpoint === 'string' && { lastCheckpoint }),
-    ...(typeof links === 'string' && { links }),
-    ...(isObject(replicas) && { replicas: parseReplicaUpgrades(replicas) }),
-  }
-}
-
-function parseGeneration(section: Json | undefined): Generation | null {
-  if (!isObject(section) || !isCount(section['major'])) return null
-  return { major: section['major'], binDir: textOrNull(section['bin_dir']), system: textOrNull(section['system']) }
-}
-
-function isCount(value: Json | undefined): value is number {
-  return typeof value === 'number' && Number.isSafeInteger(value) && value > 0
-}
-
-function textOrNull(value: Json | undefined): string | null {
-  return typeof value === 'string' ? value : null
+  return old.system === null || old.system === next.system || (needsBoth && next.system === null) ? null : record
 }
 
 /** Returns the dynamic configuration with this record in it. */
