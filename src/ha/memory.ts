@@ -241,6 +241,8 @@ export interface ArchiveMemory {
   readonly position: Lsn
   /** Since when a finished segment has waited without any progress of the archiver; `null`: none waits. */
   readonly waitsSince: Instant | null
+  /** An earlier state of the backlog, which shows how old it is and whether it grows. `segment` was being written then. */
+  readonly mark: { readonly at: Instant; readonly segment: number; readonly waitingFiles: number } | null
 }
 
 /**

@@ -205,6 +205,12 @@ const CASES: readonly (readonly [
     ['NoSynchronousStandby'],
   ],
   ['WAL is not archived', { n1: { matriarch_archive_failing: then(0, 1) } }, 11, ['WalNotArchived']],
+  [
+    'the archive falls behind',
+    { n1: { 'matriarch_problem{code="archive_behind"}': '_x19 1x460' } },
+    11,
+    ['ArchiveBehind'],
+  ],
   ['the archive has a gap', { n1: { 'matriarch_problem{code="archive_gap"}': '_x19 1x460' } }, 11, ['ArchiveGap']],
   [
     'the recovery window does not reach the present',

@@ -49,7 +49,8 @@ export async function memberDocument(call: ReadingCall): Promise<JsonObject> {
   const unreached = (await ports) ?? []
   const serverLog = await log
   const sizeBytes = await size
-  const archive = observation?.archiver?.isOn === false ? 'off' : observation && latest.archiving?.state
+  const archiveState = latest.archiving?.isBehind ? 'falling behind' : latest.archiving?.state
+  const archive = observation?.archiver?.isOn === false ? 'off' : observation && archiveState
   // A standby whose WAL receiver has not heard from a sender reports why its streaming fails.
   const lacksStream = observation?.inRecovery && !observation.walReceiver?.latestEndLsn
   const streamError = lacksStream ? await insight.streamError?.() : null

@@ -47,6 +47,8 @@ export interface Archiving {
   /** Segments that wait; `null`: not known. */
   readonly waitingFiles: number | null
   readonly waitingBytes: number | null
+  /** Archiving works, but more slowly than the server writes WAL. */
+  readonly isBehind?: boolean
 }
 
 export function isArchiverFailing({ lastArchived, lastFailed }: ArchiverFacts): boolean {

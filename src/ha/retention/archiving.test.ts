@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ArchiverFacts } from '../../cluster/wal/archiving.ts'
+import { segmentName } from '../../cluster/wal/wal-segment.ts'
 import { Scene } from '../testing/scene.ts'
 
 const SEGMENT = 16 * 1024 * 1024
@@ -70,4 +71,33 @@ test('an archived WAL file of an earlier timeline is not reported as the last fi
   const s = primary({ ...WELL, lastArchived: { file: '000000000000000000000005', atMs: 1 } }, 6)
   await s.cycle()
   assert.equal(s.ha.memory.report.archive?.now.lastArchivedMs, null)
+})
+
+/** Runs a cycle each minute, after the server has written and archived the given numbers of segments. @returns the problems after each */
+async function problemsOver(minutes: readonly (readonly [written: number, archived: number])[]): Promise<string[]> {
+  const s = primary(WELL, 6)
+  let last = 5
+  const codes: string[] = []
+  for (const [written, archived] of minutes) {
+    s.nowMs += 60_000
+    s.server.lsn += written * SEGMENT
+    last += archived
+    const lastArchived = { file: segmentName('00000001', last, SEGMENT), atMs: s.nowMs }
+    s.server.archiver = { ...WELL, archivedCount: last, lastArchived }
+    await s.cycle()
+    codes.push(s.problems.list.map(({ code }) => code).join())
+  }
+  return codes
+}
+
+const times = <T>(count: number, value: T): T[] => Array.from({ length: count }, () => value)
+
+test('an archive that works is reported while its backlog is minutes old and has grown, until it has caught up', async () => {
+  const codes = await problemsOver([...times(5, [10, 1] as const), ...times(4, [0, 1] as const), [0, 41]])
+  assert.deepEqual(codes, [...times(3, ''), ...times(6, 'archive_behind'), ''])
+})
+
+test('a burst of WAL is no problem while its backlog shrinks, nor is a backlog that is archived within minutes', async () => {
+  assert.deepEqual(await problemsOver([[100, 1], ...times(8, [1, 5] as const)]), times(9, ''))
+  assert.deepEqual(await problemsOver(times(9, [11, 10] as const)), times(9, ''))
 })

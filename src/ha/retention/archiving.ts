@@ -1,4 +1,4 @@
-import { elapsedMs } from '../../cluster/time.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import {
   type ArchiverFacts,
   type Archiving,
@@ -36,6 +36,7 @@ export function reportArchiving(
   const isCauseInLog = error === null && archive?.now.state === 'failing'
   if (problems.report('archive_fails', text !== null && isCauseInLog ? { text, reasons: ['cause_in_log'] } : text))
     log.error(String(text))
+  if (problems.report('archive_behind', archive?.now.isBehind ? BEHIND : null)) log.warning(BEHIND)
   return archive
 }
 
@@ -64,5 +65,31 @@ function archiveMemory(
   const beganMs = state === 'failing' ? (facts.lastFailed?.atMs ?? 0) : clock.wallMs() - stillMs
   const sinceMs = before?.now.state === state ? before.now.sinceMs : beganMs
   const now: Archiving = { ...archivingOf(facts, position, seen.inRecovery ? null : seen.timeline), state, sinceMs }
-  return { count: facts.archivedCount, waitsSince, position: isKeepingUp ? position : before.position, now }
+  const { mark, isBehind } = backlogTrend(before, now, Math.floor(position / facts.segmentBytes), clock.now())
+  const progress = { count: facts.archivedCount, waitsSince, position: isKeepingUp ? position : before.position }
+  return { ...progress, mark, now: { ...now, isBehind } }
+}
+
+/** A burst of WAL may wait this long. */
+const BEHIND_AFTER_MS = 180_000
+const BEHIND = `WAL archiving falls behind: the oldest waiting segment is over ${BEHIND_AFTER_MS / 60_000} minutes old, and the backlog has grown`
+
+/**
+ * The archive falls behind if a segment that waited at the mark still waits after `BEHIND_AFTER_MS`, and the backlog has grown. It stays behind until
+ * the backlog of a mark is archived within that time.
+ * @param segment the segment that is being written
+ */
+function backlogTrend(
+  before: ArchiveMemory | null,
+  { state, waitingFiles }: Archiving,
+  segment: number,
+  at: Instant,
+): Pick<ArchiveMemory, 'mark'> & { readonly isBehind: boolean } {
+  if (state !== 'working') return { mark: null, isBehind: false }
+  const [mark, isBehind] = [before?.mark ?? null, before?.now.isBehind ?? false]
+  if (waitingFiles === null) return { mark, isBehind }
+  const next = { at, segment, waitingFiles }
+  if (mark === null || segment - waitingFiles >= mark.segment) return { mark: next, isBehind: false }
+  if (elapsedMs(mark.at, at) < BEHIND_AFTER_MS) return { mark, isBehind }
+  return { mark: next, isBehind: isBehind || waitingFiles > mark.waitingFiles }
 }

@@ -25,6 +25,10 @@ export const STORAGE = {
       { ...manual, command: reasons.includes('cause_in_log') ? logCommand(around) : null },
     ],
   }),
+  archive_behind: worded({
+    meaning: 'WAL is archived more slowly than it is written, so `pg_wal` grows and PITR cannot reach recent commits.',
+    remedy: 'Write less, or give archiving more bandwidth, CPU or processes. Never delete files in `pg_wal`.',
+  }),
   wal_not_archived: worded({
     meaning:
       'The archive may lack WAL [from before a change of primary](backups.md#the-archive-after-a-change-of-primary).',

@@ -1,7 +1,13 @@
 /* The line of `status` with the database's version, size, last backup and WAL archiving. This file is bundled into the dashboard's page. */
 import { bytesText, spanText } from '../../../cluster/text/quantities.ts'
 
-const ARCHIVE_WORDS = { off: 'off', working: 'works', failing: 'FAILS', 'standing still': 'STANDS STILL' } as const
+const ARCHIVE_WORDS = {
+  off: 'off',
+  working: 'works',
+  'falling behind': 'FALLS BEHIND',
+  failing: 'FAILS',
+  'standing still': 'STANDS STILL',
+} as const
 type ArchiveState = keyof typeof ARCHIVE_WORDS
 
 /** What the leader reports about its database. Each field is `null` if it is unknown. */

@@ -171,7 +171,7 @@ export const CLUSTER_STATE = object({
     object({
       version: orNull(text),
       sizeBytes: orNull(number),
-      archive: orNull(v.picklist(['off', 'working', 'failing', 'standing still'])),
+      archive: orNull(v.picklist(['off', 'working', 'falling behind', 'failing', 'standing still'])),
     }),
   ),
 })
