@@ -24,13 +24,18 @@ async function world(ofC: JsonObject = {}, own: JsonObject = {}) {
     },
     close: () => servers.open--,
   })
+  const observed = { walReceiver: null as object | null }
   const rehearsal = new Rehearsal({
     ha: scene.ha,
     config: () => ({
       name: scene.ha.name,
       postgresql: { section: {}, replication: { username: 'r', password: 'p', options: {} } },
     }),
-    sql: { connector: { connection }, query: async () => ({ kind: 'rows', rows: [{ version: servers.roleVersion }] }) },
+    sql: {
+      lastObserved: observed,
+      connector: { connection },
+      query: async () => ({ kind: 'rows', rows: [{ version: servers.roleVersion }] }),
+    },
     roundTripMs: () => 0,
     signal: new AbortController().signal,
   } as unknown as ConstructorParameters<typeof Rehearsal>[0])
@@ -42,7 +47,7 @@ async function world(ofC: JsonObject = {}, own: JsonObject = {}) {
     return servers.logins.slice(from).flatMap(([to, at]) => (to === host ? [at] : []))
   }
   const outcomes = (): string => rehearsal.logins.map(({ member, outcome }) => `${member} ${outcome}`).join(', ')
-  return { scene, servers, rehearsal, run, outcomes }
+  return { scene, observed, servers, rehearsal, run, outcomes }
 }
 
 test('a healthy member logs in to each possible leader once a minute', async () => {
@@ -88,4 +93,18 @@ test('logins that no failover needs, or that would prove nothing, are not tried'
   assert.deepEqual(await (await world({ state: 'stopped' })).run(100), [])
   const byRole = await world({ access_rules: 'by role' })
   assert.deepEqual([await byRole.run(100), byRole.outcomes()], [[], 'b passed, c untried'])
+})
+
+test('a refused login is tried again within seconds of a change of the configuration, or once the stream is back', async () => {
+  for (const repair of ['configuration', 'stream']) {
+    const { scene, observed, servers, run, outcomes } = await world()
+    servers.failure = NO_RULE
+    await run(140)
+    servers.failure = null
+    if (repair === 'stream') observed.walReceiver = { status: 'streaming', sender: { host: 'c', port: 5432 } }
+    else scene.keys.set('config', JSON.stringify({ postgresql: { pg_hba: ['host replication r all md5'] } }))
+    await scene.cycle()
+    await run(4)
+    assert.equal(outcomes(), 'b passed, c passed', repair)
+  }
 })

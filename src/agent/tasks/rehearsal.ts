@@ -17,6 +17,8 @@ const MINUTE = 60_000
 const LOGIN_MS = 5000
 /** A server that has just appeared is left alone for this long, which keeps the logins out of a switchover. */
 const FIRST_DELAY_MS = 3000
+/** The time that a peer gets to apply new access rules. */
+const APPLY_MS = 2000
 /** The `xmin` of a role's row changes with each ALTER ROLE. */
 const ROLE_VERSION = 'SELECT xmin::text AS version FROM pg_catalog.pg_authid WHERE rolname = $1'
 const NOT_TRIED: TrialLoginResult = { outcome: 'untried', error: 'it has not been tried yet' }
@@ -40,6 +42,8 @@ interface Peer {
   /** How often in a row the outcome of the login has repeated itself. Passed logins count too, but only a failure gets a backoff from it. */
   failures: number
   running: Promise<void> | null
+  /** What can cure a refusal, as it was last seen: the dynamic configuration, and whether this member streams from the peer. */
+  circumstances?: string
 }
 
 /**
@@ -88,6 +92,7 @@ export class Rehearsal {
     const peers = this.#currentPeers()
     const role = memory.store.view && leaderMember(memory.store.view)?.data.role
     if (role !== 'primary' && role !== 'standby_leader') return {}
+    for (const peer of peers) this.#retryIfChanged(peer)
     await Promise.all(peers.filter(({ dueAt }) => dueAt <= clock.now()).map((peer) => this.#startOrJoinLogin(peer)))
     await this.#retryAfterAlterRole(peers.filter(({ last }) => last.isBadPassword))
     const leftMs = Math.min(...peers.map(({ dueAt }) => elapsedMs(clock.now(), dueAt)))
@@ -111,6 +116,17 @@ export class Rehearsal {
     })
     this.#peers = new Map(peers.map((peer) => [peer.member.name, peer]))
     return peers
+  }
+
+  /** A refusal must not outlast its repair by a whole backoff. A rejected password keeps its backoff, because repeating it can lock the account. */
+  #retryIfChanged(peer: Peer): void {
+    const { clock, memory } = this.#parts.ha
+    if (peer.last.outcome !== 'refused' || peer.last.isBadPassword) return
+    const before = peer.circumstances
+    peer.circumstances = JSON.stringify([memory.store.view?.config?.document, this.#streamsFrom(peer.member)])
+    if (peer.circumstances === before || before === undefined) return
+    peer.failures = 0
+    peer.dueAt = later(clock.now(), APPLY_MS)
   }
 
   #startOrJoinLogin(peer: Peer): Promise<void> {

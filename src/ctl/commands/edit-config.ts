@@ -1,3 +1,4 @@
+import { isOwnSource, OWN_SOURCE_REFUSAL } from '../../cluster/own-source.ts'
 import { whyHiddenIsRefused } from '../../cluster/settings/harmless.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { mergePatch } from '../../config/merge.ts'
@@ -68,6 +69,9 @@ export default defineCommand({
     }
     const hidden = whyHiddenIsRefused(config.document, after.value)
     if (hidden !== null) throw new CtlError(hidden)
+    const source = after.value['standby_cluster']
+    if (isOwnSource(source, members) && !isOwnSource(config.document['standby_cluster'], members))
+      throw new CtlError(OWN_SOURCE_REFUSAL)
     const found = await findingsOf(after.value)
     if (!options.force) refuseUnusable(found)
     logFindings(session.log, found)

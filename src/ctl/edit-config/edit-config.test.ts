@@ -330,3 +330,15 @@ test('edit-config never stores the mask of a hidden value, even with --force', a
   assert.match(err, /<hidden> is not the real value of postgresql.parameters.archive_command/)
   assert.deepEqual(world.written, [])
 })
+
+test("edit-config and demote-cluster refuse a source that consists of the cluster's own members", async () => {
+  const edit = (hosts: string): string[] => ['edit-config', 'orders', '--force', '-s', `standby_cluster.host=${hosts}`]
+  const own = '10.20.0.11,10.20.0.12'
+  for (const command of [edit(own), ['demote-cluster', 'orders', '--force', '--host', own, '--port', '5432']]) {
+    const world = testWorld({ orders: ORDERS })
+    const { code, err } = await world.run(...command)
+    assert.deepEqual([code, world.written, world.sent.filter(({ method }) => method === 'PATCH')], [1, [], []])
+    assert.match(err, /would follow itself/)
+  }
+  assert.equal((await testWorld({ orders: ORDERS }).run(...edit('10.30.0.11'))).code, 0)
+})

@@ -3,6 +3,7 @@
 
 import { requiredSlots } from '../../cluster/keys/logical-slots.ts'
 import { isSystemIdentifier, leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { isOwnSource, OWN_SOURCE_REFUSAL } from '../../cluster/own-source.ts'
 import { parsePartnerSite, serversOf } from '../../cluster/partner-site.ts'
 import { backupReminder, promotionMark } from '../../cluster/site-backups.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
@@ -47,6 +48,7 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
   const isRestated = action === 'promote' && canBecomeProduction(group, purpose)
   if (leaderMember(group.view)?.data.role === target && !isRestated)
     throw new CtlError('Cluster is already in the required state')
+  if (isOwnSource(change.standbyCluster, group.view.members)) throw new CtlError(OWN_SOURCE_REFUSAL)
   await refuseForeignSource(session, group, change)
   const record = action === 'promote' ? await promotionRecord(session, cluster, group, purpose) : null
   terminal.write(`Current cluster topology\n${await memberTable(before)}`)

@@ -1,8 +1,9 @@
 import { clusterTimeline, isSkippedTimeline } from '../../cluster/keys/history.ts'
-import { sharedEnd } from '../../cluster/keys/last-leader.ts'
+import { lastLeaderOf, sharedEnd } from '../../cluster/keys/last-leader.ts'
 import { requiredSlots, slotShortfall, slotShortfallText } from '../../cluster/keys/logical-slots.ts'
 import { mayBePromoted } from '../../cluster/keys/member.ts'
 import { type ClusterView, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
+import { isOwnSource } from '../../cluster/own-source.ts'
 import { whyFromWrongMember } from '../../cluster/reports/answerer.ts'
 import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
@@ -160,4 +161,22 @@ export function successors({ candidates, members }: ClusterFacts): readonly stri
     .filter(({ member, verdict }) => verdict === 'fit' && lockObstacle(members, member) === null)
     .sort((a, b) => Number(a.yields ?? false) - Number(b.yields ?? false))
     .map(({ member }) => member)
+}
+
+export function followsItself(facts: ClusterFacts): boolean {
+  const { standbyCluster: source } = facts.settings
+  const leader = leaderOf(facts)?.report
+  if (!source || !leader?.inRecovery) return false
+  return isOwnSource({ host: source.host, port: source.port }, facts.view.members, leader.upstream)
+}
+
+/** The member that has the last leader's address and all of its WAL, but another name. */
+export function renamedLastLeader(facts: ClusterFacts): string | null {
+  const { view } = facts
+  const last = view.status.leader
+  const answering = answeringMembers(facts)
+  if (!last || last.name !== lastLeaderOf(view) || answering.some(({ name }) => name === last.name)) return null
+  const isSame = ({ name, report }: AnsweringMember): boolean =>
+    memberNamed(view, name)?.data.connUrl === last.connUrl && (sharedEnd(view, report) ?? -1) >= view.status.lastLsn
+  return answering.find(isSame)?.name ?? null
 }

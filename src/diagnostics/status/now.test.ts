@@ -106,7 +106,7 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
         ),
       },
     },
-    'two-primaries: n1 takes writes, and so does west1:5432 in the partner site: see below.',
+    'two-primaries: n1 takes writes, and so does west1:5432 in the partner site.',
   ],
   'the server of the leader does not run yet, or no longer': [
     { members: { n1: STARTED } },
@@ -141,6 +141,13 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   'the postmaster of the leader is suspended': [
     { members: { n1: leader({}, { suspended: true }) } },
     'not-writable: n1 has the lock, and its PostgreSQL takes no new connections.',
+  ],
+  'a cluster follows itself': [
+    {
+      members: { n1: replica({ role: 'standby_leader' }, { holds_lock: true }) },
+      config: { standby_cluster: { host: 'n2' } },
+    },
+    'not-writable: n1 leads a standby cluster that follows its own members.',
   ],
   'a standby cluster is read-only': [
     {
@@ -203,7 +210,7 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   ],
   'the agent of the leader has only its old session': [
     { members: { n1: leader({ problems: [{ code: 'cannot_log_in', text: 'refused' }] }) } },
-    'not-known: n1 leads. Open sessions can write, but a new login of its agent fails: see below.',
+    'not-known: n1 leads. Open sessions can write, but a new login of its agent fails.',
   ],
   'the leader takes writes': [
     { keys: { history: [[3, 5, 'x', '2030-05-01T03:12:00+00:00', 'n1']] } },

@@ -10,11 +10,13 @@ import {
   type AnsweringMember,
   answeringMembers,
   type ClusterFacts,
+  followsItself,
   hasNoData,
   hasRecentDcsContact,
   isPrimary,
   leaderOf,
   primariesWithoutAgent,
+  renamedLastLeader,
   successors,
 } from './facts.ts'
 import { isDataDiskFull } from './problems/disks.ts'
@@ -68,7 +70,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   },
   leaderRule('the partner site has a primary too', ({ name, report: { otherSite } }) =>
     otherSite?.fault?.cause === 'two_primaries' && otherSite.fault.isLasting
-      ? say('two-primaries', `${name} takes writes, and so does ${otherSite.leader} in the partner site: see below.`)
+      ? say('two-primaries', `${name} takes writes, and so does ${otherSite.leader} in the partner site.`)
       : null,
   ),
   leaderRule('the server of the leader does not run yet, or no longer', ({ name, report }) =>
@@ -122,6 +124,9 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     report.isSuspended
       ? say('not-writable', `${name} has the lock, and its PostgreSQL takes no new connections.`)
       : null,
+  ),
+  leaderRule('a cluster follows itself', ({ name }, facts) =>
+    followsItself(facts) ? say('not-writable', `${name} leads a standby cluster that follows its own members.`) : null,
   ),
   leaderRule('a standby cluster is read-only', ({ name, report }, { settings }) => {
     const remote = settings.standbyCluster
@@ -219,7 +224,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   ),
   leaderRule('the agent of the leader has only its old session', ({ name, report }) =>
     report.problems.some(({ code }) => code === 'cannot_log_in')
-      ? say('not-known', `${name} leads. Open sessions can write, but a new login of its agent fails: see below.`)
+      ? say('not-known', `${name} leads. Open sessions can write, but a new login of its agent fails.`)
       : null,
   ),
   leaderRule('the leader takes writes', ({ name }, { view, at }) => {
@@ -271,18 +276,20 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       if (!isSure || (owner !== null && !heard.some(({ name }) => name === owner))) return null
       // The key `initialize` is missing before a bootstrap, and empty during one.
       if (facts.view.initialize === null && sharedProblem(facts, 'bootstrap_waits'))
-        return say('no-primary', 'The DCS has no cluster, and none is created yet: see below.')
+        return say('no-primary', 'The DCS has no cluster, and none is created yet.')
       if (facts.view.initialize === null || facts.view.initialize === '')
         return say('no-primary', 'The cluster is being initialized: no member has data yet.')
       if (sharedProblem(facts, 'site_replaced'))
-        return say('no-primary', 'The partner site was promoted, so this site stays closed: see below.')
+        return say('no-primary', 'The partner site was promoted, so this site stays closed.')
       if (sharedProblem(facts, 'site_held'))
-        return say('no-primary', 'The partner site may have been promoted, so this site stays closed: see below.')
+        return say('no-primary', 'The partner site may have been promoted, so this site stays closed.')
       const next = successors(facts)
       if (facts.settings.paused) return say('no-primary', 'No member takes over by itself.')
       if (!heard.some(({ name }) => hasRecentDcsContact(facts, name)))
         return say('no-primary', 'No member can take or renew the lock until the DCS answers again.')
       const last = lastLeaderOf(facts.view)
+      const renamed = next.length === 0 ? renamedLastLeader(facts) : null
+      if (renamed) return say('no-primary', `${last} led last, and its address now answers as ${renamed}.`)
       // `shutdownLsn` shows a clean shutdown. That is mentioned only if the last leader may still have the WAL that the others lack.
       const hasLastLeaderNoData =
         heard.some((one) => one.name === last && hasNoData(one)) || facts.members.every(hasNoData)

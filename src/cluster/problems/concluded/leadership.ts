@@ -107,10 +107,9 @@ export const LEADERSHIP = {
     severity: 'error',
     meaning: "Another name answers at the last leader's address.",
     remedy: 'If it is the same server, fail over to it.',
-    say: ({ last, name }) =>
-      `${last} led last, and its address now answers as ${name}, which the election does not know`,
+    say: ({ last, name }) => `${name} seems to be ${last} under a new name, and the election waits for the old name`,
     remedies: ({ last, name }, { scope }) => [
-      propose('failover', `If ${name} is ${last} under a new name, it has every commit: fail over to it.`, {
+      propose('failover', 'If it was renamed, it has every commit: fail over to it.', {
         member: name,
         command: commandLine`matriarchctl failover ${scope} --candidate ${name}`,
         loses: unknownLoss(`the commits that only ${last} has, if ${name} has other data`),

@@ -62,8 +62,8 @@ export const SITES = {
     meaning: "`standby_cluster` names the cluster's own members.",
     remedy: 'Run `matriarchctl promote-cluster`.',
     say: ({ source }) => ({
-      headline: 'the cluster follows itself, so it has no primary and gets no WAL',
-      detail: `standby_cluster names only its own members (${source})`,
+      headline: 'the cluster follows itself, so it has no primary',
+      detail: `standby_cluster names its own members (${source})`,
     }),
     remedies: (_, { scope }) => [
       propose(

@@ -15,6 +15,7 @@ import {
   hasNoData,
   hasRecentDcsContact,
   isMisaddressed,
+  renamedLastLeader,
 } from '../facts.ts'
 import { candidateWords } from '../forecast/takeover.ts'
 import { verdictOf } from '../verdict.ts'
@@ -27,6 +28,8 @@ export function noPrimaryProblem(facts: ClusterFacts): Found | null {
   const last = lastLeaderOf(facts.view)
   const member = facts.members.find(({ name }) => name === last)
   const fallback = fallbackOf(facts, last)
+  const renamed = renamedLastLeader(facts)
+  if (last !== null && renamed !== null) return found('last_leader_renamed', { last, name: renamed })
   // If another member answers at the REST address of the last leader, that leader may well be running.
   if (last !== null && !member?.report)
     return member && isMisaddressed(facts, member) ? null : found('last_leader_absent', { last, ...fallback })

@@ -6,7 +6,14 @@ import { describe, type Found, found, unknownCircumstances } from '../../../clus
 import { cancelRisk } from '../../../cluster/reports/commit-wait.ts'
 import type { Problem } from '../../../cluster/reports/problem.ts'
 import { syncMode } from '../../../cluster/settings/settings.ts'
-import { answeringMembers, type ClusterFacts, hasRecentDcsContact, isPrimary, leaderOf } from '../facts.ts'
+import {
+  answeringMembers,
+  type ClusterFacts,
+  followsItself,
+  hasRecentDcsContact,
+  isPrimary,
+  leaderOf,
+} from '../facts.ts'
 import { fastFailoverNotArmed } from '../forecast/fast-failover.ts'
 import { missingRedundancy, noSuccessorProblem, singleCopyProblem } from '../forecast/redundancy.ts'
 import { missingSiteBackups, otherSiteProblem, unguardedSite } from '../sites/other-site.ts'
@@ -48,6 +55,8 @@ export function withVerdict(problems: readonly Problem[], verdict: Verdict): rea
 }
 
 const CLUSTER_CHECKS: readonly ((facts: ClusterFacts) => Found | readonly Found[] | null)[] = [
+  (facts) =>
+    followsItself(facts) ? found('follows_itself', { source: facts.settings.standbyCluster?.host ?? '' }) : null,
   listedCommonProblems,
   fastFailoverNotArmed,
   otherSiteProblem,
