@@ -89,6 +89,11 @@ test('a healthy screen has the version, the size, the last backup and the archiv
   assert.doesNotMatch(screen, /DCS|logins/)
 })
 
+test('the screen does not say of an archive that falls behind that it works', () => {
+  const members = { n1: leader({ server_version: 170002 }, { archive: 'falling behind' }) }
+  assert.match(statusScreen(clusterStateOf(factsOf({ members })), null, 100), /WAL archiving: FALLS BEHIND\./)
+})
+
 test('the cache of a standby is mentioned only while it is cold', () => {
   const screenWith = (ratio: number): string =>
     statusScreen(clusterStateOf(factsOf({ members: { n2: replica({}, { warmth: { ratio } }) } })), null, 100)
