@@ -46,8 +46,7 @@ export default {
         detailedView: true,
         // The name of a setting or a problem code is one word, with its underscores.
         miniSearch: { options: { tokenize: (text) => text.split(/[^\p{L}\p{N}_]+/u) } },
-        _render: (text, env, markdown) =>
-          isSearched(env.relativePath) && !text.startsWith('# This page has moved') ? markdown.render(text, env) : '',
+        _render: (text, env, markdown) => (isSearched(env.relativePath) ? markdown.render(text, env) : ''),
       },
     },
   },

@@ -177,7 +177,7 @@ export const ROOMS: Readonly<Record<string, RoomRule>> = {
   },
   'scripts/provision': { rooms: [], packages: ['node:'] },
   // Its own imports are not checked.
-  'test/support': { rooms: [], packages: [] },
+  'test/support': { rooms: [], packages: ['node:'] },
   'scripts/extension': { rooms: ['scripts/provision'], packages: ['node:'] },
   'test/harness/demo': { rooms: ['test/harness', 'system'], files: ['ctl/drill/checker.ts'], packages: ['node:'] },
   // The chaos tests need `diagnostics` to read the answers of `status` and the journals, which they check.

@@ -4,7 +4,6 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { chromium } from 'playwright-core'
-import { hasMoved } from '../repository/anchors.ts'
 import { BASE, buildSite, scratchFolder } from './build.ts'
 
 /** A small checkout whose only page has this text. */
@@ -107,9 +106,7 @@ test('the manual builds as a site, its search finds the pages for a problem code
   assert.deepEqual(errors, [])
 
   const sidebar = /<aside class="VPSidebar[^]*?<\/aside>/.exec(builtPage(out))?.[0] ?? ''
-  const pages = readdirSync('docs')
-    .filter((name) => name.endsWith('.md') && name !== 'README.md')
-    .filter((name) => !hasMoved(readFileSync(join('docs', name), 'utf8')))
+  const pages = readdirSync('docs').filter((name) => name.endsWith('.md') && name !== 'README.md')
   assert.deepEqual(
     pages.filter((name) => !sidebar.includes(`href="${BASE}docs/${name.replace(/md$/, 'html')}"`)),
     [],
