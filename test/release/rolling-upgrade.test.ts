@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { chmodSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { buildRelease, lacksCommit, PREVIOUS_RELEASE } from '../harness/checkouts.ts'
@@ -7,6 +8,7 @@ import { run } from '../harness/ctl.ts'
 import type { Member } from '../harness/member.ts'
 import { until } from '../harness/wait.ts'
 import { Writer } from '../harness/writer.ts'
+import { Authority } from '../support/certificates.ts'
 import { assertNoBug, assertNothingLost } from '../support/looks.ts'
 import { withLogs } from '../support/story.ts'
 
@@ -124,7 +126,8 @@ async function upgradeMemberByMember(cluster: Cluster): Promise<void> {
     await until('the public interface is complete', HEAL_MS, async () => {
       const current = await publicInterface(cluster, ctl)
       assert.deepEqual(
-        released.filter((one) => !current.has(one)),
+        // A member's key has `overload` only while its host is overloaded.
+        released.filter((one) => !current.has(one) && !/^key of \w+\.overload\b/.test(one)),
         [],
       )
       return true
@@ -146,9 +149,16 @@ async function upgradeMemberByMember(cluster: Cluster): Promise<void> {
 test('a Raft cluster of the previous release is upgraded and rolled back under writes, and keeps its data and its interface', {
   skip: lacksCommit(PREVIOUS_RELEASE),
 }, async (t) => {
+  // The group has both certificates and a password, as one from `matriarch init` has.
+  const authority = new Authority()
+  t.after(() => authority.remove())
+  const { certfile: cert, keyfile: key } = authority.signed('member')
+  const raftTls = { cacert: authority.own.certfile, cert, key }
+  for (const path of [authority.dir, ...Object.values(raftTls)]) chmodSync(path, 0o755)
   const cluster = await Cluster.create({
     checkout: process.cwd(),
     store: 'raft',
+    raftTls,
     scope: 'released',
     members: ['n1', 'n2', 'n3'],
     timing: { ttl: 30, loopWait: 2, retryTimeout: 10 },
