@@ -15,11 +15,8 @@ const section = (parent: Json | undefined, key: string): JsonObject => {
   return isObject(value) ? value : {}
 }
 
-/**
- * With `ADD_IMAGE_DEFAULTS`, the user's initdb options add to the image's instead of replacing them.
- * `defaults` are the image's initdb options.
- */
-export function withImageDefaults(user: JsonObject, variables: Variables, defaults: readonly Json[]): JsonObject {
+/** With `ADD_IMAGE_DEFAULTS`, the user's initdb options add to the image's instead of replacing them. */
+export function withImageDefaults(user: JsonObject, variables: Variables, imageInitdb: readonly Json[]): JsonObject {
   if (!variables.flag('ADD_IMAGE_DEFAULTS')) return user
   const bootstrap = section(user, 'bootstrap')
   const given: readonly Json[] = Array.isArray(bootstrap['initdb']) ? bootstrap['initdb'] : []
@@ -32,7 +29,7 @@ export function withImageDefaults(user: JsonObject, variables: Variables, defaul
     named.add('locale')
   if (named.has('locale')) named.add('encoding')
   const initdb = [
-    ...defaults.filter((option) => !named.has(nameOf(option))),
+    ...imageInitdb.filter((option) => !named.has(nameOf(option))),
     ...given.map((option) => (isOff(option) ? 'no-data-checksums' : option)),
   ]
   return { ...user, bootstrap: { ...bootstrap, initdb } }

@@ -1,3 +1,4 @@
+import { joinHostPort } from '../cluster/text/host-port.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
 import { addConditional, readEnvironment } from '../config/environment.ts'
@@ -58,7 +59,6 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const backups = backupSettings(variables, { facts, places, major }, scope)
   // The origin is where the first data come from, if not from initdb: a clone, or the source of a standby cluster.
   const origin = readOrigin(variables, { facts, places, major }, { scope, archive: backups })
-  // The login of people, as opposed to that of the system users: their role, its files, and what is wrong with its variables.
   const login = readHumanLogin(variables, { facts, places, major })
   const hasCron = facts.libraries[major]?.includes('pg_cron') ?? false
   const statements = `${places.run}/first-database.sql`
@@ -68,7 +68,6 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
   const callback = variables.text('CALLBACK_SCRIPT') ?? (needsPodLabel ? LABEL_POD : null)
   const routerPassword = passwordKeys(variables, 'RESTAPI_ROUTER_PASSWORD')
   const namespace = variables.text('NAMESPACE')
-  const address = facts.address.includes(':') ? `[${facts.address}]` : facts.address
 
   const document: JsonObject = {
     scope,
@@ -77,11 +76,12 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
     ...store,
     restapi: {
       listen: `*:${apiPort}`,
-      connect_address: variables.text('RESTAPI_CONNECT_ADDRESS') ?? `${address}:${apiPort}`,
-      // `isOwn` means that no variable provides a certificate. The image then makes a self-signed one for PostgreSQL only.
-      ...(restCertificates.isOwn ? {} : { certfile: restCertificates.certificate, keyfile: restCertificates.key }),
+      connect_address: variables.text('RESTAPI_CONNECT_ADDRESS') ?? joinHostPort(facts.address, String(apiPort)),
+      ...(restCertificates.isSelfSigned
+        ? {}
+        : { certfile: restCertificates.certificate, keyfile: restCertificates.key }),
       ...(Object.keys(routerPassword).length > 0 ? { routers: { username: 'router', ...routerPassword } } : {}),
-      ...(restCertificates.authority ? { cafile: restCertificates.authority } : {}),
+      ...(restCertificates.caFile ? { cafile: restCertificates.caFile } : {}),
     },
     bootstrap: {
       dcs: firstSettings(facts, { ...origin.dynamic, ...(backups ? { backup: backups.section } : {}) }),
@@ -134,7 +134,7 @@ export function imageConfiguration(env: Environment, facts: ImageFacts): ImageCo
     document: finalConfig,
     files,
     backupFiles: backups?.files ?? [],
-    certificates: certificates.isOwn ? [certificates] : [],
+    certificates: certificates.isSelfSigned ? [certificates] : [],
     folders: [places.data, ...(backups?.folder ? [backups.folder] : [])],
     notes: [
       unusedVariablesNote(variables),
@@ -184,12 +184,13 @@ export function merged(base: JsonObject, over: JsonObject): JsonObject {
 const MISSING_PROGRAMS = /(\bwal-e(?!\.d)|(?<![\w.-])\/scripts\/(?!restore_command\.sh)\w[\w.-]*)/
 const MISSING_WITHOUT_WALG = /(\bwal-[eg](?!\.d)|(?<![\w.-])\/scripts\/\w[\w.-]*)/
 
-/** Returns one error for each command or callback in the configuration that matches `missing`. `key` is the dotted path of `value`. */
-function missingPrograms(value: Json, missing: RegExp, key = ''): readonly string[] {
+/** Returns one error for each command or callback in the configuration that matches `missing`. */
+function missingPrograms(value: Json, missing: RegExp, path = ''): readonly string[] {
   if (isObject(value) || Array.isArray(value))
     return Object.entries(value).flatMap(([name, inner]) =>
-      missingPrograms(inner, missing, key === '' ? name : `${key}.${name}`),
+      missingPrograms(inner, missing, path === '' ? name : `${path}.${name}`),
     )
-  const found = /(_command|command|post_init|post_bootstrap|callbacks\.\w+)$/.test(key) && missing.exec(textForm(value))
-  return found ? [`SPILO_CONFIGURATION: ${key}: this image has no ${found[1]}; leave the setting out`] : []
+  const found =
+    /(_command|command|post_init|post_bootstrap|callbacks\.\w+)$/.test(path) && missing.exec(textForm(value))
+  return found ? [`SPILO_CONFIGURATION: ${path}: this image has no ${found[1]}; leave the setting out`] : []
 }

@@ -1,8 +1,10 @@
 /*
  * Chooses the major version that a container runs, and builds the `postgresql` section of its agent's configuration from the container's variables.
  */
+import { joinHostPort } from '../cluster/text/host-port.ts'
 import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { textForm } from '../cluster/text/values.ts'
+import type { Certificates } from './certificates.ts'
 import type { ImageFacts, Places } from './facts.ts'
 import type { HumanLogin } from './human-login.ts'
 import type { Users } from './users.ts'
@@ -47,14 +49,6 @@ export function chosenMajor(variables: Variables, facts: ImageFacts, userConfig:
   return newest
 }
 
-export interface Certificates {
-  readonly certificate: string
-  readonly key: string
-  /** The CA file. `revoked` is the certificate revocation list. */
-  readonly authority: string | null
-  readonly revoked: string | null
-}
-
 export interface ServerRequest {
   readonly major: string
   readonly users: Users
@@ -64,7 +58,6 @@ export interface ServerRequest {
   readonly archiveCommand: string | null
 }
 
-/** Builds the section `postgresql`. */
 export function serverSection(
   variables: Variables,
   facts: ImageFacts,
@@ -72,17 +65,16 @@ export function serverSection(
   { major, users, certificates, login, archiveCommand }: ServerRequest,
 ): JsonObject {
   const port = variables.integer('PGPORT', [1, 65535]) ?? 5432
-  const address = facts.address.includes(':') ? `[${facts.address}]` : facts.address
+
   const isInKubernetes = variables.text('KUBERNETES_SERVICE_HOST') !== null
   const libraries = PRELOADED.filter((name) => facts.libraries[major]?.includes(name))
-  // `restrictingPlugins` lists the major versions whose installed minor release has `output_plugin_libraries`.
   const restrictsPlugins = facts.restrictingPlugins?.includes(major) ?? false
   const plugins = ADDED_PLUGINS.filter((name) => restrictsPlugins && facts.libraries[major]?.includes(name))
-  const { authority, revoked } = certificates
+  const { caFile, crlFile } = certificates
   const walDir = variables.matching('PGWAL', /^\/[\w./@+-]+$/, 'a path that begins with /, without blanks or quotes')
   return {
     listen: `*:${port}`,
-    connect_address: variables.text('PG_CONNECT_ADDRESS') ?? `${address}:${port}`,
+    connect_address: variables.text('PG_CONNECT_ADDRESS') ?? joinHostPort(facts.address, String(port)),
     data_dir: places.data,
     ...(walDir === null ? {} : { wal_dir: walDir }),
     bin_dir: binDir(major),
@@ -110,8 +102,8 @@ export function serverSection(
       ssl: 'on',
       ssl_cert_file: certificates.certificate,
       ssl_key_file: certificates.key,
-      ...(authority ? { ssl_ca_file: authority } : {}),
-      ...(revoked ? { ssl_crl_file: revoked } : {}),
+      ...(caFile ? { ssl_ca_file: caFile } : {}),
+      ...(crlFile ? { ssl_crl_file: crlFile } : {}),
       shared_preload_libraries: libraries.join(','),
       ...(plugins.length > 0 ? { output_plugin_libraries: [...OWN_PLUGINS, ...plugins].join(',') } : {}),
       'pg_stat_statements.track_utility': 'off',

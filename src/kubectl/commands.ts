@@ -83,7 +83,6 @@ export async function promoteMember(
       answer = parseSwitchoverAnswer(annotationOf(now, SWITCHOVER_ANSWER))
       if (!answer) continue
       if (answer.isDone) return say(answer.text)
-      // `isUnknown` means that the old leader has not reported a result. The cluster's status then shows who leads. Any other answer is a failure.
       if (!answer.isUnknown) throw new Error(answer.text)
       const leader = now.status?.currentPrimary ?? ''
       if (leader === to) return say(`${to} is the leader`)

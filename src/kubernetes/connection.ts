@@ -1,4 +1,7 @@
-import { isObject, type Json, parseJson } from '../cluster/text/json.ts'
+import * as v from 'valibot'
+import { joinHostPort } from '../cluster/text/host-port.ts'
+import { type Json, parseJson } from '../cluster/text/json.ts'
+import { goodItems, object, read } from '../cluster/text/schema.ts'
 import { elapsedMs, type Instant, LONG_AGO } from '../cluster/time.ts'
 import { createHttpClient, type HttpClient } from '../http/client.ts'
 import type { Access } from '../http/gateway.ts'
@@ -40,10 +43,10 @@ export class Connection {
   async access(budget: Budget): Promise<Access | string> {
     const { clock, log } = this.#deps
     if (elapsedMs(this.#readAt, clock.now()) >= READ_AGAIN_MS) {
-      const read = this.#deps.read()
-      if (typeof read !== 'string') this.#useServer(read)
-      else if (this.#server === null) return read
-      else log.warning(`Credentials for Kubernetes cannot be read again, those from before stay: ${read}`)
+      const server = this.#deps.read()
+      if (typeof server !== 'string') this.#useServer(server)
+      else if (this.#server === null) return server
+      else log.warning(`Credentials for Kubernetes cannot be read again, those from before stay: ${server}`)
       this.#readAt = clock.now()
       if (this.#bypass) await this.#findServers(budget)
     }
@@ -99,20 +102,15 @@ export class Connection {
   }
 }
 
+const PORTS = goodItems(object({ name: v.string(), port: v.number() }))
+const ENDPOINTS = object({
+  subsets: goodItems(object({ ports: PORTS, addresses: goodItems(object({ ip: v.string() })) })),
+})
+
 /** Returns the URL of each API server in the Endpoints object of the Service `kubernetes`. */
 function serversIn(document: Json | undefined): readonly string[] {
-  return listIn(document, 'subsets').flatMap((subset) => {
-    const port = listIn(subset, 'ports').find((one) => isObject(one) && one['name'] === 'https')
-    if (!isObject(port) || typeof port['port'] !== 'number') return []
-    const number = port['port']
-    return listIn(subset, 'addresses').flatMap((address) => {
-      const ip = isObject(address) ? address['ip'] : undefined
-      return typeof ip === 'string' ? [`https://${ip.includes(':') ? `[${ip}]` : ip}:${number}`] : []
-    })
+  return (read(ENDPOINTS, document)?.subsets ?? []).flatMap(({ ports, addresses }) => {
+    const port = ports.find(({ name }) => name === 'https')?.port
+    return port === undefined ? [] : addresses.map(({ ip }) => `https://${joinHostPort(ip, String(port))}`)
   })
-}
-
-function listIn(value: Json | undefined, key: string): readonly Json[] {
-  const list = isObject(value) ? value[key] : undefined
-  return Array.isArray(list) ? (list as readonly Json[]) : []
 }

@@ -1,9 +1,11 @@
 /*
  * Finds the address of the Kubernetes API and the credentials for it, in the pod's service account or in kubeconfig files.
  */
+
 import { existsSync, readFileSync } from 'node:fs'
 import { delimiter, dirname, resolve } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
+import { joinHostPort } from '../cluster/text/host-port.ts'
 import { isObject, type Json, type JsonObject } from '../cluster/text/json.ts'
 import { isTruthy, parseBool, textForm } from '../cluster/text/values.ts'
 import { homeDirectory } from '../config/system-user.ts'
@@ -39,7 +41,7 @@ export function readApiServer(
     const token = host && port ? readIfThere(`${SERVICE_ACCOUNT_DIR}/token`).trim() : ''
     const ca = token === '' ? '' : readIfThere(cacert ?? `${SERVICE_ACCOUNT_DIR}/ca.crt`)
     if (host && token !== '' && ca !== '') {
-      const url = `https://${host.includes(':') ? `[${host}]` : host}:${port}`
+      const url = `https://${joinHostPort(host, port ?? null)}`
       return { url, authorization: `Bearer ${token}`, tls: { ca, rejectUnauthorized: true } }
     }
     const pathList = environment['KUBECONFIG'] || resolve(environment['HOME'] ?? homeDirectory(), '.kube/config')

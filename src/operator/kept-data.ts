@@ -3,8 +3,9 @@
  * which says who has the last commits and that no empty member may bootstrap, and the number of pods. The DCS is marked
  * with the UIDs of those claims, because without them it would make a new cluster of that name wait for ever.
  */
+
 import { resumedEvent } from './core/events.ts'
-import { isDeleted, type Reference, referenceTo, uidOf } from './core/kubernetes.ts'
+import { annotationOf, isDeleted, type Reference, referenceTo, uidOf } from './core/kubernetes.ts'
 import type { ClusterSpec } from './core/manifest/manifest.ts'
 import { dcsKind, podsService, recordHolderOf, statefulSetOf } from './core/names.ts'
 import { changeableNames } from './core/objects/access.ts'
@@ -14,7 +15,6 @@ import { takesWrites } from './parts/configuration.ts'
 import { deleteObjects } from './parts/objects.ts'
 import type { ReconcileScope, ScopeByName } from './parts/reconcile-scope.ts'
 import type { Report } from './parts/report.ts'
-import { recordStoppedSize } from './parts/stopped-size.ts'
 import { type DcsConfigObject, KEPT_CLAIMS, readStore } from './store.ts'
 
 type Scope = ScopeByName & Pick<ReconcileScope, 'settings'>
@@ -44,7 +44,7 @@ export async function markKeptData(scope: Scope): Promise<Outcome<boolean>> {
   if (store.kind !== 'done') return store
   const claims = await claimUids(scope)
   if (claims.kind !== 'done') return claims
-  if (store.value.system === '' || claims.value.length === 0) return done(false)
+  if (store.value.systemIdentifier === '' || claims.value.length === 0) return done(false)
   const set = await api.get(statefulSetOf(manifest), budget)
   if ('reason' in set) return failed(set.failure)
   const pods = set.object?.spec?.replicas ?? 0
@@ -88,9 +88,9 @@ export function whyKeptDataDoNotFit({ clone, standby }: ClusterSpec, store: DcsC
 /** Says that a new manifest has found data, and removes their mark. @returns what went wrong */
 export async function announceKeptData(scope: Scope, store: DcsConfigObject, report: Report): Promise<string | null> {
   // A cluster that has outlived its CRD or its finalizer still runs, and so has no mark.
-  const isAdopted = store.system !== '' && !report.status.PostgresClusterStatus
+  const isAdopted = store.systemIdentifier !== '' && !report.status.PostgresClusterStatus
   if (store.keptClaims === null && !isAdopted) return null
-  await report.createEvent(resumedEvent(store.system), scope.budget)
+  await report.createEvent(resumedEvent(store.systemIdentifier), scope.budget)
   return store.keptClaims === null ? null : scope.api.annotate(store.reference, { [KEPT_CLAIMS]: null }, scope.budget)
 }
 
@@ -102,4 +102,23 @@ async function claimUids({ api, manifest, budget }: Scope): Promise<Outcome<read
   )
   if (typeof listed === 'string') return failed(`the PersistentVolumeClaims cannot be listed: ${listed}`)
   return done(listed.filter((one) => readClaim(one, manifest.name)?.kind === 'data' && !isDeleted(one)).map(uidOf))
+}
+
+const STOPPED_WITH = 'matriarch/stopped-with'
+const COUNT = /^(\d\d?|100)$/
+
+/**
+ * Any member of a cluster that was scaled to 0 may be the only one with the last commits. So the operator records the pod count, and starts all of
+ * them again before it shrinks to `numberOfInstances`.
+ */
+export function recordStoppedSize({ api, manifest, budget }: ScopeByName, pods: number): Promise<string | null> {
+  return api.annotate(recordHolderOf(manifest), { [STOPPED_WITH]: String(pods) }, budget)
+}
+
+/** @returns the number of pods, or 0 if the cluster was never stopped */
+export async function readStoppedSize({ api, manifest, budget }: ScopeByName): Promise<Outcome<number>> {
+  const found = await api.get(recordHolderOf(manifest), budget)
+  if ('reason' in found) return failed(found.failure)
+  const noted = annotationOf(found.object, STOPPED_WITH)
+  return done(COUNT.test(noted) ? Number(noted) : 0)
 }

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { mapAt, textAt } from '../../test/support/json-paths.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
 import type { Instant } from '../cluster/time.ts'
 import { systemClock } from '../system/clock.ts'
 import { failureAt, succeeded } from './api.ts'
-import { mapAt, textAt } from './core/fields.ts'
 import { Lease } from './lease.ts'
 
 const quiet = (): void => {}

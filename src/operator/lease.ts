@@ -65,12 +65,11 @@ export class Lease {
   }
 
   /**
-   * Renews the Lease until the signal aborts, or too little of the time to work is left for another renewal. `first` is the end of that time after
-   * the first claim.
+   * Renews the Lease until the signal aborts, or too little of the time to work is left for another renewal.
    */
-  async #renew(first: Instant, signal: AbortSignal): Promise<void> {
+  async #renew(mayWorkUntil: Instant, signal: AbortSignal): Promise<void> {
     const { clock } = this.#deps
-    let until = first
+    let until = mayWorkUntil
     while (!signal.aborted && elapsedMs(clock.now(), until) > RENEW_EVERY_MS) {
       await clock.sleep(RENEW_EVERY_MS, signal)
       const sent = clock.now()

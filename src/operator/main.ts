@@ -2,7 +2,9 @@
  * The entry of the Kubernetes operator. It reads its settings, waits until it holds the Kubernetes Lease, so that only one replica acts, and then
  * runs the controller. `Vitals` answers its probes and metrics.
  */
+
 import { createHash } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { errorText } from '../cluster/text/error-text.ts'
 import type { JsonObject } from '../cluster/text/json.ts'
@@ -12,7 +14,7 @@ import { Gateway, NO_ACCESS } from '../http/gateway.ts'
 import { Connection } from '../kubernetes/connection.ts'
 import { readApiServer } from '../kubernetes/credentials.ts'
 import { createLogging } from '../log/logging.ts'
-import { budgetOf } from '../ports/clock.ts'
+import { type Budget, budgetOf } from '../ports/clock.ts'
 import type { Log } from '../ports/log.ts'
 import { systemClock } from '../system/clock.ts'
 import { exitAfterOutput } from '../system/exit.ts'
@@ -21,13 +23,12 @@ import { classifyApiAnswer, KubernetesApi } from './api.ts'
 import { checkAdoption } from './check.ts'
 import { Controller } from './controller.ts'
 import { definitions } from './core/kinds/definitions.ts'
-import { asMap } from './core/kinds/field.ts'
+import { asMap, entriesOf } from './core/kinds/field.ts'
 import { API_VERSION, fullName, referenceTo } from './core/kubernetes.ts'
 import { IMAGE_VERSIONS } from './core/names.ts'
 import { DEFAULT_SETTINGS, parseSettings, type Settings } from './core/settings.ts'
 import { serveVitals } from './health/server.ts'
 import { Vitals } from './health/vitals.ts'
-import { imageVersions } from './image-versions.ts'
 import { Lease } from './lease.ts'
 import { yamlValue } from './parts/yaml-value.ts'
 import { Reconciler } from './reconciler.ts'
@@ -62,10 +63,6 @@ const END_MS = 1000
 /** The gateway takes its time limits from a cluster's timing settings. The operator has none, so it passes their defaults. */
 const TIMING = { ttlMs: 30_000, loopWaitMs: 10_000, retryTimeoutMs: 10_000 }
 
-/**
- * Runs `matriarch operator`.
- * @returns the exit code
- */
 async function runOperator(args: readonly string[]): Promise<number> {
   if (args[0] === 'definition') {
     process.stdout.write(`${JSON.stringify({ apiVersion: 'v1', kind: 'List', items: definitions() }, null, 2)}\n`)
@@ -140,7 +137,6 @@ function connect(log: Log, closing: AbortSignal): KubernetesApi {
     bypass: false,
     closing,
   })
-  // The gateway begins without an address (`NO_ACCESS`). `refresh` supplies the address and the credentials, or returns why it cannot.
   const gateway = new Gateway(NO_ACCESS, {
     clock: systemClock,
     random: systemRandom,
@@ -200,6 +196,28 @@ async function readSettings(
   for (const { key, message } of problems) log.error(`Setting ${key} ${message}. Its default value is used.`)
   if (unknown.length > 0) log.warning(`Settings that are not supported, and ignored: ${unknown.join(', ')}`)
   return { ...settings, operator_namespace: settings.operator_namespace || ownNamespace }
+}
+
+const MAJORS = '/usr/lib/matriarch-image/majors'
+
+/**
+ * Finds the major versions in `docker_image`. The operator can see them only if it runs that image itself.
+ * @returns an empty list if they are not known
+ */
+async function imageVersions(
+  api: KubernetesApi,
+  settings: Settings,
+  namespace: string,
+  budget: Budget,
+): Promise<readonly string[]> {
+  if (settings.docker_image_versions !== '') return entriesOf(settings.docker_image_versions)
+  const majors = (await readFile(MAJORS, 'utf8').catch(() => '')).match(/\d+/g) ?? []
+  if (majors.length === 0) return []
+  // An operator that is limited to other namespaces may not read its own pod.
+  const named = process.env['OPERATOR_IMAGE']
+  const pod = named ? null : await api.get({ kind: 'Pod', namespace, name: hostname() }, budget)
+  const own = pod?.object?.spec?.containers[0]?.image ?? named
+  return own === settings.docker_image ? majors : []
 }
 
 runOperator(process.argv.slice(2))

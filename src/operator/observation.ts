@@ -3,11 +3,18 @@
  * agent that answers and from the leader's.
  */
 
-import { type ClusterTopology, MatriarchClient, type TopologyMember, UnreachableError } from '../client/client.ts'
+import {
+  type ClusterTopology,
+  MatriarchClient,
+  RefusedError,
+  type TopologyMember,
+  UnreachableError,
+} from '../client/client.ts'
 import { isDefect } from '../cluster/reports/fitness.ts'
 import { type MemberProblem, parseProblems } from '../cluster/reports/member-problem.ts'
 import { type OverloadSign, parseOverload } from '../cluster/reports/overload.ts'
 import { errorText } from '../cluster/text/error-text.ts'
+import { joinHostPort } from '../cluster/text/host-port.ts'
 import { isObject, type JsonObject } from '../cluster/text/json.ts'
 import { read } from '../cluster/text/schema.ts'
 import { elapsedMs } from '../cluster/time.ts'
@@ -116,8 +123,7 @@ export async function observe(
   { pods: items, revisions, password }: ObserveInput,
 ): Promise<Observation> {
   const { signal } = budget
-  // No node counts as steady just after that began, because the API server may have been
-  // down.
+  // No node counts as steady just after the operator has begun to work, because the API server may have been down.
   const workedMs = workingSince === undefined ? Number.POSITIVE_INFINITY : elapsedMs(workingSince, clock.now())
   const factsOf = (node: Kinds['Node']): NodeFacts => readNode(node, settings, clock.wallMs(), workedMs)
   const { nodes, unreadNodes } = await readNodes(api, items, factsOf, budget)
@@ -131,19 +137,19 @@ export async function observe(
     .filter(({ ordinal }) => ordinal >= 0)
     .sort((a, b) => a.ordinal - b.ordinal)
   // Ready pods are asked first, because one that is not ready may be cut off and answer late or with a stale view.
-  const asked = pods.filter(({ ip }) => ip !== '').sort((a, b) => Number(b.isReady) - Number(a.isReady))
+  const reachable = pods.filter(({ ip }) => ip !== '').sort((a, b) => Number(b.isReady) - Number(a.isReady))
   const scope = { api, namespace: manifest.namespace, budget }
-  // `trust` is the CA for pods whose REST API has TLS, or the reason why it cannot be read. In that case those pods are not asked.
-  const trust = asked.some((pod) => pod.hasRestTls) ? await restTrust(scope, manifest.name).catch(errorText) : null
-  let certificateProblem = typeof trust === 'string' ? trust : null
+  const caOrFailure = reachable.some((pod) => pod.hasRestTls)
+    ? await restTrust(scope, manifest.name).catch(errorText)
+    : null
+  let certificateProblem = typeof caOrFailure === 'string' ? caOrFailure : null
   const agents = new Map(
-    asked.flatMap(({ name, ip, hasRestTls: isTls }) => {
-      const tls = isTls ? trust : null
+    reachable.flatMap(({ name, ip, hasRestTls: isTls }) => {
+      const tls = isTls ? caOrFailure : null
       return typeof tls === 'string' ? [] : [[name, agentAt(ip, password, tls)] as const]
     }),
   )
-  // The first agent that answers supplies the list of members. `silent` collects the pods that were unreachable, so that a silent leader is not asked
-  // twice.
+  // A silent leader is not asked twice.
   const silent = new Set<string>()
   for (const [pod, agent] of [...agents].slice(0, ASKED_MAX)) {
     const topology = await agent.cluster({ signal }).catch((error: unknown) => {
@@ -155,7 +161,7 @@ export async function observe(
     if (topology === null || !Array.isArray(topology.members)) continue
     const hasRunningLeader = topology.members.some(({ role, state }) => leads(role) && HEALTHY.has(state))
     const members = topology.members.map((one) => readMember(one, hasRunningLeader))
-    const leader = asked.find((one) => members.some(({ name, isLeader }) => isLeader && name === one.name))
+    const leader = reachable.find((one) => members.some(({ name, isLeader }) => isLeader && name === one.name))
     const leaderAgent = agents.get(leader?.name ?? '')
     const [configuration, status, leaderState, endpoints] = await Promise.all([
       agent.configuration({ signal }).catch(() => null),
@@ -228,7 +234,7 @@ export async function restTrust(scope: Scope, cluster: string): Promise<RestTrus
  * @param tls `null` if the pod has plain HTTP
  */
 export function agentAt(ip: string, password: string, tls: RestTrust | null): MatriarchClient {
-  const url = `${tls ? 'https' : 'http'}://${ip.includes(':') ? `[${ip}]` : ip}:${AGENT_PORT}`
+  const url = `${tls ? 'https' : 'http'}://${joinHostPort(ip, String(AGENT_PORT))}`
   return new MatriarchClient({
     url,
     ...(tls ? { tls } : {}),
@@ -281,10 +287,10 @@ async function dashboardStateOf(agent: MatriarchClient | undefined, signal: Abor
   return read(AGENT_STATE, await agent?.state({ signal }).catch(() => null))
 }
 
-/** Adds what the leader reports about a member, such as whether it answers. `state` is the leader's answer to `GET /dashboard/state`. */
+/** Adds what the leader reports about a member, such as whether it answers. */
 function withLeadersReport(member: Member, state: AgentState | null, pods: readonly MemberPod[]): Member {
   const { name, isLeader, isHealthy } = member
-  const reported = state?.members?.find((one) => (one.name ?? '') === name)
+  const reported = state?.members?.find((one) => one.name === name)
   const isSilent = reported?.answers === false
   // The member key of a lost node says "streaming" until its pod is evicted.
   const isGone = isSilent && pods.some((pod) => pod.name === name && !pod.isReady)
@@ -352,4 +358,22 @@ async function readNodes(
   const found = await Promise.all([...names].map((name) => api.get({ kind: 'Node', namespace: '', name }, budget)))
   const nodes = [...names].flatMap((name, i) => (found[i]?.object ? [[name, factsOf(found[i].object)] as const] : []))
   return { nodes: new Map(nodes), unreadNodes: found.find((one) => 'reason' in one)?.failure ?? null }
+}
+
+/**
+ * Observes the cluster with the REST password that the leader accepts. After a change, the leader has the previous password until its pod is
+ * replaced, and until then the operator sends commands to no other member.
+ */
+export async function observeWithEither(
+  scope: Parameters<typeof observe>[0],
+  request: Parameters<typeof observe>[1],
+  previousPassword: string,
+): Promise<Observation> {
+  const { signal } = scope.budget
+  const seen = await observe(scope, request)
+  if (['', request.password].includes(previousPassword) || !seen.agent) return seen
+  // An empty patch tests the password without changing anything, while a read would need no password.
+  const answer: unknown = await seen.agent.configure({}, { signal }).catch((error: unknown) => error)
+  const isRefused = answer instanceof RefusedError && answer.status === 401
+  return isRefused ? observe(scope, { ...request, password: previousPassword }) : seen
 }

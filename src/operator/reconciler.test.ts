@@ -254,7 +254,14 @@ test('a cluster in strict mode is upgraded once the user has set the upgrade ann
     }
     const seen = await observe(scope, { pods: items, revisions: null, password: '' })
     const reference = { kind: 'ConfigMap', namespace: 'a', name: 'shop-config' } as const
-    const store = { reference, resourceVersion: '1', system: '1', isClaimed: true, keptClaims: null, configuration }
+    const store = {
+      reference,
+      resourceVersion: '1',
+      systemIdentifier: '1',
+      isClaimed: true,
+      keptClaims: null,
+      configuration,
+    }
     return JSON.stringify(
       await reconcileMajorVersion(scope, { store, seen, step: { kind: 'nothing' }, passwords: new Map() }),
     )

@@ -44,12 +44,18 @@ import { drainStep, nextStep, type RolloutStep, type Wait } from './core/steps/r
 import { volumesOf } from './core/storage/spec.ts'
 import { writesRecheckMs } from './core/writable.ts'
 import { ensureUsersAndDatabases } from './databases.ts'
-import { announceKeptData, readStoreOfClaims, whyKeptDataDoNotFit } from './kept-data.ts'
-import { type Observation, observe } from './observation.ts'
+import {
+  announceKeptData,
+  readStoppedSize,
+  readStoreOfClaims,
+  recordStoppedSize,
+  whyKeptDataDoNotFit,
+} from './kept-data.ts'
+import { type Observation, observeWithEither } from './observation.ts'
 import { prepareOrigin } from './origin/origin.ts'
 import { Predecessors } from './origin/predecessors.ts'
 import { planBootstrapSql, runBootstrapSql } from './parts/bootstrap-sql.ts'
-import { reconcileDynamicConfig } from './parts/configuration.ts'
+import { announceRemovals, reconcileDynamicConfig } from './parts/configuration.ts'
 import { type Connections, reconcileConnections } from './parts/connections.ts'
 import { ensureDisruptionBudgets } from './parts/disruption-budgets.ts'
 import { withUnknownDynamicKeys } from './parts/dynamic-fields.ts'
@@ -57,20 +63,16 @@ import { addInfrastructureRoles } from './parts/infrastructure-roles.ts'
 import { applyObjects, findNameConflict, listMembers, workKey } from './parts/objects.ts'
 import { keepOptionalObjects } from './parts/optional-objects.ts'
 import { keepPoolers } from './parts/poolers.ts'
-import { observeWithEither } from './parts/previous-password.ts'
 import { RecentWork } from './parts/recent-work.ts'
 import type { ReconcileScope } from './parts/reconcile-scope.ts'
-import { announceRemovals } from './parts/removed-members.ts'
 import { Report } from './parts/report.ts'
 import { answerSwitchover, isUserSwitchoverUnderWay } from './parts/requested-switchover.ts'
-import { rotatePasswords } from './parts/rotation.ts'
 import { serveRunningMembers } from './parts/running-members.ts'
 import { findStatefulSet, reconcileStatefulSet, type StatefulSetState, templateOf } from './parts/stateful-set.ts'
 import { performRolloutStep } from './parts/step.ts'
-import { readStoppedSize, recordStoppedSize } from './parts/stopped-size.ts'
 import { withReplacementCheck } from './parts/successor.ts'
 import { applySystemPasswords, readApplied, recordFirstPasswords } from './parts/system-passwords.ts'
-import { reconcileUserSecrets, type UserSecrets } from './parts/user-secrets.ts'
+import { reconcileUserSecrets, rotatePasswords, type UserSecrets } from './parts/user-secrets.ts'
 import { ensureFinalizer, removeCluster } from './removal.ts'
 import { agentPassword } from './secrets.ts'
 import { databaseSizes, growVolumes } from './storage/volumes.ts'
@@ -175,31 +177,24 @@ function withDeadline<T extends Pick<ReconcileScope, 'clock' | 'budget'>>(scope:
   return { ...scope, budget: budgetOf(scope.clock, limitMs, scope.budget.signal) }
 }
 
-/** Returns the scope with `docker_image` set to the image that was chosen for this cluster. */
 function withImage(scope: ReconcileScope, { image }: ImageChoice): ReconcileScope {
   return { ...scope, settings: { ...scope.settings, docker_image: image } }
 }
 
 /** Holds the objects and passwords that the pods depend on, after they have been applied. */
 interface Foundation {
-  /** The state of the cluster's DCS. Its `system` is the system identifier, which is empty until the cluster has data. */
   readonly store: DcsConfigObject
   readonly pods: readonly Pod[]
-  /** The members' StatefulSet. */
   readonly set: StatefulSetState
   readonly image: ImageChoice
   /** The TLS settings that the members and poolers can use now, and whether pods must wait for them. */
   readonly connections: Connections
   /** How many pods the cluster had when it was scaled to 0. It is 0 unless the cluster is starting again now. */
   readonly stoppedWith: number
-  /** The known passwords. This maps each login to the password in its Secret. */
-  readonly known: ReadonlyMap<string, string>
+  /** By user name. */
+  readonly secretPasswords: ReadonlyMap<string, string>
   readonly secrets: Omit<UserSecrets, 'passwords'>
-  /**
-   * The passwords that the Secrets ask for, of the logins that the agents and the operator use. `applied` has those that are in effect. They are
-   * unrelated to `store.system`.
-   */
-  readonly system: SystemPasswords
+  readonly wantedPasswords: SystemPasswords
   readonly applied: AppliedPasswords | null
 }
 
@@ -219,12 +214,16 @@ async function keepFoundation(
   if (typeof pods === 'string') return failed(pods)
   const [secrets, agentPasswords, certificateFailure] = await Promise.all([
     // No restore will bring Secrets that were deleted with the manifest, so kept data get new passwords.
-    reconcileUserSecrets(scope, { applied, hasData: store.system !== '' && store.keptClaims === null }, report),
+    reconcileUserSecrets(
+      scope,
+      { applied, hasData: store.systemIdentifier !== '' && store.keptClaims === null },
+      report,
+    ),
     agentPassword(scope, applied),
     ensureCertificates(scope),
   ])
   if (secrets.kind !== 'done') return secrets
-  const known = secrets.value.passwords
+  const secretPasswords = secrets.value.passwords
   if (agentPasswords.kind !== 'done') return agentPasswords
   const obstacle = certificateFailure ?? whyPodsUseOtherDcs(pods, settings)
   if (obstacle !== null) return failed(obstacle)
@@ -240,25 +239,29 @@ async function keepFoundation(
   const found = await findStatefulSet(scope)
   if (found.kind !== 'done') return found
   const before = templateOf(found.value, pods)
-  const connections = await reconcileConnections(scope, { before, pods, hasData: store.system !== '', applied })
+  const connections = await reconcileConnections(scope, {
+    before,
+    pods,
+    hasData: store.systemIdentifier !== '',
+    applied,
+  })
   if (connections.kind !== 'done') return connections
-  const system = {
+  const wantedPasswords = {
     ...agentPasswords.value,
-    superuser: known.get(settings.super_username) ?? '',
-    replication: known.get(settings.replication_username) ?? '',
-    pooler: known.get(spec.pooler?.user ?? '') ?? '',
-    exporter: (spec.monitoring.exporterImage && known.get(EXPORTER_USER)) ?? '',
+    superuser: secretPasswords.get(settings.super_username) ?? '',
+    replication: secretPasswords.get(settings.replication_username) ?? '',
+    pooler: secretPasswords.get(spec.pooler?.user ?? '') ?? '',
+    exporter: (spec.monitoring.exporterImage && secretPasswords.get(EXPORTER_USER)) ?? '',
   }
-  // The pods read their passwords from the Secret `NAME.applied`, so it is created first if it is missing. `makeRoomForWal` returns why the pods must
-  // not get a WAL volume yet.
-  const unrecorded = applied === null ? await recordFirstPasswords(scope, system, pods) : null
-  const hindrance = unrecorded ?? (await makeRoomForWal(scope, pods, known, report))
+  // The pods read their passwords from the Secret `NAME.applied`, so it is created first.
+  const unrecorded = applied === null ? await recordFirstPasswords(scope, wantedPasswords, pods) : null
+  const hindrance = unrecorded ?? (await makeRoomForWal(scope, pods, secretPasswords, report))
   if (hindrance !== null) return failed(hindrance)
   const { status } = report
   const image = chooseImage({ manifest, settings, set: found.value, status, nowMs: scope.clock.wallMs() }, turns)
   // The pods get the major version that the data have, which is the older one until an upgrade has finished.
   const manifestForData = withVersionOfData(connections.value.manifest, store, status.majorVersion ?? '')
-  // Bootstrap settings may still be changed only while no member has claimed the bootstrap (`isClaimed`), and the cluster has never run.
+  // Bootstrap settings may still be changed only while no member has claimed the bootstrap and the cluster has never run.
   const isCorrectable = mayCorrectBootstrap({ isClaimed: store.isClaimed, status, pods })
   const facts = { size, passwordChanges: applied?.memberChanges ?? 0, isCorrectable }
   const statefulSetScope = withImage({ ...scope, manifest: manifestForData }, image)
@@ -271,9 +274,9 @@ async function keepFoundation(
     image,
     connections: connections.value,
     stoppedWith: stoppedWith.value,
-    known,
+    secretPasswords,
     secrets: secrets.value,
-    system,
+    wantedPasswords,
     applied,
   })
 }
@@ -298,12 +301,12 @@ async function followManifest(
   if (read.kind !== 'done') return read
   const store = read.value
   // A standby cluster whose Secrets were deleted with the manifest needs those of its source again.
-  const ofOrigin = store.keptClaims === null ? store : { ...store, system: '' }
+  const ofOrigin = store.keptClaims === null ? store : { ...store, systemIdentifier: '' }
   const obstacle =
     whyKeptDataDoNotFit(given.manifest.spec, store) ??
     (await whyBackupSpecUnusable(firstScope)) ??
     (await prepareOrigin(given, ofOrigin, predecessors.ended(`${given.manifest.namespace}/${given.manifest.name}`))) ??
-    (await planBootstrapSql(given, store.system !== '', report))
+    (await planBootstrapSql(given, store.systemIdentifier !== '', report))
   if (obstacle !== null) return failed(obstacle)
   const { manifest, failures } = await addInfrastructureRoles(withDeadline(given, APPLY_OBJECTS_MS))
   const lastVersion = report.status.majorVersion ?? ''
@@ -311,17 +314,13 @@ async function followManifest(
   if (foundation.kind !== 'done') return foundation
   const unannounced = await announceKeptData(withDeadline(given, APPLY_OBJECTS_MS), store, report)
   if (unannounced !== null) return failed(unannounced)
-  const { set, pods, system, applied, image, connections } = foundation.value
+  const { set, pods, wantedPasswords, applied, image, connections } = foundation.value
   const scope = withDeadline(withImage({ ...given, manifest: connections.manifest }, image), RECONCILE_MS)
-  // `revisions` are the template revisions whose pods count as up to date. With `enable_lazy_spilo_upgrade` they include those that differ only by an
-  // older image, except in a major upgrade, which needs the new image in every pod.
+  // A major upgrade needs the new image in every pod.
   const isLazy = settings.enable_lazy_spilo_upgrade && manifest.spec.version === lastVersion
   const revisions = set.revision === null ? null : [set.revision, ...((isLazy && set.olderImages) || [])]
-  const seen = await observeWithEither(
-    (password) => observe(scope, { pods, revisions, password }),
-    { password: system.agent, previous: applied?.previousAgent || applied?.agent || '' },
-    scope.budget.signal,
-  )
+  const previousPassword = applied?.previousAgent || applied?.agent || ''
+  const seen = await observeWithEither(scope, { pods, revisions, password: wantedPasswords.agent }, previousPassword)
   // `Writable` is updated first, because the following work may hang on a lost leader, and the full status comes only after it.
   await report.writeStatus((previous, now) => writesEndedPatch(seen, previous, now))
   // After a user's switchover request `seen` is stale, so this reconcile ends here.
@@ -349,19 +348,17 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   }
   const parts = await keepParts(scope, report, state, members)
   if (parts === 'new password') return done(0)
-  // `seen.restarts` are the members with a pending restart. `judged` leaves out those whose earlier restarts, as the status records them, were
-  // futile.
-  const judged = judgeRestarts(seen.restarts, report.status.restarts ?? [], {
+  const usefulRestarts = judgeRestarts(seen.restarts, report.status.restarts ?? [], {
     generation: manifest.generation,
     nowMs: clock.wallMs(),
   })
-  const plannedStep = rolloutStep(manifest.spec.instances, state, members, parts, judged)
+  const plannedStep = rolloutStep(manifest.spec.instances, state, members, parts, usefulRestarts)
   const stepScope = withDeadline(scope, RECONCILE_MS)
   const upgrade = await reconcileMajorVersion(stepScope, {
     store: state.store,
     seen,
     step: plannedStep,
-    passwords: state.known,
+    passwords: state.secretPasswords,
   })
   const { majorVersion, previousMajorVersion } = upgrade
   // The major upgrade may have replaced the planned step. The deletion of a pod then becomes a wait if its replacement could not run.
@@ -372,24 +369,24 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
     upgrade.failure,
     step.kind === 'wait' && step.isOverdue ? step.reason : null,
     ...parts.refusedFields,
-    judged.failure,
+    usefulRestarts.failure,
     ...parts.failedObjects,
     ...state.failures,
     ...state.secrets.failures,
   ].filter((one) => typeof one === 'string')
   const nodes = nodesCondition({ ...members, protects: parts.protects })
   const isIdleAndWritable = step.kind === 'nothing' && seen.verdict?.writes === 'yes'
-  // These facts go only into the status. `isHandingOver` means that a switchover which a user has requested is under way.
-  const causes = {
+  const statusOnly = {
     isUpgrading: previousMajorVersion !== null,
     isHandingOver:
       !isIdleAndWritable && (await isUserSwitchoverUnderWay(stepScope, state.store.reference, seen, report.status)),
     unchecked: state.set.unchecked,
     imageDelay: state.image.delay?.text,
   }
-  const facts = { ...seen, ...parts.status, ...causes, nodes, majorVersion, manifest, step, failures }
+  const facts = { ...seen, ...parts.status, ...statusOnly, nodes, majorVersion, manifest, step, failures }
   // Without an answer from the agents, nothing is known about pending restarts.
-  const restarts = seen.members === null ? {} : { restarts: judged.records.length > 0 ? judged.records : null }
+  const restarts =
+    seen.members === null ? {} : { restarts: usefulRestarts.records.length > 0 ? usefulRestarts.records : null }
   // The status is written before the step, because a switchover request returns only when the switchover is over.
   await report.writeStatus(
     (previous, now) => ({ ...clusterStatus({ ...facts, previous }, now), previousMajorVersion, ...restarts }),
@@ -397,7 +394,7 @@ async function advance(scope: ReconcileScope, report: Report, state: ClusterStat
   )
   // The agents are told of the members that a scale-down removes, before their pods end.
   const isAnnounced = await announceRemovals(stepScope, seen, { replicas: state.set.replicas, step })
-  const isTaken = await takeStep(stepScope, report, state, step, judged)
+  const isTaken = await takeStep(stepScope, report, state, step, usefulRestarts)
   if (!isTaken || failures.length > 0) return done(RETRY_MS)
   if (report.status.PostgresClusterStatus !== 'Running') return done(SOON_MS)
   if (!isAnnounced || parts.status.slowQuery) return done(RETRY_MS)
@@ -450,15 +447,14 @@ async function keepParts(
   members: Members,
 ): Promise<PartsOutcome | 'new password'> {
   const { manifest } = scope
-  const { set, seen, known, applied, connections } = state
+  const { set, seen, secretPasswords, applied, connections } = state
   const budgets = await ensureDisruptionBudgets(withDeadline(scope, APPLY_OBJECTS_MS), state.pods, members)
   const configured = await reconcileDynamicConfig(withDeadline(scope, APPLY_OBJECTS_MS), seen)
-  // `contents` describes the sizes of the databases for the Event of an expansion, so its SQL runs only when a data volume grows.
-  const contents = (): Promise<string> => databaseSizes(scope, seen.leader, known)
+  const describeDatabases = (): Promise<string> => databaseSizes(scope, seen.leader, secretPasswords)
   const volumes = await growVolumes(
     withDeadline(scope, APPLY_OBJECTS_MS),
     volumesOf(manifest.spec),
-    { ...seen, contents },
+    { ...seen, describeDatabases },
     report,
   )
   // SQL can hang for minutes, so it is skipped while the leader has to leave a drained node. For the same reason, volumes are expanded before any of
@@ -469,13 +465,17 @@ async function keepParts(
     ? done({ isChanged: false, lockout: null })
     : await applySystemPasswords(scope, seen, state, arePodsCurrent, report)
   if (passwordChange.kind === 'done' && passwordChange.value.isChanged) return 'new password'
-  // `lockout` says why the operator cannot log in although no password change is pending.
   const passwordFailure = passwordChange.kind === 'done' ? passwordChange.value.lockout : passwordChange.reason
   const skipsSql = isDraining || passwordFailure !== null
   const { failure: sqlFailure, slowQuery } = skipsSql ? NO_SQL : await runSql(scope, report, state)
   // Without a leader, `reconcileTeamRoles` runs no SQL and only says whether the cluster has team roles.
   const forTeams = skipsSql ? { leader: null, members: null } : seen
-  const teams = await reconcileTeamRoles(withDeadline(scope, APPLY_OBJECTS_MS), state.directory, forTeams, known)
+  const teams = await reconcileTeamRoles(
+    withDeadline(scope, APPLY_OBJECTS_MS),
+    state.directory,
+    forTeams,
+    secretPasswords,
+  )
   const restScope = withDeadline(scope, APPLY_OBJECTS_MS)
   const [{ poolers, rollout: poolerRollout, failures: poolerFailures }, optionalFailures] = await Promise.all([
     keepPoolers({ ...restScope, manifest: connections.ofPoolers }, applied),
@@ -514,20 +514,21 @@ interface SqlOutcome {
 const NO_SQL: SqlOutcome = { failure: null, slowQuery: null }
 
 /** Reconciles the users and databases, and then runs the scripts of a new cluster. */
-async function runSql(scope: ReconcileScope, report: Report, { seen, known }: ClusterState): Promise<SqlOutcome> {
-  const failure = await ensureUsersAndDatabases(scope, seen, known)
-  if (failure === null) return { failure: await runBootstrapSql(scope, seen, known, report), slowQuery: null }
+async function runSql(
+  scope: ReconcileScope,
+  report: Report,
+  { seen, secretPasswords }: ClusterState,
+): Promise<SqlOutcome> {
+  const failure = await ensureUsersAndDatabases(scope, seen, secretPasswords)
+  if (failure === null) return { failure: await runBootstrapSql(scope, seen, secretPasswords, report), slowQuery: null }
   const moment = { generation: scope.manifest.generation, nowMs: scope.clock.wallMs() }
   // SQL that has only timed out is a slow query, and counts as a failure only once it is overdue.
   const slowQuery = judgeSlowQuery(failure, report.status, moment)
   return { failure: slowQuery?.isOverdue === false ? null : failure, slowQuery }
 }
 
-/**
- * Chooses the next step for the members, such as a restart, a switchover or the replacement of a pod. `wanted` is the manifest's number of instances.
- */
 function rolloutStep(
-  wanted: number,
+  instances: number,
   { set, stoppedWith }: Foundation,
   members: Members,
   { hold, isConfigPropagating, protects }: PartsOutcome,
@@ -536,7 +537,7 @@ function rolloutStep(
   if (set.revision === null) return { kind: 'wait', reason: 'Kubernetes has not observed the new template yet' }
   const { replicas } = set
   const isOrdered = set.wanted?.spec?.podManagementPolicy === 'OrderedReady'
-  const facts = { ...members, wanted, replicas, isOrdered, stoppedWith, hold, protects, restarts }
+  const facts = { ...members, wanted: instances, replicas, isOrdered, stoppedWith, hold, protects, restarts }
   // `isSettling`: a member has just restarted, and may not have published yet whether a restart is still pending.
   return nextStep({ ...facts, isConfigPropagating: isConfigPropagating || isSettling })
 }

@@ -13,7 +13,7 @@ export interface DcsConfigObject {
   readonly reference: Reference
   readonly resourceVersion: string
   /** The system identifier, which is empty while the cluster has no data. */
-  readonly system: string
+  readonly systemIdentifier: string
   /** The key `initialize` exists. It is empty while a member creates the first data. */
   readonly isClaimed: boolean
   readonly configuration: JsonObject
@@ -33,7 +33,7 @@ export async function readStore(
   return done({
     reference,
     resourceVersion,
-    system: initialize ?? '',
+    systemIdentifier: initialize ?? '',
     isClaimed: initialize !== undefined,
     configuration: asMap(parseJson(config)),
     keptClaims: kept ? kept.split(',') : null,

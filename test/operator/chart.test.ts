@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parse, parseAllDocuments } from 'yaml'
 import type { JsonObject } from '../../src/cluster/text/json.ts'
-import { listAt, mapAt, valueAt } from '../../src/operator/core/fields.ts'
 import { kubernetesProgram } from '../harness/kubernetes.ts'
+import { listAt, mapAt, valueAt } from '../support/json-paths.ts'
 
 const helm = kubernetesProgram('helm')
 const skip = helm === null && 'there is no helm: node scripts/kubernetes.mjs installs it or says why'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { textAt } from '../../src/operator/core/fields.ts'
 import { sleep, until } from '../harness/wait.ts'
+import { textAt } from '../support/json-paths.ts'
 import { answers, applyCluster, run, running, statusSays, story, useKubernetes, WITH_BACKUPS } from './site.ts'
 
 useKubernetes()

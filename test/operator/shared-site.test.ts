@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { textAt } from '../../src/operator/core/fields.ts'
 import { newAuthority, newServerCertificate } from '../../src/system/x509.ts'
+import { textAt } from '../support/json-paths.ts'
 import { answers, applyCluster, run, running, statusSays, story, useKubernetes } from './site.ts'
 
 useKubernetes()

@@ -3,7 +3,6 @@ import { execFile } from 'node:child_process'
 import { dirname, resolve } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { JsonObject } from '../../src/cluster/text/json.ts'
-import { textAt } from '../../src/operator/core/fields.ts'
 import { isGenerationObserved } from '../../src/operator/core/kubernetes.ts'
 import { kubernetesProgram, NAMESPACE } from '../harness/kubernetes.ts'
 import { CLUSTERS, ManagedCluster } from '../harness/operator/managed-cluster.ts'
@@ -11,6 +10,7 @@ import { type OperatorLab, startImageLab } from '../harness/operator/operator-la
 import type { Image } from '../harness/pods/container.ts'
 import { whyNoPods } from '../harness/pods/permission.ts'
 import { sleep, until } from '../harness/wait.ts'
+import { textAt } from '../support/json-paths.ts'
 
 const LIMIT_MS = 300_000
 const program = kubernetesProgram('kubectl')

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { textAt } from '../../src/operator/core/fields.ts'
 import { agentAt } from '../../src/operator/observation.ts'
 import { until } from '../harness/wait.ts'
+import { textAt } from '../support/json-paths.ts'
 import { answers, applyCluster, run, running, statusSays, story, useKubernetes } from './site.ts'
 
 useKubernetes()

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { describe } from 'node:test'
-import { textAt } from '../../src/operator/core/fields.ts'
 import { walGLayer, withPostgres } from '../harness/pods/image.ts'
 import { postgresBin } from '../harness/programs.ts'
 import { postgresOf } from '../harness/upgrade/installation.ts'
+import { textAt } from '../support/json-paths.ts'
 import {
   agree,
   answers,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { textAt } from '../../src/operator/core/fields.ts'
 import { withPostgres } from '../harness/pods/image.ts'
 import { postgresBin } from '../harness/programs.ts'
 import { postgresOf } from '../harness/upgrade/installation.ts'
+import { textAt } from '../support/json-paths.ts'
 import {
   agree,
   answers,

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { imageConfiguration } from '../../src/image/configuration.ts'
-import { listAt, mapAt, textAt } from '../../src/operator/core/fields.ts'
 import { parseManifest } from '../../src/operator/core/manifest/parse-manifest.ts'
 import { dynamicConfiguration, podEnvironment } from '../../src/operator/core/objects/pod-environment.ts'
 import { DEFAULT_SETTINGS } from '../../src/operator/core/settings.ts'
 import { yamlValue } from '../../src/operator/parts/yaml-value.ts'
+import { listAt, mapAt, textAt } from '../support/json-paths.ts'
 
 test("for a standby cluster that follows a WAL archive, the container image derives the same standby_cluster section from the pod's environment as the operator does from the manifest", () => {
   const standby = { s3_wal_path: 's3://bucket/orders/17' }

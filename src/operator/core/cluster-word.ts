@@ -71,7 +71,6 @@ export function judgeWord(facts: WordFacts, nowIso: string): JudgedWord {
   const stalledSince = limitMs === null || activity === 'step' ? null : previous.stalledSince || nowIso
   const msSince = (iso: string | null): number => Date.parse(nowIso) - Date.parse(iso ?? nowIso)
   const isOverdue = msSince(stalledSince) >= (limitMs ?? Number.POSITIVE_INFINITY)
-  // `isForPods` means that the operator waits because a pod or its member does not work.
   const lacksMembers = activity !== 'step' && (isDown || wait?.isForPods === true)
   if (!lacksMembers || followsChange(facts)) {
     const word = hasFailed || isOverdue ? 'UpdateFailed' : activity === null && !isDown ? 'Running' : 'Updating'

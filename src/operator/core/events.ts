@@ -58,7 +58,7 @@ export function statusEvents(
   const clusterStatus = (now.PostgresClusterStatus ?? '') as ClusterWord
   const [message, primary] = [now.reason ?? '', now.currentPrimary ?? '']
   const events: readonly (ClusterEvent | false)[] = [
-    before['PostgresClusterStatus'] === undefined &&
+    before.PostgresClusterStatus === undefined &&
       clusterStatus === 'Creating' &&
       normal('Create', 'the cluster is being created'),
     isNew('currentPrimary') && primary !== '' && normal('Primary', `${primary} is the leader`),
@@ -80,7 +80,7 @@ export function statusEvents(
       return isNews && warning(reason, message)
     }),
     // A rollout step gets an Event, unless the status has already shown it.
-    step !== null && step.message !== before['reason'] && step,
+    step !== null && step.message !== before.reason && step,
   ]
   return events.filter((event) => event !== false)
 }
@@ -132,8 +132,8 @@ export function keptEvent(cluster: ObjectName, settings: Settings): ClusterEvent
   return normal('DataKept', message)
 }
 
-export function resumedEvent(system: string): ClusterEvent {
-  const message = `an earlier cluster of this name has left its volumes (system identifier ${system}): this one goes on with their data, and with the passwords in the Secrets that remain`
+export function resumedEvent(systemIdentifier: string): ClusterEvent {
+  const message = `an earlier cluster of this name has left its volumes (system identifier ${systemIdentifier}): this one goes on with their data, and with the passwords in the Secrets that remain`
   return normal('ExistingData', message)
 }
 

@@ -2,9 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type MemberProblem, PROBLEM_CODES } from '../../cluster/reports/member-problem.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
+import { read } from '../../cluster/text/schema.ts'
 import { backupSummary, parseReport } from './backups/report.ts'
 import { statusEvents } from './events.ts'
 import { changedHealthConditions, firstFailureMessage, type HealthFacts, healthConditions } from './health.ts'
+import { CLUSTER_STATUS, newCondition } from './kinds/status.ts'
 
 const AT = '2026-12-17T01:00:00Z'
 
@@ -98,12 +100,14 @@ test('when a backup failure ends, no Event announces a backup that is older than
   const backup = summary()
   const now = { backup, conditions: healthConditions(facts(), { backup }).map((one) => ({ ...one })) }
   const announces = (lastTransitionTime: string): boolean => {
-    const conditions = [{ type: 'LastBackupSucceeded', status: 'False', reason: 'BackupFailed', lastTransitionTime }]
+    const conditions = [{ ...newCondition('LastBackupSucceeded', 'False', 'BackupFailed', ''), lastTransitionTime }]
     return changedHealthConditions({ conditions }, now).some(({ reason }) => reason === 'BackupCompleted')
   }
   assert.deepEqual([announces('2026-12-17T02:00:00Z'), announces('2026-12-17T00:00:00Z')], [false, true])
   const after = (...conditions: readonly JsonObject[]): boolean =>
-    changedHealthConditions({ conditions }, now).some(({ reason }) => reason === 'BackupCompleted')
+    changedHealthConditions(read(CLUSTER_STATUS, { conditions }) ?? {}, now).some(
+      ({ reason }) => reason === 'BackupCompleted',
+    )
   const [type, later] = ['LastBackupSucceeded', '2026-12-18T00:00:00Z']
   assert.equal(after(), false, 'an operator that had no such condition')
   assert.equal(after({ type, status: 'Unknown', lastTransitionTime: later }), false)

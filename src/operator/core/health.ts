@@ -5,22 +5,23 @@
 
 import type { MemberProblem } from '../../cluster/reports/member-problem.ts'
 import type { OverloadSign } from '../../cluster/reports/overload.ts'
-import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
-import { listAt, mapAt, textAt, valueAt } from './fields.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
+import { asMap } from './kinds/field.ts'
+import { type BackupSummary, type ClusterStatus, type Condition, MESSAGE_MAX, newCondition } from './kinds/status.ts'
+import { conditionOf } from './kubernetes.ts'
 import { inManifestTerms } from './manifest-terms.ts'
-import { overloadProblems } from './overload.ts'
-import { hasLostCommits, type ListedProblem, problemsText, publishedProblems, shownProblems } from './problems.ts'
-
-export interface Condition {
-  readonly type: string
-  readonly status: 'True' | 'False' | 'Unknown'
-  readonly reason: string
-  readonly message: string
-}
+import {
+  hasLostCommits,
+  type ListedProblem,
+  overloadProblems,
+  problemsText,
+  publishedProblems,
+  shownProblems,
+} from './problems.ts'
 
 export interface ReportingPod {
   readonly name: string
-  /** The pod has the current template. `isEnding` means that it is being deleted. */
+  /** The pod has the current template. */
   readonly isCurrent: boolean
   readonly isEnding: boolean
   /** The pod's agent has published these in its member key. */
@@ -57,7 +58,6 @@ const ARCHIVING_CODES: readonly Code[] = ['archive_fails']
 const BACKUP_CODES: readonly Code[] = ['backup_fails', 'backup_unconfigured']
 const OTHER_WRITER_CODES: readonly Code[] = ['timeline_collision', 'foreign_timeline']
 const WINDOW_CODES: readonly Code[] = ['archive_gap', 'wal_not_archived', ...OTHER_WRITER_CODES]
-const MESSAGE_MAX = 1000
 /** The time that a finished backup may take to appear in `status.backup`. */
 const REPORT_LAG_MS = 300_000
 
@@ -69,18 +69,18 @@ const REPORT_LAG_MS = 300_000
  * cannot vouch for it (`leaderUnknown`).
  * @param previous the status before this reconcile
  */
-export function healthConditions(facts: HealthFacts, previous: JsonObject): readonly Condition[] {
+export function healthConditions(facts: HealthFacts, previous: ClusterStatus): readonly Condition[] {
   const { leader = null, configuration = null } = facts
-  const backupStatus = mapAt(previous, 'backup')
+  const backupStatus = previous.backup ?? {}
   const pods = (facts.pods ?? []).filter(({ isEnding }) => !isEnding)
   // A cluster makes backups if they are configured and it is no standby cluster. If no agent answers, the previous conditions tell.
   const makesBackups = configuration
-    ? isObject(configuration['backup']) && Object.keys(mapAt(configuration, 'standby_cluster')).length === 0
-    : listAt(previous, 'conditions').some((one) => textAt(one, 'type') === BACKUP)
+    ? isObject(configuration['backup']) && Object.keys(asMap(configuration['standby_cluster'])).length === 0
+    : conditionOf(previous, BACKUP) !== undefined
   // When backups are switched on, the agents read that from the dynamic configuration before their pods have the repository's variables. Backups fail
   // in such a pod, and that must raise no alarm. `last` is the label of the last backup, so a leader that has reported one has the repository.
   const hasRepository = (pod: ReportingPod): boolean =>
-    pod.isCurrent || (pod.name === leader?.name && textAt(backupStatus, 'last') !== '')
+    pod.isCurrent || (pod.name === leader?.name && Boolean(backupStatus.last))
   const leaderUnknown: Verdict | null = !leader
     ? ['Unknown', 'NoLeader', 'no member is known to be the leader']
     : hasRepository(leader)
@@ -91,7 +91,7 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
   )
   // Archiving fails until the first backup has prepared the repository, so that raises no alarm unless the backup itself fails. Until then, failed
   // archiving and gaps are `Unknown`, with the reason `FirstBackupPending`.
-  const awaitsFirstBackup = makesBackups && textAt(backupStatus, 'last') === '' && backupFailure === null
+  const awaitsFirstBackup = makesBackups && !backupStatus.last && backupFailure === null
   const unlessFirstBackup = (verdict: Verdict | null): Verdict | null =>
     verdict && awaitsFirstBackup ? ['Unknown', 'FirstBackupPending', verdict[2]] : verdict
   const archivingFailure = unlessFirstBackup(
@@ -109,14 +109,12 @@ export function healthConditions(facts: HealthFacts, previous: JsonObject): read
     [PROBLEM_FREE, otherProblems(facts, pods, previous)],
     [CRASH_FREE, falseIfReported(pods, 'BackendCrashed', (code) => code === 'backend_crashed')],
   ]
-  return verdicts.flatMap(([type, verdict]) =>
-    verdict ? [{ type, status: verdict[0], reason: verdict[1], message: verdict[2].slice(0, MESSAGE_MAX) }] : [],
-  )
+  return verdicts.flatMap(([type, verdict]) => (verdict ? [newCondition(type, ...verdict)] : []))
 }
 
 /** The verdict for `ProblemFree`. It leaves out the problems that a backup condition reports, and two kinds that are expected. */
-function otherProblems(facts: HealthFacts, pods: readonly ReportingPod[], previous: JsonObject): Verdict {
-  const clusterStatus = textAt(previous, 'PostgresClusterStatus')
+function otherProblems(facts: HealthFacts, pods: readonly ReportingPod[], previous: ClusterStatus): Verdict {
+  const clusterStatus = previous.PostgresClusterStatus ?? ''
   // Agents may report the router of a removed pooler as missing, because a router does not deregister on a lost node.
   const missesPooler = ({ code, text }: ListedProblem): boolean =>
     facts.manifest?.spec.pooler === null && code === 'router_fails' && text.includes('-pooler-')
@@ -149,9 +147,8 @@ const RECHECK_MS = 60_000
  * Decides whether to poll, because many problems that `matriarchctl status` lists end without a change of any watched object.
  * @returns the milliseconds until the next reconcile, or `null` while `ProblemFree` is not false
  */
-export function problemsRecheckMs(status: JsonObject): number | null {
-  const own = listAt(status, 'conditions').find((one) => textAt(one, 'type') === PROBLEM_FREE)
-  return textAt(own, 'status') === 'False' ? RECHECK_MS : null
+export function problemsRecheckMs(status: ClusterStatus): number | null {
+  return conditionOf(status, PROBLEM_FREE)?.status === 'False' ? RECHECK_MS : null
 }
 
 /** Returns a false verdict with the texts of the pods' problems whose code `counts`, or `null` if there are none. */
@@ -168,38 +165,36 @@ function falseIfReported(
   return texts.length === 0 ? null : ['False', reason, texts.join('; ')]
 }
 
-function notReported(backupStatus: JsonObject, what: string): Verdict {
-  return ['Unknown', 'NotReported', textAt(backupStatus, 'problem') || what]
+function notReported(backupStatus: BackupSummary, what: string): Verdict {
+  return ['Unknown', 'NotReported', backupStatus.problem || what]
 }
 
-function archiving(backupStatus: JsonObject): Verdict {
-  return textAt(backupStatus, 'archiving') === 'working'
+function archiving(backupStatus: BackupSummary): Verdict {
+  return backupStatus.archiving === 'working'
     ? ['True', 'ArchivingWorks', 'the leader archives WAL']
     : notReported(backupStatus, 'the leader has not reported an archived file yet')
 }
 
-function lastBackup(backupStatus: JsonObject, leaderUnknown: Verdict | null): Verdict {
-  const label = textAt(backupStatus, 'last')
-  return label === ''
+function lastBackup(backupStatus: BackupSummary, leaderUnknown: Verdict | null): Verdict {
+  const { last: label, lastFinishedAt } = backupStatus
+  return !label
     ? (leaderUnknown ?? notReported(backupStatus, 'there is no backup yet'))
-    : ['True', 'BackupCompleted', `backup ${label} was completed at ${textAt(backupStatus, 'lastFinishedAt')}`]
+    : ['True', 'BackupCompleted', `backup ${label} was completed at ${lastFinishedAt ?? ''}`]
 }
 
-function recoveryWindow(backupStatus: JsonObject, isArchivingFailing: boolean): Verdict {
-  if (textAt(backupStatus, 'last') === '') return notReported(backupStatus, 'there is no backup yet')
+function recoveryWindow(backupStatus: BackupSummary, isArchivingFailing: boolean): Verdict {
+  if (!backupStatus.last) return notReported(backupStatus, 'there is no backup yet')
   if (isArchivingFailing) return ['False', 'WindowClosed', 'PITR cannot reach new commits while WAL is not archived']
-  const window = mapAt(backupStatus, 'recoveryWindow')
-  const isOpen = valueAt(window, 'isOpen')
-  if (isOpen === undefined) return notReported(backupStatus, 'the leader has not checked the WAL archive')
-  const [from, until] = [textAt(window, 'from'), textAt(window, 'until')]
-  if (isOpen === true) return ['True', 'WindowOpen', `PITR reaches any moment from ${from} to the last archived WAL`]
-  const reach = from === '' ? 'no moment' : `no moment after ${until || 'an unknown time'}`
+  const { isOpen, from, until } = backupStatus.recoveryWindow ?? {}
+  if (typeof isOpen !== 'boolean') return notReported(backupStatus, 'the leader has not checked the WAL archive')
+  if (isOpen) return ['True', 'WindowOpen', `PITR reaches any moment from ${from ?? ''} to the last archived WAL`]
+  const reach = from ? `no moment after ${until || 'an unknown time'}` : 'no moment'
   return ['False', 'WindowClosed', `PITR reaches ${reach}`]
 }
 
 /** Returns the part of a status from which the backup conditions are derived. The backup controller writes it. */
-export function backupEvidence(status: JsonObject): JsonObject | null {
-  return listAt(status, 'conditions').some((one) => textAt(one, 'type') === BACKUP) ? mapAt(status, 'backup') : null
+export function backupEvidence(status: ClusterStatus): BackupSummary | null {
+  return conditionOf(status, BACKUP) ? (status.backup ?? {}) : null
 }
 
 /**
@@ -215,20 +210,16 @@ export function firstFailureMessage(conditions: readonly Condition[]): string | 
 }
 
 /** Lists the health conditions whose change deserves an Event. */
-export function changedHealthConditions(before: JsonObject, now: JsonObject): readonly Condition[] {
-  const conditionIn = (status: JsonObject, type: string): Json | undefined =>
-    listAt(status, 'conditions').find((one) => textAt(one, 'type') === type)
-  const read = (status: JsonObject, type: string): Condition | null => {
-    const found = conditionIn(status, type)
-    const [reason, message] = [textAt(found, 'reason'), textAt(found, 'message')]
-    const known = (['True', 'False'] as const).find((one) => one === textAt(found, 'status'))
-    return known ? { type, status: known, reason, message } : null
+export function changedHealthConditions(before: ClusterStatus, now: ClusterStatus): readonly Condition[] {
+  const read = (status: ClusterStatus, type: string): Condition | null => {
+    const found = conditionOf(status, type)
+    return found && found.status !== 'Unknown' ? newCondition(type, found.status, found.reason, found.message) : null
   }
   return HEALTH_CONDITIONS.flatMap((type) => {
     const [old, next] = [read(before, type), read(now, type)]
     // A missing or `Unknown` condition gets no Event. Nor does `ProblemFree` when it becomes true without having been false.
     if (!next || (type === PROBLEM_FREE && !old && next.status === 'True')) return []
-    if (type === BACKUP && next.status === 'True' && isOldBackup(conditionIn(before, type), now)) return []
+    if (type === BACKUP && next.status === 'True' && isOldBackup(conditionOf(before, type), now)) return []
     // The message of a failure may change with each attempt, so only its reason counts. The message of a success names the backup.
     const isNewBackup = type === BACKUP && next.status === 'True' && next.message !== old?.message
     return isNewBackup || next.reason !== old?.reason ? [next] : []
@@ -239,14 +230,13 @@ export function changedHealthConditions(before: JsonObject, now: JsonObject): re
  * Tells whether the last backup already existed when the backup condition last changed. Such a backup is not announced by an Event. The condition
  * can become true without a new backup: after a change of leader, when the repository can be read again, or after an upgrade of the operator.
  */
-function isOldBackup(condition: Json | undefined, now: JsonObject): boolean {
+function isOldBackup(condition: Condition | undefined, now: ClusterStatus): boolean {
   if (condition === undefined) return true
-  const status = textAt(condition, 'status')
+  const { status, message, lastTransitionTime } = condition
   // The time that the old condition stands for. The message of a true one ends with the time of its backup.
-  const known =
-    status === 'True' ? textAt(condition, 'message').split(' ').at(-1) : textAt(condition, 'lastTransitionTime')
+  const known = status === 'True' ? message.split(' ').at(-1) : lastTransitionTime
   // The condition becomes `Unknown` when a failure ends, before the leader reports the backup that has ended it. That backup must still count as
   // new.
   const lagMs = status === 'Unknown' ? REPORT_LAG_MS : 0
-  return Date.parse(textAt(now, 'backup', 'lastFinishedAt')) + lagMs < Date.parse(known ?? '')
+  return Date.parse(now.backup?.lastFinishedAt ?? '') + lagMs < Date.parse(known ?? '')
 }

@@ -6,8 +6,8 @@ import type { Texts } from './kinds/parts.ts'
 export interface ClusterSummary {
   readonly namespace: string
   readonly name: string
-  /** This is `PostgresClusterStatus`, or empty if the cluster has none yet. */
-  readonly word: string
+  /** It is empty if the cluster has none yet. */
+  readonly clusterStatus: string
   /** Conditions that are `Unknown` are left out. */
   readonly conditions: readonly (readonly [type: string, holds: boolean])[]
 }
@@ -53,7 +53,7 @@ export const OPERATOR_METRICS: readonly Metric[] = [
     value: ({ holdsLease, clusters }) =>
       (holdsLease ? CLUSTER_WORDS : []).map((status) => [
         { status },
-        clusters.filter(({ word }) => (word || 'Creating') === status).length,
+        clusters.filter(({ clusterStatus }) => (clusterStatus || 'Creating') === status).length,
       ]),
   },
   {

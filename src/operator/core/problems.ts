@@ -2,9 +2,11 @@
  * Chooses and words the problems in a cluster's Kubernetes condition `ProblemFree`. That condition repeats the list of
  * `matriarchctl status`, with its advice, except for what other conditions report.
  */
+import * as v from 'valibot'
 import { type MemberProblem, needsAction, PROBLEM_CODES } from '../../cluster/reports/member-problem.ts'
+import type { OverloadSign } from '../../cluster/reports/overload.ts'
 import type { Json } from '../../cluster/text/json.ts'
-import { listAt, textAt, valueAt } from './fields.ts'
+import { goodItems, type Output, object, or, orAbsent, read } from '../../cluster/text/schema.ts'
 
 /** A problem that `matriarchctl status` lists with a higher severity than a note. */
 export interface ListedProblem {
@@ -25,39 +27,42 @@ const FAILOVER_REASONS = ['no_successor', 'no_redundancy']
 
 const keyOf = (code: string, member: string): string => `${code} ${member}`
 
+const orBlank = or(v.string(), '')
+const WAY = object({ text: orBlank, command: orBlank, loses: orAbsent(object({ what: orBlank })) })
+const PROBLEM = object({
+  code: v.pipe(v.string(), v.nonEmpty()),
+  severity: orBlank,
+  reason: orBlank,
+  member: orBlank,
+  text: orBlank,
+  ways: or(goodItems(WAY), []),
+  causedBy: or(object({ code: orBlank, member: orBlank }), { code: '', member: '' }),
+})
+const LISTING = object({ problems: v.array(PROBLEM) })
+
 /**
  * @param state an agent's answer to `GET /dashboard/state`
  * @returns `null` if it has no list with codes, as with Patroni
  */
 export function listedProblems(state: Json): readonly ListedProblem[] | null {
-  const items = listAt(state, 'problems')
-  if (!Array.isArray(valueAt(state, 'problems')) || items.some((one) => textAt(one, 'code') === '')) return null
-  return items
-    .filter((one) => textAt(one, 'severity') !== 'note')
-    .map((one) => ({
-      code: textAt(one, 'code'),
-      reason: textAt(one, 'reason') || textAt(one, 'code'),
-      member: textAt(one, 'member'),
-      text: textAt(one, 'text'),
-      advice: adviceOf(one),
-      cause: keyOf(textAt(one, 'causedBy', 'code'), textAt(one, 'causedBy', 'member')),
-    }))
+  const problems = read(LISTING, state)?.problems.filter(({ severity }) => severity !== 'note')
+  return (
+    problems?.map(({ code, reason, member, text, ways, causedBy }) => {
+      const cause = keyOf(causedBy.code, causedBy.member)
+      return { code, reason: reason || code, member, text, advice: adviceOf(text, ways), cause }
+    }) ?? null
+  )
 }
 
-/**
- * Words the remedies (`ways`) of a problem. A remedy that loses data is never shown without what it loses.
- */
-function adviceOf(problem: Json): string {
-  const ways = listAt(problem, 'ways').map((way) => {
-    const loss = textAt(way, 'loses', 'what')
-    // A remedy's text is left out if the problem's own text already contains it.
-    const text = textAt(problem, 'text').includes(textAt(way, 'text').replace(/\.$/, '')) ? '' : textAt(way, 'text')
-    return [text, loss && `That gives up ${loss}.`, quoted(textAt(way, 'command'))]
-  })
-  return [...new Set(ways.flat())].filter(Boolean).join(' ')
+/** A remedy that loses data is never shown without what it loses. */
+function adviceOf(problem: string, ways: readonly Output<typeof WAY>[]): string {
+  const sentences = ways.flatMap(({ text, loses, command }) => [
+    problem.includes(text.replace(/\.$/, '')) ? '' : text,
+    loses?.what && `That gives up ${loses.what}.`,
+    command && `\`${command}\``,
+  ])
+  return [...new Set(sentences)].filter(Boolean).join(' ')
 }
-
-const quoted = (command: string): string => command && `\`${command}\``
 
 /** Takes the problems from the member keys, for the case that no agent returns the list of `matriarchctl status`. */
 export function publishedProblems(
@@ -99,4 +104,27 @@ export function problemsText(problems: readonly ListedProblem[], maxLength: numb
     return `${line.replace(/\.$/, '')}. ${advice}`
   })
   return advised.join('; ')
+}
+
+const OVERLOAD_TEXTS: Readonly<Record<OverloadSign, Pick<ListedProblem, 'text' | 'advice'>>> = {
+  starved: {
+    text: 'its agent is starved of CPU or memory, so timeouts do not show a fault of the network, the disk or the DCS',
+    advice: 'Lower the load, or raise the requests and limits in spec.resources.',
+  },
+  connections_slow: {
+    text: 'new connections are slow',
+    advice: 'Check DNS if log_hostname is on, the load of its node, and the rate of new connections.',
+  },
+}
+
+/** @param listed the problems that are already known; they are not repeated */
+export function overloadProblems(
+  pods: readonly { readonly name: string; readonly overload?: readonly OverloadSign[] }[],
+  listed: readonly ListedProblem[],
+): readonly ListedProblem[] {
+  return pods.flatMap(({ name: member, overload = [] }) =>
+    overload
+      .filter((code) => !listed.some((one) => one.code === code && one.member === member))
+      .map((code) => ({ code, reason: code, member, cause: '', ...OVERLOAD_TEXTS[code] })),
+  )
 }

@@ -1,7 +1,4 @@
-/*
- * Builds the `status` of a `postgresql` object from what one reconcile has found. Its "word" is `PostgresClusterStatus`, such as `Running`. In the
- * facts, `verdict` says whether clients can write, and `step` is what the operator does next.
- */
+// Builds the `status` of a `postgresql` object from what one reconcile has found.
 import { isObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
 import { expansionCondition, resourcesCondition } from './capacity-conditions.ts'
@@ -123,7 +120,6 @@ export function clusterStatus(facts: StatusFacts, nowIso: string): ClusterStatus
 /** A standby cluster takes no writes, and counts as serving its clients while it follows its source. */
 const isServing = ({ writes }: WriteVerdict): boolean => writes === 'yes' || writes === 'follows'
 
-/** Gathers the facts from which `judgeWord` chooses `PostgresClusterStatus`, and decides whether the present wait is overdue. */
 function judgeStatusWord(facts: StatusFacts, nowIso: string): JudgedWord {
   const { manifest, previous, pods, members, verdict, failures, isUpgrading, isHandingOver = false } = facts
   const activity = activityOf(facts)
@@ -169,7 +165,7 @@ function uncheckedCondition(what: string): Condition {
 function teamsCondition({ teams, previous }: StatusFacts): Condition | null {
   if (teams !== 'unknown') return teams ? condition('TeamsSynced', teams.isSynced, teams.message) : null
   const last = conditionOf(previous, 'TeamsSynced')
-  return last ? condition('TeamsSynced', last.status === 'True', last.message ?? '') : null
+  return last ? condition('TeamsSynced', last.status === 'True', last.message) : null
 }
 
 /** Builds `BackupsConfigured`, which a standby cluster lacks. If no agent has answered, the previous condition stays. */
@@ -371,7 +367,7 @@ function condition(type: string, isTrue: boolean, message: string): Condition {
 
 /** The conditions keep their order, because a different order would count as a change of the status. */
 function withConditions(previous: ClusterStatus, changed: readonly Condition[], nowIso: string): readonly Condition[] {
-  const byType = new Map((previous.conditions ?? []).map((one) => [one.type ?? '', one]))
+  const byType = new Map((previous.conditions ?? []).map((one) => [one.type, one]))
   for (const now of changed) byType.set(now.type, withTransitionTime(now, previous, nowIso))
   return [...byType.values()]
 }

@@ -45,16 +45,15 @@ export class Vitals {
     }
   }
 
-  /** Keeps a cluster's status for the metrics. `isLost` means that the cluster is deleted, or belongs to another operator. */
-  recordCluster(object: Cluster, isLost: boolean): void {
+  recordCluster(object: Cluster, isUnmanaged: boolean): void {
     const { namespace, name } = referenceOf(object)
     const key = `${namespace}/${name}`
     const conditions = (object.status?.conditions ?? [])
-      .filter((one) => ['True', 'False'].includes(one.status ?? ''))
-      .map((one) => [one.type ?? '', one.status === 'True'] as const)
-    const word = object.status?.PostgresClusterStatus ?? ''
-    if (isLost) this.#clusters.delete(key)
-    else this.#clusters.set(key, { namespace, name, word, conditions })
+      .filter((one) => ['True', 'False'].includes(one.status))
+      .map((one) => [one.type, one.status === 'True'] as const)
+    const clusterStatus = object.status?.PostgresClusterStatus ?? ''
+    if (isUnmanaged) this.#clusters.delete(key)
+    else this.#clusters.set(key, { namespace, name, clusterStatus, conditions })
   }
 
   /**

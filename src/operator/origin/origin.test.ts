@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { listAt, mapAt, textAt } from '../../../test/support/json-paths.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import { systemClock } from '../../system/clock.ts'
 import { absent, type KubernetesApi, succeeded } from '../api.ts'
-import { listAt, mapAt, textAt } from '../core/fields.ts'
 import { asKind } from '../core/kubernetes.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { parseManifest } from '../core/manifest/parse-manifest.ts'
@@ -60,7 +60,7 @@ async function afterDeletion(
     const ended = isEndSeen ? { backup: 'F', timeline: 3, pod } : null
     const clock = { ...systemClock, wallMs: () => Date.parse(now) }
     assert.equal(
-      await prepareOrigin({ ...scope, clock, manifest, settings }, { system: '' } as DcsConfigObject, ended),
+      await prepareOrigin({ ...scope, clock, manifest, settings }, { systemIdentifier: '' } as DcsConfigObject, ended),
       null,
     )
     return (await readData(scope, 'Secret', originSecretOf(manifest.name)))[variable]

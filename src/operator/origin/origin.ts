@@ -40,7 +40,7 @@ interface NewCluster {
  */
 export async function prepareOrigin(
   { api, budget, clock, manifest, settings }: Omit<ReconcileScope, 'log' | 'recent'>,
-  { system }: DcsConfigObject,
+  { systemIdentifier }: DcsConfigObject,
   ended: Predecessor | null = null,
 ): Promise<string | null> {
   const scope = { api, budget, namespace: manifest.namespace }
@@ -48,7 +48,7 @@ export async function prepareOrigin(
   const name = originSecretOf(manifest.name)
   const cluster = { scope, manifest, settings }
   try {
-    const isNew = system === ''
+    const isNew = systemIdentifier === ''
     if (isNew && standby?.host) await sharePasswords(cluster, standby.host)
     const existing = await readData(scope, 'Secret', name)
     if (!isNew || !clone) {

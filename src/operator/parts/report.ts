@@ -56,7 +56,6 @@ export class Report {
     return !('reason' in outcome)
   }
 
-  /** Creates an Event and logs it. */
   async createEvent(event: ClusterEvent, budget: Budget): Promise<void> {
     const { api, clock, log } = this.#scope
     log[event.type === 'Warning' ? 'warning' : 'info'](`${fullName(referenceOf(this.#cluster))}: ${event.message}`)

@@ -70,7 +70,6 @@ export async function ensureServerPasswords(
     try {
       const firstLogin = await loginAndSetPasswords(scope, task)
       if (firstLogin.kind === 'refused' && !mayRepair) return cannotSet(firstLogin.refusal)
-      // `agentFailure` is why the agent could not set the superuser's password. If the agent has succeeded, the login is tried again.
       const agentFailure = firstLogin.kind === 'refused' ? await askAgentToSetPassword(scope, task) : null
       const lastLogin =
         firstLogin.kind === 'refused' && agentFailure === null ? await loginAndSetPasswords(scope, task) : firstLogin

@@ -144,8 +144,7 @@ export async function reconcileStatefulSet(
     )
   const walVolumeRefusal = whyWalVolumeStays(manifest.spec, claims)
   if (walVolumeRefusal !== null) return failed(walVolumeRefusal)
-  // A changed template gets all checks only if the cluster has pods, and the manifest does not scale it to zero. An `obstacle` is the text of a
-  // failure, or a wait.
+  // A changed template gets all checks only if the cluster has pods, and the manifest does not scale it to zero.
   const isChange = before !== null && !hasTemplate(before, digest, imagesOf(unannotated))
   const finding =
     isChange && Math.min(replicas, manifest.spec.instances) > 0

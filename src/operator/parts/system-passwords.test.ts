@@ -74,7 +74,7 @@ async function cluster(t: TestContext, { data, iterations, spec: more = {}, pods
     const others = replicas.map((one, at) => ({ name: `shop-${at}`, isHealthy: !one, problems: one ? [one] : [] }))
     const [members, agents] = [[leader, ...others], new Map([['leader', { setSuperuserPassword }]])]
     const seen = { leader, members, pods: members, agents, isPaused } as unknown as Observation
-    const state = { applied: await readApplied(scope), system }
+    const state = { applied: await readApplied(scope), wantedPasswords: system }
     const fresh = { ...scope, recent: new RecentWork(clock) }
     const outcome = await applySystemPasswords(fresh, seen, state, true, { createEvent: async () => {} })
     assert.deepEqual(outcome, { kind: 'done', value: { isChanged: false, lockout: null } })

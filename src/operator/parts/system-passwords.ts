@@ -10,7 +10,7 @@ import {
   printApplied,
   type SystemPasswords,
 } from '../core/databases/applied-passwords.ts'
-import { areReplicasRefused, overridesSecret } from '../core/databases/password-evidence.ts'
+import { areReplicasRefused, overridesSecret } from '../core/databases/refused-password.ts'
 import { fullName, type Pod } from '../core/kubernetes.ts'
 import { appliedSecret } from '../core/names.ts'
 import { environmentSources } from '../core/objects/stateful-set.ts'
@@ -82,7 +82,7 @@ export interface PasswordState {
 export async function applySystemPasswords(
   scope: ReconcileScope,
   { leader, members, pods, agents, isPaused }: Pick<Observation, 'leader' | 'members' | 'pods' | 'agents' | 'isPaused'>,
-  { applied: before, system: wanted }: { readonly applied: AppliedPasswords | null; readonly system: SystemPasswords },
+  { applied: before, wantedPasswords: wanted }: { applied: AppliedPasswords | null; wantedPasswords: SystemPasswords },
   areMembersCurrent: boolean,
   report: Pick<Report, 'createEvent'>,
 ): Promise<Outcome<PasswordState>> {

@@ -8,12 +8,13 @@ import { rightsOf } from '../../cluster/provisioning/roles.ts'
 import { isForbidden } from '../api.ts'
 import type { AppliedPasswords } from '../core/databases/applied-passwords.ts'
 import { usersOf } from '../core/databases/roles.ts'
-import { isLoginOf } from '../core/databases/rotation.ts'
+import { isLoginOf, rotationOf, rotationWay } from '../core/databases/rotation.ts'
 import { connectionEntriesPatch, USER_ANNOTATION, withoutConnection } from '../core/databases/user-secrets.ts'
 import { newPasswordEvent } from '../core/events.ts'
 import type { Texts } from '../core/kinds/parts.ts'
 import {
   annotationOf,
+  fullName,
   hasLabels,
   labelOf,
   nameOf,
@@ -206,7 +207,6 @@ async function findEarlier(scope: Scope, { user, byDefault }: WantedSecret): Pro
     budget,
   )
   // In another namespace, the operator's RBAC may allow only single Secrets and no list.
-
   if ('reason' in listed && !isForbidden(listed))
     return `the Secrets of ${byDefault.namespace} cannot be listed: ${listed.reason}`
   const named = 'items' in listed ? listed.items.find((one) => userOf(one) === user) : undefined
@@ -247,4 +247,34 @@ async function create(
   const isOurs = earlier && hasOwnLabels(scope, earlier.reference, earlier.secret)
   const deleted = isOurs ? await api.delete(earlier.reference, budget) : null
   return { reference, secret: made.object, failure: deleted?.failureUnlessAbsent ?? null }
+}
+
+/**
+ * Writes new passwords into the Secrets that are due. The next reconcile gives them to the server.
+ * @param secrets by user name
+ * @returns whether a password has changed
+ */
+export async function rotatePasswords(
+  scope: Omit<ReconcileScope, 'recent'>,
+  secrets: UserSecrets['references'],
+): Promise<Outcome<boolean>> {
+  const { api, clock, log, manifest, settings, budget } = scope
+  const { spec } = manifest
+  if (spec.standby || spec.instances === 0 || !settings.enable_database_access) return done(false)
+  for (const [user, reference] of secrets) {
+    const way = rotationWay(user, spec, settings)
+    if (way === 'never') continue
+    const found = await api.get(reference, budget)
+    if (found.kind !== 'done') continue
+    const change = rotationOf({ user, way, secret: secretData(found.object) }, settings, clock.wallMs())
+    if (!change) continue
+    const changes = { ...change, ...(change.username ? { password: newPassword() } : {}) }
+    const trouble = await updateUserSecret(scope, user, { reference, secret: found.object }, changes)
+    if (trouble !== null) return failed(trouble)
+    // A change without `username` only schedules the next rotation.
+    if (!change.username) continue
+    log.info(`${fullName(manifest)}: the Secret of ${user} has a new password`)
+    return done(true)
+  }
+  return done(false)
 }

@@ -40,7 +40,7 @@ export interface VolumeGrowthResult {
 
 interface Members extends Pick<Observation, 'pods' | 'agents'> {
   /** Describes the contents of a data volume for the Event. It is called only after the expansion has been requested. */
-  readonly contents: () => Promise<string>
+  readonly describeDatabases: () => Promise<string>
 }
 
 /** The outcome for all volumes of one kind. `size` is their largest request, and `disks` has measurements only if they grow automatically. */
@@ -125,7 +125,7 @@ export async function growDespiteInvalidSpec(
   if (automatic.length === 0) return false
   // Volumes never shrink, so a `size` of 0 leaves only the automatic growth.
   const withoutManifestSize = automatic.map(([kind, volume]) => [kind, { ...volume, size: '0' }] as const)
-  await growVolumes(scope, withoutManifestSize, { pods, agents, contents: async () => '' }, report)
+  await growVolumes(scope, withoutManifestSize, { pods, agents, describeDatabases: async () => '' }, report)
   return true
 }
 
@@ -164,7 +164,7 @@ async function resize(scope: Scope, group: VolumeGroup, members: Members, report
   const resizeClaim = async (
     claim: Claim,
   ): Promise<{ readonly requested: string; readonly failure: string | null }> => {
-    const { name, requested, capacity, error } = claim
+    const { name, requested, capacity, expansionError: error } = claim
     const sizeMismatch = `${exceedsManifest ? `${field} is to grow to` : `${field}.size is`} ${size}, but volume ${name} has ${requested}`
     if (error !== '' && amountOf(requested) >= amountOf(size))
       return { requested, failure: `volume ${name} is not expanded to ${requested}: ${error}` }
@@ -183,7 +183,7 @@ async function resize(scope: Scope, group: VolumeGroup, members: Members, report
   const outcomes = await Promise.all(claims.map(resizeClaim))
   const hasGrown = outcomes.some(({ requested }) => requested === size)
   if (cause && hasGrown) {
-    const message = growthText(cause, size, kind === 'data' ? await members.contents() : '')
+    const message = growthText(cause, size, kind === 'data' ? await members.describeDatabases() : '')
     // Growth is a warning if a replication slot or the archiver retains the WAL that fills the volume.
     await report.createEvent((cause.disk.retained ? warning : normal)('VolumeGrows', message), budget)
   }

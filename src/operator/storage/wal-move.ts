@@ -30,8 +30,7 @@ export async function makeRoomForWal(
 ): Promise<string | null> {
   const { api, manifest, settings, budget } = scope
   const { namespace, spec } = manifest
-  const hasVolume = (pod: Pod): boolean =>
-    (pod.spec?.volumes ?? []).some((one) => (one.name ?? '') === VOLUMES.wal.name)
+  const hasVolume = (pod: Pod): boolean => (pod.spec?.volumes ?? []).some((one) => one.name === VOLUMES.wal.name)
   if (!spec.walVolume || pods.length === 0 || pods.some(hasVolume) || !settings.enable_database_access) return null
   const claims = await readClaims(scope)
   if (typeof claims === 'string') return claims

@@ -63,9 +63,11 @@ export function withVersionOfData(manifest: Manifest, store: DcsConfigObject, st
 }
 
 /** Returns the upgrade record, unless it is left from an upgrade that is over and concerns other data than the cluster has now. */
-function recordOf({ configuration, system }: DcsConfigObject): InPlaceRecord | null {
+function recordOf({ configuration, systemIdentifier }: DcsConfigObject): InPlaceRecord | null {
   const record = inPlaceRecordOf(configuration)
-  return record && (!isInPlaceUpgradeOver(record) || generationInForce(record).system === system) ? record : null
+  return record && (!isInPlaceUpgradeOver(record) || generationInForce(record).system === systemIdentifier)
+    ? record
+    : null
 }
 
 /**
@@ -78,7 +80,6 @@ export async function reconcileMajorVersion(
 ): Promise<UpgradeOutcome> {
   const { store, seen, step } = situation
   const record = recordOf(store)
-  // `generationInForce` is the side of the record, old or new, whose data the cluster uses in the present phase.
   const majorVersion = record ? String(generationInForce(record).major) : seen.majorVersion
   const previousMajorVersion = record && !isInPlaceUpgradeOver(record) ? String(record.old.major) : null
   const unchanged = { step, failure: null, majorVersion, previousMajorVersion }
@@ -86,20 +87,18 @@ export async function reconcileMajorVersion(
   if (majorVersion === null || (previousMajorVersion === null && majorVersion === scope.manifest.spec.version))
     return unchanged
   const facts = await gatherFacts(scope, situation, record)
-  // `running` is the major version of the data.
-  const verdict = facts && judgeUpgrade({ ...facts, running: Number(majorVersion) })
+  const verdict = facts && judgeUpgrade({ ...facts, runningMajor: Number(majorVersion) })
   if (verdict?.kind === 'nothing') return unchanged
   if (verdict?.kind === 'refused') return { ...unchanged, failure: verdict.reason }
   const waiting = {
     ...unchanged,
     step: { kind: 'wait', reason: verdict?.reason ?? 'the leader does not answer' } as const,
   }
-  // `write` is the next upgrade record to store. Without one, the upgrade is waiting for something, or the leader has not answered.
-  if (!verdict?.write) return isStepSafeInUpgrade(step, record, seen.pods.length) ? unchanged : waiting
+  if (!verdict?.nextRecord) return isStepSafeInUpgrade(step, record, seen.pods.length) ? unchanged : waiting
   scope.log.info(`${fullName(scope.manifest)}: ${verdict.reason}`)
   return {
     ...waiting,
-    failure: await writeConfiguration(scope, store, withInPlaceRecord(store.configuration, verdict.write)),
+    failure: await writeConfiguration(scope, store, withInPlaceRecord(store.configuration, verdict.nextRecord)),
   }
 }
 
@@ -111,7 +110,7 @@ async function gatherFacts(
   scope: ReconcileScope,
   situation: ClusterSituation,
   record: InPlaceRecord | null,
-): Promise<Omit<UpgradeFacts, 'running'> | null> {
+): Promise<Omit<UpgradeFacts, 'runningMajor'> | null> {
   const { manifest, budget } = scope
   const { store, seen, step } = situation
   const members = seen.agent ? (await seen.agent.cluster({ signal: budget.signal }).catch(() => null))?.members : []
@@ -123,10 +122,10 @@ async function gatherFacts(
   return {
     namespace: manifest.namespace,
     name: manifest.name,
-    wanted: Number(manifest.spec.version),
+    wantedMajor: Number(manifest.spec.version),
     consent: manifest.annotations[UPGRADE_CONSENT_ANNOTATION] ?? '',
     record,
-    system: store.system,
+    system: store.systemIdentifier,
     primary,
     instances: manifest.spec.instances,
     candidates: seen.pods.map(({ name }) => name).filter((pod) => promotable.some(({ name }) => name === pod)),
@@ -156,7 +155,7 @@ async function ensureStatistics(
   if (!settings.enable_database_access) return null
   if (!leader) return 'the address of the leader is not known'
   // The work is skipped if it has succeeded for this cluster and system identifier within the last minute.
-  return recent.unlessDone(`${manifest.uid} statistics`, store.system, () =>
+  return recent.unlessDone(`${manifest.uid} statistics`, store.systemIdentifier, () =>
     withLeader(scope, leader, passwords, (access) => gatherStatistics(access, clock)).catch(
       (error: unknown) => `statistics cannot be gathered: ${errorText(error)}`,
     ),

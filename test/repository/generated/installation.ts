@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { parseAllDocuments, stringify } from 'yaml'
-import { textAt } from '../../../src/operator/core/fields.ts'
 import { definitions } from '../../../src/operator/core/kinds/definitions.ts'
+import { textAt } from '../../support/json-paths.ts'
 
 const SOURCE = 'examples/operator/operator.yaml'
 const MARK = `# Made from ${SOURCE} and the sources: \`npm run generate\`.\n`

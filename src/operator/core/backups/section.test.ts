@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { listAt, textAt } from '../../../../test/support/json-paths.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { listAt, textAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
 import { statefulSet } from '../objects/stateful-set.ts'
 import { DEFAULT_SETTINGS } from '../settings.ts'

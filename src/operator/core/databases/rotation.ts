@@ -2,7 +2,6 @@
  * Scheduled password rotation, which has two methods. `in place` gives the user a new password, and the old one stops working at once. `new login`
  * creates a role named `USER` plus the date that acts as the user, so that clients with the previous Secret can still log in.
  *
- * A `Provision` is a pair of statements: `make` runs only if the query `isThere` returns no row.
  */
 
 import { type Provision, roleOid } from '../../../cluster/provisioning/provision.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { mapAt, valueAt } from '../../../../test/support/json-paths.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { mapAt, valueAt } from '../fields.ts'
 import { logicalBackupObjects } from '../objects/logical-backup.ts'
 import { poolerObjects } from '../objects/pooler.ts'
 import { statefulSet } from '../objects/stateful-set.ts'

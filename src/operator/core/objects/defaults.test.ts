@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { mapAt, valueAt } from '../../../../test/support/json-paths.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { mapAt, valueAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
 import { DEFAULT_SETTINGS as settings } from '../settings.ts'
 import { withNewestDefaults } from './defaults.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { valueAt } from '../../../../test/support/json-paths.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { valueAt } from '../fields.ts'
 import { parseManifest } from '../manifest/parse-manifest.ts'
 import { RESTARTED_AT, secretOf } from '../names.ts'
 import { DEFAULT_SETTINGS, parseSettings } from '../settings.ts'

@@ -10,8 +10,7 @@ export function whyPodsUseOtherDcs(pods: readonly Pod[], settings: Settings): st
   for (const pod of pods) {
     const name = nameOf(pod)
     const variables = pod.spec?.containers?.[0]?.env ?? []
-    const has = (variable: string): boolean =>
-      variables.some((one) => (one.name ?? '') === variable && Boolean(one.value))
+    const has = (variable: string): boolean => variables.some((one) => one.name === variable && Boolean(one.value))
     const [usesKubernetes, usesConfigMaps] = [has('DCS_ENABLE_KUBERNETES_API'), has('KUBERNETES_USE_CONFIGMAPS')]
     if (!usesKubernetes && has('ETCD_HOST'))
       return `pod ${name} keeps its lock in etcd: this operator needs Kubernetes as the DCS`

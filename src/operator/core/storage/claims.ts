@@ -19,9 +19,8 @@ export interface Claim {
   /** It is `null` while the claim has no volume. */
   readonly capacity: string | null
   readonly isGrown: boolean
-  /** Kubernetes' message about an expansion that has failed. `wait` is its message about an expansion that waits for the node. */
-  readonly error: string
-  readonly wait: string
+  readonly expansionError: string
+  readonly expansionWait: string
 }
 
 /** @returns `null` if the claim belongs to no member */
@@ -44,13 +43,13 @@ export function readClaim(object: Kinds['PersistentVolumeClaim'], cluster: strin
     requested,
     capacity: isBound ? object.status?.capacity?.['storage'] || requested : null,
     isGrown: annotationOf(object, GROWN_FROM) !== '',
-    error: conditionMessages(/^(Controller|Node)ResizeError$/),
-    wait: conditionMessages(/^FileSystemResizePending$/),
+    expansionError: conditionMessages(/^(Controller|Node)ResizeError$/),
+    expansionWait: conditionMessages(/^FileSystemResizePending$/),
   }
 }
 
 /** @returns `null` unless the claim has a volume that is smaller than it requests */
-export function unfinishedExpansion({ name, requested, capacity, wait }: Claim): string | null {
+export function unfinishedExpansion({ name, requested, capacity, expansionWait: wait }: Claim): string | null {
   if (capacity === null || amountOf(capacity) >= amountOf(requested)) return null
   return `volume ${name} has ${capacity}, and its expansion to ${requested} is not finished${wait && `: ${wait}`}`
 }

@@ -8,7 +8,7 @@ const GI = 2 ** 30
 const SPEC: ClaimSpec = { size: '10Gi', maxSize: '100Gi', growAtPercent: 80, storageClass: null, selector: null }
 
 function claim(requested: string, capacity: string | null = requested, more: Partial<Claim> = {}): Claim {
-  const idle = { isGrown: false, error: '', wait: '' }
+  const idle = { isGrown: false, expansionError: '', expansionWait: '' }
   return { name: 'pgdata-shop-0', kind: 'data', pod: 'shop-0', requested, capacity, ...idle, ...more }
 }
 

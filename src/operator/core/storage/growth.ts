@@ -90,7 +90,7 @@ export function judgeGrowth(
     if (disk.totalBytes > bytes * FILE_SYSTEM_RATIO.most)
       warn('it shares a larger file system, on which a larger claim makes no room')
     else if (bytes < amountOf(currentSize) || disk.totalBytes < bytes * FILE_SYSTEM_RATIO.least)
-      warn(`its expansion to ${currentSize} is not finished${claim.wait && `: ${claim.wait}`}`)
+      warn(`its expansion to ${currentSize} is not finished${claim.expansionWait && `: ${claim.expansionWait}`}`)
     else if (bytes >= amountOf(maxSize)) warn(`it has reached spec.${VOLUMES[claim.kind].field}.maxSize, ${maxSize}`)
     else {
       const next = nextSize(bytes, disk, maxSize)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { listAt, mapAt, valueAt } from '../../../../test/support/json-paths.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
-import { listAt, mapAt, valueAt } from '../fields.ts'
 import { exceedsQuota, shareOf } from './quota.ts'
 import { mayComeWithPod, requiredObjectsOf, whyUnmet } from './references.ts'
 import { judgeTrials, type Trials, trialSpecs, trialSubject } from './trial-pods.ts'

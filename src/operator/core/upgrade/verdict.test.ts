@@ -6,8 +6,8 @@ import { isStepSafeInUpgrade, judgeUpgrade, type UpgradeFacts } from './verdict.
 const RAISED: UpgradeFacts = {
   namespace: 'shop',
   name: 'orders',
-  wanted: 17,
-  running: 15,
+  wantedMajor: 17,
+  runningMajor: 15,
   consent: '',
   record: null,
   system: '1',
@@ -38,15 +38,15 @@ const at = (phase: InPlacePhase): InPlaceRecord => ({
 /** Returns the phase that the operator would write, or else the kind of the verdict. */
 function outcome(facts: Partial<UpgradeFacts>): string {
   const verdict = judgeUpgrade({ ...RAISED, ...facts })
-  return (verdict.kind === 'under way' && verdict.write?.phase) || verdict.kind
+  return (verdict.kind === 'under way' && verdict.nextRecord?.phase) || verdict.kind
 }
 
 test('an upgrade begins when the version is raised and the cluster is healthy', () => {
   assert.equal(outcome({}), 'preparing')
   assert.equal(outcome({ isSettled: false }), 'nothing')
   assert.equal(outcome({ isInWindow: false }), 'under way')
-  assert.equal(outcome({ wanted: 15 }), 'nothing')
-  assert.equal(outcome({ wanted: 14, consent: 'begin-0' }), 'refused')
+  assert.equal(outcome({ wantedMajor: 15 }), 'nothing')
+  assert.equal(outcome({ wantedMajor: 14, consent: 'begin-0' }), 'refused')
   assert.equal(outcome({ obstacle: 'a standby', consent: 'begin-0' }), 'refused')
 })
 
@@ -66,16 +66,16 @@ test('while no replica streams, an upgrade waits instead of beginning without a 
 })
 
 test("setting the old version again aborts an upgrade while that loses nothing; a later rollback needs the user's consent and the old data", () => {
-  assert.equal(outcome({ record: at('converting'), wanted: 15 }), 'called off')
-  const late = { record: at('upgraded'), running: 17, wanted: 15, consent: 'back-7' }
+  assert.equal(outcome({ record: at('converting'), wantedMajor: 15 }), 'called off')
+  const late = { record: at('upgraded'), runningMajor: 17, wantedMajor: 15, consent: 'back-7' }
   assert.equal(outcome(late), 'returning')
   assert.equal(outcome({ ...late, primary: null }), 'returning')
-  for (const lack of [{ consent: 'back-3' }, { consent: 'finish-7' }, { hasWayBack: false }, { wanted: 17 }])
+  for (const lack of [{ consent: 'back-3' }, { consent: 'finish-7' }, { hasWayBack: false }, { wantedMajor: 17 }])
     assert.equal(outcome({ ...late, ...lack }), 'under way')
 })
 
 test("an upgrade is finished, which rules out a rollback, only with the user's consent and while the new version runs", () => {
-  const done = { record: at('upgraded'), running: 17, consent: 'finish-7' }
+  const done = { record: at('upgraded'), runningMajor: 17, consent: 'finish-7' }
   assert.equal(outcome(done), 'finished')
   for (const lack of [{ consent: 'finish-3' }, { primary: null }, { record: at('starting') }])
     assert.equal(outcome({ ...done, ...lack }), 'under way')
@@ -90,7 +90,7 @@ test('during an upgrade the cluster can be stopped or scaled up but not scaled d
 })
 
 test('a table that cannot be analyzed does not keep the user from finishing the upgrade', () => {
-  const failing = { record: at('upgraded'), running: 17, statistics: 'no statistics' }
+  const failing = { record: at('upgraded'), runningMajor: 17, statistics: 'no statistics' }
   assert.equal(outcome(failing), 'under way')
   assert.equal(outcome({ ...failing, consent: 'finish-7' }), 'finished')
 })

@@ -21,9 +21,8 @@ export const UPGRADE_CONSENT_ANNOTATION = 'operator.matriarch/upgrade'
 export interface UpgradeFacts {
   readonly namespace: string
   readonly name: string
-  /** `wanted` is the manifest's major version, and `running` that of the data in use. */
-  readonly wanted: number
-  readonly running: number
+  readonly wantedMajor: number
+  readonly runningMajor: number
   /** The value of the annotation `UPGRADE_CONSENT_ANNOTATION`. */
   readonly consent: string
   /** The record of the last upgrade, or `null` if there was none. */
@@ -57,13 +56,12 @@ export type UpgradeVerdict =
   | { readonly kind: 'nothing' }
   /** The operator reconciles the cluster as usual, on the version that it has. */
   | { readonly kind: 'refused'; readonly reason: string }
-  /** `write` is the next upgrade record for the agents. */
-  | { readonly kind: 'under way'; readonly reason: string; readonly write: InPlaceRecord | null }
+  | { readonly kind: 'under way'; readonly reason: string; readonly nextRecord: InPlaceRecord | null }
 
-const underWay = (reason: string, write: InPlaceRecord | null = null): UpgradeVerdict => ({
+const underWay = (reason: string, nextRecord: InPlaceRecord | null = null): UpgradeVerdict => ({
   kind: 'under way',
   reason,
-  write,
+  nextRecord,
 })
 
 /**
@@ -71,26 +69,28 @@ const underWay = (reason: string, write: InPlaceRecord | null = null): UpgradeVe
  * it.
  */
 export function judgeUpgrade(facts: UpgradeFacts): UpgradeVerdict {
-  const { record, wanted } = facts
-  if (!record || isInPlaceUpgradeOver(record)) return wanted === facts.running ? { kind: 'nothing' } : begin(facts)
+  const { record, wantedMajor } = facts
+  if (!record || isInPlaceUpgradeOver(record))
+    return wantedMajor === facts.runningMajor ? { kind: 'nothing' } : begin(facts)
   if (record.phase === 'returning') return underWay(`${record.kept} takes over with PostgreSQL ${record.old.major}`)
   // From the phase `starting` on, the old version in the manifest asks for a rollback. Before that, any version but the new one aborts the upgrade
   // without a loss.
-  if (!canBeCalledOff(record)) return wanted === record.old.major ? goBack(facts, record) : finish(facts, record)
-  if (wanted === record.new.major)
-    return underWay(`${record.leader} is ${record.phase} its data for PostgreSQL ${wanted}`)
-  const reason = `spec.postgresql.version was ${wanted}`
+  if (!canBeCalledOff(record)) return wantedMajor === record.old.major ? goBack(facts, record) : finish(facts, record)
+  if (wantedMajor === record.new.major)
+    return underWay(`${record.leader} is ${record.phase} its data for PostgreSQL ${wantedMajor}`)
+  const reason = `spec.postgresql.version was ${wantedMajor}`
   return underWay('the upgrade is being aborted', nextStep(record, { phase: 'called off', reason }))
 }
 
 /** Begins the upgrade, refuses it, or waits. A risk needs the user's consent, and a consent also overrides the maintenance windows. */
 function begin(facts: UpgradeFacts): UpgradeVerdict {
-  const { record, wanted, running, primary, system, obstacle } = facts
+  const { record, wantedMajor, runningMajor, primary, system, obstacle } = facts
   const refused = (why: string): UpgradeVerdict => ({
     kind: 'refused',
-    reason: `spec.postgresql.version is ${wanted}, and ${running} runs: ${why}`,
+    reason: `spec.postgresql.version is ${wantedMajor}, and ${runningMajor} runs: ${why}`,
   })
-  if (wanted < running) return refused(`there is no way back. Set it to ${running}, or clone a Backup of that version`)
+  if (wantedMajor < runningMajor)
+    return refused(`there is no way back. Set it to ${runningMajor}, or clone a Backup of that version`)
   if (obstacle !== null) return refused(obstacle)
   if (!facts.isSettled || primary === null || system === '') return { kind: 'nothing' }
   const kept = facts.candidates.at(-1) ?? null
@@ -110,11 +110,11 @@ function begin(facts: UpgradeFacts): UpgradeVerdict {
     return underWay(
       `the upgrade begins in the next of spec.maintenanceWindows. To upgrade now: ${command(facts, 'begin')}`,
     )
-  return underWay(`the upgrade to PostgreSQL ${wanted} begins`, {
+  return underWay(`the upgrade to PostgreSQL ${wantedMajor} begins`, {
     step: (record?.step ?? 0) + 1,
     phase: 'preparing',
-    old: { major: running, binDir: null, system },
-    new: { major: wanted, binDir: null, system: null },
+    old: { major: runningMajor, binDir: null, system },
+    new: { major: wantedMajor, binDir: null, system: null },
     leader: primary,
     kept,
     ready: [],
@@ -125,10 +125,10 @@ function begin(facts: UpgradeFacts): UpgradeVerdict {
 }
 
 /** Explains why an earlier attempt makes the user's consent necessary. Each attempt may stop the primary, so the operator repeats none by itself. */
-function earlierAttempt({ record, wanted, hasWalG }: UpgradeFacts): string | null {
-  if (record?.new.major !== wanted) return null
+function earlierAttempt({ record, wantedMajor, hasWalG }: UpgradeFacts): string | null {
+  if (record?.new.major !== wantedMajor) return null
   if (record.phase !== 'returned') return `the upgrade was aborted (${record.reason})`
-  const archive = `. First move or delete WAL-G's archive of ${wanted}: it has the WAL of that attempt, and would take no new WAL`
+  const archive = `. First move or delete WAL-G's archive of ${wantedMajor}: it has the WAL of that attempt, and would take no new WAL`
   return `the cluster went back from that version${hasWalG ? archive : ''}`
 }
 

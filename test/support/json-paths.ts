@@ -1,6 +1,6 @@
-import { isObject, type Json, type JsonObject } from '../../cluster/text/json.ts'
+import { isObject, type Json, type JsonObject } from '../../src/cluster/text/json.ts'
 
-/** Returns the value at a path in a Kubernetes object, or `undefined` if a part of the path is missing. */
+/** Returns the value at a path in a document that a test examines, or `undefined` if a part of the path is missing. */
 export function valueAt(object: Json | undefined, ...path: readonly string[]): Json | undefined {
   return path.reduce<Json | undefined>((part, key) => (isObject(part) ? part[key] : undefined), object)
 }
