@@ -137,7 +137,7 @@ export class Launch {
     const isReported = (): boolean => problems.list.some(({ code }) => code === 'cannot_start')
     this.#crashLoop.isSuspected = true
     if (!isReported()) problems.report('cannot_start', startFailure(null))
-    const fatal = await this.log?.failure(clock, server.watchSignal, { hadClients: true }).catch(() => null)
+    const fatal = await this.log?.failure(clock, server.watchSignal).catch(() => null)
     if (fatal && isReported()) problems.report('cannot_start', startFailure(fatal))
   }
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fatalLine, lastTranslatedLines } from './fatal-line.ts'
+import { fatalLine } from './fatal-line.ts'
 import type { LogFormat } from './records.ts'
 
 test('the reason of a failed start is found in each log format, and errors that only ended a session are skipped', () => {
@@ -36,25 +36,17 @@ test('a start that fails because its port is in use gets a hint that says so, an
   )
 })
 
-test('of a translated log the last lines are quoted, and of an English one none', () => {
-  const lines = [
-    ['СООБЩЕНИЕ', 'запускается PostgreSQL'],
-    ['ПАНИКА', 'не удалось считать запись'],
-    ...['один', 'два', 'три'].map((message) => ['СООБЩЕНИЕ', message]),
-  ]
-  for (const [format, line] of [
-    ['stderr', '[7] SEVERITY:  MESSAGE'],
-    ['csvlog', '2026-03-02 03:12:40 UTC,,,7,,6.7,1,,,,0,SEVERITY,XX000,"MESSAGE",,'],
-  ] as const) {
-    const log = lines.map(([severity = '', message = '']) =>
-      line.replace('SEVERITY', severity).replace('MESSAGE', message),
-    )
-    assert.equal(
-      lastTranslatedLines(log.join('\n'), format),
-      'ПАНИКА: не удалось считать запись; СООБЩЕНИЕ: один; СООБЩЕНИЕ: два; СООБЩЕНИЕ: три',
-    )
-  }
-  assert.equal(lastTranslatedLines("[7] LOG:  killed\n[8] STATEMENT:  SELECT 'secret'\n", 'stderr'), null)
+test('the reason is found in a translated log too, and the refusal of a client that came too early is not taken for it', () => {
+  for (const [severity, reason, later] of [
+    ['ВАЖНО', 'не удалось создать сокеты TCP/IP', 'ВАЖНО:  система баз данных запускается'],
+    ['PANIK', 'konnte keinen gültigen Checkpoint-Datensatz finden', 'FATAL:  das Datenbanksystem startet'],
+    ['致命错误', '无法创建TCP/IP套接字', '致命错误:  数据库系统正在启动'],
+  ])
+    for (const [format, line] of [
+      ['stderr', `[7] ${severity}:  ${reason}`],
+      ['csvlog', `2026-03-02 03:12:40 UTC,,,7,,6.7,1,,,,0,${severity},XX000,"${reason}",,`],
+    ] as const)
+      assert.equal(fatalLine(`${line}\n[8] ${later}\n`, format), `${severity}: ${reason}`)
 })
 
 test('a FATAL line inside a statement is not taken for the reason', () => {

@@ -1,4 +1,5 @@
-import { type LogFormat, logRecords, redactLogMessage, translatedLines } from './records.ts'
+import { type LogFormat, logRecords, redactLogMessage } from './records.ts'
+import { HARMLESS_TRANSLATED } from './translated-log.ts'
 
 const LINE_MAX = 240
 
@@ -19,14 +20,9 @@ function isPortInUse(message: string, log: string): boolean {
 export function fatalLine(log: string, format: LogFormat = 'stderr'): string | null {
   for (const { fatal, message, backend } of logRecords(log, format).toReversed()) {
     const endsSession = backend === 'client backend' && fatal === 'FATAL'
-    if (fatal === null || endsSession || HARMLESS.test(message)) continue
+    if (fatal === null || endsSession || HARMLESS.test(message) || HARMLESS_TRANSLATED.test(message)) continue
     const advice = isPortInUse(message, log) ? `. ${PORT_IN_USE}` : ''
     return redactLogMessage(`${fatal}: ${message.split('\n')[0]}${advice}`, LINE_MAX)
   }
   return null
-}
-
-/** Stands in for the FATAL line of a translated log. After that line, the postmaster logs up to three more. */
-export function lastTranslatedLines(log: string, format: LogFormat): string | null {
-  return redactLogMessage(translatedLines(log, format).slice(-4).join('; '), LINE_MAX) || null
 }

@@ -1,15 +1,16 @@
 /*
  * Splits a piece of PostgreSQL's log into messages. The piece may begin or end in the middle of one, and users' statements in it may imitate any
- * line. Invariant: a record has only the primary message, never a statement, a detail or a context.
+ * line. Invariant: only the primary message of a record is returned, never a statement, a detail or a context.
  */
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
+import { SEVERITY } from './translated-log.ts'
 
 /** The values of `log_destination` that write a file. */
 export type LogFormat = 'stderr' | 'csvlog' | 'jsonlog'
 
 export interface LogRecord {
-  /** `null` unless it is FATAL or PANIC. */
+  /** `null` unless it is FATAL or PANIC, in any language. */
   readonly fatal: string | null
   readonly message: string
   /** The kind of process, such as `walreceiver`. It is `null` in plain text, and before PostgreSQL 13. */
@@ -18,37 +19,21 @@ export interface LogRecord {
 
 /** Only the start of a line or a message is looked at, which bounds the time that a pattern can take. */
 const HEAD_MAX = 2000
-const ENGLISH_SEVERITY =
-  /^(?:DEBUG|INFO|NOTICE|WARNING|ERROR|LOG|FATAL|PANIC|DETAIL|HINT|QUERY|CONTEXT|LOCATION|STATEMENT)$/
-
-interface Line extends Omit<LogRecord, 'fatal'> {
-  readonly severity: string
-}
+const IS_FATAL = new RegExp(`(?<!\\w)(?:${SEVERITY})$`)
 
 export function logRecords(log: string, format: LogFormat): readonly LogRecord[] {
-  return linesOf(log, format)
-    .filter(({ severity }) => ['LOG', 'FATAL', 'PANIC'].includes(severity))
-    .map(({ severity, ...rest }) => ({ fatal: severity === 'LOG' ? null : severity, ...rest }))
-}
-
-/** The lines whose severity `lc_messages` has translated. Unlike the records, they include statements, which only that word tells apart. */
-export function translatedLines(log: string, format: LogFormat): readonly string[] {
-  return linesOf(log, format)
-    .filter(({ severity }) => !ENGLISH_SEVERITY.test(severity))
-    .map(({ severity, message }) => `${severity}: ${message.split('\n')[0]}`)
-}
-
-function linesOf(log: string, format: LogFormat): readonly Line[] {
   return { stderr: plainRecords, csvlog: csvRecords, jsonlog: jsonRecords }[format](log)
 }
 
-function recordOf(severityText: string, message: string, backend: string | null): readonly Line[] {
-  const severity = /\p{L}+(?=\)?$)/u.exec(severityText.slice(-40))?.[0]
-  return severity === undefined ? [] : [{ severity, message: message.slice(0, HEAD_MAX), backend }]
+function recordOf(severityText: string, message: string, backend: string | null): readonly LogRecord[] {
+  const fatal = IS_FATAL.exec(severityText.slice(-40))?.[0] ?? null
+  return fatal !== null || /(?<!\w)LOG$/.test(severityText)
+    ? [{ fatal, message: message.slice(0, HEAD_MAX), backend }]
+    : []
 }
 
 /** A record goes on in the lines that begin with a tab. Its severity stands before the first colon that two spaces follow. */
-function plainRecords(log: string): readonly Line[] {
+function plainRecords(log: string): readonly LogRecord[] {
   return log.split(/\n(?!\t)/).flatMap((record) => {
     const [, severityText, message] = /^(?!\t)(.*?): {2}(?:[\dA-Z]{5}: )?([^]*)/.exec(record.slice(0, HEAD_MAX)) ?? []
     return severityText === undefined || message === undefined ? [] : recordOf(severityText, message, null)
@@ -61,14 +46,14 @@ const CSV_RECORD = new RegExp(
   String.raw`^\d{4}-\d\d-\d\d (?:${CSV_FIELD}){11}([^",\n]+),\w{5},"((?!")(?:[^"]|"")*)",(?:(?:${CSV_FIELD}){9}"([^"]*)")?`,
 )
 
-function csvRecords(log: string): readonly Line[] {
+function csvRecords(log: string): readonly LogRecord[] {
   return log.split(/\n(?=\d{4}-\d\d-\d\d )/).flatMap((record) => {
     const [, severityText, message = '', backend = null] = CSV_RECORD.exec(record.slice(0, HEAD_MAX)) ?? []
     return severityText === undefined ? [] : recordOf(severityText, message.replaceAll('""', '"'), backend)
   })
 }
 
-function jsonRecords(log: string): readonly Line[] {
+function jsonRecords(log: string): readonly LogRecord[] {
   return log.split('\n').flatMap((line) => {
     const record = line.startsWith('{') ? parseJson(line) : undefined
     if (!isObject(record)) return []

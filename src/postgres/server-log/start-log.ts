@@ -1,5 +1,5 @@
 import type { Clock } from '../../ports/clock.ts'
-import { fatalLine, lastTranslatedLines } from './fatal-line.ts'
+import { fatalLine } from './fatal-line.ts'
 import { collectorFiles, copiedStderr, readableFile, stderrOf, tailOf } from './log-files.ts'
 import { type CopyFiles, copyFiles, prepareRelay, removeCopy, withRelay } from './stderr-copy.ts'
 
@@ -39,28 +39,25 @@ export class StartLog {
     return this.#copy ? withRelay(this.#copy, launch) : launch('inherit')
   }
 
-  /**
-   * Why the server has exited; `null`: it has not logged that where the agent can read it.
-   * @param hadClients the log may have users' statements, so its last lines are not quoted
-   */
-  async failure(clock: Clock, signal: AbortSignal, { hadClients = false } = {}): Promise<string | null> {
+  /** Why the server has exited; `null`: it has not logged that where the agent can read it. */
+  async failure(clock: Clock, signal: AbortSignal): Promise<string | null> {
     for (let reads = 0; reads < DRAIN.reads && !signal.aborted; reads++) {
       await clock.sleep(DRAIN.pauseMs, signal)
-      const reason = await this.#reason(fatalLine).catch(() => null)
+      const reason = await this.#reason().catch(() => null)
       if (reason !== null) return reason
     }
-    return hadClients || signal.aborted ? null : this.#reason(lastTranslatedLines).catch(() => null)
+    return null
   }
 
-  async #reason(find: typeof lastTranslatedLines): Promise<string | null> {
+  async #reason(): Promise<string | null> {
     const added = (path: string): Promise<string | null> => tailOf(path, this.#sizesBefore.get(path))
     for (const { format, path } of await collectorFiles(this.#dataDir).catch(() => [])) {
-      const fatal = find((await added(path)) ?? '', format)
+      const fatal = fatalLine((await added(path)) ?? '', format)
       if (fatal !== null) return fatal
     }
     const stderr = (this.#copy ? await copiedStderr(this.#dataDir) : await added(OWN_STDERR)) ?? ''
     // The postmaster's first checks of its parameters bypass the log, and have no severity.
-    return find(stderr, 'stderr') ?? /^postgres: .{1,200}/m.exec(stderr)?.[0] ?? null
+    return fatalLine(stderr) ?? /^postgres: .{1,200}/m.exec(stderr)?.[0] ?? null
   }
 
   /** Removes the copy of stderr, which nobody needs after a clean shutdown. */

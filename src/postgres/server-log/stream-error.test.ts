@@ -63,10 +63,10 @@ for (const [format, line] of Object.entries(LINES) as [LogFormat, (typeof LINES)
   })
 }
 
-test('a translated message is quoted only if the log says that the WAL receiver has written it', () => {
+test('a translated error is quoted only if the log says that the WAL receiver has written it', () => {
   const message = 'не удалось подключиться к главному серверу'
-  assert.equal(errorIn(LINES.stderr('FATAL', message, '')), null)
-  assert.equal(errorIn(LINES.csvlog('FATAL', message, 'walreceiver'), 'csvlog'), `FATAL: ${message}`)
+  assert.equal(errorIn(LINES.stderr('ВАЖНО', message, '')), null)
+  assert.equal(errorIn(LINES.csvlog('ВАЖНО', message, 'walreceiver'), 'csvlog'), `ВАЖНО: ${message}`)
 })
 
 test("the server's second refusal, to the attempt without TLS, is kept", () => {
