@@ -153,7 +153,6 @@ function commandOf(word: string, pod: string | undefined, values: Values): Comma
   // Without `--tail`, the last 50 lines are shown, or with `--since` all lines of that time (`-1`).
   if (word === 'logs')
     return { kind: word, pod, flags: flagsOf({ tail: values.since ? '-1' : '50', ...values }, LOG_OPTIONS) }
-  // Only `promote` is left, which takes exactly one of the two.
   if ((pod === undefined) === (values.standby === undefined)) throw new Error('promote needs either a POD or --standby')
   if (pod !== undefined)
     return {

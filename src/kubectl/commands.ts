@@ -7,6 +7,7 @@ import type { JsonObject } from '../cluster/text/json.ts'
 import { isBackupUnfinished, oldestFirst, phaseOf } from '../operator/core/backups/progress.ts'
 import {
   annotationOf,
+  conditionOf,
   isGenerationObserved,
   nameOf,
   objectOf,
@@ -127,8 +128,8 @@ async function awaitCondition(
     const reason = cluster.status?.reason ?? ''
     if (cluster.status?.PostgresClusterStatus === 'Invalid')
       throw new Error(`nothing happens until the manifest is corrected: ${reason}`)
-    const found = cluster.status?.conditions?.find((one) => (one.type ?? '') === condition)
-    if (isGenerationObserved(cluster) && found?.status === 'True') return say(`Success: ${found?.message ?? ''}`)
+    const found = conditionOf(cluster.status, condition)
+    if (isGenerationObserved(cluster) && found?.status === 'True') return say(`Success: ${found.message}`)
     say(isGenerationObserved(cluster) ? reason : 'waits for the operator')
   }
   throw notDone(name)
@@ -147,7 +148,7 @@ export async function backup(
   if (!waiting) return
   for await (const now of kubectl.follow('Backup', metadata.name, waiting)) {
     if (phaseOf(now) === 'Completed') return say(`Success: the repository has it as ${now.status?.label ?? ''}`)
-    const phaseText = [phaseOf(now), now.status?.reason ?? ''].filter(Boolean).join(': ')
+    const phaseText = [phaseOf(now), now.status?.reason].filter(Boolean).join(': ')
     if (!isBackupUnfinished(now)) throw new Error(phaseText)
     say(phaseText)
   }

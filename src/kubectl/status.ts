@@ -1,7 +1,4 @@
-/*
- * Formats `kubectl matriarch status` from the `postgresql` object, its pods and its Backups. Each agent keeps its member key in an annotation of its
- * pod, which `memberKeyOf` reads.
- */
+// Formats `kubectl matriarch status` from the `postgresql` object, its pods and its Backups.
 import { textForm } from '../cluster/text/values.ts'
 import { memberKeyOf, saysPrimary } from '../operator/core/agent-answers.ts'
 import { phaseOf } from '../operator/core/backups/progress.ts'
@@ -31,15 +28,14 @@ const BACKUPS_SHOWN = 5
 /** The state `Unknown` is shown only for these conditions. The others can be unknown in a healthy cluster too, such as a new one. */
 const SHOWN_IF_UNKNOWN = ['Writable', 'NodesHealthy']
 
-/** Builds the output of `kubectl matriarch status`. */
 export function statusText({ cluster, pods, backups, nowMs }: StatusFacts): string {
   const status = cluster.status ?? {}
   const [word, reason] = [status.PostgresClusterStatus ?? '', status.reason ?? '']
   const source = cluster.spec?.standby?.standby_host ?? ''
   // A false condition is left out if the first line already has its message.
-  const unmet = (status.conditions ?? []).filter((one) => one.status === 'False' && (one.message ?? '') !== reason)
+  const unmet = (status.conditions ?? []).filter((one) => one.status === 'False' && one.message !== reason)
   const unknown = (status.conditions ?? []).filter(
-    (one) => one.status === 'Unknown' && SHOWN_IF_UNKNOWN.includes(one.type ?? ''),
+    (one) => one.status === 'Unknown' && SHOWN_IF_UNKNOWN.includes(one.type),
   )
   const stale = whyStale(status, pods)
   const lines = [
@@ -49,8 +45,8 @@ export function statusText({ cluster, pods, backups, nowMs }: StatusFacts): stri
       : ['The operator has not looked at the last change of the manifest. Does it run?']),
     ...(stale === null ? [] : [`This status is stale: ${stale}. Does the operator run?`]),
     ...(source === '' ? [] : [`A standby cluster of ${source}`]),
-    ...unmet.map((one) => `Not ${one.type ?? ''}: ${one.message ?? ''}`),
-    ...unknown.map((one) => `${one.type ?? ''} is unknown: ${one.message ?? ''}`),
+    ...unmet.map((one) => `Not ${one.type}: ${one.message}`),
+    ...unknown.map((one) => `${one.type} is unknown: ${one.message}`),
     ...table(
       ['Pod', 'Role', 'State', 'Timeline', 'Lag', 'Ready', 'Restarts', 'Node'],
       pods.map((pod) => podRow(pod, status, pods)),
@@ -78,7 +74,6 @@ function isDeposed(pod: Pod, pods: readonly Pod[]): boolean {
  */
 export function whyStale(status: ClusterStatus, pods: readonly Pod[]): string | null {
   const named = status.currentPrimary ?? ''
-
   const primaries = pods.filter((pod) => saysPrimary(pod) && !isDeposed(pod, pods)).map(nameOf)
   if (named !== '' && primaries.length === 1 && primaries[0] !== named)
     return `it names ${named} as the primary, but ${primaries[0]} is`
@@ -102,7 +97,7 @@ function podRow(pod: Pod, status: ClusterStatus, pods: readonly Pod[]): readonly
   const name = nameOf(pod)
   const member = memberKeyOf(pod)
   const container = serverStatusOf(pod)
-  const lag = status.instances?.find((one) => (one.name ?? '') === name)?.lagBytes
+  const lag = status.instances?.find((one) => one.name === name)?.lagBytes
   return [
     name,
     isDeposed(pod, pods) ? 'former primary' : (member.role ?? ''),

@@ -27,7 +27,7 @@ export function listedCluster(cluster: Cluster, allPods: readonly Pod[] | null):
   const phase = status.phase ?? ''
   const isDown = phase === 'Unavailable' && statusWord !== 'Creating'
   const hasProblem = (status.conditions ?? []).some(
-    (one) => HEALTH_CONDITIONS.includes(one.type ?? '') && one.status === 'False',
+    (one) => HEALTH_CONDITIONS.includes(one.type) && one.status === 'False',
   )
   const asked = cluster.spec?.postgresql?.version ?? ''
   const running = status.majorVersion || asked
@@ -39,7 +39,7 @@ export function listedCluster(cluster: Cluster, allPods: readonly Pod[] | null):
     tone: hasFailed || isDown ? 'bad' : isRunning && phase !== 'Degraded' && !hasProblem ? 'good' : 'unsure',
     reason: isGenerationObserved(cluster) || hasFailed ? reason : 'waiting for the operator to reconcile the manifest',
     summary: `PostgreSQL ${version}, ${ready} of ${wanted} instances ready, volume ${cluster.spec?.volume?.size ?? ''}`,
-    poolers: (status.poolers ?? []).map((one) => ({ name: one.name ?? '' })),
+    poolers: (status.poolers ?? []).map((one) => ({ name: one.name })),
     steps: [
       { text: 'Manifest accepted by the operator', isDone: isGenerationObserved(cluster) && statusWord !== 'Invalid' },
       ...(allPods ? [{ text: `Pods scheduled: ${scheduled} of ${wanted}`, isDone: scheduled >= wanted }] : []),
@@ -53,7 +53,7 @@ export function listedCluster(cluster: Cluster, allPods: readonly Pod[] | null):
 
 function memberOf(pod: Pod, status: ClusterStatus, pods: readonly Pod[]): Partial<MemberState> {
   const name = nameOf(pod)
-  const instance = status.instances?.find((one) => (one.name ?? '') === name)
+  const instance = status.instances?.find((one) => one.name === name)
   const role = instance?.role ?? ''
   const state = podState(pod, pods)
   const unscheduled = pod.status?.conditions?.find((one) => one.type === 'PodScheduled' && one.status === 'False')

@@ -260,7 +260,6 @@ export class Controller {
     const { api, clock, log } = this.#deps
     const { namespace, name, cluster, node, pooler } = pod
     const key = clusterKey(pod)
-
     const budget = budgetOf(clock, DELETE_MS, new AbortController().signal)
     const outcome = await api.delete(referenceTo('Pod', pod, name), budget, { uid: pooler?.uid ?? '' })
     if ('reason' in outcome) log.warning(`${key}: node ${node} does not answer. ${outcome.failure}`)

@@ -117,7 +117,7 @@ export class Lease {
     const { api, clock, identity } = this.#deps
     const budget = budgetOf(clock, RENEW_EVERY_MS, new AbortController().signal)
     const found = await api.get(this.#reference, budget)
-    if (found.kind !== 'done' || (found.object.spec?.holderIdentity ?? '') !== identity) return
+    if (found.kind !== 'done' || found.object.spec?.holderIdentity !== identity) return
     const metadata = { resourceVersion: found.object.metadata?.resourceVersion ?? '' }
     await api.merge(this.#reference, { metadata, spec: { holderIdentity: null } }, budget)
   }

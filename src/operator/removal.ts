@@ -27,7 +27,7 @@ import { done, failed, type Outcome } from './core/outcome.ts'
 import { databaseSecretLabels } from './database-objects/secrets.ts'
 import { keptObjects, markKeptData } from './kept-data.ts'
 import { listMembers } from './parts/objects.ts'
-import type { ReconcileScope } from './parts/reconcile-scope.ts'
+import type { OperatorDeps, ReconcileScope } from './parts/reconcile-scope.ts'
 import type { Report } from './parts/report.ts'
 import { foreignSecretLabels } from './secrets.ts'
 
@@ -42,7 +42,6 @@ type Scope = Pick<ReconcileScope, 'api' | 'log' | 'settings' | 'budget'>
 /** Adds the finalizer to a `postgresql` object if `enable_finalizers` or deletion protection (`isGuarded`) needs it. @returns what went wrong */
 export async function ensureFinalizer(scope: Scope, object: Cluster): Promise<string | null> {
   const finalizers = object.metadata?.finalizers ?? []
-
   const isNeeded = scope.settings.enable_finalizers || isGuarded(object, scope.settings)
   if (!isNeeded || isDeleted(object) || finalizers.includes(FINALIZER)) return null
   return setFinalizers(scope, object, [...finalizers, FINALIZER])
@@ -111,7 +110,7 @@ async function isDefinitionDeleted({ api, budget }: Scope): Promise<Outcome<bool
  * Removes the finalizer of a cluster whose namespace is being deleted. Kubernetes deletes its objects there, regardless of deletion
  * protection.
  */
-export async function releaseWithNamespace(scope: Scope, reference: ObjectName): Promise<void> {
+async function releaseWithNamespace(scope: Scope, reference: ObjectName): Promise<void> {
   const found = await scope.api.get(referenceTo('postgresql', reference, reference.name), scope.budget)
   const finalizers = found.object?.metadata?.finalizers ?? []
   if (found.kind !== 'done' || !finalizers.includes(FINALIZER)) return
@@ -204,8 +203,6 @@ async function setFinalizers(
   return 'reason' in outcome ? `finalizer: ${outcome.reason}` : null
 }
 
-type Deps = Pick<ReconcileScope, 'api' | 'clock' | 'log' | 'settings'>
-
 /** The namespace is polled, because a Role can grant `get` on its own namespace but no `watch`. */
 const POLL_MS = 1500
 /** The namespace is polled at this longer interval if the operator's RBAC does not allow it to `get` the namespace. */
@@ -217,7 +214,7 @@ const REQUEST_MS = 10_000
  * seconds before it empties such a namespace. The operator removes the finalizers in that time, since the clusters' objects go anyway.
  */
 export async function followNamespace(
-  deps: Deps,
+  deps: OperatorDeps,
   name: string,
   { clusters, terminating }: { readonly clusters: () => readonly ObjectName[]; readonly terminating: Set<string> },
   signal: AbortSignal,
@@ -225,7 +222,6 @@ export async function followNamespace(
   const { api, clock } = deps
   while (!signal.aborted) {
     const budget = budgetOf(clock, REQUEST_MS, signal)
-
     const found = clusters().length > 0 ? await api.get({ kind: 'Namespace', namespace: '', name }, budget) : null
     if (found?.kind === 'done' && isDeleted(found.object)) {
       terminating.add(name)

@@ -104,7 +104,7 @@ export class Collector {
       this.#objects.set(pluralOf(kind), objects ?? [])
     })
     for (const kind of ['Backup', 'ScheduledBackup'] as const) {
-      const own = (await this.#list(kind, []))?.filter((one) => (one.spec?.cluster?.name ?? '') === name)
+      const own = (await this.#list(kind, []))?.filter((one) => one.spec?.cluster?.name === name)
       this.#objects.set(pluralOf(kind), own ?? [])
     }
     const names = new Set([...this.#objects.values()].flat().map(nameOf))
@@ -148,7 +148,7 @@ export class Collector {
         CONFIG_MAP_NAME: 'ConfigMap',
         POSTGRES_OPERATOR_CONFIGURATION_OBJECT: 'OperatorConfiguration',
       } as const).map(async ([variable, kind]) => {
-        const entry = variables.find((one) => (one.name ?? '') === variable)
+        const entry = variables.find((one) => one.name === variable)
         const [name = '', namespace = operatorNamespace] = (entry?.value ?? '').split('/').toReversed()
         return (OBJECT_NAME.test(name) && (await this.#list(kind, [name, `--namespace=${namespace}`]))) || []
       }),
@@ -219,7 +219,7 @@ function operatorContainer(pod: Pod | undefined): Container | undefined {
 function logsOf(pod: Pod): readonly { pod: Pod; path: string; args: readonly string[] }[] {
   const statuses = containerStatusesOf(pod)
   return statuses.flatMap((status) => {
-    const [path, container] = [`logs/${nameOf(pod)}/${status.name ?? ''}`, `--container=${status.name ?? ''}`]
+    const [path, container] = [`logs/${nameOf(pod)}/${status.name}`, `--container=${status.name}`]
     const isWaiting = status.state?.waiting !== undefined
     const hasEnded = status.lastState?.terminated !== undefined
     return [

@@ -1,7 +1,5 @@
 import { errorText } from '../../cluster/text/error-text.ts'
-import { budgetOf, type Clock } from '../../ports/clock.ts'
-import type { Log } from '../../ports/log.ts'
-import type { KubernetesApi } from '../api.ts'
+import { budgetOf } from '../../ports/clock.ts'
 import { oldestFirst } from '../core/backups/progress.ts'
 import { BACKUP_CONDITIONS } from '../core/health.ts'
 import {
@@ -14,17 +12,10 @@ import {
   referenceOf,
   uidOf,
 } from '../core/kubernetes.ts'
-import type { Settings } from '../core/settings.ts'
 import { readObject } from '../origin/variables.ts'
+import type { OperatorDeps } from '../parts/reconcile-scope.ts'
 import { type Lane, WorkQueue } from '../work-queue.ts'
 import { reconcileBackups } from './reconciler.ts'
-
-interface Deps {
-  readonly api: KubernetesApi
-  readonly clock: Clock
-  readonly log: Log
-  readonly settings: Settings
-}
 
 type BackupObject = Kinds['Backup' | 'ScheduledBackup']
 
@@ -37,14 +28,14 @@ const IDLE_RECHECK_MS = 1_800_000
  * backups. It has its own workers, so that a slow backup repository delays no change of a cluster.
  */
 export class BackupController {
-  readonly #deps: Deps
+  readonly #deps: OperatorDeps
   readonly #queue: WorkQueue<ObjectName>
   /** Holds each cluster's Backups and ScheduledBackups by their UID. */
   readonly #objects = new Map<string, Map<string, BackupObject>>()
   /** Holds the part of each cluster's status that matters for backups. */
   readonly #clusterFingerprints = new Map<string, string>()
 
-  constructor(deps: Deps) {
+  constructor(deps: OperatorDeps) {
     this.#deps = deps
     const { clock, log, settings } = deps
     this.#queue = new WorkQueue({
@@ -70,10 +61,9 @@ export class BackupController {
     const { currentPrimary, observedGeneration, PostgresClusterStatus } = object.status ?? {}
     // These conditions are the first part of the status to change when an agent begins or stops reporting a backup problem.
     const failing = (object.status?.conditions ?? [])
-      .filter((one) => BACKUP_CONDITIONS.includes(one.type ?? ''))
+      .filter((one) => BACKUP_CONDITIONS.includes(one.type))
       .map((one) => one.status === 'False')
     const fingerprint = JSON.stringify([currentPrimary, observedGeneration, PostgresClusterStatus, failing])
-    // A lane is a part of the queue with its own workers. A cluster that is seen for the first time, as at the operator's start, is routine work.
     const lane = this.#clusterFingerprints.has(fullName(cluster)) ? 'progress' : 'routine'
     if (isGone) this.#clusterFingerprints.delete(fullName(cluster))
     else if (this.#clusterFingerprints.get(fullName(cluster)) === fingerprint) return

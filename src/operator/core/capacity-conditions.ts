@@ -3,6 +3,7 @@
  * CPU and memory. They change neither `Ready` nor `ProblemFree`.
  */
 import { type ClusterStatus, type Condition, MESSAGE_MAX } from './kinds/status.ts'
+import { conditionOf } from './kubernetes.ts'
 import type { MemberPod } from './steps/rollout.ts'
 
 const EXPANDED = 'VolumesExpanded'
@@ -31,7 +32,7 @@ export function expansionCondition(
   if (unfinished === null) return { type, status: 'Unknown', reason: 'NotKnown', message: 'the claims cannot be read' }
   if (unfinished.length === 0)
     return { type, status: 'True', reason: type, message: 'no volume waits for an expansion' }
-  const last = previous.conditions?.find((one) => (one.type ?? '') === type)
+  const last = conditionOf(previous, type)
   const since = last?.status === 'False' ? (last?.lastTransitionTime ?? '') : nowIso
   const isOverdue = Date.parse(nowIso) - Date.parse(since) >= EXPANSION_MS
   const advice = isOverdue ? '. Check the events of the claim, and that its CSI driver has a resizer' : ''

@@ -109,7 +109,7 @@ function isUrgent({ manifest: { spec }, settings, status }: ImageFacts): boolean
   if (spec.instances === 0 || (spec.image !== null && spec.pooler === null)) return true
   // With this setting, a pod that is deleted by hand has to get the new image.
   if (settings.enable_lazy_spilo_upgrade) return true
-  if (clusterStatus === 'Creating' || clusterStatus === 'CreateFailed' || (status.majorVersion ?? '') !== spec.version)
+  if (clusterStatus === 'Creating' || clusterStatus === 'CreateFailed' || status.majorVersion !== spec.version)
     return true
   // If the members have an image of their own, the new default image replaces only the poolers.
   return clusterStatus === 'UpdateFailed' && (lacksMembers(status) || spec.image !== null)

@@ -52,7 +52,7 @@ export function writeVerdict(facts: WriteFacts): WriteVerdict | null {
   const service = `${leader.name} is the leader, but the Service ${name}`
   // In a dual-stack cluster the Service may have the pod's other address.
   const isLeader = (one: (typeof addresses)[number]): boolean =>
-    (one.ip ?? '') === leaderIp || (one.targetRef?.name ?? '') === leader.name
+    (one.ip ?? '') === leaderIp || one.targetRef?.name === leader.name
   if (!addresses.some(isLeader)) return { writes: 'no', message: `${service} does not lead to it` }
   return addresses.every(isLeader) ? verdict : { writes: 'unknown', message: `${service} leads to another pod too` }
 }

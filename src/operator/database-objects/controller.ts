@@ -46,11 +46,8 @@ export class DatabaseController {
   readonly #databases = new Map<string, TrackedDatabase>()
   /** Holds the reconciles under way, with the key of their cluster. */
   readonly #running = new Map<AbortController, string>()
-  /**
-   * For each cluster that this operator manages, its current primary, and in `rest` a fingerprint of the other fields whose change makes its
-   * Databases due.
-   */
-  readonly #clusters = new Map<string, { readonly primary: string; readonly rest: string }>()
+  /** The clusters that this operator manages. A change of an entry makes the cluster's Databases due. */
+  readonly #clusters = new Map<string, { readonly primary: string; readonly fingerprint: string }>()
 
   constructor(deps: Deps) {
     this.#deps = deps
@@ -58,7 +55,6 @@ export class DatabaseController {
       clock: deps.clock,
       workers: WORKERS,
       groupOf: ({ namespace }) => namespace,
-
       restMs: durationMs(deps.settings.resync_period) ?? 1_800_000,
       work: (object, signal) => this.#reconcileAbortably(object, signal),
     })
@@ -68,12 +64,11 @@ export class DatabaseController {
     return this.#queue.run(signal)
   }
 
-  /** Makes a cluster's Databases due when it changes. `isUnmanaged`: the cluster is deleted, or this operator does not manage it. */
   onClusterEvent(object: Cluster, isUnmanaged: boolean): void {
     const key = fullName(referenceOf(object))
     const { uid, generation } = object.metadata ?? {}
-    const rest = JSON.stringify([uid, generation, object.status?.PostgresClusterStatus ?? ''])
-    const seen = isUnmanaged ? undefined : { primary: object.status?.currentPrimary ?? '', rest }
+    const fingerprint = JSON.stringify([uid, generation, object.status?.PostgresClusterStatus ?? ''])
+    const seen = isUnmanaged ? undefined : { primary: object.status?.currentPrimary ?? '', fingerprint }
     const before = this.#clusters.get(key)
     if (isDeepStrictEqual(before, seen)) return
     // A statement on a primary that has lost power would occupy its worker until the timeout.
@@ -89,7 +84,6 @@ export class DatabaseController {
     for (const known of this.#databases.values()) if (known.cluster === cluster) this.wake(known.object, 'routine')
   }
 
-  /** @param object a Database */
   onDatabaseEvent(object: Database, isGone: boolean): void {
     const { namespace, name } = referenceOf(object)
     const key = fullName({ namespace, name })

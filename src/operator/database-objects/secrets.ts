@@ -107,7 +107,7 @@ export async function reconcileDatabaseSecret(
     spec: { ...manifest.spec, userSecrets: new Map(), databases: new Map(), prepared: [] },
   }
   const data = { ...(found && secretData(found)), ...login }
-  // The connection entries are the Secret's keys that tell an application how to connect. There is no `change` if they are up to date.
+
   const poolerService = manifest.spec.pooler?.services.primary ? poolerName(manifest.name, 'primary') : ''
   const change = connectionEntriesPatch(cluster, user, data, found ?? {}, request.database.name, { poolerService, ca })
   if (found && !change) return password

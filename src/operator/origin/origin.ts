@@ -188,7 +188,7 @@ async function fromArchive(
   const set = source && (await readObject(scope, 'StatefulSet', cluster))
   const template = set?.spec?.template ?? wantedTemplate({ ...manifest, name: cluster }, settings)
   const place = withGiven(await readRepositoryVariables(scope, template), given)
-  const isInEnvironment = manifest.spec.pod.env.some((entry) => (entry.name ?? '').startsWith('CLONE_'))
+  const isInEnvironment = manifest.spec.pod.env.some((entry) => entry.name.startsWith('CLONE_'))
   if (!hasAddress(place) && !isInEnvironment)
     return `spec.clone.cluster is ${cluster}, and no place of its backups is known: set spec.clone.backup or spec.clone.s3_wal_path`
   // The assumed path ends in the new cluster's own UID, under which the source has stored nothing.

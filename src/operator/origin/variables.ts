@@ -74,7 +74,7 @@ export async function readEnvironment(scope: Scope, pod: PodTemplate | undefined
     for (const [name, value] of Object.entries(data)) values.set((source.prefix ?? '') + name, value)
   }
   for (const entry of container?.env ?? []) {
-    const name = entry.name ?? ''
+    const { name } = entry
     const value = name.startsWith('PGPASSWORD_') ? undefined : await readValue(scope, entry, values)
     if (value !== undefined) values.set(name, value)
   }

@@ -30,7 +30,7 @@ const WORK_MS = 90_000
 
 /** Tells whether the pod mounts the certificate of the cluster's own CA. */
 export function hasOwnCertificate(pod: Pod, cluster: string): boolean {
-  return (pod.spec?.volumes ?? []).some((one) => (one.secret?.secretName ?? '') === certificateSecret(cluster))
+  return (pod.spec?.volumes ?? []).some((one) => one.secret?.secretName === certificateSecret(cluster))
 }
 
 /**

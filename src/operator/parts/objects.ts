@@ -1,6 +1,5 @@
 /*
- * Applies and deletes a cluster's Kubernetes objects, without touching an object of the same name that lacks the cluster's label. `recent.unlessDone`
- * skips a request that has just succeeded with the same input.
+ * Applies and deletes a cluster's Kubernetes objects, without touching an object of the same name that lacks the cluster's label.
  */
 
 import { isForbidden } from '../api.ts'
@@ -89,7 +88,6 @@ export function isOwn(
   return labelOf(object, settings.cluster_name_label) === manifest.name
 }
 
-/** Explains that an object of this name belongs to something else. */
 export function foreignObjectText(
   { manifest, settings }: Pick<ReconcileScope, 'manifest' | 'settings'>,
   { kind, name }: Reference,

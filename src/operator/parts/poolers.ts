@@ -20,10 +20,11 @@ export interface KeptPoolers {
 }
 
 /**
- * Creates or updates the connection poolers (PgBouncer Deployments) that the manifest wants, and removes the others. `applied` records the changes of
- * the system passwords, after which the poolers' pods are replaced.
- */
-export async function keepPoolers(scope: ReconcileScope, applied: AppliedPasswords | null): Promise<KeptPoolers> {
+ * Creates or updates the connection poolers (PgBouncer Deployments) that the manifest wants, and removes the others. */
+export async function keepPoolers(
+  scope: ReconcileScope,
+  appliedPasswords: AppliedPasswords | null,
+): Promise<KeptPoolers> {
   const { api, manifest, settings, budget } = scope
   const { pooler } = manifest.spec
   const poolers: PoolerState[] = []
@@ -47,15 +48,19 @@ export async function keepPoolers(scope: ReconcileScope, applied: AppliedPasswor
       failures.push(found.failure)
       continue
     }
-    const { usesLookup, keptImage, failure } = await chooseLookup(scope, role, before, applied?.superuser ?? '')
+    const { usesLookup, keptImage, failure } = await chooseLookup(
+      scope,
+      role,
+      before,
+      appliedPasswords?.superuser ?? '',
+    )
     if (failure) failures.push(failure)
     // As a parameter, the query also works in an image that has none of its own for the lookup.
     const parameters = { ...pooler.parameters, ...(usesLookup ? { auth_query: AUTH_QUERY } : {}) }
     const wanted = { ...manifest, spec: { ...manifest.spec, pooler: { ...pooler, parameters } } }
     const withImage = { ...settings, docker_image: keptImage ?? settings.docker_image }
-    const objects = poolerObjects(wanted, withImage, role, before, applied)
-    // `takeOver` does nothing unless another operator has made the existing one.
-    const trouble = before && objects[0] ? await takeOver(scope, before, objects[0]) : null
+    const objects = poolerObjects(wanted, withImage, role, before, appliedPasswords)
+    const trouble = before && objects[0] ? await adoptIfForeign(scope, before, objects[0]) : null
     failures.push(...(trouble === null ? await applyObjects(scope, objects) : [trouble]))
     poolers.push({ name, readyInstances: before?.status?.readyReplicas ?? 0 })
     if (before) rollout ??= await rolloutOf(scope, role)
@@ -82,7 +87,7 @@ async function rolloutOf(scope: ScopeByName, role: Role): Promise<Wait | null> {
  * that a pod of this intermediate template does not replace one that works.
  * @returns what went wrong
  */
-async function takeOver(
+async function adoptIfForeign(
   { api, settings, budget }: Pick<ReconcileScope, 'api' | 'settings' | 'budget'>,
   found: Deployment,
   wanted: Deployment,

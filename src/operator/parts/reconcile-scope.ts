@@ -7,12 +7,15 @@ import type { Manifest } from '../core/manifest/manifest.ts'
 import type { Settings } from '../core/settings.ts'
 import type { RecentWork } from './recent-work.ts'
 
-/** The parts of one reconcile of one cluster share this context. */
-export interface ReconcileScope {
+export interface OperatorDeps {
   readonly api: KubernetesApi
   readonly clock: Clock
   readonly log: Log
   readonly settings: Settings
+}
+
+/** The parts of one reconcile of one cluster share this context. */
+export interface ReconcileScope extends OperatorDeps {
   /** When this operator took its Lease. If it is missing, that counts as long ago. */
   readonly workingSince?: Instant | undefined
   readonly recent: RecentWork

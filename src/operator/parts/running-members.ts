@@ -62,7 +62,6 @@ export async function serveRunningMembers(
     if (isOurs) await api.merge(reference, { spec: { minAvailable } }, budget)
   }
   const standbyBudget = await api.get({ kind: 'PodDisruptionBudget', namespace, name: standbyBudgetName(name) }, budget)
-
   const protects =
     standbyBudget.kind === 'done' ? 'leader and standby' : settings.enable_pod_disruption_budget ? 'leader' : 'nothing'
   const step = stepOf(observed, isWindowOpen, protects)

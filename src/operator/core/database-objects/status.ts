@@ -22,7 +22,7 @@ export function databaseStatus(object: Database, state: DatabaseState, nowIso: s
   const observedGeneration = object.metadata?.generation ?? 0
   const status = phase === 'Ready' ? 'True' : 'False'
   const [before] = object.status?.conditions ?? []
-  const lastTransitionTime = ((before?.status ?? '') === status && (before?.lastTransitionTime ?? '')) || nowIso
+  const lastTransitionTime = (before?.status === status && before.lastTransitionTime) || nowIso
   const ready: Condition = {
     type: 'Ready',
     status,

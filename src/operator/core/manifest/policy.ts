@@ -18,7 +18,6 @@ import { effectivePodOptions } from './pod-options.ts'
 import { settablePoolerParameters } from './pooler-parameters.ts'
 import { amountOf } from './quantity.ts'
 
-/** Parses a manifest, and applies the operator's policy. */
 export function acceptedManifest(object: Cluster, settings: Settings): ManifestOutcome {
   const parsed = parseManifest(object, settings)
   return parsed.kind === 'manifest' ? applyOperatorPolicy(parsed.manifest, settings) : parsed
@@ -30,9 +29,12 @@ export function acceptedManifest(object: Cluster, settings: Settings): ManifestO
  */
 export function applyOperatorPolicy(manifest: Manifest, settings: Settings): ManifestOutcome {
   const { spec, notes: dropped } = withoutForbidden(manifest.spec, settings)
-  const system = [settings.super_username, settings.replication_username]
+  const systemUsers = [settings.super_username, settings.replication_username]
   const problems: FieldProblem[] = []
-  if (spec.pooler && (system.includes(spec.pooler.user) || usersOf({ ...spec, pooler: null }).has(spec.pooler.user))) {
+  if (
+    spec.pooler &&
+    (systemUsers.includes(spec.pooler.user) || usersOf({ ...spec, pooler: null }).has(spec.pooler.user))
+  ) {
     const message = `is ${spec.pooler.user}: expected a user for the pooler alone, since it may read the passwords of others`
     problems.push({ key: 'spec.connectionPooler.user', message })
   }
@@ -81,7 +83,6 @@ export function applyOperatorPolicy(manifest: Manifest, settings: Settings): Man
 /** Drops what the settings do not allow the author of a manifest. */
 function withoutForbidden(spec: ClusterSpec, settings: Settings): { spec: ClusterSpec; notes: readonly string[] } {
   const notes: string[] = []
-  // Returns the items if they are allowed. Otherwise it drops them, and adds the note.
   const allowed = <T>(items: readonly T[], isAllowed: boolean, note: string): readonly T[] => {
     if (!isAllowed && items.length > 0) notes.push(note)
     return isAllowed ? items : []
@@ -102,7 +103,7 @@ function withoutForbidden(spec: ClusterSpec, settings: Settings): { spec: Cluste
   )
   // Pod templates refer to the Secrets of the system users, the pooler and the exporter, so those keep their default names.
   const applicationUsers = usersOf({ ...spec, users: new Map(users), pooler: null })
-  const system = [
+  const systemUsers = [
     settings.super_username,
     settings.replication_username,
     ...(spec.monitoring.exporterImage ? [EXPORTER_USER] : []),
@@ -110,7 +111,7 @@ function withoutForbidden(spec: ClusterSpec, settings: Settings): { spec: Cluste
   const userSecrets = [...spec.userSecrets].flatMap(([user, secret]) =>
     allowed(
       [[user, secret] as const],
-      !system.includes(user) && rightsOf(applicationUsers.get(user) ?? ['nologin']).includes('login'),
+      !systemUsers.includes(user) && rightsOf(applicationUsers.get(user) ?? ['nologin']).includes('login'),
       `spec.userSecrets.${user} (expected a user of the application)`,
     ),
   )
@@ -178,11 +179,11 @@ function withoutEffect(spec: ClusterSpec, settings: Settings): readonly string[]
     ? []
     : spec.prepared.filter((one) => one.secretNamespace)
   const lacksImage = spec.logicalBackup !== null && settings.logical_backup_docker_image === ''
-  // Without `spec.verifyServerCertificates`, `whyUnverified` names a field that keeps the verification of PostgreSQL's certificates off.
-  const unverified = spec.pod.secureConnections && spec.pod.verifiesServers === null ? whyUnverified(spec) : null
+  const verificationObstacle =
+    spec.pod.secureConnections && spec.pod.verifiesServers === null ? whyUnverified(spec) : null
   return [
-    ...(unverified
-      ? [`spec.secureConnections for PostgreSQL (with ${unverified}, set spec.verifyServerCertificates)`]
+    ...(verificationObstacle
+      ? [`spec.secureConnections for PostgreSQL (with ${verificationObstacle}, set spec.verifyServerCertificates)`]
       : []),
     ...(isUnfiltered ? ['spec.allowedSourceRanges (Kubernetes does not filter the clients of a NodePort)'] : []),
     ...(spec.bootstrapSql.length > 0 && !settings.enable_database_access

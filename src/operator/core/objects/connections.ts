@@ -47,7 +47,7 @@ export function whyUnverified({ pod, standby, parameters, patroni }: ClusterSpec
   if (pod.tls) return 'spec.tls'
   if (standby?.host) return 'spec.standby'
   if (CERTIFICATE_PARAMETERS.some((name) => name in parameters)) return 'the parameter ssl or ssl_cert_file'
-  if (pod.env.some((one) => /^PATRONI_(REPLICATION|SUPERUSER)_SSL/.test(one.name ?? ''))) return 'spec.env'
+  if (pod.env.some((one) => /^PATRONI_(REPLICATION|SUPERUSER)_SSL/.test(one.name))) return 'spec.env'
   return patroni.pgHba?.some((rule) => /^\s*hostnossl\s(?!.*\sreject\b)/.test(rule)) ? 'spec.patroni.pg_hba' : null
 }
 

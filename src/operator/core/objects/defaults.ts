@@ -40,7 +40,7 @@ export function hasSecondDefaultsOrLater(manifest: Manifest, before: PodTemplate
 }
 
 /**
- * Applies the third and fourth generations of defaults to the members' StatefulSet (`set`). `before` is as for `generationOf`.
+ * Applies the third and fourth generations of defaults to the members' StatefulSet.
  * - Third: pods get no variables for the namespace's Services. They also start with the system passwords that the server has, not with
  *   those of a Secret whose change was refused or is still to be applied.
  * - Fourth: with `synchronous_cross_site: prefer_remote`, each member's node is its site. An older cluster may have that setting already and must not

@@ -173,7 +173,7 @@ export function podEnvironment(manifest: Manifest, settings: Settings, spiloJson
     ...Object.fromEntries(loginVariables(settings)),
   }).flatMap(([name, value]) => (value === '' ? [] : [{ name, value }]))
   const fromSettings = [...bucketEntries(manifest, settings), ...credentials].filter(
-    ({ name }) => !userEntries.some((entry) => (entry.name ?? '') === name),
+    ({ name }) => !userEntries.some((entry) => entry.name === name),
   )
   return [...fixed, ...fromSettings, ...userEntries]
 }

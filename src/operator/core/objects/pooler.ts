@@ -59,7 +59,6 @@ export function poolerObjects(
   const matchLabels = before ? (before.spec?.selector?.matchLabels ?? {}) : poolerLabels
   // A restart of the cluster leaves the pooler running, because it holds the clients' connections meanwhile.
   const { [RESTARTED_AT]: _, ...annotations } = pod.annotations
-
   const hasNewerDefaults = hasSecondDefaultsOrLater(manifest, before?.spec?.template)
   const routerVariables = routerPasswords(manifest.name, applied?.nextRouters)
   const template: Required<PodTemplate> = {
@@ -88,7 +87,6 @@ export function poolerObjects(
     },
   }
   const strategy = { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: 0, maxSurge: 1 } }
-
   const isBalanced =
     settings[role === 'primary' ? 'enable_master_pooler_load_balancer' : 'enable_replica_pooler_load_balancer']
   return [

@@ -74,7 +74,6 @@ function claimRetention({ spec, isGuarded }: Manifest, settings: Settings, repli
 function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetFacts): Required<PodTemplate> {
   const { pod, team } = manifest.spec
   const hasNewDefaults = hasSecondDefaultsOrLater(manifest, facts.before)
-
   const withContainerDefaults = (container: Container): Container => {
     const runsWithoutSecurityContext = containersOf(facts.before).some(
       ({ name, securityContext }) => name === container.name && !securityContext,
@@ -98,7 +97,7 @@ function podTemplate(manifest: Manifest, settings: Settings, facts: StatefulSetF
     ],
     env: [
       ...(hasNewDefaults ? [{ name: 'ADD_IMAGE_DEFAULTS', value: 'true' }] : []).filter(
-        ({ name }) => !pod.env.some((own) => (own.name ?? '') === name),
+        ({ name }) => !pod.env.some((own) => own.name === name),
       ),
       ...podEnvironment(manifest, settings, facts.firstConfiguration),
       ...(manifest.spec.walVolume ? [{ name: 'PGWAL', value: WAL_MOUNT }] : []),
@@ -193,9 +192,7 @@ function sidecarsAndVolumes(manifest: Manifest, settings: Settings): SidecarsAnd
     ...wal,
     ...(pod.hasShmVolume ? [{ name: 'dshm', mountPath: '/dev/shm' }] : []),
     // A user's own volume at /run or /tmp takes precedence.
-    ...SCRATCH.mounts.filter(
-      ({ mountPath }) => !mountsFor('postgres').some((own) => (own.mountPath ?? '') === mountPath),
-    ),
+    ...SCRATCH.mounts.filter(({ mountPath }) => !mountsFor('postgres').some((own) => own.mountPath === mountPath)),
     ...tls.mounts,
     ...rest.mounts,
     ...identity.mounts,
@@ -214,9 +211,7 @@ function sidecarsAndVolumes(manifest: Manifest, settings: Settings): SidecarsAnd
     sidecars: pod.sidecars.map((sidecar) => ({
       ...sidecar,
       env: [
-        ...sidecarEnvironment(manifest, settings).filter(
-          ({ name }) => !sidecar.env?.some((own) => (own.name ?? '') === name),
-        ),
+        ...sidecarEnvironment(manifest, settings).filter(({ name }) => !sidecar.env?.some((own) => own.name === name)),
         ...(sidecar.env ?? []),
       ],
       volumeMounts: withOwnMounts([data, ...wal, ...identity.mounts, ...mountsFor(sidecar.name ?? '')], sidecar),

@@ -8,7 +8,7 @@ const TEXT_MAX = 300
 /** Quotes Kubernetes' reason for not running a pod, such as no node with room or a missing image. It returns `null` if there is none. */
 export function podTrouble(pod: Pod): string | null {
   const reasonText = (state?: { readonly reason?: string; readonly message?: string }): string =>
-    [state?.reason ?? '', state?.message ?? ''].filter(Boolean).join(': ').slice(0, TEXT_MAX)
+    [state?.reason, state?.message].filter(Boolean).join(': ').slice(0, TEXT_MAX)
   const unscheduled = (pod.status?.conditions ?? []).filter(
     (one) => one.type === 'PodScheduled' && one.status === 'False',
   )
@@ -42,9 +42,9 @@ export function recentCrash(pod: Pod, nowMs: number): string | null {
 }
 
 function crashText(container: ContainerStatus, ending: NonNullable<ContainerStatus['state']>['terminated']): string {
-  const how = [ending?.reason ?? '', `exit code ${ending?.exitCode}`].filter(Boolean).join(', ')
+  const how = [ending?.reason, `exit code ${ending?.exitCode}`].filter(Boolean).join(', ')
   const error = lastError(ending?.message ?? '')
-  return `container ${container.name ?? ''} has ended (${how})${error && `: ${error}`}`
+  return `container ${container.name} has ended (${how})${error && `: ${error}`}`
 }
 
 /** Picks the error of initdb, PostgreSQL or the image from the end of a container's log, or else the last line. */

@@ -31,8 +31,8 @@ export function readClaim(object: Kinds['PersistentVolumeClaim'], cluster: strin
   if (ordinalOf(name, `${VOLUMES[kind].name}-${cluster}`) < 0) return null
   const conditionMessages = (types: RegExp): string =>
     (object.status?.conditions ?? [])
-      .filter((one) => types.test(one.type ?? '') && one.status === 'True')
-      .map((one) => one.message || (one.type ?? ''))
+      .filter((one) => types.test(one.type) && one.status === 'True')
+      .map((one) => one.message || one.type)
       .join('; ')
   const requested = object.spec?.resources?.requests?.['storage'] ?? ''
   const isBound = ['Bound', 'Lost'].includes(object.status?.phase ?? '')

@@ -44,7 +44,7 @@ function classifyPods(
   const lacksVolume = (pod: Pod): boolean =>
     ordinal(pod) >= 0 &&
     ordinal(pod) < replicas &&
-    !volumes.every((volume) => (pod.spec?.volumes ?? []).some((one) => (one.name ?? '') === volume))
+    !volumes.every((volume) => (pod.spec?.volumes ?? []).some((one) => one.name === volume))
   return {
     // The first claim template is that of the data, and a second one that of the WAL.
     stalling: volumes.length < 2 ? [] : pods.filter(lacksVolume),
