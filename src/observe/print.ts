@@ -52,7 +52,7 @@ function silenceLines({ heartbeat_silences: silences, fast_failover: { obstacles
     ...(longest.length > 0 && observed < DAY_SECONDS
       ? ['That is less than a day: backups and nightly jobs may cause longer silences.']
       : []),
-    ...obstacles.map((text) => `Fast failover would not be armed: ${text}.`),
+    ...obstacles.map((text) => `Fast failover would not be active: ${text}.`),
   ]
 }
 

@@ -142,7 +142,7 @@ test("a gap in the leader's heartbeats raises the smallest safe fast_failover_ti
 
 test('no gain in failover time is claimed if no fast_failover_timeout is safe, or fast failover could not be armed', () => {
   const noisy = report(testimony([CALM, { seconds: 6, lock: 'n1' }, ...LOST]))
-  assert.match(reportText(noisy), /timeout: none.*\n.*\n.*would not be armed[^]*No gain is claimed/)
+  assert.match(reportText(noisy), /timeout: none.*\n.*\n.*would not be active[^]*No gain is claimed/)
   assert.deepEqual(gains(report({ ...testimony(LOST), obstacle: 'watchdog.mode is required' })), [['silent', null]])
 })
 

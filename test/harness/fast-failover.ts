@@ -7,7 +7,7 @@ import { sleep, until } from './wait.ts'
 export async function armedPrimary(cluster: Cluster, limitMs: number): Promise<Member> {
   const primary = await cluster.healthy(limitMs)
   const voters = cluster.members.filter((one) => one.isRunning && one !== primary).map(({ name }) => name)
-  const armed = `Fast failover is armed, voters: ${voters.sort().join(', ')}`
+  const armed = `Fast failover is active, voters: ${voters.sort().join(', ')}`
   await until(
     armed,
     limitMs,

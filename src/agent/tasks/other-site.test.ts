@@ -39,7 +39,6 @@ class Sites {
   asked: readonly string[] = []
   /** What the HA cycle has found to keep this site closed after a restart. */
   closure: string | null = null
-  isOlderRelease = false
   wakes = 0
   readonly #site: OtherSite
 
@@ -112,9 +111,7 @@ class Sites {
       if (this.receives) this.standbyLsn = this.primaryLsn
       await this.clock.advance(1000)
     }
-    const told = this.#site.report()
-    const { closure: _, ...older } = told ?? {}
-    const report = told && (this.isOlderRelease ? (older as typeof told) : told)
+    const report = this.#site.report()
     const isStandby = Boolean(this.config['standby_cluster'])
     const document = {
       state: 'running',
@@ -318,14 +315,6 @@ test('status fails if a restart would keep this site closed, unless the site is 
   const swap = { id: '1', role: 'target', phase: 'promoted', peer: 'there' }
   const configs: JsonObject[] = [{ partner_site: { ...PARTNER, keep_open: true } }, { cluster_swap: swap }]
   for (const config of configs) assert.ok(!reasons(await closing(config).after(20)).includes('site_would_close'))
-})
-
-test('beside a primary of the other site, status says that a leader of an older release keeps no record of it', async () => {
-  const sites = Object.assign(new Sites(), { isOlderRelease: true })
-  assert.deepEqual(reasons(await sites.after(20)), [])
-  sites.a = { kind: 'primary' }
-  const problem = (await sites.after(20)).problems.find(({ reason }) => reason === 'site_would_close')
-  assert.match(problem?.text ?? '', /a DCS outage may keep this site closed.*older release/)
 })
 
 test('the HA cycle is woken once for each change in how a server of the other site answers', async () => {

@@ -9,7 +9,7 @@ import { type Version, version } from './stored.ts'
  *
  * The voters are replicas, and perhaps a Raft witness. The primary may write only while enough of them acknowledge its heartbeats, which is the
  * peer lease. When that lease ends, the lease guard, a separate process, suspends the primary. The voters may then consent to revoke (delete) the
- * leader key, so that an election need not wait for `ttl`. Fast failover is armed while the primary is bound by such a lease.
+ * leader key, so that an election need not wait for `ttl`. Fast failover is active while the primary is bound by such a lease.
  */
 
 /** The range and the default of `fast_failover_timeout`, which is the length of the peer lease. */
@@ -217,9 +217,9 @@ export function armedState(
 }
 
 export function stateText(state: FastFailoverState): string {
-  if (!state.armed) return `not armed: ${state.reason}`
+  if (!state.armed) return `not active: ${state.reason}`
   const { fallback } = state
-  return `armed, ${votersText(state)}${fallback ? `, with a timeout of ${fallback.timeout} s for now: ${fallback.reason}` : ''}`
+  return `active, ${votersText(state)}${fallback ? `, with a timeout of ${fallback.timeout} s for now: ${fallback.reason}` : ''}`
 }
 
 export function votersText({ voters, witness, no_grace: noGrace }: ArmedState): string {

@@ -12,6 +12,8 @@ interface Ends {
   readonly client?: string
   readonly server?: string
   readonly password?: string
+  /** A pod's pg_hba.conf is not edited by hand. */
+  readonly isOnKubernetes?: boolean
 }
 
 /** Remedies for PostgreSQL's well-known errors at a start. They are needed because a member reports only the error's line, without its hint. */
@@ -39,18 +41,23 @@ const START_ERRORS: Remedies = [
   [/FATAL: directory ".*" does not exist/, "Create that directory on this host, for the agent's user."],
 ]
 
-const connectionErrors = ({ client, server = 'that server', password = "role's present password" }: Ends): Remedies => [
+const connectionErrors = ({
+  client,
+  server = 'that server',
+  password = "role's present password",
+  isOnKubernetes,
+}: Ends): Remedies => [
   [
     /could not fork new process|spawn \S+ EAGAIN/,
     "The server's host can start no process. Check its limits on tasks (TasksMax, ulimit -u, pids.max) and its free memory.",
   ],
   [
     /no pg_hba.conf entry for replication|pg_hba.conf rejects replication/,
-    `Add a replication rule for ${client ?? 'this host'} to postgresql.pg_hba, or else to pg_hba.conf on every member.`,
+    `Add a replication rule for ${client ?? 'this host'} to postgresql.pg_hba${isOnKubernetes ? '' : ', or else to pg_hba.conf on every member'}.`,
   ],
   [
     /no pg_hba.conf entry|pg_hba.conf rejects/,
-    `Admit that user and host in postgresql.pg_hba, or else in pg_hba.conf on ${server}.`,
+    `Admit that user and host in postgresql.pg_hba${isOnKubernetes ? '' : `, or else in pg_hba.conf on ${server}`}.`,
   ],
   [
     /password authentication failed|asks for the password|no password supplied/,
@@ -126,8 +133,8 @@ export function connectionRemedy(text: string, ends: Ends = {}): string | null {
   return lookUp(connectionErrors(ends), text)
 }
 
-export function startRemedy(text: string): Proposal | null {
-  const known = lookUp(START_ERRORS, text) ?? connectionRemedy(text)
+export function startRemedy(text: string, around: Circumstances): Proposal | null {
+  const known = lookUp(START_ERRORS, text) ?? connectionRemedy(text, around)
   return known === null ? null : propose('repair', `${known} The agent retries.`)
 }
 
@@ -141,6 +148,7 @@ export function streamRemedy(text: string, around: Circumstances): Proposal {
         command: commandLine`matriarchctl restart ${around.scope} ${around.member ?? ''}`,
       },
     )
-  const known = lookUp(STREAM_ERRORS, text) ?? connectionRemedy(text, { password: 'present replication password' })
+  const known =
+    lookUp(STREAM_ERRORS, text) ?? connectionRemedy(text, { ...around, password: 'present replication password' })
   return known === null ? readLog(around) : propose('repair_network', known)
 }

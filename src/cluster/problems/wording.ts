@@ -34,7 +34,7 @@ export function shortTextOf(wording: Wording, max: number): string {
   const excess = textOf(wording).length - max
   const { detail } = wording
   if (excess <= 0 || !detail) return inOneLine(textOf(wording), max)
-  return inOneLine(textOf({ ...wording, detail: inOneLine(detail, Math.max(40, detail.length - excess)) }), max)
+  return inOneLine(textOf({ ...wording, detail: inOneLine(detail, Math.max(40, detail.length - excess - 1)) }), max)
 }
 
 export function textOf(said: Wording | string): string {

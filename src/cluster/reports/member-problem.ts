@@ -22,11 +22,7 @@ type FactsOf<Code extends ProblemCode> = Code extends unknown
 
 /** For a problem that its observer words, a plain text is its headline. */
 export type Observed<Code extends ProblemCode> = Code extends unknown
-  ?
-      | FactsOf<Code>
-      | (Table[Code] extends Sentence<unknown> ? never : string)
-      | (Code extends 'restore_hangs' ? string : never)
-      | (Code extends 'archive_fails' ? { readonly text: string; readonly reasons: readonly 'cause_in_log'[] } : never)
+  ? FactsOf<Code> | (Table[Code] extends Sentence<unknown> ? never : string)
   : never
 
 export interface MemberProblem {
@@ -75,7 +71,6 @@ export function problemText<Code extends ProblemCode>(code: Code, observed: Obse
 export function memberProblem<Code extends ProblemCode>(code: Code, observed: Observed<Code>): MemberProblem {
   if (typeof observed === 'string') return checked({ code, text: inOneLine(observed, TEXT_MAX), reasons: [] })
   const { reasons = [], ...facts } = observed as JsonObject & Pick<MemberProblem, 'reasons'>
-  if (typeof facts['text'] === 'string') return checked({ code, text: inOneLine(facts['text'], TEXT_MAX), reasons })
   const text = shortTextOf(reportedWording({ code, text: '', facts }), TEXT_MAX)
   return checked({ code, text, reasons, facts, subjects: reportedKind(code).subjects?.(facts) })
 }

@@ -48,6 +48,8 @@ const REMEDY = object({
   command: orNull(text),
   /** `null`: it loses nothing. A missing or damaged loss is one of unknown size. */
   loses: or(v.nullable(LOSS), UNKNOWN_LOSS),
+  /** Replaces `text` in a cluster of the operator, which would undo a change of the dynamic configuration. */
+  inManifest: orAbsent(text),
   /** The problem's own text says it already. */
   isInText: mark,
 })

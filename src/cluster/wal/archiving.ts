@@ -2,6 +2,7 @@
  * Interprets `pg_stat_archiver` for two purposes. One is to report archiving that fails or stands still. The other is to keep a failover from leaving
  * a gap in the archive: the primary publishes its oldest unarchived segment, and its successor archives the segments from there on.
  */
+import { type Observed } from '../reports/member-problem.ts'
 import { quoteLiteral } from '../text/sql.ts'
 import { printUtcSeconds } from '../text/timestamp.ts'
 import type { Lsn } from './lsn.ts'
@@ -163,14 +164,17 @@ export function archivingOf(
  * Returns the text of the archiving problem, or `null` if archiving works. The text does not change while the fault lasts.
  * @param error what `archive_command` has printed
  */
-export function archivingProblem(archiving: Archiving | null, error: string | null): string | null {
+export function archivingProblem(archiving: Archiving | null, error: string | null): Observed<'archive_fails'> | null {
   if (!archiving || archiving.state === 'working') return null
   const { file, lastArchivedMs, sinceMs } = archiving
-  if (error !== null) return `WAL is not archived: archive_command fails for ${file}: ${error}`
+  const headline = 'WAL is not archived'
+  if (error !== null) return { headline, detail: `archive_command fails for ${file}: ${error}` }
+  const effect = 'Until it is fixed the disk fills up, and backups lack what is written now'
+  if (archiving.state !== 'failing') {
+    const detail = `none since ${printUtcSeconds(sinceMs)}, although nothing is refused: archive_command hangs, or is empty`
+    return { headline, detail, advice: effect }
+  }
   const last = lastArchivedMs === null ? '' : `; the last file was archived at ${printUtcSeconds(lastArchivedMs)}`
-  const what =
-    archiving.state === 'failing'
-      ? `archive_command fails for ${file}${last}. The log of PostgreSQL says why`
-      : `none since ${printUtcSeconds(sinceMs)}, although nothing is refused: archive_command hangs, or is empty`
-  return `WAL is not archived: ${what}. Until it is fixed the disk fills up, and backups lack what is written now`
+  const detail = `archive_command fails for ${file}${last}`
+  return { headline, detail, advice: `The log of PostgreSQL says why. ${effect}`, reasons: ['cause_in_log'] }
 }

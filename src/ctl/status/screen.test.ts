@@ -41,7 +41,7 @@ for (const [incident, facts] of Object.entries(INCIDENTS))
 test('without a primary, the screen gives the remedy that loses no commits first, and then the failover with its loss', () => {
   assert.equal(
     statusScreen(clusterStateOf(INCIDENTS['the last leader is lost, and its standbys are too far behind']), null, 100),
-    `orders: NO PRIMARY. No member has the lock, and no member may take over.
+    `orders: NO PRIMARY. No member has the leader lock, and no member may take over.
 
 TO DO
  ! n1 led last, and has at least 13 MB of WAL that n3 lacks

@@ -95,7 +95,7 @@ const stalled = (cause: string, failover: Json = null, confirmed = true): JsonOb
 const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   'two members are primaries': [
     { members: { n3: leader({}, { holds_lock: false }) } },
-    'two-primaries: n1 and n3 take writes. n1 has the lock: stop n3.',
+    'two-primaries: n1 and n3 take writes. n1 has the leader lock: stop n3.',
   ],
   'the partner site has a primary too': [
     {
@@ -110,37 +110,37 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   ],
   'the server of the leader does not run yet, or no longer': [
     { members: { n1: STARTED } },
-    'not-writable: n1 has the lock, and its PostgreSQL is not up: starting.',
+    'not-writable: n1 has the leader lock, and its PostgreSQL is not up: starting.',
   ],
   'the leader makes no progress': [
     { members: { n1: leader(stalled('unreachable', { in_ms: 8000 })) } },
-    'not-writable: n1 has the lock: PostgreSQL port unreachable for 12 s. Automatic failover in 8 s unless it recovers.',
+    'not-writable: n1 has the leader lock: PostgreSQL port unreachable for 12 s. Automatic failover in 8 s unless it recovers.',
   ],
   'the leader has no connection slot for its agent': [
     { members: { n1: leader({ state: 'unknown', xlog: null, ...stalled('connections_full') }) } },
-    "not-known: n1 has the lock. Its PostgreSQL refuses new connections, the agent's too: too many clients. Open sessions may still write.",
+    "not-known: n1 has the leader lock. Its PostgreSQL refuses new connections, the agent's too: too many clients. Open sessions may still write.",
   ],
   'the agent of the leader waits for a lock to log in': [
     { members: { n1: leader({ state: 'unknown', xlog: null, ...stalled('logins_wait') }) } },
-    "not-known: n1 has the lock. New logins wait, the agent's too. Open sessions may still write.",
+    "not-known: n1 has the leader lock. New logins wait, the agent's too. Open sessions may still write.",
   ],
   'the server of the leader refuses its agent': [
     {
       members: { n1: leader({ state: 'unknown', xlog: null, problems: [{ code: 'cannot_log_in', text: 'refused' }] }) },
     },
-    'not-known: n1 has the lock. Its PostgreSQL runs and does not let its agent in; clients may still write.',
+    'not-known: n1 has the leader lock. Its PostgreSQL runs and does not let its agent in; clients may still write.',
   ],
   'the server of the leader refuses the query of its agent': [
     { members: { n1: leader({ state: 'unknown', xlog: null, problems: [{ code: 'cannot_query', text: 'denied' }] }) } },
-    'not-known: n1 has the lock. Its PostgreSQL answers its agent with an error; clients may still write.',
+    'not-known: n1 has the leader lock. Its PostgreSQL answers its agent with an error; clients may still write.',
   ],
   'the server of the leader does not answer': [
     { members: { n1: leader({ state: 'unknown', xlog: null }) } },
-    'not-writable: n1 has the lock, and its PostgreSQL does not answer its agent.',
+    'not-writable: n1 has the leader lock, and its PostgreSQL does not answer its agent.',
   ],
   'the postmaster of the leader is suspended': [
     { members: { n1: leader({}, { suspended: true }) } },
-    'not-writable: n1 has the lock, and its PostgreSQL takes no new connections.',
+    'not-writable: n1 has the leader lock, and its PostgreSQL takes no new connections.',
   ],
   'a cluster follows itself': [
     {
@@ -158,7 +158,7 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   ],
   'the promotion of the leader waits for replay': [
     { members: { n1: replica(stalled('replay_stuck'), { holds_lock: true }) } },
-    'not-writable: n1 has the lock. Its promotion cannot finish while WAL replay is stuck.',
+    'not-writable: n1 has the leader lock. Its promotion cannot finish while WAL replay is stuck.',
   ],
   'the leader waits until its standbys have its WAL': [
     { members: { n1: leader({ problems: [{ code: 'clients_not_admitted', text: 'It waits for n2' }] }) } },
@@ -166,7 +166,7 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   ],
   'the leader is being promoted': [
     { members: { n1: replica({}, { holds_lock: true }) } },
-    'not-writable: n1 has the lock and is being promoted.',
+    'not-writable: n1 has the leader lock and is being promoted.',
   ],
   'nothing reaches the disk of the leader': [
     { members: { n1: leader({}, { stuck_ms: 8_000, stuck_on: 'disk' }) } },
@@ -218,18 +218,18 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   ],
   'in pause a primary works without the lock': [
     { members: { n1: leader({}, { holds_lock: false }) }, config: { pause: true }, keys: NOBODY },
-    'writable: n1 is the primary, without the lock. Automatic failover is OFF.',
+    'writable: n1 is the primary, without the leader lock. Automatic failover is OFF.',
   ],
   'a primary without the lock will not stay one': [
     { members: { n1: leader({}, { holds_lock: false }) }, keys: NOBODY },
-    'not-known: n1 is a primary and does not have the lock. Its agent will take the lock or demote it.',
+    'not-known: n1 is a primary and does not have the leader lock. Its agent will take the leader lock or demote it.',
   ],
   'no member is a primary': [
     {
       members: { n1: null, n2: replica({ replication_state: '' }), n3: replica({ replication_state: '' }) },
       keys: NOBODY,
     },
-    'no-primary: No member has the lock. n2 or n3 can take over by itself now, or within ttl if it has just started or reached the DCS again.',
+    'no-primary: No member has the leader lock. n2 or n3 can take over by itself now, or within ttl if it has just started or reached the DCS again.',
   ],
   'the last leader has stepped down without the store': [
     { members: { n1: replica({}, { store_silent: true }), n3: null }, config: { failsafe_mode: true } },
@@ -237,7 +237,7 @@ const CASES: Readonly<Record<string, readonly [scene: Scene, said: string]>> = {
   ],
   'the owner of the lock does not answer': [
     { members: { n1: null }, facts: { silentOwner: 'not-running' } },
-    'not-writable: n1 has the lock, its agent does not answer, and its PostgreSQL takes no writes. Its lock ends within 25 s unless it comes back. Then n2 or n3 takes over by itself.',
+    'not-writable: n1 has the leader lock, its agent does not answer, and its PostgreSQL takes no writes. Its leader lock ends within 25 s unless it comes back. Then n2 or n3 takes over by itself.',
   ],
 }
 
@@ -348,7 +348,7 @@ describe('the verdict on whether clients can write', () => {
   test("if the leader's agent does not answer but its PostgreSQL says that it is a primary, the verdict is writable", () => {
     const { verdict } = clusterStateOf(factsOf({ members: { n1: null }, facts: { silentOwner: 'primary' } }))
     assert.equal(verdict.code, 'writable')
-    assert.match(verdict.sentence, /its agent does not answer: its PostgreSQL does\. Its lock ends within 25 s/)
+    assert.match(verdict.sentence, /its agent does not answer: its PostgreSQL does\. Its leader lock ends within 25 s/)
   })
 
   test("if neither the leader's agent nor its PostgreSQL answers the reporting member, the verdict is unknown, because clients may still reach them", () => {
@@ -356,7 +356,7 @@ describe('the verdict on whether clients can write', () => {
     assert.equal(verdict.code, 'not-known')
     assert.match(
       verdict.sentence,
-      /^n1 has the lock, and neither its agent nor its PostgreSQL answers n2\. Its lock ends/,
+      /^n1 has the leader lock, and neither its agent nor its PostgreSQL answers n2\. Its leader lock ends/,
     )
   })
 
@@ -557,7 +557,7 @@ describe('the diagnosis of a sick cluster', () => {
   test('if no member reaches the DCS, the verdict says that no member can take the lock, and announces no takeover', () => {
     const cutOff = replica({}, { store_silent: true })
     const { verdict } = clusterStateOf(factsOf({ members: { n1: cutOff, n2: cutOff, n3: cutOff } }))
-    assert.equal(verdict.sentence, 'No member can take or renew the lock until the DCS answers again.')
+    assert.equal(verdict.sentence, 'No member can take or renew the leader lock until the DCS answers again.')
   })
 
   test('a member is not shown as able to take over if it reports dcs_outdated, and no member is if one reports dcs_write_fails', () => {
@@ -1043,7 +1043,7 @@ test('in strict mode with two servers, the forecast says that the successor woul
     return clusterStateOf({ ...facts, members: facts.members.slice(0, count) })
   }
   const { problems, ifLeaderIsLost, members } = withServers(2, true)
-  assert.match(ifLeaderIsLost ?? '', /n2 would lead but take no writes/)
+  assert.match(ifLeaderIsLost ?? '', /n2 would be promoted, but commits would block/)
   assert.match(problems[0]?.text ?? '', /without n1 or n2, no standby would be left/)
   const standby = members[1] ?? assert.fail()
   assert.deepEqual([standby.takeover?.can, standby.takeover?.onlyBySwitchover], [true, true])
@@ -1197,6 +1197,6 @@ test('status shows what a failover waits for, and what follows', () => {
   const n1 = leader({ role: 'replica', xlog: { received_location: 1000, replayed_location: 1000 } }, { wait })
   assert.equal(
     clusterStateOf(factsOf({ members: { n1 } })).verdict.sentence,
-    'n1 has the lock and is not promoted yet. It waits: n3 has not voted. If that lasts another 12 s, it releases the lock.',
+    'n1 has the leader lock and is not promoted yet. It waits: n3 has not voted. If that lasts another 12 s, it releases the lock.',
   )
 })

@@ -63,7 +63,9 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       const others = primaries.filter((name) => name !== leader)
       // Two agents of one name may both claim the lock.
       const hasNamesake = facts.strayPrimaries?.some(({ isNamesake }) => isNamesake)
-      const byLock = leader ? `${leader} has the lock: stop ${namesText(others)}.` : 'None of them has the lock.'
+      const byLock = leader
+        ? `${leader} has the leader lock: stop ${namesText(others)}.`
+        : 'None of them has the leader lock.'
       const todo = hasNamesake ? 'One is a clone of the other: stop the clone, and keep its data.' : byLock
       return say('two-primaries', `${namesText(primaries)} take writes. ${todo}`)
     },
@@ -76,7 +78,10 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   leaderRule('the server of the leader does not run yet, or no longer', ({ name, report }) =>
     report.state === 'running' || report.state === 'unknown'
       ? null
-      : say('not-writable', `${name} has the lock, and its PostgreSQL is not up: ${report.action ?? report.state}.`),
+      : say(
+          'not-writable',
+          `${name} has the leader lock, and its PostgreSQL is not up: ${report.action ?? report.state}.`,
+        ),
   ),
   leaderRule('the leader makes no progress', ({ name, report: { progress } }, facts) => {
     const stall = writeStall(progress)
@@ -84,26 +89,29 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     if (!stall || stall.cause === 'commits_wait') return null
     // If the leader does not reach the DCS, the end of its lease decides the failover, not the stall timeout.
     const next = hasRecentDcsContact(facts, name) ? failoverWords(progress.failover) : ''
-    return say('not-writable', `${name} has the lock: ${stallWords(stall)}.${next}`)
+    return say('not-writable', `${name} has the leader lock: ${stallWords(stall)}.${next}`)
   }),
   leaderRule('the leader has no connection slot for its agent', ({ name, report }) =>
     report.inRecovery === null && hasStall(report, 'connections_full')
       ? say(
           'not-known',
-          `${name} has the lock. Its PostgreSQL refuses new connections, the agent's too: too many clients. Open sessions may still write.`,
+          `${name} has the leader lock. Its PostgreSQL refuses new connections, the agent's too: too many clients. Open sessions may still write.`,
         )
       : null,
   ),
   leaderRule('the agent of the leader waits for a lock to log in', ({ name, report }) =>
     report.inRecovery === null && hasStall(report, 'logins_wait')
-      ? say('not-known', `${name} has the lock. New logins wait, the agent's too. Open sessions may still write.`)
+      ? say(
+          'not-known',
+          `${name} has the leader lock. New logins wait, the agent's too. Open sessions may still write.`,
+        )
       : null,
   ),
   leaderRule('the server of the leader refuses its agent', ({ name, report }) =>
     report.inRecovery === null && report.problems.some(({ code }) => code === 'cannot_log_in')
       ? say(
           'not-known',
-          `${name} has the lock. Its PostgreSQL runs and does not let its agent in; clients may still write.`,
+          `${name} has the leader lock. Its PostgreSQL runs and does not let its agent in; clients may still write.`,
         )
       : null,
   ),
@@ -111,18 +119,18 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     report.inRecovery === null && report.problems.some(({ code }) => code === 'cannot_query')
       ? say(
           'not-known',
-          `${name} has the lock. Its PostgreSQL answers its agent with an error; clients may still write.`,
+          `${name} has the leader lock. Its PostgreSQL answers its agent with an error; clients may still write.`,
         )
       : null,
   ),
   leaderRule('the server of the leader does not answer', ({ name, report }) =>
     report.inRecovery === null || report.state === 'unknown'
-      ? say('not-writable', `${name} has the lock, and its PostgreSQL does not answer its agent.`)
+      ? say('not-writable', `${name} has the leader lock, and its PostgreSQL does not answer its agent.`)
       : null,
   ),
   leaderRule('the postmaster of the leader is suspended', ({ name, report }) =>
     report.isSuspended
-      ? say('not-writable', `${name} has the lock, and its PostgreSQL takes no new connections.`)
+      ? say('not-writable', `${name} has the leader lock, and its PostgreSQL takes no new connections.`)
       : null,
   ),
   leaderRule('a cluster follows itself', ({ name }, facts) =>
@@ -138,7 +146,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     report.inRecovery && hasStall(report, 'replay_stuck')
       ? say(
           'not-writable',
-          `${name} has the lock. Its promotion cannot finish while WAL replay is stuck.${outlookOf(report)}`,
+          `${name} has the leader lock. Its promotion cannot finish while WAL replay is stuck.${outlookOf(report)}`,
         )
       : null,
   ),
@@ -148,7 +156,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
   }),
   leaderRule('the leader is being promoted', ({ name, report: { inRecovery, wait } }) => {
     const state = wait ? `is not promoted yet. ${waitWords('It', wait)}` : 'is being promoted.'
-    return inRecovery ? say('not-writable', `${name} has the lock and ${state}`) : null
+    return inRecovery ? say('not-writable', `${name} has the leader lock and ${state}`) : null
   }),
   leaderRule('nothing reaches the disk of the leader', ({ name, report }) =>
     report.stuck?.on === 'disk'
@@ -240,7 +248,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
     judge(facts) {
       const primary = answeringMembers(facts).find(isPrimary)
       if (!primary || !facts.settings.paused) return null
-      return say('writable', `${primary.name} is the primary, without the lock.`)
+      return say('writable', `${primary.name} is the primary, without the leader lock.`)
     },
   },
   {
@@ -250,7 +258,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       return primary
         ? say(
             'not-known',
-            `${primary.name} is a primary and does not have the lock. Its agent will take the lock or demote it.`,
+            `${primary.name} is a primary and does not have the leader lock. Its agent will take the leader lock or demote it.`,
           )
         : null
     },
@@ -269,7 +277,10 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
             report.wait?.name === 'living primary' || (report.wait?.name === 'old lease' && report.isStreaming),
         )
       if (waitingMember && waitingMember.report.wait)
-        return say('not-known', `No member has the lock. ${waitWords(waitingMember.name, waitingMember.report.wait)}`)
+        return say(
+          'not-known',
+          `No member has the leader lock. ${waitWords(waitingMember.name, waitingMember.report.wait)}`,
+        )
       // It is certain that no primary exists if all members have answered, or if the lock is surely free and no standby receives WAL. An unheard lock
       // holder is left to the next rules.
       const isSure = heard.length === facts.members.length || (isLockSurelyFree(facts) && !receivesWal(facts))
@@ -286,7 +297,7 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       const next = successors(facts)
       if (facts.settings.paused) return say('no-primary', 'No member takes over by itself.')
       if (!heard.some(({ name }) => hasRecentDcsContact(facts, name)))
-        return say('no-primary', 'No member can take or renew the lock until the DCS answers again.')
+        return say('no-primary', 'No member can take or renew the leader lock until the DCS answers again.')
       const last = lastLeaderOf(facts.view)
       const renamed = next.length === 0 ? renamedLastLeader(facts) : null
       if (renamed) return say('no-primary', `${last} led last, and its address now answers as ${renamed}.`)
@@ -300,14 +311,14 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
         )
       const first = heard.find(({ name }) => name === next[0])
       if (first?.report.wait)
-        return say('no-primary', `No member has the lock. ${waitWords(first.name, first.report.wait)}`)
+        return say('no-primary', `No member has the leader lock. ${waitWords(first.name, first.report.wait)}`)
       // An agent that has just started or reached the DCS again waits for a peer lease to end, and in asynchronous mode for returning members that
       // may have more WAL.
       const mayWait = facts.settings.peerLeaseMs !== null || syncMode(facts.settings) === 'off'
       const when = mayWait ? 'now, or within ttl if it has just started or reached the DCS again' : 'now'
       return next.length > 0
-        ? say('no-primary', `No member has the lock. ${namesText(next, 'or')} can take over by itself ${when}.`)
-        : say('no-primary', 'No member has the lock, and no member may take over.')
+        ? say('no-primary', `No member has the leader lock. ${namesText(next, 'or')} can take over by itself ${when}.`)
+        : say('no-primary', 'No member has the leader lock, and no member may take over.')
     },
   },
   {
@@ -335,16 +346,16 @@ export const VERDICT_RULES: readonly VerdictRule[] = [
       if (facts.silentOwner === 'primary')
         return say('writable', `${name} leads, and its agent does not answer: its PostgreSQL does. ${next}`)
       if (facts.silentOwner === null)
-        return say('not-known', `${name} has the lock, and its agent does not answer. ${next}`)
+        return say('not-known', `${name} has the leader lock, and its agent does not answer. ${next}`)
       // The host may be lost, or only the route to it. In the second case, clients elsewhere may still write.
       if (facts.silentOwner === 'unknown')
         return say(
           'not-known',
-          `${name} has the lock, and neither its agent nor its PostgreSQL answers ${facts.teller}. ${next}`,
+          `${name} has the leader lock, and neither its agent nor its PostgreSQL answers ${facts.teller}. ${next}`,
         )
       return say(
         'not-writable',
-        `${name} has the lock, its agent does not answer, and its PostgreSQL takes no writes. ${next}`,
+        `${name} has the leader lock, its agent does not answer, and its PostgreSQL takes no writes. ${next}`,
       )
     },
   },
@@ -421,7 +432,7 @@ function afterLockExpiryText(facts: ClusterFacts, silentForMs: number | null): s
   if (next.length === 0) return 'No other member could take over.'
   const maxWaitMs = Math.max(0, settings.ttlMs - (silentForMs ?? 0))
   const when = maxWaitMs === 0 ? 'at any moment' : `within ${spanText(maxWaitMs)}`
-  return `Its lock ends ${when} unless it comes back. Then ${namesText(next, 'or')} takes over by itself.`
+  return `Its leader lock ends ${when} unless it comes back. Then ${namesText(next, 'or')} takes over by itself.`
 }
 
 function timestampMs(text: string): number | null {

@@ -31,12 +31,8 @@ export function reportArchiving(
   const archive = seen.archiver?.isOn ? archiveMemory(ha, seen, seen.archiver) : null
   const failedFile = archive?.now.file
   const error = (failedFile && ha.probes.archiveError?.(failedFile)) || null
-  const text = archivingProblem(archive?.now ?? null, error)
-  // If the agent has not found the command's error text, the problem tells the DBA to look in the server log.
-  const isCauseInLog = error === null && archive?.now.state === 'failing'
-  if (problems.report('archive_fails', text !== null && isCauseInLog ? { text, reasons: ['cause_in_log'] } : text))
-    log.error(String(text))
-  if (problems.report('archive_behind', archive?.now.isBehind ? BEHIND : null)) log.warning(BEHIND)
+  problems.report('archive_fails', archivingProblem(archive?.now ?? null, error), (text) => log.error(text))
+  problems.report('archive_behind', archive?.now.isBehind ? BEHIND : null, (text) => log.warning(text))
   return archive
 }
 

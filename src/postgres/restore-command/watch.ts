@@ -275,12 +275,7 @@ export class RestoreWatch {
     if (!isLong) return
     const { problems, log } = this.#parts
     this.#reportedAt = at
-    const result = after.skip ? 'PostgreSQL went on without the archive' : 'WAL replay and a promotion wait for it'
-    const fault =
-      failingPid === call.pid
-        ? 'fails with an exit code above 125: see the PostgreSQL log'
-        : `(${programOf(call)}) does not answer`
-    const text = `restore_command ${fault}. ${result}`
-    if (problems.report('restore_hangs', text) && !after.skip) log.warning(text)
+    const facts = { program: failingPid === call.pid ? null : programOf(call), isSkipped: after.skip !== null }
+    problems.report('restore_hangs', facts, (text) => facts.isSkipped || log.warning(text))
   }
 }

@@ -143,13 +143,13 @@ told("status and a switchover count the user's own synchronous_standby_names", a
     synchronous_mode_strict: false,
     postgresql: { parameters },
   })
-  await statusSays(/as the primary it would take no commits/i)
+  await statusSays(/as the primary its commits would block/i)
   await statusSays(new RegExp(`is '${named.name}' on ${leader.name} by the configuration`))
   await until('the leader knows', LIMIT_MS, async () =>
     (await leader.rest('GET', '/cluster'))?.text.includes('named_standby_missing'),
   )
   const { code, stdout, stderr } = await ctl(cluster, ['switchover', '--force', '--candidate', named.name])
-  assert.match(`${code} ${stdout}${stderr}`, /^1 .*is unfit: as the primary it would take no commits/s)
+  assert.match(`${code} ${stdout}${stderr}`, /^1 .*is unfit: as the primary its commits would block/s)
   await named.stop(LIMIT_MS)
   void leader.sql("INSERT INTO orders VALUES ('stuck', 0)", [], LIMIT_MS).catch(String)
   await statusSays(/no agent replaces a standby that it names/)

@@ -99,7 +99,7 @@ for (const [layout, options] of [
         primary
           .logSince()
           .match(/Fast failover is .*/g)
-          ?.at(-1) === `Fast failover is armed, voters: ${other.name}`
+          ?.at(-1) === `Fast failover is active, voters: ${other.name}`
       for (const ms of [3000, 8000]) {
         await until('it is armed', LIMIT_MS, isArmed)
         await measure(`a pause of ${ms} ms`, async () => {

@@ -6,7 +6,7 @@ import { testStore } from '../../support/store.ts'
 import { withLogs } from '../../support/story.ts'
 
 const LIMIT_MS = 90_000
-const VERDICT = /Fast failover is armed, voters: n\d(\n|, with a timeout of 1.5 s for now: .* \d+ ms)/
+const VERDICT = /Fast failover is active, voters: n\d(\n|, with a timeout of 1.5 s for now: .* \d+ ms)/
 
 // Whether 0.5 s or the default ends up in force depends on the machine's load, so this test accepts both. The simulator tests each outcome.
 test('a fast_failover_timeout of 0.5 s is refused in asynchronous mode; in quorum mode the default of 1.5 s applies while the gaps between heartbeats are being measured', async (t) => {
@@ -37,7 +37,7 @@ test('a fast_failover_timeout of 0.5 s is refused in asynchronous mode; in quoru
         .match(/.*Fast failover is .*/g)
         ?.join('\n') ?? '',
     )
-    assert.match(primary.logSince(), /armed, .* 1.5 s for now: the silences between heartbeats are being measured/)
+    assert.match(primary.logSince(), /active, .* 1.5 s for now: the silences between heartbeats are being measured/)
     assert.doesNotMatch(primary.logSince(), /cannot be timed|Unexpected exception/)
   } catch (error) {
     throw withLogs(error, cluster)

@@ -41,7 +41,7 @@ story(
     const leader = await cluster.healthy(LIMIT_MS)
     await statusSays(0, /takes over/)
     await cluster.members.find((one) => one !== leader)?.stop(LIMIT_MS)
-    await statusSays(1, /would lead but take no writes/)
+    await statusSays(1, /would be promoted, but commits would block/)
     await until('the metric has no successor', LIMIT_MS, async () =>
       /^matriarch_successors\S* 0$/m.test((await leader.rest('GET', '/metrics'))?.text ?? ''),
     )

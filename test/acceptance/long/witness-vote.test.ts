@@ -53,7 +53,7 @@ told(
     await cluster.store.leadFrom?.(first.config)
     for (const lost of [first, second]) lost.freezeHost()
     await until('it is armed with the last replica', LIMIT_MS, () =>
-      /Fast failover is armed, voters: n\d and the witness/.test(
+      /Fast failover is active, voters: n\d and the witness/.test(
         primary
           .logSince()
           .match(/Fast failover is .*/g)

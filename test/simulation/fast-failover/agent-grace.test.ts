@@ -156,7 +156,7 @@ test('a starved agent that has missed its voters arms again only when it can run
     await stage.run(2000)
     mend()
     await stage.run(20_000)
-    assert.match(stateOf(leader), /^not armed: .*starved of CPU or memory/)
+    assert.match(stateOf(leader), /^not active: .*starved of CPU or memory/)
     clock.starvedMs = () => 0
     await stage.until('it is armed again', () => votersOf(stage).length === 2, 10_000)
     stage.expect(stage.leader === leader, 'the primary has stayed')

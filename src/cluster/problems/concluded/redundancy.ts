@@ -108,7 +108,7 @@ export const REDUNDANCY = {
       detail: ageMs < 5000 ? error : `${error} (last tried ${spanText(ageMs)} ago)`,
     }),
     remedies({ from, to, error }, around) {
-      const known = connectionRemedy(error, { client: namesText(from), server: namesText(to) })
+      const known = connectionRemedy(error, { ...around, client: namesText(from), server: namesText(to) })
       return [
         known
           ? propose('repair', known)

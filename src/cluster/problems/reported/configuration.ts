@@ -4,16 +4,24 @@ import * as v from 'valibot'
 import { type Circumstances, line, lines, type Proposal, type Report, reported, worded } from '../kind.ts'
 import { propose } from '../remedies.ts'
 
-function inManifest({ usual }: Report<unknown, string>, { isOnKubernetes }: Circumstances): readonly Proposal[] {
-  return [isOnKubernetes ? { ...usual, text: `${usual.text} With the operator, correct the manifest instead.` } : usual]
+function withManifest(
+  { usual }: Report<unknown, string>,
+  around: Circumstances,
+  inManifest: string,
+): readonly Proposal[] {
+  return [
+    around.isOnKubernetes
+      ? { ...usual, text: `${usual.text} With the operator, correct the manifest instead.`, inManifest }
+      : usual,
+  ]
 }
 
 export const CONFIGURATION = {
   dynamic_configuration: worded({
-    meaning: 'A value in the dynamic configuration is invalid.',
+    meaning: 'A value in the dynamic configuration is invalid, so the agent does not use it.',
     remedy: 'Correct the named key with `matriarchctl edit-config`.',
     isShared: 'if alike',
-    remedies: inManifest,
+    remedies: (report, around) => withManifest(report, around, 'Correct the named key in the manifest.'),
   }),
   access_file_refused: worded({
     meaning: 'PostgreSQL rejects access rules.',
@@ -28,7 +36,7 @@ export const CONFIGURATION = {
     remedies: (report, around) =>
       report.reasons.includes('preload_library_refused')
         ? [propose('repair', 'Install the missing library on every host, or take it out of the parameter.')]
-        : inManifest(report, around),
+        : withManifest(report, around, 'Correct the named parameter in spec.postgresql.parameters.'),
   }),
   parameters_reverted: reported(
     { names: lines, error: line },
@@ -39,6 +47,12 @@ export const CONFIGURATION = {
         headline: `PostgreSQL does not start with the changed ${names.join(', ')}, and keeps the last good values`,
         detail: error,
       }),
+      remedies: (report, around) =>
+        withManifest(
+          report,
+          around,
+          'Correct spec.postgresql.parameters, or correct the node and restart that member.',
+        ),
     },
   ),
   parameter_overridden: reported(
@@ -100,7 +114,8 @@ export const CONFIGURATION = {
   library_missing: reported(
     { names: lines, count: v.number() },
     {
-      meaning: 'A library or output plugin is not installed.',
+      meaning:
+        'A library or output plugin is not installed, which makes the member [unfit](monitoring.md#unfit-members).',
       remedy: 'Install the package of the extension on that host, or drop functions that are left over.',
       defect: 'lacks a library',
       subjects: ({ names }) => names,
@@ -136,7 +151,7 @@ export const CONFIGURATION = {
   ),
   program_missing: worded({
     severity: 'warning',
-    meaning: '`pg_waldump` or `pg_amcheck` is missing.',
+    meaning: 'Without `pg_waldump` the member cannot check its WAL, and without `pg_amcheck` its backups.',
     remedy: 'Install it (`postgresql-contrib` on Red Hat). Then run `matriarchctl doctor`.',
   }),
   no_lease_guard: reported(

@@ -37,7 +37,7 @@ export const DCS = {
   raft_outsider: reported(
     { addresses: lines, isRecovered: v.boolean() },
     {
-      meaning: 'A host has the log of another Raft group.',
+      meaning: 'A host has the log of another Raft group, and stays out.',
       remedy:
         'It may hold the real data. See [what lets it join](disaster-recovery.md#another-groups-log), or [take it back](disaster-recovery.md#most-hosts-are-lost).',
       isShared: 'always',
@@ -65,7 +65,7 @@ export const DCS = {
   raft_storage: reported(
     { error: line, isOnlySlow: v.boolean() },
     {
-      meaning: 'The Raft log cannot be written.',
+      meaning: 'The Raft log cannot be written, so the member neither votes nor takes the leader lock.',
       remedy:
         'Free up space on the disk of `raft.data_dir`. After another error, repair the disk and restart the agent.',
       causes: { own: ['disk_stalled'] },
@@ -98,7 +98,8 @@ export const DCS = {
         : [usual],
   }),
   dcs_outdated: worded({
-    meaning: 'The DCS is older than the data.',
+    meaning:
+      'The DCS is older than the data, as after a restore from a snapshot, so the member does not take the leader lock.',
     remedy:
       'Start all members. A [manual failover](troubleshooting.md#the-dcs-does-not-answer) loses the commits that only an absent member has.',
   }),
@@ -137,7 +138,7 @@ export const DCS = {
   site_held: reported(
     { evidence: line },
     {
-      meaning: 'The partner site may have been promoted.',
+      meaning: 'The partner site may have been promoted, so this one starts no PostgreSQL.',
       remedy:
         'Repair the access to it. If it is still a standby cluster, you can [open this site](topologies.md#open-a-closed-site).',
       isShared: 'always',
@@ -158,7 +159,7 @@ export const DCS = {
   partner_in_doubt: reported(
     { evidence: line },
     {
-      meaning: "This site opened without proof of its partner's role.",
+      meaning: "In the last hour this site opened without proof of its partner's role.",
       remedy:
         'Run `matriarchctl list` in the partner site. If both have a primary, keep clients away from the lost one, and [bring it back](topologies.md#bring-a-lost-site-back).',
       say: ({ evidence }) => ({

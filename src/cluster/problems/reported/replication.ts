@@ -66,13 +66,13 @@ export const REPLICATION = {
     meaning: 'A replica cannot be created.',
     remedy: "Correct what the error names. The agent's log has the rest, and the agent retries.",
     reasons: ['old_data_immovable'],
-    remedies: ({ text, reasons, usual }) => [
+    remedies: ({ text, reasons, usual }, around) => [
       reasons.includes('old_data_immovable')
         ? propose(
             'repair',
             'The old data are in the way. Let the agent write to the data directory and its parent, or stop it and move the data to a safe place. It then makes the copy.',
           )
-        : (startRemedy(text) ?? usual),
+        : (startRemedy(text, around) ?? usual),
     ],
   }),
   strict_mode_suspended: reported(
@@ -101,7 +101,8 @@ export const REPLICATION = {
     { path: line, state: v.picklist(['ahead', 'needed', 'unproven']) },
     {
       meaning: 'The data from before a reinitialization remain.',
-      remedy: 'If no rows are missing, delete the named [directory](data-safety.md#whole-databases).',
+      remedy:
+        'If no rows are missing, delete the named [directory](data-safety.md#whole-databases). The agent does so once the member streams, unless it may hold lost commits.',
       say: ({ path, state }) => ({
         headline:
           state === 'ahead'
@@ -157,7 +158,7 @@ export const REPLICATION = {
     { slots: lines },
     {
       severity: 'warning',
-      meaning: 'A slot would not survive a failover.',
+      meaning: 'A slot would not survive a failover. The agent drops an unused logical one that fills the disk.',
       remedy: 'Add it to [`slots`](cdc.md), or to `ignore_slots`.',
       say: ({ slots }) => ({
         headline:

@@ -46,7 +46,8 @@ export const SERVER = {
   recovery_target_ignored: reported(
     { target: line },
     {
-      meaning: 'The agent started restored data without your recovery target.',
+      meaning:
+        'The agent started restored data without your recovery target, so no PITR took place. The report ends after a day.',
       remedy:
         'Use [`matriarchctl restore` or `clone`](backups.md#pitr-of-the-whole-cluster), or [restore in a pause](disaster-recovery.md#pitr-in-a-pause).',
       say: ({ target }) => ({
@@ -58,7 +59,7 @@ export const SERVER = {
   cannot_log_in: reported(
     { user: line, error: line, isRefused: v.boolean() },
     {
-      meaning: 'The agent cannot log in to its PostgreSQL.',
+      meaning: 'The agent cannot log in to its PostgreSQL. Clients may still be able to.',
       remedy: 'Check `postgresql.authentication.superuser`, the certificates and `pg_hba.conf`.',
       causes: { own: ['login_fails', 'connections_full', 'disk_full'] },
       say: ({ user, error, isRefused }) => ({
@@ -67,7 +68,7 @@ export const SERVER = {
         ...(isRefused && { advice: 'See postgresql.authentication.superuser in its file, and pg_hba.conf' }),
       }),
       remedies({ text }, around) {
-        const known = connectionRemedy(text)
+        const known = connectionRemedy(text, around)
         return [known === null ? readLog(around) : propose('repair', known)]
       },
     },
@@ -75,7 +76,7 @@ export const SERVER = {
   cannot_query: reported(
     { error: line },
     {
-      meaning: "The agent's monitoring query fails.",
+      meaning: "The agent's monitoring query fails, so health checks fail and the member cannot take over.",
       remedy: 'Correct what the error names, and check that `postgresql.authentication.superuser` is a superuser.',
       say: ({ error }) => ({ headline: 'the agent cannot query its own PostgreSQL', detail: `ERROR: ${error}` }),
     },
@@ -97,12 +98,12 @@ export const SERVER = {
             },
           ),
         ]
-      const known = reasons.includes('cause_in_log') ? null : (advice ?? startRemedy(text))
+      const known = reasons.includes('cause_in_log') ? null : (advice ?? startRemedy(text, around))
       return [known ?? { ...usual, command: logCommand(around) }]
     },
   }),
   foreign_data: worded({
-    meaning: 'The data have another system identifier, so the agent exits.',
+    meaning: 'The data have another system identifier, so the agent exits. It deletes nothing.',
     remedy:
       'This member may hold the real data. [Find out which cluster is the right one](disaster-recovery.md#another-system-identifier) before you remove anything.',
   }),
@@ -114,7 +115,7 @@ export const SERVER = {
   shutdown_waits: reported(
     { awaited: line },
     {
-      meaning: 'A shutdown is taking long.',
+      meaning: 'A shutdown waits. For the first 10 seconds that is only a note.',
       remedy: 'Repair what it waits for. Do not kill PostgreSQL, whose last WAL may not have reached a replica.',
       // Every shutdown waits for a moment. That is published too, so that `why` can explain the delay.
       reasons: ['brief'],
@@ -128,7 +129,7 @@ export const SERVER = {
   processes_hang: reported(
     { pids: lines },
     {
-      meaning: 'Killed PostgreSQL processes hang in I/O.',
+      meaning: 'Killed PostgreSQL processes hang in I/O. The agent starts no server until they exit.',
       remedy: 'Check the storage, or reboot the host.',
       say: ({ pids }) => ({
         headline: 'PostgreSQL was killed, but some of its processes hang in I/O (state D)',
@@ -169,7 +170,7 @@ export const SERVER = {
   checksum_failures: reported(
     {},
     {
-      meaning: 'PostgreSQL has read damaged pages.',
+      meaning: 'PostgreSQL 15 or later has read damaged pages. Another member may have the only intact copy.',
       remedy: 'Reinitialize no member from this one. After the repair, `pg_stat_reset()` clears the count.',
       say: () => ({
         headline: 'PostgreSQL has read pages with a wrong checksum here, and its log names the files',
@@ -215,7 +216,7 @@ export const SERVER = {
     remedy: 'Start or repair the other cluster, and watch the free disk space.',
   }),
   router_fails: worded({
-    meaning: 'Clients may be unable to connect.',
+    meaning: 'A router or its PgBouncer has failed, so clients may be unable to connect.',
     remedy: 'Check the service and the log of the [router](routing.md) and of its PgBouncer.',
   }),
   citus_nodes: worded({

@@ -51,7 +51,7 @@ export const STORAGE = {
   foreign_timeline: reported(
     { file: line, timeline: v.number() },
     {
-      meaning: 'The archive has a later timeline than the cluster.',
+      meaning: 'The archive has a later timeline than the cluster, which a restore would follow.',
       remedy: "Stop the other server's archiving, and move its files out of the archive.",
       say: ({ file, timeline }) => ({
         headline: `the archive has ${file}, but this cluster is on timeline ${timeline}`,
@@ -101,7 +101,7 @@ export const STORAGE = {
   wal_retained: worded({
     severity: 'warning',
     meaning: 'Retained WAL is [filling the disk](troubleshooting.md#when-pg_wal-is-full).',
-    remedy: 'Repair what retains it.',
+    remedy: 'Repair the slot, archiver or setting that the text names.',
   }),
   wal_dir_unused: reported(
     { walDir: line, obstacle: line },
@@ -113,7 +113,7 @@ export const STORAGE = {
     },
   ),
   wal_threshold_refused: worded({
-    meaning: '`min_free_wal_space` does not fit this disk.',
+    meaning: '`min_free_wal_space` does not fit this disk, so the default is in force.',
     remedy: 'Set a value in that range, or remove the setting.',
   }),
   slot_given_up: reported(
@@ -128,12 +128,13 @@ export const STORAGE = {
     },
   ),
   backup_unconfigured: worded({
-    meaning: 'The member cannot use the backup repository.',
+    meaning: 'The member cannot use the backup repository, and would archive no WAL as the primary.',
     remedy:
       'Install pgBackRest, or mount the shared directory. If no member has the settings, [repeat the setup](backups.md#set-up).',
   }),
   archive_gap: worded({
-    meaning: 'PITR cannot reach a [gap](backups.md#the-recovery-window) in the archive.',
+    meaning:
+      'PITR cannot reach a [gap](backups.md#the-recovery-window) in the archive. The report ends 24 hours after the next backup.',
     remedy: 'The leader takes a backup by itself. If a former primary still has the WAL, start it.',
   }),
   backup_fails: worded({

@@ -225,7 +225,7 @@ export function leaderLossText(facts: ClusterFacts): string | null {
   const causes = lacksStandby ? [lockedOutText(facts, leader.name), lateStandbysText(facts, leader.name)] : []
   const causesText = causes.map((cause) => cause && ` ${cause}`).join('')
   if (writes === 'stop')
-    return `${start} ${leaders.length === 0 ? 'no failover' : `${names} would lead but take no writes`}, because ${because}.${causesText}`
+    return `${start} ${leaders.length === 0 ? 'no failover' : `${names} would be promoted, but commits would block`}, because ${because}.${causesText}`
   const condition = dcsQuorumCaveat(facts, layout)
   const takeover = (): string =>
     `${condition ? `provided that ${condition}, ` : ''}${names} takes over, ${failoverDelay(facts, networkDelay(facts, leader.name, leaders))}${backlogText(facts, leader.name, leaders)}; ${lossOf(facts, leader, leaders).text}`

@@ -66,7 +66,7 @@ test('a wrong password is one problem, and in strict mode no member could take o
     /from n1, n2 and n3 to n1, n2 and n3 fail.*password authentication failed/,
   )
   assert.match(state.problems[0]?.todo ?? '', /password into postgresql.authentication on n1, n2 and n3/)
-  assert.match(state.ifLeaderIsLost ?? '', /take no writes.* n3 cannot log in to n2, and n2 cannot log in to n3\./)
+  assert.match(state.ifLeaderIsLost ?? '', /commits would block.* n3 cannot log in to n2, and n2 cannot log in to n3\./)
   assert.equal(state.members.map(takeoverCell)[1], 'no: would take no commits, because n1 and n3 cannot log in to n2')
 })
 
