@@ -1,5 +1,5 @@
 // Configures the container so that people, as opposed to applications, log in to PostgreSQL with an OAuth token instead
-// of a password. `variables` are the container's environment, with the names that Spilo, Zalando's image, uses.
+// of a password.
 
 import type { WrittenFile } from './certificates.ts'
 import type { ImageFacts, Places } from './facts.ts'

@@ -130,7 +130,7 @@ export async function observe(
   const pods = items
     .map((item) => ({
       ...readPod(item, manifest.name, revisions, nodes),
-      heldAs: selectingDisruptionBudget(item, settings),
+      selectedByBudget: selectingDisruptionBudget(item, settings),
       recentCrash: recentCrash(item, clock.wallMs()),
       presentCrash: presentCrash(item, clock.wallMs()),
     }))

@@ -2,7 +2,7 @@ import { errorText } from '../../cluster/text/error-text.ts'
 import { type SecretKey, whySecretValueIsUnusable } from '../core/backups/section.ts'
 import { secretData } from '../core/kubernetes.ts'
 import { environmentSources } from '../core/objects/stateful-set.ts'
-import { isRepositoryAddressVariable } from '../core/origin/place.ts'
+import { isRepositoryAddressVariable } from '../core/origin/repository.ts'
 import { readObject, readRepositoryVariables, type Scope } from '../origin/variables.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 

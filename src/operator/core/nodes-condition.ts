@@ -67,11 +67,11 @@ function drainBlockedByLeader(facts: NodesFacts): string | null {
 function drainsBlockedByLabels(facts: NodesFacts): readonly string[] {
   const { pods, members, protects } = facts
   const isLeaderless = !members?.some(({ isLeader }) => isLeader) && !isEvictable(facts)
-  return pods.flatMap(({ name, nodeName, isOnDrainedNode, isEnding, heldAs }) => {
+  return pods.flatMap(({ name, nodeName, isOnDrainedNode, isEnding, selectedByBudget }) => {
     if (protects === 'nothing' || !isOnDrainedNode || isEnding) return []
     const drain = `a drain of node ${nodeName} waits`
-    if (heldAs === 'critical') return `${drain} until the data of ${name} are created, copied or upgraded`
-    return heldAs === 'leader' && isLeaderless
+    if (selectedByBudget === 'critical') return `${drain} until the data of ${name} are created, copied or upgraded`
+    return selectedByBudget === 'leader' && isLeaderless
       ? `${drain} for ${name}: it has the leader's label, and no member leads`
       : []
   })

@@ -1,8 +1,7 @@
 /*
  * A clone or a standby cluster starts from the data of another cluster, its source or origin. Before its pods exist, the operator checks that source
- * and writes what they need into Secrets: the `CLONE_…` variables, or the source's passwords. A `place` is the set of variables that locate a backup
- * repository. A clone may also replace a deleted cluster of the same name, and then needs that cluster's repository for its own backups. The
- * variables `BACKUP_TAKE_OVER` and `BACKUP_ENDED_WRITER` tell its agent what is known about that former cluster.
+ * and writes what they need into Secrets: the `CLONE_…` variables, or the source's passwords. A clone may also replace a deleted cluster of the same
+ * name, and then needs that cluster's repository for its own backups. `BACKUP_TAKE_OVER` and `BACKUP_ENDED_WRITER` tell its agent about that cluster.
  */
 import { errorText } from '../../cluster/text/error-text.ts'
 import { findLeader } from '../backups/leader.ts'
@@ -15,8 +14,8 @@ import type { Manifest } from '../core/manifest/manifest.ts'
 import { momentMs } from '../core/moments.ts'
 import { claimOf, labelsOf, repositorySecretOf, secretOf } from '../core/names.ts'
 import { statefulSet } from '../core/objects/stateful-set.ts'
-import { type CloneSpec, originSecretOf, restoreVariables, withGiven } from '../core/origin/clone.ts'
-import { addressOf, hasAddress, unmountedPath } from '../core/origin/place.ts'
+import { type CloneSpec, originSecretOf, restoreVariables, withOverrides } from '../core/origin/clone.ts'
+import { addressOf, hasAddress, unmountedPath } from '../core/origin/repository.ts'
 import type { Settings } from '../core/settings.ts'
 import type { ReconcileScope } from '../parts/reconcile-scope.ts'
 import type { DcsConfigObject } from '../store.ts'
@@ -35,13 +34,13 @@ interface NewCluster {
  * 2. A cluster that has its data, or is no clone, needs no source, so a clone's Secret that is left over is deleted.
  * 3. A new clone's source is checked, and asked to archive the WAL up to the recovery target.
  * 4. The clone's Secret is written, with what is known about a deleted cluster of the same name.
- * @param ended the deleted cluster that had this namespace and name, if the operator has seen all its pods stop
+ * @param predecessor the deleted cluster that had this namespace and name, if the operator has seen all its pods stop
  * @returns why the pods cannot be created yet, or `null` if they can
  */
 export async function prepareOrigin(
   { api, budget, clock, manifest, settings }: Omit<ReconcileScope, 'log' | 'recent'>,
   { systemIdentifier }: DcsConfigObject,
-  ended: Predecessor | null = null,
+  predecessor: Predecessor | null = null,
 ): Promise<string | null> {
   const scope = { api, budget, namespace: manifest.namespace }
   const { clone, standby } = manifest.spec
@@ -68,7 +67,7 @@ export async function prepareOrigin(
     // a former cluster that still archives after that time must keep its repository.
     const goneAt = existing['BACKUP_TAKE_OVER'] ?? new Date(clock.wallMs() + LAST_WAL_MS).toISOString()
     const takeOver = (await replacesBackedUpCluster(cluster, clone)) ? { BACKUP_TAKE_OVER: goneAt } : {}
-    const writer = (await endedWriter(cluster, ended)) ?? existing['BACKUP_ENDED_WRITER']
+    const writer = (await endedWriter(cluster, predecessor)) ?? existing['BACKUP_ENDED_WRITER']
     const secretData = { ...variables, ...takeOver, ...(writer === undefined ? {} : { BACKUP_ENDED_WRITER: writer }) }
     await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, secretData)
     return null
@@ -96,17 +95,20 @@ async function replacesBackedUpCluster(cluster: NewCluster, clone: CloneSpec): P
  * agent compares them with its backup repository (src/backup/core/writers.ts). A match can shorten the wait before the agent takes that repository
  * over, but is never a permission to do so.
  */
-async function endedWriter(cluster: NewCluster, ended: Predecessor | null): Promise<string | null> {
-  if (!ended) return null
+async function endedWriter(cluster: NewCluster, predecessor: Predecessor | null): Promise<string | null> {
+  if (!predecessor) return null
   // EKS adds this variable to a pod but not to its template, so the same repository would seem to have two addresses.
-  const { AWS_STS_REGIONAL_ENDPOINTS: _added, ...place } = await readRepositoryVariables(cluster.scope, ended.pod)
-  return (await isOwnRepository(cluster, place)) ? `${ended.timeline} ${ended.backup}` : null
+  const { AWS_STS_REGIONAL_ENDPOINTS: _added, ...repository } = await readRepositoryVariables(
+    cluster.scope,
+    predecessor.pod,
+  )
+  return (await isOwnRepository(cluster, repository)) ? `${predecessor.timeline} ${predecessor.backup}` : null
 }
 
 /** Whether these variables locate the repository to which the new cluster will write its own backups. */
 async function isOwnRepository({ scope, manifest, settings }: NewCluster, former: Texts): Promise<boolean> {
-  const ownPlace = await readRepositoryVariables(scope, wantedTemplate(manifest, settings))
-  return addressOf(ownPlace) === addressOf(former)
+  const own = await readRepositoryVariables(scope, wantedTemplate(manifest, settings))
+  return addressOf(own) === addressOf(former)
 }
 
 /** A standby cluster has the roles of its source. If the source is a cluster in this namespace, the standby gets copies of its Secrets. */
@@ -115,8 +117,8 @@ async function sharePasswords({ scope, manifest, settings }: NewCluster, host: s
   const sourceCluster =
     namespace === scope.namespace && source !== '' ? await readObject(scope, 'postgresql', source) : null
   if (!sourceCluster) return
-  const system = [settings.super_username, settings.replication_username]
-  for (const user of [...system, ...usersOf(manifest.spec).keys()]) {
+  const systemUsers = [settings.super_username, settings.replication_username]
+  for (const user of [...systemUsers, ...usersOf(manifest.spec).keys()]) {
     const name = secretOf(manifest, user, settings)
     // A user that has a Secret already, under the usual name or under one that the manifest gives, keeps it.
     const givenName = manifest.spec.userSecrets.get(user)?.name
@@ -128,7 +130,8 @@ async function sharePasswords({ scope, manifest, settings }: NewCluster, host: s
     const from = owner === user ? named : secretOf({ name: source }, user, settings)
     const data = withoutConnection(await readData(scope, 'Secret', from))
     if ('password' in data) await writeSecret(scope, { name, labels: labelsOf(manifest, settings) }, data)
-    else if (system.includes(user)) throw new Error(`spec.standby.standby_host is ${host}, which has no Secrets yet`)
+    else if (systemUsers.includes(user))
+      throw new Error(`spec.standby.standby_host is ${host}, which has no Secrets yet`)
   }
 }
 
@@ -176,31 +179,31 @@ async function fromServer(
 }
 
 /**
- * The variables for a restore from a cluster's backup repository, or a text that says what stands in the way. `source` is that cluster's object, or
- * `null` if it was deleted.
+ * The variables for a restore from a cluster's backup repository, or a text that says what stands in the way.
+ * @param source `null` if that cluster was deleted
  */
 async function fromArchive(
   { scope, manifest, settings }: NewCluster,
-  { cluster, target, given }: Extract<CloneSpec, { kind: 'archive' }>,
+  { cluster, target, overrides }: Extract<CloneSpec, { kind: 'archive' }>,
   source: Cluster | null,
 ): Promise<Texts | string> {
   // For a deleted source, the operator assumes the repository that this manifest would have under the source's name.
   const set = source && (await readObject(scope, 'StatefulSet', cluster))
   const template = set?.spec?.template ?? wantedTemplate({ ...manifest, name: cluster }, settings)
-  const place = withGiven(await readRepositoryVariables(scope, template), given)
+  const repository = withOverrides(await readRepositoryVariables(scope, template), overrides)
   const isInEnvironment = manifest.spec.pod.env.some((entry) => entry.name.startsWith('CLONE_'))
-  if (!hasAddress(place) && !isInEnvironment)
+  if (!hasAddress(repository) && !isInEnvironment)
     return `spec.clone.cluster is ${cluster}, and no place of its backups is known: set spec.clone.backup or spec.clone.s3_wal_path`
   // The assumed path ends in the new cluster's own UID, under which the source has stored nothing.
-  if (place['WAL_BUCKET_SCOPE_SUFFIX'] === `/${manifest.uid}` && !('WALG_S3_PREFIX' in place))
+  if (repository['WAL_BUCKET_SCOPE_SUFFIX'] === `/${manifest.uid}` && !('WALG_S3_PREFIX' in repository))
     return `spec.clone.uid is missing: the path of the backups has the metadata.uid that ${cluster} had`
-  // `given` are the repository settings in `spec.clone`. They may name another repository, which the source's status does not describe.
-  const describedSource = Object.keys(given).length === 0 ? source : null
+  // `spec.clone` may name another repository, which the source's status does not describe.
+  const describedSource = Object.keys(overrides).length === 0 ? source : null
   return (
     versionMismatch(manifest, describedSource?.status?.majorVersion ?? '') ??
     whyTargetIsTooEarly(target, describedSource?.status?.backup?.restorableFrom ?? '') ??
-    missingVolume(place, wantedTemplate(manifest, settings)) ??
-    restoreVariables(place, target)
+    missingVolume(repository, wantedTemplate(manifest, settings)) ??
+    restoreVariables(repository, target)
   )
 }
 
@@ -213,13 +216,14 @@ async function fromBackup(
   if (!backup) return `spec.clone.backup is ${name}: there is no such Backup in this namespace`
   if (phaseOf(backup) !== 'Completed')
     return `spec.clone.backup is ${name}, which is ${phaseOf(backup)}: expected a Backup that is Completed`
-  const place = await readData(scope, 'Secret', repositorySecretOf(name))
-  if (!('SCOPE' in place)) return `spec.clone.backup is ${name}, and its Secret ${repositorySecretOf(name)} is missing`
+  const repository = await readData(scope, 'Secret', repositorySecretOf(name))
+  if (!('SCOPE' in repository))
+    return `spec.clone.backup is ${name}, and its Secret ${repositorySecretOf(name)} is missing`
   return (
     versionMismatch(manifest, backup.status?.version ?? '') ??
     whyTargetIsTooEarly(target, backup.status?.finishedAt ?? '') ??
-    missingVolume(place, wantedTemplate(manifest, settings)) ??
-    restoreVariables(place, target, backup.status?.label ?? '')
+    missingVolume(repository, wantedTemplate(manifest, settings)) ??
+    restoreVariables(repository, target, backup.status?.label ?? '')
   )
 }
 
@@ -243,9 +247,9 @@ function whyTargetIsTooEarly({ CLONE_TARGET_TIME: timestamp = '' }: Texts, first
 }
 
 /** Returns an error text if the repository's variables name a path that no volume of the new pods provides. */
-function missingVolume(place: Texts, template: PodTemplate | undefined): string | null {
+function missingVolume(repository: Texts, template: PodTemplate | undefined): string | null {
   const mounts = template?.spec?.containers[0]?.volumeMounts?.map(({ mountPath }) => mountPath)
-  const path = unmountedPath(place, mounts ?? [])
+  const path = unmountedPath(repository, mounts ?? [])
   return path === undefined
     ? null
     : `spec.additionalVolumes has no volume for ${path}, which is needed to read the backups`

@@ -7,7 +7,7 @@ import type { KubernetesApi } from '../api.ts'
 import { mapValues, plainText } from '../core/kinds/field.ts'
 import type { EnvVar, Metadata, PodTemplate, Texts } from '../core/kinds/parts.ts'
 import { dataOf, type Kind, type Kinds, objectOf, referenceTo } from '../core/kubernetes.ts'
-import { placeOf } from '../core/origin/place.ts'
+import { repositoryVariablesOf } from '../core/origin/repository.ts'
 
 export interface Scope {
   readonly api: KubernetesApi
@@ -55,7 +55,7 @@ export async function writeSecret(
  * @throws as `readObject`
  */
 export async function readRepositoryVariables(scope: Scope, pod: PodTemplate | undefined): Promise<Texts> {
-  return placeOf(await readEnvironment(scope, pod))
+  return repositoryVariablesOf(await readEnvironment(scope, pod))
 }
 
 /**

@@ -16,7 +16,7 @@ import { asMap } from '../core/kinds/field.ts'
 import { fullName } from '../core/kubernetes.ts'
 import type { Manifest } from '../core/manifest/manifest.ts'
 import { isInWindow } from '../core/manifest/windows.ts'
-import { whyVersionsShareArchive } from '../core/origin/place.ts'
+import { whyVersionsShareArchive } from '../core/origin/repository.ts'
 import { hasDefaultStrictness } from '../core/steps/replication.ts'
 import type { RolloutStep } from '../core/steps/rollout.ts'
 import {

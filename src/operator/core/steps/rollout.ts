@@ -23,7 +23,7 @@ export interface MemberPod {
   /** Its node is being drained. */
   readonly isOnDrainedNode: boolean
   /** Which disruption budget selects the pod, according to the pod's labels. */
-  readonly heldAs?: 'leader' | 'critical' | null
+  readonly selectedByBudget?: 'leader' | 'critical' | null
   /** It is missing if the pod is not scheduled. */
   readonly nodeName?: string
   /** It is missing if the operator could not read the node. */

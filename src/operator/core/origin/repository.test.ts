@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { whyVersionsShareArchive } from './place.ts'
+import { whyVersionsShareArchive } from './repository.ts'
 
 test('a WAL-G repository counts as having one archive for each major version only if it is given as a bucket, or as a prefix that contains {major}', () => {
   assert.equal(

@@ -1,8 +1,6 @@
 /*
  * The image finds its backup repository by environment variables, such as `WAL_S3_BUCKET`. The operator needs them to restore a clone from another
- * cluster's backups, and to tell whether two clusters use the same repository.
- *
- * A "place" is the whole set of those variables, including credentials. Its "address" is the part that names the bucket or path.
+ * cluster's backups, and to tell whether two clusters use the same repository. An address is the part that names the bucket or path.
  */
 
 import type { Texts } from '../kinds/parts.ts'
@@ -19,7 +17,7 @@ function only(variables: Texts, isKept: (name: string, value: string) => boolean
 }
 
 /** Picks the variables that locate the backup repository or give access to it. */
-export function placeOf(variables: Texts): Texts {
+export function repositoryVariablesOf(variables: Texts): Texts {
   return only(variables, (name) => REPOSITORY_VARIABLE.test(name))
 }
 
@@ -27,39 +25,42 @@ export function isRepositoryAddressVariable(variable: string): boolean {
   return ADDRESS_VARIABLE.test(variable)
 }
 
-export function hasAddress(place: Texts): boolean {
-  return Object.entries(place).some(([name, value]) => ADDRESS_VARIABLE.test(name) && value !== '')
+export function hasAddress(repository: Texts): boolean {
+  return Object.entries(repository).some(([name, value]) => ADDRESS_VARIABLE.test(name) && value !== '')
 }
 
 /**
  * Explains why WAL-G would mix the WAL of two major versions in this repository. It returns `null` if the image gives each version its own
  * archive.
  */
-export function whyVersionsShareArchive(place: Texts): string | null {
+export function whyVersionsShareArchive(repository: Texts): string | null {
   const mixed = 'WAL-G would write the WAL of both versions into one archive'
-  if (!hasAddress(place)) return `${mixed}. Name its place in spec.env, such as WAL_S3_BUCKET`
+  if (!hasAddress(repository)) return `${mixed}. Name its place in spec.env, such as WAL_S3_BUCKET`
   const fixed = Object.keys(
-    only(place, (name, value) => /^WAL[EG]_\w+_PREFIX$/.test(name) && value !== '' && !value.includes('{major}')),
+    only(repository, (name, value) => /^WAL[EG]_\w+_PREFIX$/.test(name) && value !== '' && !value.includes('{major}')),
   )
   return fixed.length === 0 ? null : `${mixed}. Add /{major} to the end of ${fixed.join(' and ')}`
 }
 
 /** Identifies a repository without its credentials, so that new keys do not make it another repository. */
-export function addressOf(place: Texts): string {
-  const named = only(place, (name) => ADDRESS_VARIABLE.test(name) || /SCOPE|ENDPOINT|USE_WALG|BACKUP_TOOL/.test(name))
+export function addressOf(repository: Texts): string {
+  const named = only(
+    repository,
+    (name) => ADDRESS_VARIABLE.test(name) || /SCOPE|ENDPOINT|USE_WALG|BACKUP_TOOL/.test(name),
+  )
   return Object.entries(named)
     .map(([name, value]) => `${name}=${value}`)
     .sort()
     .join('\n')
 }
 
-export function withoutAddress(place: Texts): Texts {
-  return only(place, (name) => !ADDRESS_VARIABLE.test(name))
+export function withoutAddress(repository: Texts): Texts {
+  return only(repository, (name) => !ADDRESS_VARIABLE.test(name))
 }
 
 /** Finds a file or folder that the repository needs and that lies in none of these mounts. */
-export function unmountedPath(place: Texts, mounts: readonly string[]): string | undefined {
-  return PATH_VARIABLES.flatMap((name) => place[name] || []).find(
+export function unmountedPath(repository: Texts, mounts: readonly string[]): string | undefined {
+  return PATH_VARIABLES.flatMap((name) => repository[name] || []).find(
     (path) => !mounts.some((mount) => `${path}/`.startsWith(mount.endsWith('/') ? mount : `${mount}/`)),
   )
 }
