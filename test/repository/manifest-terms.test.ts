@@ -1,21 +1,16 @@
-// The operator rewrites the agents' advice by its wording, so a reworded remedy has to be noticed.
+// The way of an agent's remedy into the operator's status.
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { describe, unknownCircumstances } from '../../src/cluster/problems/table.ts'
 import type { ProblemCode } from '../../src/cluster/reports/member-problem.ts'
 import { healthConditions } from '../../src/operator/core/health.ts'
+import { listedProblems } from '../../src/operator/core/problems.ts'
 
 function advised(code: ProblemCode, text: string): string {
-  const listed = [
-    {
-      code,
-      reason: code,
-      member: '',
-      text,
-      advice: describe({ code, text, reasons: ['wal_not_known_missing'] }, unknownCircumstances('s', 'n1')).todo,
-      cause: '',
-    },
-  ]
+  const around = { ...unknownCircumstances('s', null), isOnKubernetes: true }
+  const problem = describe({ code, text, reasons: ['wal_not_known_missing'] }, around)
+  const listed = listedProblems(JSON.parse(JSON.stringify({ problems: [problem] })))
   return healthConditions({ listed }, {}).find(({ type }) => type === 'ProblemFree')?.message ?? ''
 }
 

@@ -53,19 +53,19 @@ const BOOTSTRAP = new Set([...keysBelow('bootstrap'), 'postgresql'])
  * Finds the keys of the local configuration that have no effect, because they are misspelled or work only in the dynamic configuration
  * (spec configuration.md 2.3, 16.21). Such keys are kept, and are reported so that a typing error is noticed.
  */
-export function unknownKeys(document: JsonObject): Finding[] {
+export function unknownKeys(document: JsonObject): KeyFinding[] {
   return [topLevel, closedSections, misplacedSections, citus, postgresql].flatMap((check) => check(document))
 }
 
-function topLevel(document: JsonObject): Finding[] {
+function topLevel(document: JsonObject): KeyFinding[] {
   return Object.keys(document).flatMap((key) => {
     if (TOP_LEVEL.has(key)) return []
-    if (DYNAMIC_ONLY.has(key)) return [finding([key], ONLY_DYNAMIC)]
+    if (DYNAMIC_ONLY.has(key)) return [misplaced([key])]
     return [finding([key], unknownKey(key, [...TOP_LEVEL, ...DYNAMIC_ONLY]))]
   })
 }
 
-function closedSections(document: JsonObject): Finding[] {
+function closedSections(document: JsonObject): KeyFinding[] {
   return CLOSED.flatMap((dotted) => {
     const known = keysBelow(dotted)
     const path = dotted.split('.')
@@ -81,21 +81,21 @@ function closedSections(document: JsonObject): Finding[] {
  * Finds top-level sections that were indented into `postgresql` or `bootstrap`. Those two also hold the user's replica and bootstrap methods
  * under any name, so a mapping with a `command` is not reported.
  */
-function misplacedSections(document: JsonObject): Finding[] {
+function misplacedSections(document: JsonObject): KeyFinding[] {
   return Object.entries({ postgresql: POSTGRESQL, bootstrap: BOOTSTRAP }).flatMap(([parent, known]) => {
     const section = document[parent]
     return Object.entries(isObject(section) ? section : {})
       .filter(([key, value]) => TOP_LEVEL.has(key) && !known.has(key) && isObject(value) && !('command' in value))
-      .map(([key]) => finding([parent, key], 'has no effect here: it belongs at the top level of the file'))
+      .map(([key]) => misplaced([parent, key], 'has no effect here: it belongs at the top level of the file'))
   })
 }
 
-function citus(document: JsonObject): Finding[] {
+function citus(document: JsonObject): KeyFinding[] {
   if (!('citus' in document) || validCitus(document['citus'])) return []
   return [finding(['citus'], 'is ignored: it needs an integer group and a string database')]
 }
 
-function postgresql(document: JsonObject): Finding[] {
+function postgresql(document: JsonObject): KeyFinding[] {
   const section = document['postgresql']
   if (!isObject(section)) return []
   const parameters = section['parameters']
@@ -105,14 +105,21 @@ function postgresql(document: JsonObject): Finding[] {
   const unknownEntries = Object.entries(section).filter(([key, value]) => !POSTGRESQL.has(key) && !isObject(value))
   return [
     ...unknownEntries.map(([key]) => finding(['postgresql', key], unknownKey(key, POSTGRESQL))),
-    ...('use_slots' in section ? [finding(['postgresql', 'use_slots'], ONLY_DYNAMIC)] : []),
+    ...('use_slots' in section ? [misplaced(['postgresql', 'use_slots'])] : []),
     ...enforced.map((name) =>
-      finding(['postgresql', 'parameters', name], derivedParameterWarning(name) ?? ONLY_DYNAMIC),
+      misplaced(['postgresql', 'parameters', name], derivedParameterWarning(name) ?? ONLY_DYNAMIC),
     ),
   ]
 }
 
 const ONLY_DYNAMIC = 'has no effect here: it counts only in the dynamic configuration (edit-config)'
+
+/** `isMisplaced`: the key is known, and works elsewhere. */
+type KeyFinding = Finding & { readonly isMisplaced?: true }
+
+function misplaced(path: readonly string[], message = ONLY_DYNAMIC): KeyFinding {
+  return { ...finding(path, message), isMisplaced: true }
+}
 
 function finding(path: readonly string[], message: string): Finding {
   return { severity: 'warning', path, message }

@@ -136,15 +136,12 @@ test('a clone that waits to take over the repository gives that wait as its reas
   assert.equal(reasonWith('a full backup has failed'), 'shop-0: archive_command fails')
 })
 
-test("an agent's advice is reworded to name fields of the manifest and kubectl, instead of agent settings and journalctl", () => {
-  const text = 'set backup.stanza and archive_command to one of your own; in the output of the agent (journalctl)'
+test("an agent's advice is reworded to name fields of the manifest instead of agent settings", () => {
+  const text = 'set backup.stanza and archive_command to one of your own'
   const pods = [
     { name: 'shop-0', isCurrent: true, isEnding: false, problems: [{ code: 'backup_fails', text }] },
   ] as const
-  assert.equal(
-    healthConditions({ pods }, {})[0]?.message,
-    'shop-0: set spec.backup.path to one of your own; in the output of the agent (kubectl logs shop-0)',
-  )
+  assert.equal(healthConditions({ pods }, {})[0]?.message, 'shop-0: set spec.backup.path to one of your own')
 })
 
 test('the crash of a backend is a Warning event, even while an older problem persists', () => {

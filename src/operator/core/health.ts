@@ -129,7 +129,7 @@ function otherProblems(facts: HealthFacts, pods: readonly ReportingPod[], previo
   const problems = shownProblems([...listed, ...overloadProblems(pods, listed)], isChanging).map((one) => ({
     ...one,
     advice: inManifestTerms(one.advice),
-    text: inManifestTerms(one.text).replace('(journalctl)', `(kubectl logs ${one.member})`),
+    text: inManifestTerms(one.text),
   }))
   if (problems.length > 0)
     return [
@@ -158,9 +158,7 @@ function falseIfReported(
   counts: (code: Code) => boolean,
 ): Verdict | null {
   const texts = pods.flatMap(({ name, problems }) =>
-    problems
-      .filter(({ code }) => counts(code))
-      .map(({ text }) => `${name}: ${inManifestTerms(text).replace('(journalctl)', `(kubectl logs ${name})`)}`),
+    problems.filter(({ code }) => counts(code)).map(({ text }) => `${name}: ${inManifestTerms(text)}`),
   )
   return texts.length === 0 ? null : ['False', reason, texts.join('; ')]
 }

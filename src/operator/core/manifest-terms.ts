@@ -1,4 +1,4 @@
-/** Agents word their problems and advice for a host installation, so this translates them into fields of the manifest. */
+/** Agents name the settings of a host installation, so this translates them into fields of the manifest. */
 export function inManifestTerms(text: string): string {
   return (
     text
@@ -11,18 +11,6 @@ export function inManifestTerms(text: string): string {
       .replaceAll(/(?<![\w./])(bootstrap\.dcs\.)?postgresql\.parameters\b/g, 'spec.postgresql.parameters')
       .replaceAll(/(?<![\w./])(bootstrap\.dcs\.)?postgresql\.pg_hba\b/g, 'spec.patroni.pg_hba')
       .replaceAll(/(?<![\w./])postgresql\.pg_ident\b/g, 'spec.patroni.dynamicConfig.postgresql.pg_ident')
-      .replace(/, or else (to|in) pg_hba\.conf on (every member|that server)/, '')
-      .replace('spec.patroni.pg_hba in the dynamic configuration', 'spec.patroni.pg_hba')
-      .replace(
-        'Correct bootstrap.initdb or the host, and start the agent again',
-        'Correct spec.patroni.initdb or the image',
-      )
-      .replace(
-        'with matriarchctl edit-config --pg NAME=VALUE, or in the file that sets it',
-        'in spec.postgresql.parameters',
-      )
-      .replace('Correct the parameters with matriarchctl edit-config', 'Correct spec.postgresql.parameters')
-      .replace('Correct the named key with matriarchctl edit-config', 'Correct the named key in the manifest')
-      .replace(' With the operator, correct the manifest instead.', '')
+      .replaceAll(/(?<![\w./])bootstrap\.initdb\b/g, 'spec.patroni.initdb')
   )
 }

@@ -16,7 +16,7 @@ const item = (code: string, more: JsonObject = {}): JsonObject => ({
 const LOST = item('status', {
   reason: 'diverged_commits',
   text: '127 commits are missing',
-  ways: [{ text: 'Check them.' }],
+  ways: [{ text: 'Check them.', loses: null }],
 })
 
 function statusWith(problems: Json, word = 'Running'): JsonObject {
@@ -94,7 +94,6 @@ test('a shutdown that waits is no problem at the end of a restore, but is one in
   for (const word of ['Updating', 'Running']) assert.equal(said([item('shutdown_waits')], word), 'db-0: shutdown_waits')
 })
 
-test('the problems come from the member keys if the agent gives no list of problems with codes', () => {
-  for (const problems of [null, [{ severity: 'error', text: 'no code' }]])
-    assert.equal(said(problems), 'db-0: published')
+test('the problems come from the member keys if the agent gives no list of problems', () => {
+  assert.equal(said(null), 'db-0: published')
 })

@@ -2,11 +2,12 @@
  * Chooses and words the problems in a cluster's Kubernetes condition `ProblemFree`. That condition repeats the list of
  * `matriarchctl status`, with its advice, except for what other conditions report.
  */
-import * as v from 'valibot'
+
 import { type MemberProblem, needsAction, PROBLEM_CODES } from '../../cluster/reports/member-problem.ts'
 import type { OverloadSign } from '../../cluster/reports/overload.ts'
+import { PROBLEM, type Remedy, shownRemedies } from '../../cluster/reports/problem.ts'
 import type { Json } from '../../cluster/text/json.ts'
-import { goodItems, type Output, object, or, orAbsent, read } from '../../cluster/text/schema.ts'
+import { goodItems, object, read } from '../../cluster/text/schema.ts'
 
 /** A problem that `matriarchctl status` lists with a higher severity than a note. */
 export interface ListedProblem {
@@ -27,41 +28,28 @@ const FAILOVER_REASONS = ['no_successor', 'no_redundancy']
 
 const keyOf = (code: string, member: string): string => `${code} ${member}`
 
-const orBlank = or(v.string(), '')
-const WAY = object({ text: orBlank, command: orBlank, loses: orAbsent(object({ what: orBlank })) })
-const PROBLEM = object({
-  code: v.pipe(v.string(), v.nonEmpty()),
-  severity: orBlank,
-  reason: orBlank,
-  member: orBlank,
-  text: orBlank,
-  ways: or(goodItems(WAY), []),
-  causedBy: or(object({ code: orBlank, member: orBlank }), { code: '', member: '' }),
-})
-const LISTING = object({ problems: v.array(PROBLEM) })
+const LISTING = object({ problems: goodItems(PROBLEM) })
 
 /**
  * @param state an agent's answer to `GET /dashboard/state`
- * @returns `null` if it has no list with codes, as with Patroni
+ * @returns `null` if it has no list, as with Patroni
  */
 export function listedProblems(state: Json): readonly ListedProblem[] | null {
   const problems = read(LISTING, state)?.problems.filter(({ severity }) => severity !== 'note')
   return (
     problems?.map(({ code, reason, member, text, ways, causedBy }) => {
-      const cause = keyOf(causedBy.code, causedBy.member)
-      return { code, reason: reason || code, member, text, advice: adviceOf(text, ways), cause }
+      const cause = keyOf(causedBy?.code ?? '', causedBy?.member ?? '')
+      return { code, reason, member: member ?? '', text, advice: adviceOf(ways), cause }
     }) ?? null
   )
 }
 
 /** A remedy that loses data is never shown without what it loses. */
-function adviceOf(problem: string, ways: readonly Output<typeof WAY>[]): string {
-  const sentences = ways.flatMap(({ text, loses, command }) => [
-    problem.includes(text.replace(/\.$/, '')) ? '' : text,
-    loses?.what && `That gives up ${loses.what}.`,
-    command && `\`${command}\``,
-  ])
-  return [...new Set(sentences)].filter(Boolean).join(' ')
+function adviceOf(ways: readonly Remedy[]): string {
+  const shown = shownRemedies({ ways: ways.map((way) => ({ ...way, text: way.inManifest ?? way.text })) })
+  return [...new Set(shown.flatMap(({ text, command }) => [text, command && `\`${command}\``]))]
+    .filter(Boolean)
+    .join(' ')
 }
 
 /** Takes the problems from the member keys, for the case that no agent returns the list of `matriarchctl status`. */

@@ -361,7 +361,7 @@ const promoteCommand = (from: string, to: string): string =>
 
 /** Only a person may move the leader to an unfit member. The command comes early, because a status may cut the text. */
 export function unfitText(from: string, to: string, defect: string): string {
-  return `${to} is unfit to take over from ${from}. Go back to the old image, or run ${promoteCommand(from, to)} --allow-unfit and then repair this (docs/doctor.md#unfit-members): ${defect}`
+  return `${to} is unfit to take over from ${from}. Go back to the old image, or run ${promoteCommand(from, to)} --allow-unfit and then repair this (docs/monitoring.md#unfit-members): ${defect}`
 }
 
 /**

@@ -126,7 +126,7 @@ function inConfiguration(facts: EditFacts): readonly Finding[] {
       ? value === null || isSame(facts, path[2], valueOf(written, path[2]), textForm(value))
       : isDeepStrictEqual(value, valueAt(config.dynamic, path) ?? defaultOf([DYNAMIC, ...path].join('.')))
   const misplaced = unknownKeys(config.local).filter(
-    ({ path, message }) => message.startsWith('has no effect') && !isInForce(path, valueAt(config.local, path)),
+    ({ path, isMisplaced }) => isMisplaced && !isInForce(path, valueAt(config.local, path)),
   )
   // An enforced parameter has one value for all members, so it has no effect in the section of one role.
   const perRole = Object.entries(config.postgresql.section).flatMap(([key, section]) =>
