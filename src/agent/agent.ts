@@ -175,8 +175,8 @@ export class Agent {
     }
     journal.cycles.record({ kind: 'did', what: 'start agent', detail: { version: VERSION } })
     const ha = createHa(world, config.dynamic, config.timing, this.#loop.wake)
-    // Without a current view of the DCS, the last one that had a leader (`lockedView`) names the members.
-    const members = () => (ha.memory.store.view ?? ha.memory.store.lockedView)?.members ?? []
+    // Without a current view of the DCS, the last one that had a leader (`lastLeaderView`) names the members.
+    const members = () => (ha.memory.store.view ?? ha.memory.store.lastLeaderView)?.members ?? []
     this.#storeServers = new StoreServers({ clock, voters: store.voters, members })
     this.#fastFailover = new FastFailover(ha, peerLeasePorts(parts, virtualAddress))
     this.#ha = this.#fastFailover.ha
@@ -556,7 +556,8 @@ export class Agent {
       otherSite: this.#otherSite.job,
       roundTrips: this.#parts.peers.roundTrips.job(
         () =>
-          (ha.memory.store.view ?? ha.memory.store.lockedView)?.members.filter(({ name }) => name !== ha.name) ?? [],
+          (ha.memory.store.view ?? ha.memory.store.lastLeaderView)?.members.filter(({ name }) => name !== ha.name) ??
+          [],
       ),
       defaultReplication: { run: (signal) => this.#defaultReplication.run(signal) },
       configuration: { run: () => this.#unlessDiskStalled(() => this.#applyDynamicChanges()) },
@@ -666,9 +667,9 @@ export class Agent {
       // A standby gets read-only clients unless it has stalled or lags too far.
       reads:
         standbyStall(progressVerdict(this.#ha)) === null &&
-        isGoodForReaders(memory.store.lockedView, name, memory.settings.routingMaxLagBytes),
+        isGoodForReaders(memory.store.lastLeaderView, name, memory.settings.routingMaxLagBytes),
       readsWithoutPrimary: isNearPrimary(
-        memory.store.view ?? memory.store.lockedView,
+        memory.store.view ?? memory.store.lastLeaderView,
         name,
         memory.settings.routingMaxLagBytes,
       ),

@@ -7,7 +7,7 @@ import type { DivergedWal } from '../cluster/wal/diverged-wal.ts'
 import { bootstrapOnRequest } from '../ha/bootstrap/bootstrap.ts'
 import { isOnDeadTimeline } from '../ha/data/dead-timeline.ts'
 import { voterFacts } from '../ha/leadership/gathering/own-position.ts'
-import { isFailsafeActive, receiveFailsafe, receiveFarewell } from '../ha/lease/failsafe.ts'
+import { isFailsafeActive, receiveFailsafe, receiveFailsafeRelease } from '../ha/lease/failsafe.ts'
 import { isLeader } from '../ha/lease/lease.ts'
 import type { Loop } from '../ha/loop.ts'
 import { effectiveTags, publishMember, scheduledRestartData } from '../ha/member-key.ts'
@@ -127,14 +127,14 @@ export function createControl(parts: ControlParts): AgentControl {
     },
     checkSuccessors: (view, request, signal) => checkSuccessors(newCycle(ha, view, signal), request),
     receiveFailsafe: (body) => receiveFailsafe(ha, body),
-    receiveFarewell: (farewell) => receiveFarewell(ha, farewell),
+    receiveFailsafeRelease: (release) => receiveFailsafeRelease(ha, release),
     terminate: parts.terminate,
   }
 }
 
-/** Returns the REST address of each member, from the last DCS view that had a leader (`lockedView`). */
+/** Returns the REST address of each member, from the last DCS view that had a leader (`lastLeaderView`). */
 export function knownMembers({ memory }: Ha): Readonly<Record<string, string>> {
-  const members = memory.store.lockedView?.members ?? []
+  const members = memory.store.lastLeaderView?.members ?? []
   return Object.fromEntries(members.flatMap(({ name, data }) => (data.apiUrl ? [[name, data.apiUrl]] : [])))
 }
 
@@ -207,7 +207,7 @@ function memberStatus({
     get postmasterAlive() {
       return postgres.isAlive()
     },
-    failsafeTopology: store.lockedView?.failsafe?.document ?? null,
+    failsafeTopology: store.lastLeaderView?.failsafe?.document ?? null,
     logQueue: logQueue(),
     cycles,
   }

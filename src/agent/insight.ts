@@ -41,7 +41,7 @@ export function createInsight(
   { memory, clock, recovery, sql, fastFailover, probes }: Ha,
   { disks, lost, raftGroup, history, work, probe, activity, ask, postmaster, dataDir }: InsightParts,
 ): Insight {
-  const view = (): ReturnType<Insight['view']> => memory.store.view ?? memory.store.lockedView
+  const view = (): ReturnType<Insight['view']> => memory.store.view ?? memory.store.lastLeaderView
   const startedAt = clock.now()
   let logFiles: Promise<readonly LogFile[]> | null = null
   const size = new DataSize(clock, dataDir)

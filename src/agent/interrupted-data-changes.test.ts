@@ -251,7 +251,7 @@ test('if a replica method updates the existing files without fsync, the copy is 
     prepare: onThreeDisks,
     run: () =>
       agent({ methodSections: { delta: { keep_data: true } } }).copies.make(
-        { source, methods: ['delta'], doubt: { kind: 'copy', evidence: 'a new copy' } },
+        { source, methods: ['delta'], incomplete: { kind: 'copy', evidence: 'a new copy' } },
         never,
       ),
     async check(isDone, hadError) {

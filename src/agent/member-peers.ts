@@ -32,8 +32,8 @@ export class MemberPeers implements Peers, Pick<Insight, 'ask'> {
   readonly roundTripMs = (): number => this.roundTrips.longestMs
   readonly statuses: Peers['statuses'] = (members, budget, log) => this.#peers.statuses(members, budget, log)
   readonly askFailsafe: Peers['askFailsafe'] = (members, body, budget) => this.#peers.askFailsafe(members, body, budget)
-  readonly endFailsafe: Peers['endFailsafe'] = (member, farewell, budget) =>
-    this.#peers.endFailsafe(member, farewell, budget)
+  readonly endFailsafe: Peers['endFailsafe'] = (member, release, budget) =>
+    this.#peers.endFailsafe(member, release, budget)
   readonly probe: Peers['probe'] = (member, question, budget) => this.#peers.probe(member, question, budget)
   readonly rehearse: Peers['rehearse'] = (member, upstream, budget) => this.#peers.rehearse(member, upstream, budget)
   readonly siteStatement: SiteAgents['siteStatement'] = (apiUrl, budget) => askSiteAgent(this.ask, apiUrl, budget)

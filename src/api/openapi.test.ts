@@ -131,7 +131,7 @@ const WORLDS: Readonly<Record<string, () => FakeAgent>> = {
     agent.answers.restart = async () => ({ ok: false, text: 'restart already in progress' })
     agent.answers.reinitialize = async () => ({ ok: false, text: 'restart already in progress' })
     agent.answers.receiveFailsafe = () => ({ status: 500, body: 'Running as a leader', lsn: null })
-    agent.answers.receiveFarewell = () => false
+    agent.answers.receiveFailsafeRelease = () => false
     return agent
   },
   'store that accepts': () => {

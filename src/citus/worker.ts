@@ -29,7 +29,7 @@ const NOTIFY_LIMIT_MS = 2000
  */
 export class CoordinatorNotifier implements Coordinator {
   /** This member belongs to a worker group, so it has a coordinator. */
-  readonly isThere = true
+  readonly isWorker = true
   readonly #parts: WorkerParts
   /** The event that was sent or queued last. It is `null` if that has failed. */
   #lastEvent: WorkerEventType | null = null

@@ -18,7 +18,7 @@ import { NOT_OUTDATED } from './rebuild/outdated-server.ts'
 import { NO_REBUILD } from './rebuild/rebuild.ts'
 import { NO_START } from './recovery/start.ts'
 import { PARTNER_NOT_ASKED } from './site/inquiry.ts'
-import { NO_READINESS } from './sync/readiness.ts'
+import { NO_SYNC_MEMORY } from './sync/memory.ts'
 import { initialLastRead } from './view-loading.ts'
 import type { Ha, World } from './world.ts'
 
@@ -51,7 +51,7 @@ export function newMemory(
     idleSince: null,
     progress: NO_PROGRESS_SEEN,
     position: NO_POSITION,
-    wal: { isRead: false, doubt: null },
+    wal: { isRead: false, incomplete: null },
     report: NO_REPORT,
     freeLock: NO_FREE_LOCK,
     wait: null,
@@ -68,7 +68,7 @@ export function newMemory(
     rejoinRefusal: null,
     failsafe: noConsent(startedAt),
     scheduledRestart: null,
-    sync: NO_READINESS,
+    sync: NO_SYNC_MEMORY,
     slotsSeen: new Map(),
     stoppedUpstream: null,
   }

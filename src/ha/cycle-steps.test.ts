@@ -102,7 +102,7 @@ test('a pause disables the fence of a primary, and the agent treats only the fir
   const result = await s.cycle()
   assert.ok(s.did('fence off'))
   assert.equal(result.text, 'PAUSE: no action. I am (a), the leader with the lock')
-  s.remembers('divergence', { isUnanswered: true })
+  s.remembers('divergence', { isComparisonPending: true })
   s.config({})
   await s.cycle()
   assert.equal(s.ha.memory.store.isResumed, false)

@@ -564,7 +564,7 @@ const CASES: readonly Case[] = [
     scene: (s) => {
       s.primary().leader('b').config({ pause: true })
       s.remembers('store', { isResumed: true })
-      s.remembers('divergence', { isUnanswered: true })
+      s.remembers('divergence', { isComparisonPending: true })
     },
     rule: 'paused-primary-without-lock',
     didNot: ['stop', 'rewind'],

@@ -27,7 +27,7 @@ import { type Ha, journalSeen, withDcsBudget } from './world.ts'
 export const NO_REPORT: OwnReport = {
   problems: [],
   archive: null,
-  isLeftBehind: false,
+  isPastFork: false,
   failedWrites: 0,
   overload: {},
 }
@@ -41,7 +41,7 @@ type TagScope = Pick<Ha, 'memory' | 'identity' | 'actions' | 'name'>
 /** Whether the agent is stopping or restarting this standby while it could be chosen as a synchronous standby, so that commits would wait for it. */
 export function isStandbyBeingStopped(ha: TagScope): boolean {
   const { settings, store, sync } = ha.memory
-  const stopsServer = sync.isFinalStop || ha.actions.running?.kind === 'restart'
+  const stopsServer = sync.isAgentStopping || ha.actions.running?.kind === 'restart'
   return stopsServer && syncMode(settings) !== 'off' && store.owner !== ha.name && !isNosync(ha.identity().tags)
 }
 
@@ -53,7 +53,7 @@ export function effectiveTags(ha: TagScope): Tags {
   const { tags } = ha.identity()
   const withoutSync = { ...tags, nosync: true, sync_priority: 0 }
   // A crashed primary with unreadable WAL may have tables that are newer than its WAL. A copy of them would look healthy, and could lead.
-  if (ha.memory.wal.doubt?.kind === 'unreadable primary') return { ...withoutSync, clonefrom: false }
+  if (ha.memory.wal.incomplete?.kind === 'unreadable primary') return { ...withoutSync, clonefrom: false }
   return isStandbyBeingStopped(ha) ? withoutSync : tags
 }
 
@@ -159,7 +159,7 @@ export function journalProblemChanges(ha: Pick<Ha, 'memory' | 'journal' | 'probl
 
 /**
  * The member key's fields for the WAL position, timeline and replication state. The same observation also updates the problems of archiving and
- * checksums, and whether this standby has WAL past the point where the cluster left its timeline (`isLeftBehind`).
+ * checksums, and whether this standby has WAL past the point where the cluster left its timeline (`isPastFork`).
  */
 async function walPositionFields(
   ha: Pick<Ha, 'name' | 'memory' | 'clock' | 'identity' | 'log' | 'postgres' | 'problems' | 'sql' | 'probes'>,
@@ -171,7 +171,7 @@ async function walPositionFields(
   // The timeline that the agent remembers for this server may be outdated after a promotion.
   correctTimeline(ha.memory, observation)
   if (!observation.inRecovery) {
-    updateReport(ha.memory, { isLeftBehind: false })
+    updateReport(ha.memory, { isPastFork: false })
     return {
       xlog_location: observation.primaryLsn,
       ...(observation.timeline > 0 ? { timeline: observation.timeline } : {}),
@@ -185,7 +185,7 @@ async function walPositionFields(
   else if (observation.hasRestoreCommand) data['replication_state'] = 'in archive recovery'
   const timeline = await learnTimeline(ha, observation, signal)
   if (timeline !== null && timeline > 0) data['timeline'] = timeline
-  updateReport(ha.memory, { isLeftBehind: hasWalPastFork(ha, observation, timeline) ?? ha.memory.report.isLeftBehind })
+  updateReport(ha.memory, { isPastFork: hasWalPastFork(ha, observation, timeline) ?? ha.memory.report.isPastFork })
   return data
 }
 

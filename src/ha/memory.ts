@@ -17,7 +17,7 @@ import type { FreeLock } from './state/free-lock.ts'
 import type { Partner, RejoinRefusal } from './state/partner.ts'
 import type { Progress } from './state/progress.ts'
 import type { Rebuild } from './state/rebuild.ts'
-import type { SyncReadiness } from './state/sync-readiness.ts'
+import type { SyncMemory } from './state/sync.ts'
 
 /** What one agent carries from cycle to cycle. Each part is immutable, and exactly one file may replace it (memory.test.ts checks that). */
 export interface Memory {
@@ -67,7 +67,7 @@ export interface Memory {
   /** The consent by which a primary goes on without the DCS in failsafe mode. */
   failsafe: Failsafe
   scheduledRestart: ScheduledRestart | null
-  sync: SyncReadiness
+  sync: SyncMemory
   /** When each replication slot was last seen on the leader. */
   slotsSeen: ReadonlyMap<string, Instant>
   /** The member that this standby follows, while its server is not running. */
@@ -80,8 +80,11 @@ export interface LastRead {
   readonly view: ClusterView | null
   /** When the DCS last answered, in seconds since 1970. */
   readonly lastSeen: number
-  /** The last view that had a leader. It is kept because members whose keys have expired since then still take part in the election. */
-  readonly lockedView: ClusterView | null
+  /**
+   * The last view that had a leader, or the first view until there is one. It stands in while the DCS cannot be read,
+   * and members whose keys have expired since still take part in an election.
+   */
+  readonly lastLeaderView: ClusterView | null
   /** The member that had the lock at the last read; `undefined` before the first. */
   readonly owner: string | null | undefined
   /** The last valid dynamic configuration. */
@@ -91,11 +94,11 @@ export interface LastRead {
   readonly isResumed: boolean
   /** Whether the keys of the DCS can be taken as current. */
   readonly trust: DcsTrust
-  readonly doubt: ReadDoubt
+  readonly distrust: Distrust
 }
 
 /** Records that a read of the DCS lacked keys that an earlier read had, or showed older values; see retention/doubtful-read.ts. */
-export interface ReadDoubt {
+export interface Distrust {
   readonly until: Instant
   /** The slots that the leader retained before the read that lost keys. */
   readonly retainSlots: readonly string[]
@@ -128,12 +131,12 @@ export interface OwnPosition {
   readonly measuring: string | null
 }
 
-/** Whether this data directory may lack WAL that its member has confirmed. Written only by data/wal-doubt.ts. */
+/** Whether this data directory may lack WAL that its member has confirmed. Written only by data/incomplete-wal.ts. */
 interface OwnWal {
   /** This agent has looked for the marker of missing WAL that an earlier agent may have left. */
   readonly isRead: boolean
   /** Why the WAL may be incomplete, such as a new copy or a damaged segment. It is `null` if there is no such reason. */
-  readonly doubt: IncompleteWalMarker | null
+  readonly incomplete: IncompleteWalMarker | null
 }
 
 /** The state of a bootstrap, and the identity of this member's data. Written only by bootstrap.ts. */
@@ -227,7 +230,7 @@ export interface OwnReport {
   /** `null`: the server does not archive. */
   readonly archive: ArchiveMemory | null
   /** This replica has WAL beyond the point where the cluster left its timeline. */
-  readonly isLeftBehind: boolean
+  readonly isPastFork: boolean
   /** Writes of the member key that have failed in a row. */
   readonly failedWrites: number
   readonly overload: OverloadMemory

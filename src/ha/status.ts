@@ -152,8 +152,6 @@ function positionBeforePromotion({ view, settings }: Pick<Cycle, 'view' | 'setti
  * Returns the field `timeline` of the `status` key: the highest timeline that was used or reserved. It is left out if there was never a promotion.
  */
 function highestTimelineField({ memory }: Pick<Ha, 'memory'>, stored: Status, own: Timeline): Pick<Status, 'timeline'> {
-  // `highestCredible` ignores a recorded timeline that is implausibly far above the server's. `reserved` is the ID chosen for this member's
-  // promotion.
   const seen = own === UNKNOWN_TIMELINE ? (stored.timeline ?? own) : highestCredible(own, [stored.timeline])
   const highest = timeline(Math.max(seen, memory.promotion.reserved ?? UNKNOWN_TIMELINE))
   return highest > 1 ? { timeline: highest } : {}
@@ -204,9 +202,8 @@ export async function writeLastLsn(
   ha: Pick<Cycle, 'memory' | 'clock' | 'signal' | 'dcs' | 'log'> & Partial<Pick<Cycle, 'slots'>>,
   lastLsn: Lsn,
 ): Promise<boolean> {
-  const { view, lockedView } = ha.memory.store
-  // If the DCS cannot be read now, `lockedView`, the last view that had a leader, stands in for the current one.
-  const last = view ?? lockedView
+  const { view, lastLeaderView } = ha.memory.store
+  const last = view ?? lastLeaderView
   const { version: _, logicalSlots, leader, ...stored } = last?.status ?? NO_STATUS
   // The logical slots are recorded anew from the data directory. `hasRecordedSlots` below tells the next leader that these records are complete.
   const reading = last && ha.slots?.recordsAtShutdown?.({ view: last, settings: ha.memory.settings })

@@ -16,7 +16,7 @@ async function upstreams({ leader, tags = {}, settings = {} }: Situation) {
   const s = new Scene().config(settings).leader(leader)
   s.tags = tags
   await s.cycle()
-  const view = s.ha.memory.store.lockedView
+  const view = s.ha.memory.store.lastLeaderView
   assert.ok(view)
   const c = newCycle(s.ha, leader === null ? { ...view, leader: null } : view, new AbortController().signal)
   const name = (upstream: ReturnType<typeof chooseUpstream>): string =>

@@ -1,10 +1,7 @@
 /**
- * A read of the DCS can fail, follow a long gap, or show keys that were wiped or restored. One view does not reveal that, but a comparison with the
- * earlier ones can. So the cycle and the long actions load their view here, which updates the agent's lease, its settings and `memory.store`:
- * - `view` is the last read, and `owner` the member that had the lock in it (`null`: none; `undefined`: nothing was read yet).
- * - `lockedView` is the last view that had a leader, or the first view until there is one.
- * - `trust` says whether the keys can be taken as current, or may have been restored from a snapshot.
- * - `doubt` holds back the dropping of replication slots after the DCS has lost keys.
+ * A read of the DCS can fail, follow a long gap, or show keys that were wiped or restored. One view does not reveal
+ * that, but a comparison with the earlier ones can. So the cycle and the long actions load their view here, which
+ * updates the agent's lease, its settings and `memory.store`.
  */
 import { type ClusterView, isLocked, leaderMember, lockOwner, memberNamed } from '../cluster/keys/view.ts'
 import { memberAddress } from '../cluster/reports/member-rows.ts'
@@ -20,16 +17,16 @@ import {
   trustAfterRead,
 } from './leadership/facts/dcs-trust.ts'
 import { restartRaceWaits } from './leadership/facts/free-lock.ts'
-import { endNeedlessPromise, hasGivenFailsafeConsent } from './lease/failsafe.ts'
+import { endConsentAfterOutage, hasGivenFailsafeConsent } from './lease/failsafe.ts'
 import { forgetLease } from './lease/lease.ts'
 import { withFailsafeLeader } from './lease/promised-leader.ts'
 import type { LastRead, Memory } from './memory.ts'
-import { beginDcsDistrust, hasLostKeys, NO_READ_DOUBT } from './retention/doubtful-read.ts'
+import { beginDcsDistrust, hasLostKeys, NO_DISTRUST } from './retention/doubtful-read.ts'
 import { type Cycle, type Ha, journalSeen, type OneCycle, withDcsBudget } from './world.ts'
 
 export function initialLastRead(dynamicConfig: JsonObject, timing: Timing): LastRead {
-  const nothing = { view: null, lastSeen: 0, lockedView: null, owner: undefined, isResumed: false }
-  return { ...nothing, dynamicConfig, timing, trust: NO_TRUST, doubt: NO_READ_DOUBT }
+  const nothing = { view: null, lastSeen: 0, lastLeaderView: null, owner: undefined, isResumed: false }
+  return { ...nothing, dynamicConfig, timing, trust: NO_TRUST, distrust: NO_DISTRUST }
 }
 
 type Known = Pick<Memory, 'store'>
@@ -48,12 +45,12 @@ export function forgetView(memory: Known): void {
 
 /** Forgets the timelines and the leader that this agent has seen, because they were those of another database. */
 export function forgetTimelinesAndLeader(memory: Known): void {
-  change(memory, { lockedView: null, trust: NO_TRUST })
+  change(memory, { lastLeaderView: null, trust: NO_TRUST })
 }
 
-/** Records in `doubt` that the DCS has lost keys of this cluster, so that no replication slot is dropped for `ttl` (retention/doubtful-read.ts). */
+/** After the DCS has lost keys, no replication slot is dropped for `ttl` (retention/doubtful-read.ts). */
 export function recordLostKeys({ memory, clock }: Pick<Ha, 'memory' | 'clock'>): void {
-  change(memory, { doubt: beginDcsDistrust(memory.store, clock.now(), memory.settings.ttlMs) })
+  change(memory, { distrust: beginDcsDistrust(memory.store, clock.now(), memory.settings.ttlMs) })
 }
 
 /**
@@ -85,30 +82,29 @@ export async function loadView(ha: StoreReader, signal: AbortSignal): Promise<Cl
   }
   const read = outcome.value
   const before = memory.store
-  if (before.lockedView && hasLostKeys(read, before.lockedView, name)) recordLostKeys(ha)
-  // This member's failsafe consent, which the function calls a promise, ends if the primary has published that its DCS outage is over.
-  endNeedlessPromise(ha, read)
+  if (before.lastLeaderView && hasLostKeys(read, before.lastLeaderView, name)) recordLostKeys(ha)
+  endConsentAfterOutage(ha, read)
   // A member that has given failsafe consent treats that primary as the leader, even if its key has expired.
   const view = hasGivenFailsafeConsent(ha) ? withFailsafeLeader(memory, read) : read
   const owner = lockOwner(view)
   change(memory, {
     view: read,
     lastSeen: Math.floor(clock.wallMs() / 1000),
-    lockedView: isLocked(read) ? withLeaderAddress(read, before.lockedView) : (before.lockedView ?? read),
+    lastLeaderView: isLocked(read) ? withLeaderAddress(read, before.lastLeaderView) : (before.lastLeaderView ?? read),
     owner,
     trust: trustAfterRead(before.trust, read, clock.now(), memory.settings.ttlMs, name),
   })
   // After `ttl` without a read, another member may have won and lost the lock unseen, so the waits of an election begin anew. The time says when this
   // member returned to the DCS; the agent's very first read does not count as a return.
   if (mayHaveMissedLeader(before.trust, clock.now(), memory.settings.ttlMs))
-    restartRaceWaits(memory, before.lockedView ? clock.now() : LONG_AGO)
+    restartRaceWaits(memory, before.lastLeaderView ? clock.now() : LONG_AGO)
   if (owner !== name) forgetLease(memory)
   if (before.owner !== undefined && owner !== before.owner)
     journalSeen(ha, 'leader', {
       from: before.owner,
       to: owner,
       ttlMs: memory.settings.ttlMs,
-      ...(isShutDown(view, before.lockedView, before.owner) ? { wasShutDown: true } : {}),
+      ...(isShutDown(view, before.lastLeaderView, before.owner) ? { wasShutDown: true } : {}),
     })
   learnSettings(ha, view)
   return view

@@ -281,20 +281,24 @@ test('no warning is logged when the caller cancels a request whose answer it no 
 test('the field wal_on_disk of a stopped or starting member is read as the WAL position from which its server will start', () => {
   const stopped = (more: string) => readPeerStatus('b', `{"state":"stopped","wal_on_disk":${more}}`)
   const unreachable = { kind: 'unreachable', name: 'b' } as const
-  const startsFrom = { lsn: 700, timeline: 3 }
-  assert.deepEqual(stopped('{"location":700,"timeline":3}'), { ...unreachable, stopped: true, startsFrom })
+  const aboutToStartFrom = { lsn: 700, timeline: 3 }
+  assert.deepEqual(stopped('{"location":700,"timeline":3}'), { ...unreachable, stopped: true, aboutToStartFrom })
   assert.deepEqual(stopped('{"location":700,"timeline":3,"measuring":true}'), {
     ...unreachable,
     stopped: true,
-    startsFrom,
+    aboutToStartFrom,
     isMeasuring: true,
   })
-  assert.deepEqual(stopped('null'), { ...unreachable, startsFrom: null }, 'it does not know yet what it will start')
+  assert.deepEqual(
+    stopped('null'),
+    { ...unreachable, aboutToStartFrom: null },
+    'it does not know yet what it will start',
+  )
   for (const more of ['5', '{}', '{"location":"x"}', '{"location":700},"tags":{"nofailover":true}'])
     assert.deepEqual(stopped(more), { ...unreachable, stopped: true }, more)
   assert.deepEqual(readPeerStatus('b', '{"state":"starting","wal_on_disk":{"location":700,"timeline":3}}'), {
     ...unreachable,
-    startsFrom,
+    aboutToStartFrom,
   })
 })
 

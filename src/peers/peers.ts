@@ -101,10 +101,10 @@ class HttpPeers implements Peers, Pick<Insight, 'ask'> {
    * Releases a member from its failsafe consent, the promise not to take the lock while this primary runs without the DCS. The method is DELETE
    * because Patroni and older releases refuse it unread. They could take any POST for a new failsafe check, and renew their consent.
    */
-  async endFailsafe({ name, apiUrl }: PeerAddress, farewell: FailsafeRelease, budget: Budget): Promise<boolean> {
+  async endFailsafe({ name, apiUrl }: PeerAddress, release: FailsafeRelease, budget: Budget): Promise<boolean> {
     const url = withPath(apiUrl, '/failsafe')
     if (url === null) return false
-    const request = { method: 'DELETE', url, body: printJson({ ...farewell }) } as const
+    const request = { method: 'DELETE', url, body: printJson({ ...release }) } as const
     const answer = await this.#request(request, FAILSAFE_RETRIES, budget)
     if (answer.kind === 'response' && answer.status === 200) return true
     const reason = answer.kind === 'failed' ? answer.reason : `status ${answer.status}`

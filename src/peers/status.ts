@@ -51,8 +51,7 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
   const failsafeActive = isTruthy(document['failsafe_mode_is_active'])
   if (!isObject(wal)) {
     const start = walBeforeStart(document)
-    // `startsFrom` is `null` if the member is about to start its server, and does not know yet where its WAL ends.
-    const isSurelyStopped = isStopped(document) && !failsafeActive && start.startsFrom !== null
+    const isSurelyStopped = isStopped(document) && !failsafeActive && start.aboutToStartFrom !== null
     return { ...unreachable, ...(isSurelyStopped ? { stopped: true } : {}), ...start }
   }
   const role = parseRole(document['role'])
@@ -86,19 +85,19 @@ function statusIn(name: string, document: Json | undefined): PeerStatus {
 
 /**
  * Reads where the WAL on disk ends for a member whose server is about to start. A member that is not allowed to take over gets no position, so that
- * no candidate waits for it. `startsFrom` is `null` if the member has not read its position yet. With `isMeasuring` it comes from the control file,
+ * no candidate waits for it. `aboutToStartFrom` is `null` if the member has not read its position yet. With `isMeasuring` it comes from the control file,
  * and the real end of the WAL is about to follow.
  */
 function walBeforeStart(
   document: JsonObject,
-): Pick<Extract<PeerStatus, { kind: 'unreachable' }>, 'startsFrom' | 'isMeasuring'> {
+): Pick<Extract<PeerStatus, { kind: 'unreachable' }>, 'aboutToStartFrom' | 'isMeasuring'> {
   const { wal_on_disk: onDisk, tags, watchdog_failed: watchdogFailed } = document
   if (onDisk === undefined || isTruthy(watchdogFailed) || (isObject(tags) && isNofailover(tags))) return {}
-  if (onDisk === null) return { startsFrom: null }
+  if (onDisk === null) return { aboutToStartFrom: null }
   const lsn = isObject(onDisk) ? parseLsn(onDisk['location']) : null
   if (!isObject(onDisk) || lsn === null) return {}
-  const startsFrom = { lsn, timeline: parseTimeline(onDisk['timeline']) }
-  return onDisk['measuring'] === true ? { startsFrom, isMeasuring: true } : { startsFrom }
+  const aboutToStartFrom = { lsn, timeline: parseTimeline(onDisk['timeline']) }
+  return onDisk['measuring'] === true ? { aboutToStartFrom, isMeasuring: true } : { aboutToStartFrom }
 }
 
 /** Whether the server is down, and is not about to come up as a primary either. */

@@ -4,7 +4,7 @@ import type { Budget } from './clock.ts'
 /** The coordinator of a Citus formation, as the primary of a worker group sees it. */
 export interface Coordinator {
   /** Whether this member belongs to a worker group. */
-  readonly isThere: boolean
+  readonly isWorker: boolean
   /**
    * Tells the coordinator that this primary is about to stop. Once the call returns, the coordinator holds the queries to this group,
    * unless it could not be reached within `limitMs`.
@@ -18,7 +18,7 @@ export interface Coordinator {
 
 /** For members that belong to no worker group. */
 export const NO_COORDINATOR: Coordinator = {
-  isThere: false,
+  isWorker: false,
   hold: async () => {},
   announcePromotion: () => {},
   announcePrimary: () => {},

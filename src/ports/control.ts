@@ -220,7 +220,7 @@ export interface AgentControl {
    * A primary that ran in failsafe mode has shut down, and releases this member from its consent, so that the election need not wait.
    * @returns false if this member stays bound by a consent that the message does not cover
    */
-  receiveFarewell(farewell: FailsafeRelease): boolean
+  receiveFailsafeRelease(release: FailsafeRelease): boolean
   /** Ends the agent as SIGTERM does. */
   terminate(): void
 }

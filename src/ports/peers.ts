@@ -32,8 +32,8 @@ type ServerStatus =
        * The member's agent is about to start its server, which may then take over from this position or a later one. The value is `null` if
        * that agent has not read its position yet, and absent if no start is known.
        */
-      readonly startsFrom?: { readonly lsn: Lsn; readonly timeline: Timeline | null } | null
-      /** `startsFrom` comes from the control file, and the agent is about to report the real end of the WAL. */
+      readonly aboutToStartFrom?: { readonly lsn: Lsn; readonly timeline: Timeline | null } | null
+      /** `aboutToStartFrom` comes from the control file, and the agent is about to report the real end of the WAL. */
       readonly isMeasuring?: true
     }
   | {
@@ -93,7 +93,7 @@ export interface Peers extends Distance {
    * Releases the member from its consent, by DELETE /failsafe. @returns false: no answer, its consent stays in force, or it runs Patroni or an older
    * release
    */
-  endFailsafe(member: PeerAddress, farewell: FailsafeRelease, budget: Budget): Promise<boolean>
+  endFailsafe(member: PeerAddress, release: FailsafeRelease, budget: Budget): Promise<boolean>
   /** Has the member run one probe, by GET /probe. */
   probe(member: PeerAddress, question: ProbeQuestion, budget: Budget): Promise<ProbeAnswer>
   /** Has the member try a replication login to `upstream`, by POST /rehearsal. `null`: it does not answer, or runs Patroni or an older release. */

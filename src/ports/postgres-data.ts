@@ -150,7 +150,7 @@ export interface CopyRequest {
   /**
    * Why the copy may lack WAL that this member has confirmed as a standby. This marker is written into the copy before the copy counts as finished.
    */
-  readonly doubt?: IncompleteWalMarker | null
+  readonly incomplete?: IncompleteWalMarker | null
   /** The system identifier of the cluster that is copied. A copy with another one is not used. */
   readonly systemIdentifier?: string | null
 }

@@ -24,7 +24,7 @@ export interface Recovery {
   /** Why this data directory may lack WAL that its member has confirmed; `null`: nothing suggests it. */
   readIncompleteWalMarker(): Promise<IncompleteWalMarker | null>
   /** Stores that reason as a marker with the data, so that it survives a restart of the agent. `null` removes the marker. */
-  writeIncompleteWalMarker(doubt: IncompleteWalMarker | null): Promise<void>
+  writeIncompleteWalMarker(incomplete: IncompleteWalMarker | null): Promise<void>
   /**
    * Finds a relation file that a crash of the stopped server may have left, and that no WAL mentions. Replay could adopt its stale pages, so with
    * such a file the server must neither follow a leader nor be rewound.

@@ -29,7 +29,7 @@ export interface PrimarySearch {
 
 export function primarySearch({ name, identity, memory, clock, recovery }: Ha, ask: Insight['ask']): PrimarySearch {
   return {
-    view: memory.store.view ?? memory.store.lockedView ?? EMPTY_VIEW,
+    view: memory.store.view ?? memory.store.lastLeaderView ?? EMPTY_VIEW,
     self: { ...identity(), name },
     clock,
     ask,

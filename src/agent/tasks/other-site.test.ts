@@ -47,7 +47,7 @@ class Sites {
     this.a = { kind: config['standby_cluster'] ? 'primary' : 'standby' }
     const memory = (): object => ({
       settings: settingsFrom(this.config),
-      store: { dynamicConfig: this.config, lockedView: null },
+      store: { dynamicConfig: this.config, lastLeaderView: null },
       lease: { until: this.isLeader ? Number.POSITIVE_INFINITY : 0 },
       bootstrap: { systemIdentifier: DATA },
       partner: { watch: this.closure === null ? null : { closure: { reason: this.closure, since: 0 } } },

@@ -88,7 +88,7 @@ export class OtherSite {
     const kinds = answers.map(({ address, kind }) => `${address} ${kind}`).join()
     if (kinds !== this.#lastAnswerKinds) askPartnerAgainNow(this.#ha)
     this.#lastAnswerKinds = kinds
-    const members = (memory.store.lockedView?.members ?? []).map(({ name }) => name)
+    const members = (memory.store.lastLeaderView?.members ?? []).map(({ name }) => name)
     measurements.watch.addRound({
       at,
       systemIdentifier: memory.bootstrap.systemIdentifier,

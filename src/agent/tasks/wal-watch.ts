@@ -14,7 +14,10 @@ export function walWatch(
   raftGroup: () => RaftGroup | null,
 ): WalKeeperHost {
   return {
-    cluster: () => ({ view: memory.store.view ?? memory.store.lockedView ?? EMPTY_VIEW, settings: memory.settings }),
+    cluster: () => ({
+      view: memory.store.view ?? memory.store.lastLeaderView ?? EMPTY_VIEW,
+      settings: memory.settings,
+    }),
     isRepairing: () => actions.running !== null && !STARTS.includes(actions.running.kind),
     // Only the built-in Raft knows which hosts belong to the cluster. While one of them is away, the slot may be its own.
     isOfRemovedMember: (slot) =>

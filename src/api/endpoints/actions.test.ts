@@ -394,7 +394,7 @@ describe('15 DELETE /failsafe', () => {
     const agent = fakeAgent()
     assert.equal(shown(await ask('DELETE /failsafe', FAREWELL, { agent })), '200 Released')
     assert.deepEqual(agent.asked, [['receiveFarewell', FAREWELL]])
-    agent.answers.receiveFarewell = () => false
+    agent.answers.receiveFailsafeRelease = () => false
     assert.equal(shown(await ask('DELETE /failsafe', FAREWELL, { agent })), '409 Another promise holds')
   })
 

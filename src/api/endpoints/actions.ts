@@ -146,7 +146,9 @@ export const endFailsafe: Handler = (request: ApiRequest, call: Call): ApiRespon
   const { name, outage } = body.object
   if (typeof name !== 'string' || typeof outage !== 'number')
     return text(400, 'expected in the body: name, a string, and outage, a number')
-  return call.control.receiveFarewell({ name, outage }) ? text(200, 'Released') : text(409, 'Another promise holds')
+  return call.control.receiveFailsafeRelease({ name, outage })
+    ? text(200, 'Released')
+    : text(409, 'Another promise holds')
 }
 
 export function badRequest(call: Call, { status, because }: { status: number; because: string }): ApiResponse {

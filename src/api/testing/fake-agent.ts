@@ -258,9 +258,9 @@ export function fakeAgent(
       note('receiveFailsafe', body)
       return agent.answers.receiveFailsafe?.(body) ?? { status: 200, body: 'Accepted', lsn: null }
     },
-    receiveFarewell: (farewell) => {
-      note('receiveFarewell', farewell)
-      return agent.answers.receiveFarewell?.(farewell) ?? true
+    receiveFailsafeRelease: (release) => {
+      note('receiveFarewell', release)
+      return agent.answers.receiveFailsafeRelease?.(release) ?? true
     },
     terminate: () => note('terminate'),
   }

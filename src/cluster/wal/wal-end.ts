@@ -81,12 +81,12 @@ export function provenWalEnd(seen: Standby, proof: WalProof | null): WalEnd | nu
  */
 export const INCOMPLETE_WAL_KINDS = ['copy', 'lost', 'unreadable', 'unreadable primary'] as const
 
-/** The marker of a data directory that may lack such WAL. Callers name it `doubt`. */
+/** The marker of a data directory that may lack such WAL. */
 export interface IncompleteWalMarker {
   readonly kind: (typeof INCOMPLETE_WAL_KINDS)[number]
   readonly evidence: string
 }
 
-export function isWalUnreadable(doubt: IncompleteWalMarker | null): boolean {
-  return doubt?.kind === 'unreadable' || doubt?.kind === 'unreadable primary'
+export function isWalUnreadable(marker: IncompleteWalMarker | null): boolean {
+  return marker?.kind === 'unreadable' || marker?.kind === 'unreadable primary'
 }

@@ -93,7 +93,7 @@ test('neither the promotion nor the first commits wait for a delayed replica', a
     for (const received of [900, 1000]) {
       const s = withDelayedReplica(received).member('b', { role })
       assert.equal((await s.cycle()).rule, 'promote-by-acquiring')
-      assert.equal(s.ha.memory.sync.awaitedSince, null, `${role} ${received}`)
+      assert.equal(s.ha.memory.sync.awaitingStandbysSince, null, `${role} ${received}`)
       assert.ok(s.said('the replay on c is delayed or paused'))
     }
 })

@@ -19,9 +19,9 @@ import { askMembersUntil } from '../leadership/gathering/ask-members.ts'
 import { ownPosition, type PositionSources } from '../leadership/gathering/own-position.ts'
 import { observeServer } from '../local-server.ts'
 import { syncSlots } from '../retention/slots.ts'
-import type { CatchUp } from '../state/sync-readiness.ts'
+import type { CatchUp } from '../state/sync.ts'
+import { setAwaitingStandbysSince, setCrashedLeader, setStandbyCatchUp } from '../sync/memory.ts'
 import { memberNames } from '../sync/names.ts'
-import { setAwaitingStandbysSince, setCrashedLeader, setStandbyCatchUp } from '../sync/readiness.ts'
 import { cappedCycleWaitMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import {
@@ -55,7 +55,6 @@ export async function letStandbysCatchUp(c: Scope, voterStatuses: readonly PeerS
   if (!isSyncLeader(view.sync, c.name))
     setCrashedLeader(memory, view.status.shutdownLsn === undefined ? view.sync.leader : null)
   const { since } = catchUpWaitOf(c)
-  // The verdict is `wait`, `replicated` if enough standbys have this leader's WAL, `give up`, or `null` if there was nothing to wait for.
   const verdict = mustCatchUp(c) ? await pollStandbys(c, voterStatuses) : await findOnlyDelayed(c)
   const waitedMs = Math.round(elapsedMs(since, clock.now()))
   if (verdict?.kind === 'wait') {
@@ -63,7 +62,6 @@ export async function letStandbysCatchUp(c: Scope, voterStatuses: readonly PeerS
       c.problems.report('clients_not_admitted', { because: verdict.because }, (text) => log.warning(text))
     // The next cycle begins at once. That is not needed during a long wait without any standby, because the key of a returning member wakes the loop.
     if (possibleStandbys(c).length > 0 || waitedMs < REPORT_MS) c.alarm.set(clock.now())
-    // `limit` is the time limit of this wait, if it has one.
     const { limit, because } = verdict
     return limit
       ? { name: limit.name, until: later(clock.now(), limit.leftMs), because }
@@ -94,7 +92,6 @@ function mustCatchUp(c: Scope): boolean {
   // The new timeline is reserved after the wait for standbys, so a reservation shows that the wait is over. That does not hold once a promotion onto
   // it has begun, because a further attempt must reserve another timeline.
   const hasWaited = reserved !== null && !isReservationUsed && view.status.timeline === reserved
-  // `mustAwaitStandbys` holds in a synchronous mode, outside a pause, if a failover could go to another member and lose what only this one has.
   if (hasWaited || !mustAwaitStandbys(c)) return false
   // The `sync` key already names this member, so it names no old primary that could have the WAL.
   if (isSyncLeader(view.sync, name)) return true
@@ -103,7 +100,6 @@ function mustCatchUp(c: Scope): boolean {
   // is still on a timeline before the one that it has reserved in `status`.
   const stillRunsAsReplica = old?.role === 'replica' && (old.timeline ?? 0) >= (view.status.timeline ?? 0)
   const oldPrimaryHasAllWal = view.status.shutdownLsn !== undefined || old?.role === 'demoted' || stillRunsAsReplica
-  // `order`: this member has won the lock because a manual failover named it.
   return !oldPrimaryHasAllWal && !(memory.lease.isSelfAcquired && memory.freeLock.win === 'order')
 }
 
@@ -133,7 +129,6 @@ async function pollStandbys(c: Scope, voterStatuses: readonly PeerStatus[]): Pro
   const poll = async (answered: readonly Standby[]): Promise<CatchUpVerdict> =>
     recordAndJudge(c, end, [...answered, ...(await streamingStandbys(c, end?.timeline ?? null))])
   let verdict = await poll(standbysAmong(voterStatuses))
-  // The polling ends early if enough standbys have the WAL, or if the missing answers cannot change the verdict (`isFinal`).
   const isOver = (): boolean => verdict.kind === 'replicated' || verdict.isFinal === true
   if (isOver()) return verdict
   let answered: readonly Standby[] = []

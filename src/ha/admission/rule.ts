@@ -210,9 +210,9 @@ export function standbysAmong(answers: readonly PeerStatus[]): readonly Standby[
       return peer.inRecovery ? [{ name, lsn: peer.lsn, timeline: peer.timeline, ...state }] : []
     }
     // `unreachable` only means that the member gives no usable WAL position. Its agent has still answered if it reports a stopped server, a standby
-    // that cannot prove the end of its WAL (`unproven`), or a server that is about to start (`startsFrom`).
-    const hasAnswered = peer.stopped || peer.unproven || peer.startsFrom !== undefined
-    return hasAnswered ? [{ name, lsn: null, timeline: null, state: 'not ready', ...peer.startsFrom }] : []
+    // that cannot prove the end of its WAL (`unproven`), or a server that is about to start (`aboutToStartFrom`).
+    const hasAnswered = peer.stopped || peer.unproven || peer.aboutToStartFrom !== undefined
+    return hasAnswered ? [{ name, lsn: null, timeline: null, state: 'not ready', ...peer.aboutToStartFrom }] : []
   })
 }
 

@@ -6,7 +6,7 @@ import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
 import type { StartOutcome } from '../../ports/postgres.ts'
 import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
 import { hasCrashed } from '../data/recovery-plan.ts'
-import { setStandbyCatchUp } from '../sync/readiness.ts'
+import { setStandbyCatchUp } from '../sync/memory.ts'
 import type { Ha } from '../world.ts'
 import { askStandbys, catchUpWaitOf } from './catch-up.ts'
 import { type CatchUpVerdict, GRACE_MS, judgeCatchUp, mustAwaitStandbys, type Standby } from './rule.ts'
@@ -33,8 +33,11 @@ export async function startReadOnlyIfAhead(
   signal: AbortSignal,
 ): Promise<StartOutcome | null> {
   const { memory, name } = ha
-  // If the DCS cannot be read now, `lockedView`, the last view that had a leader, stands in for the current one.
-  const leader = { name, view: memory.store.view ?? memory.store.lockedView ?? EMPTY_VIEW, settings: memory.settings }
+  const leader = {
+    name,
+    view: memory.store.view ?? memory.store.lastLeaderView ?? EMPTY_VIEW,
+    settings: memory.settings,
+  }
   // There is nothing to protect unless a failover could go to a member that lacks this leader's WAL.
   if (!mustAwaitStandbys(leader)) return null
   if (!hasCrashed(await ha.dataDirectory.controlData(signal))) return null

@@ -119,13 +119,12 @@ function mustWaitForData(
   }
   const problem = cause === null ? null : { headline: 'No new cluster is created', detail: cause, ...advised }
   c.problems.report('bootstrap_waits', problem, (text) => c.log.warning(text))
-  // `lockedView` is the last view that had a leader. `missingSince` is the time since which the `initialize` key of that cluster has been gone.
-  const wasInitialized = isSystemIdentifier(memory.store.lockedView?.initialize ?? null)
+  const wasInitialized = isSystemIdentifier(memory.store.lastLeaderView?.initialize ?? null)
   const missingSince = memory.bootstrap.missingSince ?? (wasInitialized ? clock.now() : null)
   updateBootstrap(memory, { missingSince })
   const mustWait = missingSince !== null && elapsedMs(missingSince, clock.now()) < settings.ttlMs
   if (!obstacle && !mustWait) return cause !== null
-  // If the obstacle is only that a member is `absent`, nothing has been seen that hints at data.
+  // An absent member is no sign of data.
   if (obstacle?.kind !== 'absent')
     journalSeen(c, 'no initialize key, yet there may be data', { member: obstacle?.member ?? null })
   return true
@@ -134,7 +133,6 @@ function mustWaitForData(
 /** What the search for signs of an earlier cluster needs. */
 type EarlierDataScope = Pick<Cycle, 'name' | 'view' | 'bootstrap' | 'problems' | 'dcs'>
 
-/** The kind `data` means that a member shows a sign of an earlier cluster, and `absent` that a member which may have data is not here. */
 function signOfEarlierData({ name, view, bootstrap, problems, dcs }: EarlierDataScope): BootstrapObstacle | null {
   return bootstrapObstacle({
     name,
@@ -254,7 +252,6 @@ async function attemptFacts(
     dataDirectory.forgetSystemIdentifier()
     setSystemIdentifier(memory, await dataDirectory.systemIdentifier(c.signal))
   }
-  // `rival` is the reason to abandon this bootstrap in favour of another cluster, or `null`.
   const rival = setup === 'done' || mustYieldBootstrap(c) ? whyToAbandon(c) : null
   if (!postgres.isAlive()) return { rival, setup, server: 'down' }
   const isRecovering = rival === null && setup === 'due' && !(await isPrimary(c))

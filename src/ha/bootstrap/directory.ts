@@ -7,7 +7,7 @@ import { NO_STATUS } from '../../cluster/keys/status.ts'
 import { isSystemIdentifier, leaderMember } from '../../cluster/keys/view.ts'
 import type { NewDataSource } from '../../ports/postgres-recovery.ts'
 import type { Upstream } from '../../ports/upstream.ts'
-import { type IncompleteWalScope, setIncompleteWalMarker } from '../data/wal-doubt.ts'
+import { type IncompleteWalScope, setIncompleteWalMarker } from '../data/incomplete-wal.ts'
 import { requestInForce } from '../leadership/gathering/operator-request.ts'
 import { isPrimary, type ServerScope } from '../local-server.ts'
 import { releaseLock } from '../lock/lock.ts'
@@ -76,7 +76,6 @@ export async function admitData(
 
 /** The duty of a member whose data are unusable: it stands down, and fills an empty data directory by a bootstrap or a copy. */
 export async function handleUnusableData(c: Cycle, obstacle: Obstacle): Promise<CycleResult> {
-  // `disown`: the server is a standby that this agent has never managed, and it keeps running when the agent exits.
   if (obstacle.server === 'disown') recordJoinAborted(c.memory)
   if (!(await standDown(c, obstacle))) return result('stop-failed')
   return obstacle.outcome === 'fill' ? fillEmptyDirectory(c) : obstacle.outcome
@@ -125,13 +124,12 @@ async function readDisk(c: DiskScope): Promise<Disk> {
  */
 async function inspectAfterCleanup(c: DiskScope): Promise<Disk | null> {
   const { dataDirectory } = c
-  const { startGuard: markerGuard } = c.recovery
+  const { startGuard } = c.recovery
   let content = await dataDirectory.inspect()
-  if (content.kind !== 'inaccessible' && markerGuard && (await markerGuard.isMarked())) {
-    const work = await markerGuard.cleanUp(await findReplacements(c))
+  if (content.kind !== 'inaccessible' && startGuard && (await startGuard.isMarked())) {
+    const work = await startGuard.cleanUp(await findReplacements(c))
     dataDirectory.forgetSystemIdentifier()
     content = await dataDirectory.inspect()
-    // `work` is the interrupted copy, rewind or bootstrap whose marker still forbids a start.
     if (work !== null && content.kind === 'present') return { kind: 'unfinished', work }
   }
   return content.kind === 'present' ? null : content
@@ -149,7 +147,6 @@ async function findReplacements(c: DiskScope): Promise<NewDataSource> {
   const ownSystemId = await c.dataDirectory.systemIdentifier(signal)
   const isForeign = hasSystemId && ownSystemId !== null && ownSystemId !== view.initialize
   const member = holdsLock(c) ? null : leaderMember(view)
-  // The source of a copy is the leader, or else the remote primary of a standby cluster.
   const source: Upstream | null = member ? { kind: 'member', member } : remoteMember(c)
   // A replica method that needs no source server (`no_leader`) counts as a backup.
   const hasBackup = c.copies.needNoSource(settings)
@@ -168,7 +165,7 @@ async function runsAsUnknownStandby(c: StandbyScope): Promise<boolean> {
   const request = requestInForce(c)
   // A request without a leader is a manual failover.
   const isFailoverCandidate = request?.leader === null && request.candidate === c.name
-  // `callbacks.attempted` is true once this agent has fired a callback, as it does when it starts or takes over a server.
+  // An agent fires a callback when it starts a server or takes one over.
   return !isFailoverCandidate && !c.callbacks.attempted && c.postgres.isAlive() && !(await isPrimary(c))
 }
 

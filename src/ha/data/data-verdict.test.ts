@@ -53,7 +53,7 @@ test('data whose WAL is unreadable are not replaced', async () => {
 
 test('data with a gap in their WAL are not rewound, because pg_rewind would miss the changes after it', async () => {
   const s = formerPrimary(leader(5000, 900), REMOVES)
-  s.server.doubt = { kind: 'unreadable primary', evidence: 'pg_wal cannot be read after 0/3E8' }
+  s.server.incomplete = { kind: 'unreadable primary', evidence: 'pg_wal cannot be read after 0/3E8' }
   const said = await problemsAfter(s, 4)
   assert.deepEqual(lostData(s), [])
   assert.match(said, /It may hold the real data: its WAL is unreadable/)

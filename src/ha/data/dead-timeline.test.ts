@@ -88,8 +88,8 @@ test('a replica that may hold commits which the leader lacks logs once that it c
   await s.cycle()
   await s.cycle()
   const { memory } = s.ha
-  assert.ok(memory.divergence.judged)
-  memory.divergence = { ...memory.divergence, judged: { ...memory.divergence.judged, verdict: 'more-wal' } }
+  assert.ok(memory.divergence.lastVerdict)
+  memory.divergence = { ...memory.divergence, lastVerdict: { ...memory.divergence.lastVerdict, verdict: 'more-wal' } }
   s.problems.report('cannot_rewind', null)
   reportDeadTimeline(s.ha)
   assert.match(

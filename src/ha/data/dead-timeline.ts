@@ -15,10 +15,6 @@ import { awaitsRepair } from './comparison-plan.ts'
 import { adviceOn, mayHoldRealData } from './data-verdict.ts'
 import { clearFailedRepair, repairAwaitsResume } from './divergence.ts'
 
-/**
- * The problem's text has a size limit. It consists of the reason why the repair has failed, which is cut to fit, and an advice. This is the longest
- * reason, in characters, beside the short advice to run `reinit`.
- */
 /** The advice where `reinit` is refused: on a leader, and in a cluster without one. */
 const NO_SOURCE = 'No leader to copy from: see docs/backups.md'
 const DISK_ERROR = /input\/output error|i\/o error|read-only file system|no space left|structure needs cleaning/i
@@ -40,15 +36,14 @@ export function hasWalPastFork(
   if (!history) return null
   const streamsClusterTimeline = (streamedTimeline(seen) ?? UNKNOWN_TIMELINE) >= clusterTimeline(history)
   if (streamsClusterTimeline) clearFailedRepair(memory)
-  // A timeline ID that the cluster has skipped was never part of its history. On any other, `sharedWalEnd` is the LSN up to which the WAL is common.
+  // A timeline ID that the cluster has skipped was never part of its history.
   if (!streamsClusterTimeline && isSkippedTimeline(history, timeline)) return true
   return timeline !== null && position > sharedWalEnd(history, timeline, position)
 }
 
 /** Whether this server has diverged from the cluster's history, so that readers must not be sent to it. */
 export function isOnDeadTimeline({ memory }: Pick<Ha, 'memory'>): boolean {
-  // Either the DCS's history shows WAL past the fork point (`isLeftBehind`), or a comparison with the leader has found a divergence.
-  return memory.report.isLeftBehind || awaitsRepair(memory.divergence)
+  return memory.report.isPastFork || awaitsRepair(memory.divergence)
 }
 
 /** Tells in the log and in the member key why a server whose data have left the cluster's history is not repaired. */
@@ -66,9 +61,7 @@ export function reportDeadTimeline(ha: Pick<Ha, 'name' | 'memory' | 'log' | 'pos
 function whyUnrepaired(ha: Pick<Ha, 'name' | 'postgres' | 'memory' | 'problems'>): Observed<'cannot_rewind'> | null {
   const { divergence, position, start, store, settings } = ha.memory
   const hasDiverged = isOnDeadTimeline(ha) || divergence.lastRepair === 'failed'
-  // `verdict` is what the last comparison of this member's WAL with the leader's has found: whether the local data may be discarded (`replaceable`).
-  // `obstacle` is why the last comparison or repair has failed.
-  const verdict = divergence.judged?.verdict
+  const verdict = divergence.lastVerdict?.verdict
   if (awaitsRepair(divergence) && divergence.obstacle === null && repairAwaitsResume(ha))
     return {
       headline: "its data are not in the leader's history",

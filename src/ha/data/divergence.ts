@@ -1,11 +1,8 @@
 /**
- * A member whose WAL has diverged from the leader's needs pg_rewind or a new copy, and finding and repairing that takes several cycles. This file
- * keeps the state between them (state/divergence.ts). A comparison of timeline histories is first due (`isUnanswered`). It then ends in a `finding`,
- * which is a divergence to repair, or in a clearance (`clearedFor`), which lets the member follow that leader. The `source` of a comparison is the
- * leader, or in a standby cluster the remote primary.
- *
- * Two more results are kept. `judged` says whether the local data may be discarded. `reuse` is a sign that the number of the local timeline is also
- * used for another history (reused-timeline.ts). While such a sign holds the standby back, it waits for a comparison of its WAL with the leader's.
+ * A member whose WAL has diverged from the leader's needs pg_rewind or a new copy, and finding and repairing that takes
+ * several cycles. This file writes the state between them (state/divergence.ts). A comparison of timeline histories is
+ * first pending. It ends in a `finding`, which is a divergence to repair, or lets the member follow that leader
+ * (`clearedFor`). The source of a comparison is the leader, or in a standby cluster the remote primary.
  */
 import { leaderMember } from '../../cluster/keys/view.ts'
 import { type Instant, LONG_AGO, later } from '../../cluster/time.ts'
@@ -23,12 +20,12 @@ import {
 } from './comparison-plan.ts'
 
 const NOTHING_TO_REPAIR = { obstacle: null, failures: 0, awaitsRemoval: false, retryAt: LONG_AGO } as const
-const COMPARISON_DUE = { isUnanswered: true, clearedFor: null, finding: null } as const
-const NOTHING_FOUND = { finding: null, isUnanswered: false, lastRepair: null } as const
+const COMPARISON_DUE = { isComparisonPending: true, clearedFor: null, finding: null } as const
+const NOTHING_FOUND = { finding: null, isComparisonPending: false, lastRepair: null } as const
 
 export const NO_DIVERGENCE: Divergence = {
   clearedFor: null,
-  judged: null,
+  lastVerdict: null,
   reuse: null,
   silence: null,
   ...NOTHING_FOUND,
@@ -71,10 +68,10 @@ export async function refreshComparisonState(
   mayRemove: boolean,
 ): Promise<void> {
   const { memory } = c
-  const { finding, judged, awaitsRemoval } = memory.divergence
+  const { finding, lastVerdict, awaitsRemoval } = memory.divergence
   const isPaused = memory.settings.paused
   const current = source && sourceAndTimelineOf(source)
-  if (current && judged && judged.leader !== current.name) updateDivergence(memory, { judged: null })
+  if (current && lastVerdict && lastVerdict.leader !== current.name) updateDivergence(memory, { lastVerdict: null })
   if (current && finding && awaitsRepair(memory.divergence) && !isValidForSource(finding, current))
     markComparisonDue(memory)
   // If a setting now allows the data to be replaced by a new copy, the backoff ends. The histories are compared again first, because data are never
@@ -143,7 +140,7 @@ export function recordRepairObstacle(memory: Known, obstacle: string): void {
 /** Records that a rewind or a new copy has replaced the data, so that the divergence that was found no longer applies. */
 export function resetForNewData(memory: Known, lastRepair: 'rewound' | null = null): void {
   recordNoDivergence(memory, memory.divergence.finding ?? memory.divergence.clearedFor)
-  updateDivergence(memory, { lastRepair, judged: null, reuse: null })
+  updateDivergence(memory, { lastRepair, lastVerdict: null, reuse: null })
 }
 
 /** Records a failed repair and sets a backoff, because each attempt stops the server and so interrupts its read-only clients. */
@@ -151,7 +148,13 @@ export function recordFailedRepair(memory: Known & Pick<Memory, 'settings'>, obs
   const { failures } = memory.divergence
   const loops = Math.min(2 ** failures, BACKOFF_MAX_LOOPS)
   const retryAt = later(now, loops * memory.settings.loopWaitMs)
-  updateDivergence(memory, { lastRepair: 'failed', isUnanswered: false, obstacle, failures: failures + 1, retryAt })
+  updateDivergence(memory, {
+    lastRepair: 'failed',
+    isComparisonPending: false,
+    obstacle,
+    failures: failures + 1,
+    retryAt,
+  })
 }
 
 /**
@@ -191,5 +194,5 @@ export function repairAwaitsResume({ memory, postgres }: Pick<Ha, 'memory' | 'po
 }
 
 export function mayNeedRepair({ divergence }: Known): boolean {
-  return divergence.isUnanswered || awaitsRepair(divergence)
+  return divergence.isComparisonPending || awaitsRepair(divergence)
 }

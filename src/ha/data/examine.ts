@@ -82,9 +82,8 @@ export async function examineData(
   const files = { history, checkpointEnd: end }
   const byHistory = compareHistories(local, leader, files)
   // The remote primary of a standby cluster need not let this member read its files.
-  const isComparable = source.kind === 'member' && !isOtherSystem && !isWalUnreadable(c.memory.wal.doubt)
-  // Two timelines that began with one number at the same LSN have equal histories, so the WAL that both servers should have is compared too. `wal` is
-  // `unknown` if there is nothing to compare, and `no answer` if the comparison was tried in vain.
+  const isComparable = source.kind === 'member' && !isOtherSystem && !isWalUnreadable(c.memory.wal.incomplete)
+  // Two timelines that began with one number at the same LSN have equal histories, so their WAL is compared too.
   const rangeToCompare = isComparable ? sharedWal(local, leader, files, byHistory) : null
   const wal = rangeToCompare
     ? await withBudget(c.clock, SOURCE_ANSWER_MS, signal, (budget) =>
@@ -99,10 +98,10 @@ export async function examineData(
     leader,
     found,
     isOtherSystem,
-    isWalReadable: hasCheckpoint && !isWalUnreadable(c.memory.wal.doubt),
+    isWalReadable: hasCheckpoint && !isWalUnreadable(c.memory.wal.incomplete),
     isRunning: c.postgres.isAlive(),
   })
-  updateDivergence(c.memory, { judged: { leader: upstreamName(source), verdict, at: c.clock.now() } })
+  updateDivergence(c.memory, { lastVerdict: { leader: upstreamName(source), verdict, at: c.clock.now() } })
   const misleads = found.needed && misleadsRewind({ timeline: local.timeline, history: history ?? [] }, leader)
   return { found, end, lastChange, verdict, misleads, wal }
 }
@@ -225,23 +224,22 @@ export async function lookForReuse(c: Scope, source: Upstream): Promise<void> {
  */
 export async function refreshDataVerdict(c: Scope, source: Upstream): Promise<void> {
   const { memory, clock } = c
-  // `judged` is the last verdict, and `isUnanswered` says that a due comparison still waits for the leader's answer. A member cannot follow if it has
-  // got no WAL for a while (`stuck`), has WAL beyond the cluster's fork (`isLeftBehind`), fails to start, or has an unrepaired divergence.
-  const { isUnanswered, judged } = memory.divergence
-  const { isLeftBehind } = memory.report
+  const { isComparisonPending, lastVerdict } = memory.divergence
+  const { isPastFork } = memory.report
   const { stuck } = memory.rebuild
   const isCutOff = stuck !== null && stuck.end !== null && elapsedMs(stuck.since, clock.now()) >= STRANDED_MS
-  if (!(isCutOff || isLeftBehind || memory.start.failed || isUnrepaired(memory.divergence)))
-    return judged ? updateDivergence(memory, { judged: null }) : undefined
-  if (isUnanswered || (judged && elapsedMs(judged.at, clock.now()) < VERDICT_LASTS_MS)) return
+  if (!(isCutOff || isPastFork || memory.start.failed || isUnrepaired(memory.divergence)))
+    return lastVerdict ? updateDivergence(memory, { lastVerdict: null }) : undefined
+  if (isComparisonPending || (lastVerdict && elapsedMs(lastVerdict.at, clock.now()) < VERDICT_LASTS_MS)) return
   // A pending repair acts on the verdict, so the verdict must come from the comparison that found the divergence, and is not refreshed here.
-  if (awaitsRepair(memory.divergence)) return judged?.verdict === 'other-system' ? markComparisonDue(memory) : undefined
+  if (awaitsRepair(memory.divergence))
+    return lastVerdict?.verdict === 'other-system' ? markComparisonDue(memory) : undefined
   const name = upstreamName(source)
   const local = await c.recovery.localPosition(c.signal)
   const leader = local && (await askLeaderHistory(c, source))
   if (local && leader?.kind === 'primary') await examineData(c, source, local, leader)
   else {
-    const verdict = !judged || judged.verdict === 'replaceable' ? 'unproven' : judged.verdict
-    updateDivergence(memory, { judged: { leader: name, verdict, at: clock.now() } })
+    const verdict = !lastVerdict || lastVerdict.verdict === 'replaceable' ? 'unproven' : lastVerdict.verdict
+    updateDivergence(memory, { lastVerdict: { leader: name, verdict, at: clock.now() } })
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Decides what the data of a stopped or diverged server need next: crash recovery, pg_rewind, a new copy, or nothing. The agent takes that step,
  * records its outcome, and asks again. The source is the primary that a rewind or copy would use. `divergence` holds the result of comparing the WAL
- * history with that source, and `isUnanswered` there means that the comparison is still outstanding.
+ * history with that source, and `isComparisonPending` there means that the comparison is still outstanding.
  * Invariants:
  * - Only a stopped server is rewound, only from a primary that is ready, and only after its diverged WAL is saved.
  * - A diverged server shows rows that the cluster has lost, so it stops even if its source is not ready.
@@ -118,19 +118,17 @@ function nextBeforeRewind(f: RecoveryFacts): RepairNeed {
   if (!f.files.isHalfRewound || (repair.step !== 'start' && repair.step !== 'report')) return repair
   // A standby leader must give up the lock before its half-rewound data are moved aside, or it would keep the lock for ever if the move failed. So it
   // gets `start`: the start of such data is refused, and that releases the lock.
-  if (lockOwner(f.view) === f.name && !divergence.isUnanswered && !awaitsRepair(divergence)) return START
+  if (lockOwner(f.view) === f.name && !divergence.isComparisonPending && !awaitsRepair(divergence)) return START
   // If the source answers, a comparison shows the divergence again, and a second pg_rewind can finish the work. So a silent source first leads to
   // `start`, which is refused (`start.failed`). The data are moved aside only if the source is still silent after that, although it counts as ready.
-  const mayStillAnswer = divergence.isUnanswered && !(isReadyForRewind(f.source) && start.failed)
+  const mayStillAnswer = divergence.isComparisonPending && !(isReadyForRewind(f.source) && start.failed)
   return mayStillAnswer ? START : need('move aside', 'no second pg_rewind can finish the half-rewound data')
 }
 
-/**
- * Chooses the repair of diverged data that destroys least: pg_rewind, else a new copy, else only a report. `verdict` is the last comparison's result.
- */
+/** Chooses the repair that destroys least: pg_rewind, else a new copy, else only a report. */
 function mildestRepair(f: RecoveryFacts, { rewindObstacle, wasReplaying, isHalfRewound }: FileFacts): RepairNeed {
   const { divergence, start, wal } = f.memory
-  const [verdict, hasWalGap] = [divergence.judged?.verdict, isWalUnreadable(wal.doubt)]
+  const [verdict, hasWalGap] = [divergence.lastVerdict?.verdict, isWalUnreadable(wal.incomplete)]
   if (verdict === 'other-system') return need('report', 'the leader is another database system')
   // A killed standby needs one attempt at crash recovery before pg_rewind. Half-rewound data must not get it.
   const isUnclean = wasReplaying && !isHalfRewound && start.crashRecovery === 'untried'
@@ -156,22 +154,23 @@ function nextRewindStep({ isRunning, source, done }: RecoveryFacts): RepairNeed 
 
 /** The next step if the rewind has not repaired the data, or if they could not be moved aside, as on a mount point. */
 function nextAfterFailure(f: RecoveryFacts): RepairNeed {
-  const [{ lastRepair, judged }, setting] = [f.memory.divergence, removalSetting(f.recovery)]
+  const [{ lastRepair, lastVerdict }, setting] = [f.memory.divergence, removalSetting(f.recovery)]
   // `mayRemove` matters only after a failed `move aside`. If it is false, the result is `start`, which adds no step, so the long action ends as
   // failed and gets a backoff. Without that backoff the next cycle would try the move again at once.
   const mayRemove =
-    setting !== null && mayReplaceData(f) && isReadyForRewind(f.source) && !needsOperatorToReplace(judged?.verdict)
+    setting !== null && mayReplaceData(f) && isReadyForRewind(f.source) && !needsOperatorToReplace(lastVerdict?.verdict)
   // A failure that is the source's fault is not recorded, and a later cycle repeats the rewind.
   const hasRepairFailed = f.done.includes('rewind') ? lastRepair === 'failed' : mayRemove
   if (!hasRepairFailed) return START
   if (setting === null) return need('keep', 'no setting permits a removal')
-  if (needsOperatorToReplace(judged?.verdict)) return need('keep', `${setting} is set, but these may be the real data`)
+  if (needsOperatorToReplace(lastVerdict?.verdict))
+    return need('keep', `${setting} is set, but these may be the real data`)
   return need('discard', setting)
 }
 
 /** Whether the agent may replace the data unasked: not in a pause, in a standby cluster, with unreadable WAL, or during a backoff. */
 function mayReplaceData({ settings: { paused, standbyCluster }, memory, now }: RecoveryFacts): boolean {
-  return !paused && !standbyCluster && !isWalUnreadable(memory.wal.doubt) && now >= memory.divergence.retryAt
+  return !paused && !standbyCluster && !isWalUnreadable(memory.wal.incomplete) && now >= memory.divergence.retryAt
 }
 
 /**

@@ -11,12 +11,17 @@ import { type OwnTimeline, type ReuseFacts, suggestsReuse } from './reused-timel
 const known = (number: number | null) => (number === null ? null : timeline(number))
 
 /** The local server is on timeline 4, and does not stream. `b` has the lock. */
-function facts(role: Role, on: number | null, reserved: number | null, own: Partial<OwnTimeline> = {}): ReuseFacts {
+function facts(
+  role: Role,
+  on: number | null,
+  reservedTimeline: number | null,
+  own: Partial<OwnTimeline> = {},
+): ReuseFacts {
   return {
     own: { timeline: timeline(4), isStreaming: false, ...own },
     leader: { name: 'b', role, timeline: known(on) },
     followsLeader: false,
-    reserved: known(reserved),
+    reservedTimeline: known(reservedTimeline),
     reservedBy: 'b',
     clearedFor: null,
   }

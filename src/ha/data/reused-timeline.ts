@@ -31,25 +31,34 @@ export interface ReuseFacts {
   /** The running server already has the lock holder as its upstream. */
   readonly followsLeader: boolean
   /** The highest timeline that the `status` key has reserved; `null`: it has none, as under Patroni. */
-  readonly reserved: Timeline | null
+  readonly reservedTimeline: Timeline | null
   /** The last member that has begun a promotion or was the primary, according to that key. */
   readonly reservedBy: string | null
   readonly clearedFor: LeaderTimeline | null
 }
 
 /** Whether the cluster may have begun another timeline with the number of the local one, or the leader may be about to. */
-export function suggestsReuse({ own, leader, followsLeader, reserved, reservedBy, clearedFor }: ReuseFacts): boolean {
+export function suggestsReuse({
+  own,
+  leader,
+  followsLeader,
+  reservedTimeline,
+  reservedBy,
+  clearedFor,
+}: ReuseFacts): boolean {
   const { timeline } = own
   const clearedBy = clearedFor !== null && clearedFor.timeline >= timeline ? clearedFor.name : null
   if (clearedBy === leader.name) return false
   // A timeline has only one primary.
   if (own.wasPrimary && own.wasBegunByAnother) return true
   if (leader.role === 'primary' && leader.timeline === timeline) return own.wasPrimary === true || clearedBy !== null
-  if (own.isStreaming || reserved === null || timeline < reserved) return false
+  if (own.isStreaming || reservedTimeline === null || timeline < reservedTimeline) return false
   // The leader's key may be a cycle old. A new leader will reserve a higher number, and a follower has its timeline from this leader.
-  if (timeline === reserved && (reservedBy !== leader.name || followsLeader)) return false
+  if (timeline === reservedTimeline && (reservedBy !== leader.name || followsLeader)) return false
   // A leader may publish no timeline during its promotion. PostgreSQL would refuse to stream from a leader on an earlier timeline anyway.
-  return leader.timeline === null ? timeline > reserved || leader.role === 'promoted' : leader.timeline < timeline
+  return leader.timeline === null
+    ? timeline > reservedTimeline || leader.role === 'promoted'
+    : leader.timeline < timeline
 }
 
 type Scope = Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock' | 'signal' | 'log' | 'dataDirectory'>
@@ -75,8 +84,8 @@ export async function watchForReuse(c: Scope, running: OwnTimeline | null, follo
   )
     return
   if (reuse) updateDivergence(memory, { reuse: null })
-  const { timeline: reserved = null, leader: last } = view.status
-  const facts = { own, leader, followsLeader, reserved, reservedBy: last?.name ?? null, clearedFor }
+  const { timeline: reservedTimeline = null, leader: last } = view.status
+  const facts = { own, leader, followsLeader, reservedTimeline, reservedBy: last?.name ?? null, clearedFor }
   if (own.timeline <= 1 || !suggestsReuse(facts)) return
   c.log.warning(
     `${member.name} may use the number of the local timeline ${own.timeline} for another history, so this member waits for a comparison of their WAL before it streams`,
@@ -94,7 +103,7 @@ function endWaitIfDue({ memory, clock, log }: Scope, leader: ReuseFacts['leader'
   log.warning(
     `The local WAL could not be compared with that of ${leader.name}, so this member streams without that check`,
   )
-  updateDivergence(memory, { reuse: { ...reuse, until: null }, isUnanswered: false })
+  updateDivergence(memory, { reuse: { ...reuse, until: null }, isComparisonPending: false })
 }
 
 async function timelineOnDisk({ name, view, dataDirectory, signal }: Scope): Promise<OwnTimeline> {

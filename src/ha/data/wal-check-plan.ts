@@ -38,8 +38,8 @@ export interface WalCheck {
    * the WAL ends, on the same timeline, and would hide that other members have commits there.
    */
   readonly objection: string | null
-  /** The evidence that this member lacks WAL that it has confirmed, so that it must neither vote nor lead (wal-doubt.ts). */
-  readonly doubt: IncompleteWalMarker | null
+  /** The evidence that this member lacks WAL that it has confirmed, so that it must neither vote nor lead (incomplete-wal.ts). */
+  readonly incomplete: IncompleteWalMarker | null
 }
 
 /** WAL is flushed and sent in whole pages, so a position at a page boundary may lie inside a record that the crash has torn. */
@@ -59,25 +59,24 @@ export function checkWal(facts: WalCheckFacts): WalCheck {
   const { wal, name } = facts
   // Damaged WAL is marked as a primary's, unless the server is to start as a standby and did not crash as a primary.
   const kind = facts.start === 'standby' && !facts.hasCrashed ? 'unreadable' : 'unreadable primary'
-  if (wal.damage !== null) return { objection: wal.damage, doubt: { kind, evidence: wal.damage } }
+  if (wal.damage !== null) return { objection: wal.damage, incomplete: { kind, evidence: wal.damage } }
   const ownEnd = `its WAL ends at ${printLsn(wal.lsn)}`
-  // WAL up to `position` counts as lost only if the `sync` key relies on this member, and a torn last record does not explain the difference.
-  // `pagesEnd` is the end of the written pages, and a torn record lies between `wal.lsn` and it.
+  // WAL counts as lost only if the `sync` key relies on this member, and no torn last record explains the difference.
   const isLost = (position: Lsn): boolean =>
     isCountedBySyncKey(facts, name) && !(position % PAGE_BYTES === 0 && position <= wal.pagesEnd)
   const published = ownPublishedLsn(facts)
   if (published !== null && published > wal.lsn) {
     const evidence = `${ownEnd}, but it had flushed ${printLsn(published)} as the primary`
-    return { objection: evidence, doubt: isLost(published) ? { kind: 'lost', evidence } : null }
+    return { objection: evidence, incomplete: isLost(published) ? { kind: 'lost', evidence } : null }
   }
   // The position of this member's physical slot on the leader is what this member last reported as flushed.
   const confirmed = facts.view.status.slots?.[slotName(name)] ?? ZERO_LSN
   if (confirmed > wal.lsn && isLost(confirmed)) {
     const evidence = `${ownEnd}, but its replication slot had reached ${printLsn(confirmed)}`
-    return { objection: evidence, doubt: { kind: 'lost', evidence } }
+    return { objection: evidence, incomplete: { kind: 'lost', evidence } }
   }
   const otherEvidence = evidenceOfMoreWal(facts) ?? unknownVoter(facts)
-  return { objection: otherEvidence === null ? null : `${ownEnd}, but ${otherEvidence}`, doubt: null }
+  return { objection: otherEvidence === null ? null : `${ownEnd}, but ${otherEvidence}`, incomplete: null }
 }
 
 /** No checkpoint record is longer, even with the header of a page inside it. */
@@ -137,8 +136,6 @@ function evidenceOfMoreWal({ view, wal, answers }: WalCheckFacts): string | null
 function unknownVoter(facts: WalCheckFacts): string | null {
   const { view, name, wal, start, answers } = facts
   const mayLead = !isLocked(view) || lockOwner(view) === name
-  // `opensAsStandby` is false if the server would accept no connections as a standby, because its WAL has no complete snapshot of running
-  // transactions.
   if (start !== 'crash recovery' || !mayLead || !wal.opensAsStandby || !isCountedBySyncKey(facts, name)) return null
   const isKnown = (voter: string): boolean => answers.some((peer) => peer.kind === 'reachable' && peer.name === voter)
   const unknown = view.sync.voters.find((voter) => voter !== name && !isKnown(voter))

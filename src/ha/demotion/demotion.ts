@@ -59,8 +59,7 @@ export async function demote(
   // The end of the WAL is not read if the lock is already released, or if killed processes still hang on the disk.
   const needsPositions = plan.lastPosition !== null && !demotion.isReleased && !c.postgres.hasKilledProcesses
   const positions = needsPositions ? await endOfShutdown(c, signal) : null
-  // `isReleased` becomes true as soon as the lock is given away, which can be during the stop, at the shutdown checkpoint. Otherwise a lossless
-  // demotion releases it here, unless there is an objection: it is not certain that a successor has every acknowledged commit.
+  // The lock may have been released during the stop, at the shutdown checkpoint.
   const objection = resume && !demotion.isReleased ? await releaseWithoutLoss(c, demotion, positions) : null
   if (resume && objection !== null) {
     if (isLeader(c) && !signal.aborted) await resume(objection)
@@ -98,7 +97,6 @@ async function stopPrimary(c: Cycle, demotion: Demotion, limits?: DemotionTerms[
     // shutdown checkpoint, so the archiver may take its time.
     blocksWrites: () => plan.mode === 'graceful' && !demotion.isReleased,
     ...limits,
-    // The `fence`, which is the watchdog and the lease guard, is switched off as soon as no client can write any more.
     onSafePoint: () => fence.disable(),
     ...(plan.atCheckpoint === 'nothing' ? {} : { onShutdownCheckpoint }),
   }
@@ -131,7 +129,7 @@ async function restartAsStandby(c: Cycle, { plan, signal }: Demotion): Promise<v
   // This clears `synchronous_standby_names`, because the `sync` key no longer applies to this server.
   if (syncMode(c.settings) !== 'off') await resetNames(c, 'release commits')
   if (plan.restart !== 'after divergence check') return startAsLongAction(c, plan)
-  // `fresh` has a new view of the DCS. If the DCS does not answer, it is `null`, and the server starts without an upstream.
+  // If the DCS does not answer, the server starts without an upstream.
   const fresh = await freshCycle(c, signal)
   if (fresh) await repairDivergence(fresh, 'stopped')
   // Only one long action runs at a time, so no rewind can begin during this demotion. The next cycle recovers the server.

@@ -20,7 +20,6 @@ export async function stopDeposedPrimary(c: Cycle, { server, lock, action }: Sur
     c.actions.abort()
     return result('promotion-cancelled-lock-lost')
   }
-  // A long action, such as a restart or a promotion, is under way.
   if (action) {
     c.log.info(`The leader lock was lost during '${action.text}', so the primary is demoted`)
     await stepDown(c, 'lock lost during a long action')
@@ -38,7 +37,6 @@ export async function stopDeposedPrimary(c: Cycle, { server, lock, action }: Sur
   return outcome
 }
 
-/** Chooses the cycle's message. `lost`: the renewal was refused. `beaten`: this member lost the election. `stood back`: it did not run. */
 function whyDeposed(c: Pick<Cycle, 'identity' | 'settings'>, lock: Facts['lock']): CycleResult {
   if (lock === 'lost') return result('demoted-renewal-refused')
   if (lock === 'beaten') return result('demoted-race-lost')

@@ -65,7 +65,6 @@ export async function objectionToStop(
   return objection
 }
 
-/** `unheld` are the routers that have not paused their clients, and `open` counts the transactions that still run through the poolers. */
 function whyHoldFailed({ unheld, open }: HoldReport, required: readonly string[], isGentle: boolean): string | null {
   const failed = isGentle ? unheld : unheld.filter((router) => required.includes(router))
   if (failed.length > 0) return `clients do not wait at ${failed.join(', ')}`

@@ -3,8 +3,7 @@
  * checkpoint, when a replica may still lack commits. Nor should it stay until `ttl` has passed. So the shutdown renews the lock itself, provided that
  * `primary_stall_timeout` limits a stop that hangs. It releases the lock once a successor has that checkpoint or the server has stopped.
  *
- * In failsafe mode the other members may have given this primary their consent, a pledge not to take the lock for one `ttl`. The shutdown sends them
- * a farewell, which ends that consent.
+ * In failsafe mode the shutdown also releases the other members from their consent (failsafe-release.ts).
  */
 
 import { isVoter } from '../../cluster/keys/sync-state.ts'
@@ -18,12 +17,12 @@ import { isLeader } from '../lease/lease.ts'
 import { deleteLock, renewLock } from '../lock/lock.ts'
 import { isStandbyBeingStopped, type OwnMember, publishMember } from '../member-key.ts'
 import { writeLastLsn } from '../status.ts'
-import { recordAgentStopping } from '../sync/readiness.ts'
+import { recordAgentStopping } from '../sync/memory.ts'
 import { freshCycle, loadView, newCycle, type StoreReader } from '../view-loading.ts'
 import { awaitDcsEvent, awaitInDcs } from '../waiting.ts'
 import { type Ha, holdsLock, journalAction } from '../world.ts'
 import { endLongAction } from './demotion.ts'
-import { sayFarewell } from './farewell.ts'
+import { sendFailsafeRelease } from './failsafe-release.ts'
 import { endOfShutdown, isAnotherServerRunning, stopStallLimitMs, successorHasCheckpoint } from './handover.ts'
 
 type ShutdownScope = AbsenceScope & Pick<Ha, 'fence' | 'dataDirectory' | 'peers'>
@@ -49,7 +48,7 @@ export function successorsMayAsk(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boo
  */
 function awaitsSuccessor(ha: Pick<Ha, 'memory' | 'clock' | 'name'>): boolean {
   const { settings, store } = ha.memory
-  const wasLast = store.lockedView !== null && lockOwner(store.lockedView) === ha.name
+  const wasLast = store.lastLeaderView !== null && lockOwner(store.lastLeaderView) === ha.name
   return settings.failsafeMode && wasLast && !hasGivenFailsafeConsent(ha)
 }
 
@@ -122,17 +121,15 @@ async function stopServer(ha: ShutdownScope, wasLeader: boolean, signal: AbortSi
   }
   // A primary in failsafe mode that has just read the free lock no longer counts as the leader, but the consents to it still hold.
   const hasFailsafeConsent = openFailsafeConsents(ha) !== null
-  // The farewell (farewell.ts) runs concurrently with the release of the lock, so that neither a silent DCS nor a
-  // silent member delays the other.
-  let farewell: Promise<void> | undefined
-  // The stop calls this once the shutdown checkpoint is written, and again for as long as it returns `false`. `previous` is the position that the
-  // `status` key publishes as the end of this primary's WAL.
+  // This runs beside the release of the lock, so that neither a silent DCS nor a silent member delays the other.
+  let failsafeRelease: Promise<void> | undefined
+  // The stop repeats this for as long as it returns `false`.
   const onCheckpointWritten = async ({ checkpoint, previous }: ShutdownPositions): Promise<boolean> => {
     if (released) return true
     // The archiver may keep the postmaster running for a long time. The role `demoted` tells the other members that the server takes no more
     // writes.
     postgres.setRole('demoted')
-    farewell ??= sayFarewell(ha, checkpoint, signal)
+    failsafeRelease ??= sendFailsafeRelease(ha, checkpoint, signal)
     if (!wasLeader) return true
     await endRenewals()
     if (!(await successorHasCheckpoint(newCycle(ha, view, signal), checkpoint))) {
@@ -149,7 +146,6 @@ async function stopServer(ha: ShutdownScope, wasLeader: boolean, signal: AbortSi
       mode: 'fast',
       checkpoint: false,
       limitMs: primaryStopLimitMs(memory.settings),
-      // The server counts as stopped once none of its processes can run again. `onSafePoint` is called as soon as no client can write.
       untilFenced: true,
       callbackRole: role,
       stallLimitMs,
@@ -168,16 +164,16 @@ async function stopServer(ha: ShutdownScope, wasLeader: boolean, signal: AbortSi
     log.error(
       `PostgreSQL did not stop and may still take writes, so no leader key is released.${fence.isRunning ? ' Fencing stays armed.' : ''}`,
     )
-    return farewell
+    return failsafeRelease
   }
   if ((wasLeader || hasFailsafeConsent) && !released) {
     // If killed processes still hang in I/O, the data directory is not read, and the lock is released without a shutdown position.
     const positions = postgres.hasKilledProcesses ? null : await endOfShutdown(ha, signal)
-    if (positions) farewell ??= sayFarewell(ha, positions.checkpoint, signal)
+    if (positions) failsafeRelease ??= sendFailsafeRelease(ha, positions.checkpoint, signal)
     if (wasLeader) await deleteLock(ha, signal, positions?.previous ?? null)
   }
   endFailsafeOutage(ha)
-  await Promise.all([publishMember(ha, signal), farewell])
+  await Promise.all([publishMember(ha, signal), failsafeRelease])
 }
 
 /*

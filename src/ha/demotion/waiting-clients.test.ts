@@ -64,7 +64,7 @@ test('when an agent exits, clients are not held if the initialize key has a fore
 
 /** A leader of a worker group of a Citus formation. */
 function worker(s: Scene): Scene {
-  s.coordinator.isThere = true
+  s.coordinator.isWorker = true
   return s
 }
 

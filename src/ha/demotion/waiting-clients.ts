@@ -58,8 +58,7 @@ export async function letClientsWaitForShutdown(
   // Without a successor the clients of a pooler would wait for nothing. A Citus worker without a successor is often back within ttl, and until
   // then the coordinator could only fail its queries.
   const asksRouters = routers.present.length > 0 && isAnotherServerRunning(memory.store.view ?? EMPTY_VIEW, ha.name)
-  // `coordinator.isThere` is true on a Citus worker.
-  if (!asksRouters && !coordinator.isThere) return
+  if (!asksRouters && !coordinator.isWorker) return
   if (memory.settings.paused || !isLeader(ha) || postgres.role !== 'primary') return
   if (!mayHaveSuccessor(ha)) return
   const leaseLeftMs = (): number => elapsedMs(clock.now(), memory.lease.until)
@@ -143,7 +142,6 @@ export async function letClientsWait(
   const { routers, log } = ha
   const report = await routers.hold(because, Math.max(0, limitMs), signal)
   if (report.routers === 0) return report
-  // `held` counts the poolers that hold their clients, `open` the transactions that still run, and `unheld` names the other poolers.
   const { held, open, tookMs, unheld } = report
   log.info(
     `Clients wait at ${held} of ${report.routers} poolers after ${Math.round(tookMs)} ms, ${open} transactions have not ended`,

@@ -72,8 +72,7 @@ export async function failOverIfFaster(c: Cycle, since: Instant | null): Promise
 async function fitSuccessors(c: SuccessorSearch): Promise<CrashFacts['successors']> {
   const others = addressesOf(c.view.members.filter(({ name }) => name !== c.name))
   const answers = await askMembers(c, others, ANSWER_MS)
-  // `winners` are the standbys that would win the election, and `obstacle` is why a failover would not help all the same. This member does not count
-  // as a standby of its successor: in strict mode it would rejoin too late for the successor's commits.
+  // This member does not count as a standby of its successor: in strict mode it would rejoin too late for its commits.
   const { winners, obstacle } = judgeSuccession(failoverQuestion(c), answers)
   return answers.flatMap((answer) => {
     const member = obstacle === null && winners.includes(answer.name) ? memberNamed(c.view, answer.name) : null

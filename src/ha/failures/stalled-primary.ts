@@ -140,7 +140,6 @@ async function planFailover(
   // If no candidate can test its disk, the primary gets the longer time limit of an unconfirmed stall.
   const uncheckedDueAt = later(deadline.stall.since, unconfirmedLimitMs(settings))
   if (candidates === 'unchecked' && uncheckedDueAt > Math.max(at, now)) return { ...waiting, at: uncheckedDueAt }
-  // `hasEnoughSamples`: enough cycles have seen the stall, so that one late sample cannot cause a failover.
   const isDue = candidates !== 'pending' && deadline.hasEnoughSamples && clock.now() >= at
   if (!awaitsStream) return { ...waiting, at, isDue }
   if (candidates === 'ready' && Math.max(sharedStallUntil, allowedAt) <= now && (await awaitStreamingSuccessor(c)))

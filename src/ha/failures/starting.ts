@@ -21,10 +21,8 @@ import { failOverIfFaster } from './crash-failover.ts'
  */
 export async function waitOrFailOver(c: Cycle, { action }: { readonly action?: LongAction }): Promise<CycleResult> {
   const { postgres, clock } = c
-  // `since` is when the wait began. It is `null` if the action has ended during this cycle.
+  // The action may have ended during this cycle.
   const since = action ? c.actions.since : postgres.stateSince
-  // `leftMs` is what remains of `primary_start_timeout`, or of the time limit of a requested restart (`grantedMs`). With `mayBeCutShort`, fast
-  // failover may end the wait before that.
   const { leftMs, mayBeCutShort } = startTimeLeft({
     action: action?.kind ?? null,
     state: postgres.state,
@@ -56,9 +54,8 @@ export async function resignAfterFailedStart(c: Cycle): Promise<CycleResult> {
     postgres.setRole('demoted')
     c.callbacks.fire('on_role_change', 'demoted')
   }
-  // The end of the stopped server's WAL is published with the release of the lock. Otherwise a restart that fails, on a bad setting for example,
-  // could let a replica win that lacks the last commits. Nothing is published without a clean shutdown, or if the DCS has a later position.
-  // `previous` is the start of the shutdown checkpoint, or of a WAL switch just before it.
+  // The end of the WAL is published with the release of the lock. Otherwise a restart that fails, on a bad setting for
+  // example, could let a replica win that lacks the last commits.
   const end = await endOfShutdown(c, signal)
   await deleteLock(c, signal, end && end.checkpoint >= c.view.status.lastLsn ? end.previous : null)
   return result('lock-removed-start-failed')

@@ -49,10 +49,8 @@ export async function startInPlace(c: Cycle): Promise<CycleResult | null> {
   if (timeoutMs === 0 || !(await isLastPrimary(c))) return null
   recordStartRequested(c.memory)
   return beginOrBusy(c, longAction('start-primary'), result('start-in-place'), async (signal) => {
-    // `wal` is where the WAL on disk ends. Without `mayRecover`, the server may lack WAL, and must not start as a primary.
     const { mayRecover, wal } = await checkWalBeforeStart(c, 'in place', signal)
     if (!mayRecover || (await startReadOnlyIfAhead(c, wal, timeoutMs, signal))) return
-    // `permissionToLaunch` arms the watchdog or the lease guard, and returns `null` if no primary may start.
     const permission = await permissionToLaunch(c)
     if (permission) await c.lifecycle.startAsPrimary({ timeoutMs, ...permission }, signal)
   })

@@ -49,12 +49,12 @@ export async function awaitDcs(c: Cycle): Promise<CycleResult> {
 
 /**
  * In failsafe mode a primary can lead without the DCS for ever, even if it has stalled. So it checks for a stall here too, with the last view that
- * had a leader (`lockedView`). The result is `null` if the primary goes on. It cannot release the lock: the others elect a leader when their consent
+ * had a leader (`lastLeaderView`). The result is `null` if the primary goes on. It cannot release the lock: the others elect a leader when their consent
  * has expired.
  */
 export async function endStallWithoutDcs(c: Cycle): Promise<CycleResult | null> {
   const { store, progress, position } = c.memory
-  const last = store.lockedView
+  const last = store.lastLeaderView
   if (!c.settings.failsafeMode || last === null || progress.stalls.length === 0) return null
   // The position in the DCS is as old as the outage, and would hide how far the standbys lag.
   const status = { ...last.status, lastLsn: maxLsn(last.status.lastLsn, position.lsn) }

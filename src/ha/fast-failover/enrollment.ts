@@ -100,8 +100,7 @@ async function enrollOne(
   // A timeout below the default must not exclude a voter, so the round trip is judged by the default. The heartbeats show later whether the
   // shorter timeout can be used.
   const referenceTimeoutMs = Math.max(timeoutMs, PEER_LEASE_MS.default)
-  // `roundTripMs` is the longest acceptable round trip, the timeout divided by `ROUND_TRIP_SHARE`. The request may take up to `silenceMs`, half the
-  // timeout, so that a slower round trip can still be measured and reported.
+  // The request gets longer than an acceptable round trip, so that a slower one can be measured and reported.
   const { roundTripMs, silenceMs } = peerTiming(referenceTimeoutMs)
   const sentAt = c.clock.now()
   const answer = await withBudget(c.clock, silenceMs, c.signal, (budget) =>

@@ -194,7 +194,6 @@ export class Epoch {
     if (lock === null) return
     this.#lockVersion = lock
     const { voters } = this
-    // `consents` is how many voters must agree to revoke the leader key.
     const { consents } = leaseQuorums(voters.length)
     const sequence = ++this.#sequence
     const { clock, signal, send, guard } = this.#c

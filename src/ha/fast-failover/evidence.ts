@@ -78,7 +78,6 @@ export class TimeoutEvidence {
     armedMs: number,
     now: Instant,
   ): string | null {
-    // These are the heartbeat interval of that timeout, and the longest round trip and silence that it allows.
     const { intervalMs, roundTripMs, silenceMs } = peerTiming(timeoutMs)
     const silence = this.#recentSilences.summary(now).longest[0]?.ms ?? 0
     const { guard } = this

@@ -75,9 +75,9 @@ export class Outlook {
   /** Whether the members that answer as the gap begins are a majority of the embedded Raft, which is then away only for its election. */
   async #hearsRaftMajority(): Promise<boolean> {
     const voters = this.#c.raftGroup?.()?.members.filter(({ isVoter }) => isVoter)
-    const { lockedView } = this.#c.memory.store
-    if (!voters || !lockedView) return false
-    return (await this.#askMembers(lockedView)).filter(hasAnswered).length > voters.length / 2
+    const { lastLeaderView } = this.#c.memory.store
+    if (!voters || !lastLeaderView) return false
+    return (await this.#askMembers(lastLeaderView)).filter(hasAnswered).length > voters.length / 2
   }
 
   /** These questions also open the connections for the consents and the leader race. */

@@ -304,7 +304,7 @@ export class PrimarySide {
       if (isFullCheck) this.#fullCheckAt = now
       if (isFullCheck || isChange) this.#publish(armedState(epoch.terms, shortTimeoutObstacle, epoch.echoFailure))
       epoch.keepEchoSessionsOpen(this.#others())
-      epoch.recordCluster(this.#others(), memory.store.lockedView)
+      epoch.recordCluster(this.#others(), memory.store.lastLeaderView)
       // A returning member should vote before it streams, because a host that is lost between two epochs costs `ttl`.
       if (now >= inviteAt) {
         inviteAt = later(now, RETRY_MS)
@@ -383,8 +383,7 @@ export class PrimarySide {
     // While all voters answer, the lease can expire only if the host was suspended, so the expiry is then checked only at intervals.
     const hasExpired = (isFullCheck || !hearsAll) && guard.hasExpired()
     if ((hearsAll || isSilenceExcused) && !hasExpired) return null
-    // `isUnheard`: too few voters acknowledge the heartbeats to renew the lease. Then, and if no replica is heard at all, a voter counts as lost
-    // after the short `silenceMs`. Otherwise it gets the whole timeout.
+    // A voter gets the whole timeout before it counts as lost, unless the lease or the commits depend on it.
     const isUnheard = epoch.isUnheard || hasExpired
     this.#hadTooFewAcks = isUnheard
     const silent = epoch.silentFor(isUnheard || epoch.hearsNoReplica ? epoch.timing.silenceMs : epoch.timeoutMs)
@@ -410,7 +409,6 @@ export class PrimarySide {
     const because = this.#endsBecause ?? 'the agent is stopping'
     this.#publish({ armed: false, reason: because })
     const { lostVoters } = this
-    // `end` is `null` if the agent is exiting, and `lost` if the voters may have revoked the leader key.
     const end = await epoch.disarm()
     if (end === null) return
     const hasExpired = c.guard.hasExpired()
@@ -448,9 +446,8 @@ export class PrimarySide {
     wakeToPublish(this.#c)
   }
 
-  /** The other members, from the last view that had a leader (`lockedView`). */
   #others(): readonly Member[] {
-    const all = this.#c.memory.store.lockedView?.members ?? []
+    const all = this.#c.memory.store.lastLeaderView?.members ?? []
     if (all !== this.#members.all) this.#members = { all, others: all.filter(({ name }) => name !== this.#c.name) }
     return this.#members.others
   }

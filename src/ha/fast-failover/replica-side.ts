@@ -57,10 +57,6 @@ export class ReplicaSide {
   #watchedTicket: string | null = null
   #revokedTicket: string | null = null
   #revocation: Revocation | null = null
-  /**
-   * Probes whether the silent primary's PostgreSQL was really suspended. The check `isUnfenced` if the server has answered after it should have been.
-   * It `showsLife` in that case too, and also if the server has answered or sent WAL since the last probe.
-   */
   #lastFenceCheck: FenceCheck | null = null
   /** Watches the queries (echoes) by which the primary's lease guard can renew the lease while its agent is silent. */
   #echoWatch: EchoWatch | null = null
@@ -80,7 +76,7 @@ export class ReplicaSide {
   readonly revokedLeader = (): string | null =>
     this.#fenceCheck?.isUnfenced
       ? null
-      : fencedLeader(this.#revocation, this.#c.memory.store.lockedView?.leader ?? null, this.#c.clock.now())
+      : fencedLeader(this.#revocation, this.#c.memory.store.lastLeaderView?.leader ?? null, this.#c.clock.now())
 
   /**
    * The old primary, if its PostgreSQL has answered after its guard should have suspended it. This is forgotten `ttl` after that answer, because by
@@ -92,7 +88,7 @@ export class ReplicaSide {
     const vote = this.#vote
     if (!check?.isUnfenced || !vote || vote.state === 'released') return null
     // A primary that has rewritten the leader key has disarmed, and runs by right.
-    if (vote.ticket !== this.#revokedTicket && vote.heartbeat?.lock !== memory.store.lockedView?.leader?.version)
+    if (vote.ticket !== this.#revokedTicket && vote.heartbeat?.lock !== memory.store.lastLeaderView?.leader?.version)
       return null
     const { primary, answeredAt } = check
     if (elapsedMs(answeredAt, clock.now()) >= memory.settings.ttlMs && !isLeader(this.#c)) return null
@@ -119,7 +115,6 @@ export class ReplicaSide {
    */
   receive(request: VoterRequest): PeerLeaseAnswer {
     const { clock, log } = this.#c
-    // `vote` is this voter's state after the request, or the reason for a refusal.
     const vote = request.kind === 'enroll' ? this.#enroll(request) : judgeRequest(this.#vote, request, clock.now())
     if (typeof vote === 'string') return { kind: 'refused', reason: vote }
     // A vote that was never needed outlives the leader key's expiry, and must not then let a primary go on whose machine was paused.
@@ -204,7 +199,7 @@ export class ReplicaSide {
     this.#vote = vote
     const { leader, ticket, timeoutMs, promisedUntil } = vote
     const { roundTripMs, silenceMs } = peerTiming(timeoutMs)
-    const url = memory.store.lockedView && memberNamed(memory.store.lockedView, leader)?.data.apiUrl
+    const url = memory.store.lastLeaderView && memberNamed(memory.store.lastLeaderView, leader)?.data.apiUrl
     const deadline = later(promisedUntil, silenceMs)
     if (clock.now() >= deadline) return
     while (!signal.aborted && this.#releaseAskedTicket !== ticket) {
@@ -293,8 +288,8 @@ export class ReplicaSide {
   /** Begins to check the silent primary's PostgreSQL, and to judge a failover. A first query measures an answer while the lease still runs. */
   #beginGap(vote: Vote): Outlook {
     const { leader, promisedUntil, ticket } = vote
-    const { lockedView } = this.#c.memory.store
-    const primary = lockedView && memberNamed(lockedView, leader)
+    const { lastLeaderView } = this.#c.memory.store
+    const primary = lastLeaderView && memberNamed(lastLeaderView, leader)
     this.#lastFenceCheck = primary && new FenceCheck(this.#c, primary, promisedUntil)
     void this.#lastFenceCheck?.measure()
     const outlook = new Outlook(this.#c, vote)
@@ -377,7 +372,7 @@ export class ReplicaSide {
     // A stalled agent may hear of a revocation so late that the old leader could have the lock again, so late news is ignored.
     if (this.#revokedTicket === ticket || this.#leftToRevokeMs(vote) < 0) return
     this.#revokedTicket = ticket
-    this.#revocation = revocationOf(vote, memory.store.lockedView?.leader ?? null, clock.now())
+    this.#revocation = revocationOf(vote, memory.store.lastLeaderView?.leader ?? null, clock.now())
     this.#revokedNotice.wake()
     wake()
   }

@@ -61,7 +61,7 @@ export class StandbyWatch {
 
   #standbys(): readonly Member[] {
     const { name, memory } = this.#c
-    return memory.store.lockedView?.members.filter((member) => mayBeStandbyOf(name, member, memory.settings)) ?? []
+    return memory.store.lastLeaderView?.members.filter((member) => mayBeStandbyOf(name, member, memory.settings)) ?? []
   }
 
   /**

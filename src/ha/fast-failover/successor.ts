@@ -95,11 +95,11 @@ interface Answers {
 
 async function askMembers(c: PeerLeaseContext, { terms: { voters, nonVoters }, timing }: Epoch): Promise<Answers> {
   const { name, clock, signal } = c
-  // `lockedView` is the last view of the DCS that had a leader. An agent that has just started has none, so it reads the DCS here.
-  const freshRead = c.memory.store.lockedView
+  // An agent that has just started has no view yet.
+  const freshRead = c.memory.store.lastLeaderView
     ? null
     : await withBudget(clock, timing.silenceMs, signal, (budget) => c.dcs.load(budget))
-  const view = freshRead?.kind === 'done' ? freshRead.value : c.memory.store.lockedView
+  const view = freshRead?.kind === 'done' ? freshRead.value : c.memory.store.lastLeaderView
   if (!view) return { hasSuccessor: false, silent: [], areAllKnown: false }
   // A successor is on a later timeline than this member. If this member's key has expired, the highest timeline that the view records stands in for
   // its own, because a successor's is later than that too.
@@ -130,5 +130,5 @@ async function askMembers(c: PeerLeaseContext, { terms: { voters, nonVoters }, t
 
 /** The timeline of a server that is about to start comes from its control file, in which a promotion records its timeline before the first commit. */
 function timelineOf(peer: PeerStatus): Timeline | null {
-  return (peer.kind === 'reachable' ? peer : peer.startsFrom)?.timeline ?? null
+  return (peer.kind === 'reachable' ? peer : peer.aboutToStartFrom)?.timeline ?? null
 }

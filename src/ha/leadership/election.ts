@@ -58,8 +58,7 @@ export async function runForLock(
     // which would connect to the remote primary, and take the slot that the winner needs there.
     const wouldLeaveUpstream =
       c.postgres.role === 'replica' && !c.settings.paused && chooseUpstream(c)?.kind !== 'member'
-    // `alarm.at` is when the next cycle is due ahead of `loop_wait`. A rule that polls has set it, because this member is to enter the election again
-    // soon. The member then does not wait for a winner.
+    // A member that polls is about to enter the election again, so it does not wait for a winner.
     const isPolling = c.alarm.at !== null && elapsedMs(c.clock.now(), c.alarm.at) <= ELECTION_POLL_MS
     await (wouldLeaveUpstream && !isPolling ? reloadWithWinner(c) : reloadView(c))
     return 'stood back'
@@ -102,7 +101,7 @@ async function isInRaceBackoff(
   const now = clock.now()
   const since = recordLockFreeSince(memory, now)
   const wait = boundedWait('race backoff', since, { settings, now }, 'the primary may only have lost the DCS')
-  // The election always waits for one `loop_wait`. After that it waits only while WAL arrives and the backoff lasts (`wait` is not `null`).
+  // The election always waits for one `loop_wait`, and after that only while WAL arrives and the backoff lasts.
   const isPutOff =
     elapsedMs(since, now) < settings.loopWaitMs || (wait !== null && isReceiving(memory, await observeServer(c)))
   if (isPutOff) reportWait(c, wait)

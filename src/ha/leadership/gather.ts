@@ -7,7 +7,7 @@ import { isVoter } from '../../cluster/keys/sync-state.ts'
 import { failsafeMembers, isLocked } from '../../cluster/keys/view.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
-import { incompleteWalText } from '../data/wal-doubt.ts'
+import { incompleteWalText } from '../data/incomplete-wal.ts'
 import { isPrimary, observeServer, type ServerScope } from '../local-server.ts'
 import { recordMemberTimelines } from '../view-loading.ts'
 import type { Cycle } from '../world.ts'
@@ -50,10 +50,9 @@ export async function gatherOwnFacts(c: ElectionSources): Promise<OwnFacts> {
     now: clock.now(),
     server: await ownServer(c),
     request: requestInForce(c),
-    // This is the last view that had a leader, corrected by the record of the last leader in the `status` key.
-    lockedView: withLastLeader(memory.store.lockedView, view),
+    lastLeaderView: withLastLeader(memory.store.lastLeaderView, view),
     // If this agent has never seen a leader, all members may have been down.
-    mayFollowFullOutage: !isLocked(memory.store.lockedView ?? view),
+    mayFollowFullOutage: !isLocked(memory.store.lastLeaderView ?? view),
     trust: memory.store.trust,
     freeSince: recordLockFreeSince(memory, clock.now()),
     agentStartedAt: memory.failsafe.agentStartedAt,
@@ -79,7 +78,6 @@ async function ownServer(c: ServerScope & Pick<Cycle, 'settings' | 'dataDirector
  * confirmed more WAL than they reported.
  */
 export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
-  // `livingPrimary` is a server that may still take writes without the lock. `isPrimary` says that it was seen as a primary, and not only suspected.
   const wasPrimaryRunning = livingPrimary(c)?.isPrimary
   const facts = await askAll(c, own)
   if (!wasPrimaryRunning || livingPrimary(c) !== null) return facts
@@ -93,8 +91,6 @@ export async function gatherRaceFacts(c: ElectionSources, own: OwnFacts): Promis
  */
 async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   const position = await ownPosition(c)
-  // Earlier cycles have recorded when a member answered as a primary (`primarySeen`), since when one has been about to start (`startSeenAt`), when
-  // this member first left the lock to a better one (`gaveWayAt`), and when it regained the DCS after a long outage (`returnedAt`).
   const { primarySeen, startSeenAt, gaveWayAt, returnedAt } = c.memory.freeLock
   // A leader whose key fast failover has just revoked is suspended. It is not asked, and counts as stopped.
   const revokedLeader = c.fastFailover?.revokedLeader() ?? null
@@ -116,14 +112,14 @@ async function askAll(c: ElectionSources, own: OwnFacts): Promise<RaceFacts> {
   ])
   const now = c.clock.now()
   recordMemberTimelines(c.memory, answers)
-  const { doubt } = c.memory.wal
+  const { incomplete } = c.memory.wal
   const facts = {
     ...unanswered,
     trust: c.memory.store.trust,
     now,
     unattended,
     answers,
-    incompleteWalReason: doubt && incompleteWalText(doubt),
+    incompleteWalReason: incomplete && incompleteWalText(incomplete),
   }
   const causesToWait = {
     isStandbyAhead: standbyToCatchUpFrom(facts) !== null,

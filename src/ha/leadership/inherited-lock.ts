@@ -102,16 +102,14 @@ async function askAndJudge(
   own: Pick<InheritedLockFacts, 'position' | 'timeline'>,
 ): Promise<string | null> {
   const { view, settings, memory, name, log } = c
-  // `lockedView` is the last view that had a leader. Its members are asked too, even if their keys have expired since.
-  const { lockedView } = memory.store
-  const others = otherAddresses({ view, settings, name, lockedView })
+  const { lastLeaderView } = memory.store
+  const others = otherAddresses({ view, settings, name, lastLeaderView })
   // If this is a cloned member, the lock under its name may belong to the original. So the last leader is asked too if it had this name and another
   // address.
   const { leader: last } = view.status
   const namesake = last?.name === name && last.apiUrl !== c.identity().apiUrl ? [{ name, apiUrl: last.apiUrl }] : []
   const answers = await askMembers(c, [...others, ...namesake])
   recordMemberTimelines(memory, answers)
-  // `trust` is what this agent has seen of whether the DCS keys are current, and now includes the timelines in those answers.
   const { trust } = memory.store
   const { objection, notes } = decide(rules, { view, settings, name, trust, answers, ...own })
   for (const { level, text } of notes) log[level](text)

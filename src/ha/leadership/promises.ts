@@ -9,7 +9,7 @@ import { boundedWait, type Wait } from '../../cluster/reports/waits.ts'
 import { elapsedMs, type Instant, later } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerAddress, PeerStatus } from '../../ports/peers.ts'
-import { incompleteWalText } from '../data/wal-doubt.ts'
+import { incompleteWalText } from '../data/incomplete-wal.ts'
 import { cappedCycleWaitMs } from '../waiting.ts'
 import type { Cycle } from '../world.ts'
 import { isQuorumActive } from './facts/facts.ts'
@@ -45,8 +45,7 @@ export async function collectPromises(c: Scope): Promise<Outcome> {
   // With a manual failover (`order`), a user has named this member, and so accepts the loss of commits.
   const wonBy = memory.lease.isSelfAcquired ? memory.freeLock.win : null
   if (wonBy === 'order' || settings.paused) return { kind: 'promote' }
-  // `wal.doubt` is evidence that this member lacks WAL that it has confirmed.
-  if (memory.wal.doubt !== null) return { kind: 'give up', because: incompleteWalText(memory.wal.doubt) }
+  if (memory.wal.incomplete !== null) return { kind: 'give up', because: incompleteWalText(memory.wal.incomplete) }
   // No promises are needed outside quorum mode, or if the `sync` key shows that this member needs no other member's vote.
   if (!isQuorumActive(c) || votesNeeded(view.sync, name) === 0) return { kind: 'promote' }
   const since = memory.freeLock.promisesAskedAt ?? clock.now()
@@ -57,7 +56,6 @@ export async function collectPromises(c: Scope): Promise<Outcome> {
     await clock.sleep(ms, c.signal)
     verdict = await askVoters(c, since)
   }
-  // `boundedWait` returns `null` once the time limit is over. Until then the alarm starts the next cycle at once.
   const wait = verdict.kind === 'wait' && boundedWait('votes', since, { settings, now: clock.now() }, verdict.because)
   if (wait) {
     c.alarm.set(clock.now())
@@ -72,20 +70,17 @@ export async function collectPromises(c: Scope): Promise<Outcome> {
 async function askVoters(c: Scope, since: Instant): Promise<Promises> {
   const { memory, view, name } = c
   const { sync } = view
-  // `hasEnded`: the old primary's agent has said earlier that its server is no primary any more. It is read before the voters are asked, because an
-  // answer from before that end may lack the old primary's last commits.
-  const hasEnded = memory.lease.isSelfAcquired && memory.freeLock.isOldPrimaryEnded
+  // This is read before the voters are asked, because an answer from before the stop may lack the last commits.
+  const isOldPrimaryStopped = memory.lease.isSelfAcquired && memory.freeLock.isOldPrimaryStopped
   c.sql.forgetObservation()
   const position = await ownPosition(c)
   if (position === null) return { kind: 'wait', because: 'the end of its own WAL is not known' }
   const voters = votersToAsk(c)
-  // `reserved` is the highest timeline that a leader has reserved in the DCS.
-  const facts = { name, sync, position, hasEnded, reserved: view.status.timeline ?? null }
+  const facts = { name, sync, position, isOldPrimaryStopped, reservedTimeline: view.status.timeline ?? null }
   const waitedMs = elapsedMs(since, c.clock.now())
-  // The old primary is usually lost and will not answer. So a round of questions waits for it only if its agent has answered before (`hasEnded`), if
-  // the polling has lasted long, or if too few other members have answered.
+  // The old primary is usually lost and will not answer, so a round of questions seldom waits for it.
   const needsOldPrimary = (answers: readonly PeerStatus[]): boolean =>
-    hasEnded ||
+    isOldPrimaryStopped ||
     waitedMs >= WITHOUT_OLD_PRIMARY_MS ||
     answers.filter(({ kind }) => kind === 'reachable').length < votesNeeded(sync, name)
   // The round ends as soon as the promises suffice, or only the old primary (the leader in the `sync` key) has not answered and is not needed.
@@ -104,13 +99,13 @@ async function askVoters(c: Scope, since: Instant): Promise<Promises> {
     c.sql.forgetObservation()
     verdict = judgePromises({ ...facts, position: (await ownPosition(c)) ?? position, answers })
   }
-  if (hasOldPrimaryEnded(view, answers)) updateFreeLock(memory, { isOldPrimaryEnded: true })
+  if (hasOldPrimaryEnded(view, answers)) updateFreeLock(memory, { isOldPrimaryStopped: true })
   return { ...verdict, answers }
 }
 
 /** The other members that the `sync` key names, including the old primary. */
 function votersToAsk({ memory, view, name, settings }: Scope): readonly PeerAddress[] {
-  const listed = otherAddresses({ view, settings, name, lockedView: memory.store.lockedView })
+  const listed = otherAddresses({ view, settings, name, lastLeaderView: memory.store.lastLeaderView })
   // Members that took part in the election, and that the DCS no longer lists.
   const unlisted = memory.freeLock.raced.filter((one) => !listed.some((member) => member.name === one.name))
   return [...listed, ...unlisted].filter((member) => isSyncMember(view.sync, member.name))

@@ -5,7 +5,7 @@ import { printJson } from '../../cluster/text/json.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { Scene } from '../testing/scene.ts'
 
-const UNKNOWN = { kind: 'unreachable', unproven: true, stopped: true, startsFrom: null } as const
+const UNKNOWN = { kind: 'unreachable', unproven: true, stopped: true, aboutToStartFrom: null } as const
 const LAST_LEADER = { conn_url: 'postgres://a/', api_url: 'http://a:8008/', version: '5.1.0', lease_ms: 30_000 }
 
 /** Member `a` in a quorum cluster whose leader has lost the lock. */
@@ -210,7 +210,7 @@ test('a backup that was restored by hand is marked as possibly lacking WAL, like
   const s = quorum().stopped('in production')
   s.ha.dataDirectory.hasBackupLabel = async () => true
   await s.cycle()
-  assert.equal(s.server.doubt?.kind, 'copy')
+  assert.equal(s.server.incomplete?.kind, 'copy')
 })
 
 test('after a change from quorum mode to synchronous_mode: on, a member still needs the votes that the quorum in the sync key demands', async () => {
@@ -270,7 +270,7 @@ test('a crashed primary notices that it has lost WAL even if its published posit
   const s = crashedPrimary(quorum('a', 'b,c'))
   s.keys.set('status', printJson({ optime: 0x3000000, last_leader: { ...LAST_LEADER, name: 'a' } }))
   await s.cycle()
-  assert.equal(s.server.doubt?.kind, 'lost')
+  assert.equal(s.server.incomplete?.kind, 'lost')
 })
 
 test('a crashed primary whose WAL was unreadable keeps the marker of that damage, and publishes nosync, even after it runs as a replica', async () => {
@@ -279,7 +279,7 @@ test('a crashed primary whose WAL was unreadable keeps the marker of that damage
     Object.assign(s.server, { canRewind, wal: { damage: 'pg_wal cannot be read' } })
     for (let i = 0; i < 4; i++) await s.cycle()
     assert.ok(s.server.alive)
-    assert.equal(s.server.doubt?.kind, 'unreadable primary')
+    assert.equal(s.server.incomplete?.kind, 'unreadable primary')
     assert.match(s.keys.get('members/a') ?? '', /"nosync": ?true/)
   }
 })
@@ -302,7 +302,7 @@ test('a former primary whose disk was restored to before its promotion stays out
     s.keys.set('status', printJson({ optime: 1200, timeline: 2, last_leader: { ...LAST_LEADER, name: 'a' } }))
     s.keys.set('history', JSON.stringify(history))
     for (let i = 0; i < 3; i++) await s.cycle()
-    assert.equal(s.server.doubt?.kind, doubt)
+    assert.equal(s.server.incomplete?.kind, doubt)
     assert.equal(s.did('acquire'), doubt === undefined)
   }
 })
@@ -311,7 +311,7 @@ test('a primary whose WAL ends before the position that it published stays out o
   const s = crashedPrimary(quorum('a', 'b,c'))
   s.keys.set('status', printJson({ optime: 1200, last_leader: { ...LAST_LEADER, name: 'a' } }))
   for (let i = 0; i < 4; i++) await s.cycle()
-  assert.equal(s.server.doubt?.kind, 'lost')
+  assert.equal(s.server.incomplete?.kind, 'lost')
   assert.equal(s.did('single user recovery') || s.did('acquire'), false)
   assert.match(s.problems.list[0]?.text ?? '', /its WAL ends at 0\/3E8, but it had flushed 0\/4B0/)
 })
@@ -326,7 +326,7 @@ test('a standby whose WAL ends before the published position of its replication 
     const s = quorum().stopped('in archive recovery').peer('c', { follows: 'a' })
     s.keys.set('status', printJson({ optime: 1200, slots: { a: slot, c: 1200 } }))
     for (let i = 0; i < 3; i++) await s.cycle()
-    assert.equal(s.server.doubt?.kind, doubt)
+    assert.equal(s.server.incomplete?.kind, doubt)
     assert.equal(s.did('acquire'), doubt === undefined)
   }
 })
@@ -348,13 +348,13 @@ test('a newly copied member that the sync key names stays out of elections until
   s.keys.set('status', printJson({ optime: 1000 }))
   Object.assign(s.server, { directory: { kind: 'empty' }, alive: false, streams: false })
   await s.cycle()
-  assert.equal(s.server.doubt?.kind, 'copy')
+  assert.equal(s.server.incomplete?.kind, 'copy')
   s.server.directory = { kind: 'present' }
   await s.leader(null).cycle()
   assert.equal(s.did('acquire'), false)
   s.server.streams = true
   await s.leader('b').cycle()
-  assert.equal(s.server.doubt, null)
+  assert.equal(s.server.incomplete, null)
 })
 
 test("until it is a primary itself, a new leader keeps the status key's peer_lease flag, which says that fast failover may have suspended the old primary, even if fast failover is off", async () => {

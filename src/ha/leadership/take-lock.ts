@@ -40,7 +40,6 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
   const own = await gatherOwnFacts(c)
   // The version of the `failover` key is noted, so that the candidate of a new request gets the whole time to take the lock.
   noteRequest(c.memory, own.request?.version ?? null)
-  // The other members are recorded with the way of winning, as those that this member has competed with.
   const rivals = otherAddresses(own)
   const ownVerdict = decide(OWN_RULES, own)
   await recordVerdict(c, ownVerdict)
@@ -65,8 +64,7 @@ export async function judgeCandidacy(c: ElectionSources & Pick<Cycle, 'dcs' | 'a
   // because its machine may have been frozen, together with the lease guard.
   const heard = facts.answers.filter(({ name }) => name !== facts.revokedLeader)
   noteWin(c.memory, contestOf(own) === 'ordered-to-me' ? 'order' : 'votes', rivals)
-  if (hasOldPrimaryEnded(own.view, heard)) updateFreeLock(c.memory, { isOldPrimaryEnded: true })
-  // `catchUpFrom` names a standby with more WAL, from which this member streams before it competes again.
+  if (hasOldPrimaryEnded(own.view, heard)) updateFreeLock(c.memory, { isOldPrimaryStopped: true })
   updateFreeLock(c.memory, { catchUpFrom: verdict.catchUpFrom })
   reportOutdatedDcs(c, verdict.objection)
   await recordVerdict(c, verdict)
@@ -94,7 +92,6 @@ async function judgeOrderInPause(c: ElectionSources, own: OwnFacts): Promise<Ver
  */
 export async function whyRevokedPrimaryMayWrite(c: ElectionSources): Promise<string | null> {
   await c.fastFailover?.awaitFenceCheck(c.signal)
-  // `unfencedLeader` is the old primary if its server has answered after its lease guard should have suspended it.
   const member = c.fastFailover?.unfencedLeader()?.primary
   if (!member) return null
   const [unattended, answers] = await Promise.all([

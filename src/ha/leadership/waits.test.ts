@@ -104,7 +104,7 @@ test('bounded waits that apply together overlap, and the lock is taken at the la
   const s = new Scene().config({ failsafe_mode: true, fast_failover: true }).leader(null)
   s.member('b', { role: 'primary', fast_failover: { armed: true } })
   s.keys.set('failsafe', '{"a":"http://a","b":"http://b","c":"http://c"}').set('status', '{"optime":2000}')
-  s.peers.set('c', { kind: 'unreachable', name: 'c', startsFrom: null })
+  s.peers.set('c', { kind: 'unreachable', name: 'c', aboutToStartFrom: null })
   s.remembers('failsafe', { agentStartedAt: s.ha.clock.now() })
   s.server.remoteRole = 'unknown'
   const shown = new Set<unknown>()

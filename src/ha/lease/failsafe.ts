@@ -1,10 +1,12 @@
 /*
- * `failsafe_mode`: a primary that cannot reach the DCS goes on taking writes while every other member consents. A member's consent is a promise not
- * to run ("race") for the leader lock. In this file "promise" always means that, and never a vote in quorum mode. Invariant: while a primary leads by
- * failsafe consent, every other member keeps its promise. A promise lasts `ttl`. It ends earlier only when the primary says that the DCS outage is
- * over, which it does after it has renewed its lock or its server has stopped. It says so in its member key, and after a clean shutdown also in a
- * "farewell", the request `DELETE /failsafe`. Each outage has a number that is never used again, so a late request, a late or repeated farewell, an
- * old member key and a restored DCS end no promise that is still needed.
+ * `failsafe_mode`: a primary that cannot reach the DCS goes on taking writes while every other member consents, which
+ * is a promise not to run for the leader lock.
+ *
+ * Invariant: while a primary leads by consent, every other member keeps its promise. It lasts `ttl`, and ends earlier
+ * only when the primary says that the DCS outage is over, which it does after it has renewed its lock or its server has
+ * stopped. It says so in its member key, and after a clean shutdown also by `DELETE /failsafe`. Each outage has a
+ * number that is never used again, so a late request, a late or repeated release, an old member key and a restored DCS
+ * end no promise that is still needed.
  */
 import { roleClass } from '../../cluster/instance.ts'
 import { parseSlots } from '../../cluster/keys/status.ts'
@@ -63,7 +65,7 @@ export async function allMembersConsent(
   const { memory, clock, identity, peers } = c
   // The other members trust the failsafe record in the DCS. That may be the one that this agent last read, or the one that it last tried to write, so
   // it asks the members of both.
-  const read = memory.store.lockedView && failsafeMembers(memory.store.lockedView)
+  const read = memory.store.lastLeaderView && failsafeMembers(memory.store.lastLeaderView)
   const known = { ...read, ...memory.failsafe.written }
   // A primary that is in neither record cannot count on failsafe mode.
   if (!(c.name in known)) return false
@@ -123,7 +125,7 @@ export function endFailsafeOutage(ha: Pick<Ha, 'memory'>): void {
  * Ends a promise once its primary has published the end of the outage. Otherwise a switchover or a fast failover soon afterwards would leave the
  * cluster without a leader for the rest of `ttl`. A promise that covers several outages  does not end early.
  */
-export function endNeedlessPromise(ha: Pick<Ha, 'memory'>, view: ClusterView): void {
+export function endConsentAfterOutage(ha: Pick<Ha, 'memory'>, view: ClusterView): void {
   const { given } = ha.memory.failsafe
   if (given?.outage != null && memberNamed(view, given.name)?.data.raw['ended_outage'] === given.outage)
     forgetFailsafe(ha)
@@ -145,12 +147,15 @@ export function openFailsafeConsents(
  * Serves `DELETE /failsafe`, in which a primary that has shut down releases this member from its promise.
  * @returns false: this member keeps a promise that is also, or only, for another primary or another outage
  */
-export function receiveFarewell(ha: Pick<Ha, 'memory' | 'clock' | 'log' | 'wake'>, farewell: FailsafeRelease): boolean {
+export function receiveFailsafeRelease(
+  ha: Pick<Ha, 'memory' | 'clock' | 'log' | 'wake'>,
+  release: FailsafeRelease,
+): boolean {
   const { given } = ha.memory.failsafe
   if (!isInForce(ha, given)) return true
-  if (given.name !== farewell.name || given.outage !== farewell.outage) return false
+  if (given.name !== release.name || given.outage !== release.outage) return false
   forgetFailsafe(ha)
-  updateConsent(ha.memory, { lastRelease: farewell })
+  updateConsent(ha.memory, { lastRelease: release })
   ha.log.info(`${given.name} has shut down, and has released this member from its failsafe consent`)
   ha.wake()
   return true
@@ -170,7 +175,7 @@ export function receiveFailsafe(
   if (typeof name !== 'string' || typeof connUrl !== 'string' || typeof apiUrl !== 'string')
     return { status: 400, body: 'name, conn_url and api_url are expected, each a string', lsn: null }
   const { given, lastRelease } = memory.failsafe
-  // The farewell has overtaken this request. Consent would only keep the cluster without a primary for another `ttl`.
+  // The release has overtaken this request. Consent would only keep the cluster without a primary for another `ttl`.
   if (lastRelease?.name === name && lastRelease.outage === outage)
     return { status: 409, body: 'The outage has ended', lsn: null }
   // If promises for several primaries or outages overlap, no outage is recorded, so that the end of one outage cannot end them all.

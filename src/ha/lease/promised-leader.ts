@@ -38,14 +38,11 @@ export function withFailsafeLeader(memory: FailsafeMemory, view: ClusterView): C
  */
 function entryToFollow(sender: GivenConsent, { store, settings }: FailsafeMemory, view: ClusterView): Member | null {
   const { name, apiUrl } = sender
-  // The newest view that has a leader: the present one, or else the last one that this agent has seen, corrected by the `status` key.
-  const lastLedView = isLocked(view) ? view : (withLastLeader(store.lockedView, view) ?? view)
+  const lastLedView = isLocked(view) ? view : (withLastLeader(store.lastLeaderView, view) ?? view)
   // The DCS names a later leader if that view or the `sync` key has another leader than the sender.
   const hasSuccessor =
     (lockOwner(lastLedView) ?? name) !== name || (view.sync.leader !== null && !isSyncLeader(view.sync, name))
   const isInFailsafeKey = (failsafeMembers(view) ?? failsafeMembers(lastLedView))?.[name] === apiUrl
-  // `listed` is the member key under the sender's name. It is not current if it has another REST address than the failsafe record confirms, or an
-  // older timeline than the cluster.
   const listed = memberNamed(view, name)
   const isKeyOfAnotherHost = isInFailsafeKey && listed?.data.apiUrl !== apiUrl
   const isOutdated = (listed?.data.timeline ?? Number.POSITIVE_INFINITY) < clusterTimeline(view.history)
@@ -58,7 +55,7 @@ function entryToFollow(sender: GivenConsent, { store, settings }: FailsafeMemory
     return listed && { ...listed, data: { ...listed.data, connUrl: null } }
 
   // The replica sends its password to this address, so an address from the DCS is preferred to the one in the request.
-  const published = [listed, memberNamed(store.lockedView ?? view, name), memberNamed(lastLedView, name)]
+  const published = [listed, memberNamed(store.lastLeaderView ?? view, name), memberNamed(lastLedView, name)]
     .map((member) => member?.data)
     .find((data) => data?.apiUrl === apiUrl && data.connUrl !== null)
   // The entry has no role and no state, so that it causes neither a check for divergence nor a rebuild of this replica.

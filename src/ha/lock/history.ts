@@ -28,7 +28,6 @@ export async function maintainHistory(
   if (!seen || seen.timeline === 0) return 'settled'
   const historyKey = c.view.history
   const stored = historyKey?.records ?? []
-  // A key is not `whole` if one of its records could not be parsed.
   const damaged = historyKey !== null && !historyKey.whole
   if (seen.timeline === 1) {
     if (stored.length > 0 || damaged) await withDcsBudget(c, (budget) => c.dcs.writeHistory([], budget))

@@ -35,7 +35,6 @@ function recordOutcome(
   election: { readonly asSynchronous?: true } = {},
 ): StoreOutcome<Lease>['kind'] {
   if (outcome.kind === 'done') {
-    // The DCS keeps the lock for at least `lastsMs` after `sentAt`. `termMs` is how long it does so if a renewal reaches it without delay.
     const { sentAt, lastsMs, termMs = lastsMs } = outcome.value
     const { ttlMs } = ha.memory.settings
     extendLease(ha.memory, later(sentAt, Math.min(lastsMs, ttlMs)), Math.min(termMs, ttlMs))
@@ -82,7 +81,6 @@ export async function acquireLock(
   const answer = recordOutcome(c, 'acquire lock', outcome, isSynchronous ? { asSynchronous: true } : {})
   if (answer === 'done') {
     recordLockTaken(c.memory)
-    // A new leader keeps the slots of absent members for a whole `member_slots_ttl` again. `guardLease` passes the lease's end to the lease guard.
     restartRetention(c)
     await guardLease(c)
   }

@@ -107,8 +107,8 @@ export function needsPeerProbe({ replies }: Signals, sample: Sample): boolean {
   if (isOverdue(connection, at)) return process === 'sleeping'
   if (replies === null || observationIn(sample) === null || isOverdue(disk, at)) return false
   if (replies.peers === 'fail') return true
-  // `isOwed`: no standby has all WAL, so a healthy one would reply at once. `peers` is `null` until the other members have been asked.
-  return lastedMs(replies, at) >= (replies.isOwed && replies.peers === null ? STALL_MS : REPLY_LATE_MS)
+  // If no standby has all WAL, a healthy one would reply at once.
+  return lastedMs(replies, at) >= (replies.isReplyOwed && replies.peers === null ? STALL_MS : REPLY_LATE_MS)
 }
 
 /**

@@ -40,7 +40,7 @@ export interface Replies {
   /** The time of the last sign that other hosts reach this server. */
   readonly since: Instant
   /** No standby has all the WAL, so the standbys owe a reply: a healthy one would send it at once. */
-  readonly isOwed: boolean
+  readonly isReplyOwed: boolean
   /** Whether the other members could connect to this primary; `null`: not asked since the last reply. */
   readonly peers: 'reach' | 'fail' | null
   /** The number of ended transactions, and a fingerprint of the client sessions' activity. Clients have committed if both have changed. */
@@ -221,8 +221,7 @@ function nextConnectionWait(before: ConnectionWait | null, sample: Sample): Conn
   // Autovacuum changes only the number of transactions, and a client that reads changes only the sessions' fingerprint.
   const hasCommitted =
     clients && last.clients && clients.endedXids !== last.clients.endedXids && clients.mark !== last.clients.mark
-  // Sessions also commit under a postmaster that hangs, so commits count only while the postmaster is seen to wait for connections
-  // (`isBlockedOutsidePoll` is false).
+  // Sessions also commit under a postmaster that hangs, so commits count only while it is seen to wait for connections.
   const kind =
     hasCommitted && sample.isBlockedOutsidePoll === false
       ? 'commits'
@@ -242,9 +241,9 @@ function nextReplies(before: Replies | null, seen: Observation, at: Instant): Re
   // A WAL sender without a client address uses the Unix socket, and so says nothing about the network.
   const remote = seen.walSenders.filter(({ clientAddr }) => clientAddr !== null)
   const marks = remote.map(({ pid, writeLsn, repliedAt }) => `${pid} ${writeLsn} ${repliedAt}`)
-  const isOwed = remote.every(({ writeLsn }) => (writeLsn ?? 0) < seen.primaryLsn)
+  const isReplyOwed = remote.every(({ writeLsn }) => (writeLsn ?? 0) < seen.primaryLsn)
   const clients = clientsOf(seen)
-  const now = { marks, isOwed, clients, serverTime: seen.activity?.serverTime ?? 0 }
+  const now = { marks, isReplyOwed, clients, serverTime: seen.activity?.serverTime ?? 0 }
   // In the first sample the agent cannot know what clients have committed. It assumes that they have, unless a standby has all the WAL.
   if (before === null || marks.some((mark) => !before.marks.includes(mark)))
     return {
@@ -252,7 +251,7 @@ function nextReplies(before: Replies | null, seen: Observation, at: Instant): Re
       since: at,
       peers: null,
       commitSamples: 0,
-      mayHaveCommitted: before === null && isOwed,
+      mayHaveCommitted: before === null && isReplyOwed,
       hasRemoteWriter: false,
     }
   // A transaction may be autovacuum's. It counts as a client's if the sessions have changed too, or if it keeps happening (`COMMIT_SAMPLES`).

@@ -168,8 +168,7 @@ export function beginProgressWatch(ha: Watcher): void {
 function isLoginDue({ loginAt, signals }: Progress, { at, login }: ProbeReadings): boolean {
   // While no member reaches this primary, the session of a test login would count as a sign of clients, and would prevent the failover.
   if (signals.replies?.peers === 'fail') return false
-  // `login` is the current series of failed logins. If the server itself is at fault (its shared memory or files), a primary's cycles come every
-  // `STALL_CYCLE_MS`, and each of them tries again.
+  // While the server itself is at fault, a primary's cycles come every `STALL_CYCLE_MS`, and each tries again.
   const pauseMs = login && login.fault !== 'other' ? STALL_CYCLE_MS / 2 : LOGIN_PAUSE_MS
   return loginAt === null || elapsedMs(loginAt, at) >= pauseMs
 }
@@ -206,7 +205,7 @@ export async function watchProgress(
   if (needsDiskProbe(signals, sample)) probes.testDisk()
   let links: Links | null = null
   // Without a current view, the last one that had a leader names the successors.
-  const viewOfSuccessors = view ?? memory.store.lockedView
+  const viewOfSuccessors = view ?? memory.store.lastLeaderView
   const others = addressesOf(view?.members.filter(({ name }) => name !== c.name) ?? [])
   // The other members are asked whether this primary answers them, and whether its possible successors are slow too, so that a failover would not
   // help.
@@ -257,7 +256,6 @@ export async function testDiskDuringOutage(c: Reporter & Pick<Cycle, 'signal'>):
   probes.testDisk()
   await clock.sleep(DISK_HUNG_AFTER_MS, signal)
   const after = probes.read()
-  // `settledAt` is when a test write last passed or could not run. The disk hangs only if that time is unchanged, and a test is still pending.
   if (signal.aborted || after?.disk.settledAt !== before.disk.settledAt || !probes.isDiskTestPending()) return
   const since = before.disk.openSince ?? before.at
   // A starved agent is late to run the test write, and to see its end.
@@ -300,7 +298,6 @@ function updateStalls(ha: Reporter, findings: readonly StallSign[], now: Instant
   // The time since the last sample, beyond a late cycle, in which the agent must have been frozen and saw nothing.
   const unobservedMs = Math.max(0, elapsedMs(sampledAt ?? now, now) - memory.settings.loopWaitMs - LATE_CYCLE_MS)
   const loop = before.find(({ cause }) => cause === 'crash_loop')
-  // `fault` is the disk fault that explains a crash loop, if there is one. `isLocal` says that an earlier sample has found one.
   const fault = loop ? diskFault(memory.report.problems, probes.read()?.disk.last ?? null, loop.isLocal === true) : null
   const stalls = nextStalls(before, [...findings, ...crashLoop(crashes, now, fault, loop)], unobservedMs)
   if (stalls.some(({ cause }) => cause === 'crash_loop')) probes.testDisk()

@@ -162,8 +162,6 @@ async function testCandidate({ clock, memory, probes }: WitnessScope, signal: Ab
   const deadline = later(clock.now(), ANSWER_MS)
   for (let readings = probes.read(); readings !== null; readings = probes.read()) {
     const { at, disk } = readings
-    // `last` is the result of the last test write. `openSince` is when a series of failed or unfinished writes began, and `settledAt` is when a write
-    // last passed or could not be run.
     if (disk.last?.kind === 'failed' || elapsedMs(disk.openSince ?? at, at) >= DISK_MS) return 'failed'
     if (disk.last && elapsedMs(disk.settledAt, at) < DISK_MS) return disk.last.kind
     if (at >= deadline) return 'pending'

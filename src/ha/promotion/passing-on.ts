@@ -34,7 +34,6 @@ export async function waitOrHandOverLock(
   since: Instant,
   because: string,
 ): Promise<CycleResult | null> {
-  // This is `null` once the time limit has passed.
   const wait = boundedWait(name, since, { settings: c.settings, now: c.clock.now() }, because)
   // The `pre_promote` script may be slow on every member. So each member cancels it only once, or it would never finish anywhere.
   const hasFailedBefore = name === 'script' && c.memory.freeLock.promotionFailedAt !== null
@@ -121,7 +120,6 @@ export async function giveUpIfNeverPromoted(c: Cycle): Promise<CycleResult | nul
  * before the agent has seen the promotion end.
  */
 function isUnpromoted({ postgres, memory }: Pick<Cycle, 'postgres' | 'memory'>): boolean {
-  // `promoted`: the promotion was requested, and its end was not seen. `slotsFull` is set while all connection slots are taken.
   if (postgres.role === 'promoted') return memory.progress.signals.slotsFull === null
   return postgres.role !== 'primary'
 }

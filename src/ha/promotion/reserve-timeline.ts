@@ -27,8 +27,10 @@ export async function reserveTimeline(
   if (own === null) return { obstacle: 'neither PostgreSQL nor its WAL files show which timeline it is on' }
   // The write to `status` below replaces the last primary's record of its unarchived WAL, so that record is taken over first.
   await inheritArchiveBacklog(c, own)
-  // `lockedView` is the last DCS view that had a leader. It adds the members whose keys have expired since, such as the lost primary.
-  const published = [...view.members, ...(memory.store.lockedView?.members ?? [])].map((member) => member.data.timeline)
+  // Members whose keys have expired count too, such as the lost primary.
+  const published = [...view.members, ...(memory.store.lastLeaderView?.members ?? [])].map(
+    (member) => member.data.timeline,
+  )
   // The agent remembers the highest timeline that it has seen in the DCS, in case the keys have since been reset or restored from a backup.
   const seenBefore = [memory.store.trust.timeline, memory.store.trust.answeredTimeline].map(timeline)
   const archived = c.archiveWatch?.newestTimeline()

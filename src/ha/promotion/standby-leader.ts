@@ -29,8 +29,6 @@ export async function followRemotePrimary(
   const lockKeptResult = wasStandbyLeader
     ? result('standby-leader-with-lock', c.name)
     : result('standby-leader-had-lock')
-  // `follow` keeps the server streaming from the remote primary, or repairs it if it has diverged. It returns the given result if there is no
-  // divergence.
   const outcome = await follow(c, lock === 'won' ? result('standby-leader-by-acquiring') : lockKeptResult, isBehind)
   // A member that already streamed from the remote primary needs neither a reload nor a start, so nothing else would run the callback for its
   // new role.
@@ -55,7 +53,7 @@ async function remoteIsOnNewerTimeline(
   const remote = remoteMember(c)
   if (!remote || !settings.standbyCluster?.host || settings.paused || isStarting(postgres.state)) return false
   // The remote primary is not asked again while an earlier comparison awaits its answer, or a known divergence awaits its repair.
-  if (memory.divergence.isUnanswered || isUnrepaired(memory.divergence)) return false
+  if (memory.divergence.isComparisonPending || isUnrepaired(memory.divergence)) return false
   const seen = await observeServer(c)
   if (!seen?.inRecovery || seen.walReceiver?.status === 'streaming') return false
   const local = await recovery.localPosition(c.signal)

@@ -46,7 +46,6 @@ async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
   if (!seen?.inRecovery || settings.paused) return null
   const now = clock.now()
   const { replay, handedOverAt } = memory.promotion
-  // `replay` is the position that the last cycle saw, with the time since which replay has been there.
   const since = replay?.lsn === seen.replayedLsn ? replay.since : now
   const stalledMs = Math.round(elapsedMs(since, now))
   const isStalled = stalledMs >= BLOCKED_MS
@@ -66,7 +65,6 @@ async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
   // A `primary_stall_timeout` of 0 turns the handover off.
   if (settings.primaryStallTimeoutMs === 0) return null
   const because = `its promotion makes no progress (wait event: ${seen.activity?.startupWait ?? 'none'})`
-  // `wait` is `null` once replay has stood still for longer than its time limit.
   const wait = boundedWait('stuck replay', since, { settings, now }, because)
   if (wait || !mayHandOver || !(await prepareHandover(c, seen))) {
     reportWait(c, wait ?? endlessWait('successor', because))
@@ -80,8 +78,7 @@ async function freeStuckPromotion(c: Cycle): Promise<CycleResult | null> {
 
 /** @returns whether another member can take over without losing any WAL */
 async function prepareHandover(c: SyncScope & SuccessorSearch, seen: Observation): Promise<boolean> {
-  // A server that has not streamed since its start does not show how much WAL is on its disk. `proof` has that end, as it was measured before the
-  // promotion.
+  // A server that has not streamed since its start does not show how much WAL is on its disk.
   const { proof } = c.memory.position
   const end = provenWalEnd(seen, proof) ?? observedWalEnd(seen)
   if (end === null) return false

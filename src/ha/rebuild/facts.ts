@@ -54,7 +54,7 @@ export function walSearchRequest(c: FactScope, seen: Observation | null): WalSea
     leader: { kind: 'member', member },
     upstream: upstreamName(followed) === member.name ? null : followed,
   } as const
-  // `end` is where the standby's WAL ends. A server that is not up cannot be asked for it.
+  // A server that is not up cannot be asked where its WAL ends.
   if (failsToStart || isStarting(postgres.state)) return { ...sources, end: null }
   if (!seen?.inRecovery || isReceivingWal(seen) || seen.replayDelayed || seen.replayPaused) return null
   const end = observedWalEnd(seen)
@@ -78,10 +78,8 @@ export async function proveDataReplaceable(
   const local = await c.recovery.localPosition(c.signal)
   const leaderHistory = local && (await askLeaderHistory(c, leader))
   if (!local || leaderHistory?.kind !== 'primary') return 'unproven'
-  // `verdict` says whether the local data may hold commits that the leader lacks, and `found` how the two timeline histories compare.
   const { verdict, found } = await examineData(c, leader, local, leaderHistory)
   if (mayHoldRealData(verdict)) return verdict
-  // The standby's WAL ends at `end`. If that is unknown, `bound` is a position beyond which its pg_wal has nothing.
   const leaderHasAllWal = bound.timeline <= leaderHistory.timeline && (end ?? bound.lsn) <= leaderHistory.lsn
   if (verdict === 'replaceable' && found.because === 'same-timeline' && leaderHasAllWal) return 'replaceable'
   // The histories have diverged, so that a rewind is needed.
@@ -113,7 +111,6 @@ export function rebuildFacts(
     slotLossText: lastSlotCopiesText(c, name, usableSlots(c)),
     damagedMember: damaged?.name ?? null,
     now: c.clock.now(),
-    // Members rebuild one at a time, and announce their turn by a `claim` in their member key.
     turn: turnOf(view.members, name, claim),
   }
 }
@@ -158,7 +155,6 @@ export function streamProblemAfterSearch(
   return {
     ...causeOf(wal, logged),
     ...(!wasLeaderUnreachable && mayHoldRealData(data) && { advice: adviceOn(data, '') }),
-    // `offered`: a source has the WAL, so the cause lies elsewhere. Otherwise the search had no result.
     reasons: [wal.kind === 'offered' ? 'cause_in_log' : 'wal_not_known_missing'],
   }
 }

@@ -89,7 +89,7 @@ const REFUSED: readonly (readonly [string, (s: Scene) => unknown, RegExp])[] = [
   ],
   [
     'its own WAL is unreadable',
-    (s) => (s.server.doubt = { kind: 'unreadable', evidence: 'a hole' }),
+    (s) => (s.server.incomplete = { kind: 'unreadable', evidence: 'a hole' }),
     /its WAL is unreadable/,
   ],
   [

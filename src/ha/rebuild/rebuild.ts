@@ -78,8 +78,6 @@ async function examineStandby(c: RebuildScope): Promise<CycleResult | null> {
   const { memory, postgres } = c
   const follows = isLocked(c.view) && !holdsLock(c) && postgres.role === 'replica' && postgres.state === 'running'
   const seen = follows ? await observeServer(c) : null
-  // `wanted` says where this standby's WAL ends and whom to ask for more; its `end` is `null` while the server is starting or fails to start. There
-  // is no request if the standby does not wait for WAL, has no leader to ask, or must be rewound first.
   const wanted = walSearchRequest(c, seen)
   if (!wanted) {
     const receivesWal = seen !== null && isReceivingWal(seen)
@@ -163,11 +161,10 @@ function searchIfDue(c: RebuildScope, wanted: WalSearchRequest, stuck: Stuck): v
 async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<CycleResult | null> {
   const { memory, clock } = c
   const { found, logged } = memory.rebuild
-  // `judged` is the result of the last comparison of this member's WAL with the leader's.
-  const judged = memory.divergence.judged?.verdict
+  const lastVerdict = memory.divergence.lastVerdict?.verdict
   // If this standby has more WAL than the leader, or does not receive WAL that its source still has, removed WAL is not why it is stuck. That is
   // remembered, because a leader that has lost WAL writes other records at the same positions, and soon seems to have all of this member's WAL.
-  if (judged === 'more-wal' || judged === 'other-wal' || found?.wal.kind === 'offered')
+  if (lastVerdict === 'more-wal' || lastVerdict === 'other-wal' || found?.wal.kind === 'offered')
     change(memory, { otherCauseAt: wanted.end })
   if (!found) {
     change(memory, { problem: loggedStreamProblem(logged) })
@@ -175,11 +172,10 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
   }
   const { wal } = found
   if (wal.kind !== 'removed') {
-    // `isLeftBehind`: this replica has WAL beyond the point where the cluster left its timeline, so it needs a rewind.
-    const rewindObstacle = memory.report.isLeftBehind ? memory.divergence.obstacle : null
+    const rewindObstacle = memory.report.isPastFork ? memory.divergence.obstacle : null
     change(memory, {
       claim: null,
-      problem: streamProblemAfterSearch(wanted, wal, { data: judged, rewindObstacle, logged }),
+      problem: streamProblemAfterSearch(wanted, wal, { data: lastVerdict, rewindObstacle, logged }),
     })
     return null
   }
@@ -188,8 +184,6 @@ async function actOnSearch(c: RebuildScope, wanted: WalSearchRequest): Promise<C
     change(memory, { claim: null, problem: null })
     return null
   }
-  // `data` is the proof of step 3. `replaceable`: the leader has all of this member's WAL. `superseded`: the leader is on a later timeline, which
-  // forked after this member's position. With any result but `replaceable`, a rebuild keeps the old data.
   const data = found.data ?? (await proveDataReplaceable(c, wanted, wal))
   if (memory.rebuild.found === found) change(memory, { found: { ...found, data } })
   const facts = rebuildFacts(c, wanted, wal, data)

@@ -77,7 +77,7 @@ const REFUSALS = {
   'other cause': ({ hadOtherCause }) =>
     hadOtherCause && `it did not stream while that WAL was still there. ${adviceOn('unproven', '')}`,
   delayed: ({ wal }) => wal.isDelayed && 'it is a delayed replica, and a rebuild would end its view of the past',
-  'last slots': ({ slotLossText: lastSlots }) => lastSlots,
+  'last slots': ({ slotLossText }) => slotLossText,
   'checksum failures': ({ damagedMember }) =>
     damagedMember && `${damagedMember} has checksum failures, so this member may have the only intact pages`,
   off: ({ settings, data }) => !settings.rebuildsReplicas && `rebuild_replicas is off. ${rebuildAdvice(data, 'off')}`,

@@ -10,8 +10,8 @@ import type { CopyRequest, OldDataFate } from '../../ports/postgres-data.ts'
 import { successorOf, type Upstream, upstreamName } from '../../ports/upstream.ts'
 import { mayHoldRealData } from '../data/data-verdict.ts'
 import { recordNoDivergence, resetForNewData, sourceAndTimelineOf } from '../data/divergence.ts'
+import { type IncompleteWalScope, NEW_COPY, setIncompleteWalMarker } from '../data/incomplete-wal.ts'
 import { isCountedBySyncKey } from '../data/wal-check-plan.ts'
-import { type IncompleteWalScope, NEW_COPY, setIncompleteWalMarker } from '../data/wal-doubt.ts'
 import { chooseUpstream, remoteMember } from '../upstream.ts'
 import { freshCycle, type StoreReader } from '../view-loading.ts'
 import { type Cycle, type Ha, holdsLock, journalAction } from '../world.ts'
@@ -115,10 +115,9 @@ export function fateOfOldData(
   signal: AbortSignal,
 ): Promise<OldDataFate> {
   const { divergence, wal } = ha.memory
-  // The data are kept if the caller asks for it, if the last comparison with the leader (`judged`) shows that they may hold commits which the leader
-  // lacks, or if their WAL is damaged.
   const retention = {
-    mayHoldRealData: keepsOldData || mayHoldRealData(divergence.judged?.verdict) || isWalUnreadable(wal.doubt),
+    mayHoldRealData:
+      keepsOldData || mayHoldRealData(divergence.lastVerdict?.verdict) || isWalUnreadable(wal.incomplete),
   }
   return ha.copies.fateOfOldData({ ...cloneRequest(ha, source, options), ...retention }, signal)
 }
@@ -146,10 +145,10 @@ export async function cloneAndFollow(
   const leaderName = memory.store.view?.leader?.name ?? null
   const text = cloneText(source, leaderName)
   resetForNewData(memory)
-  // In the synchronous modes the copy gets the incomplete-WAL marker (`doubt`), which says that it may lack commits that this member has confirmed.
-  const doubt = syncMode(memory.settings) === 'off' ? null : NEW_COPY
+  // In the synchronous modes the copy may lack commits that this member has confirmed.
+  const marker = syncMode(memory.settings) === 'off' ? null : NEW_COPY
   const request = cloneRequest(ha, source, options)
-  const cloned = await copies.make({ ...request, doubt }, signal)
+  const cloned = await copies.make({ ...request, incomplete: marker }, signal)
   journalAction(ha, 'clone', { source: text, cloned })
   if (!cloned) {
     log.error(`failed to bootstrap ${text}`)

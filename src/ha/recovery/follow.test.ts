@@ -86,7 +86,7 @@ test("in a standby cluster, a replica notes that it must check for divergence if
   })
   await s.cycle()
   assert.deepEqual(asked, [2])
-  assert.ok(s.ha.memory.divergence.isUnanswered)
+  assert.ok(s.ha.memory.divergence.isComparisonPending)
 })
 
 test('a standby compares timeline histories once with each leader, and connects to a new leader before it compares', async () => {

@@ -29,7 +29,7 @@ export type Follower = RepairScope & Pick<Cycle, 'sql' | 'configuration'>
 export function followLeader(c: Follower, { lock, isPaused, isStandbyCluster }: Facts): Promise<CycleResult> {
   // The DBA may have turned a primary into a standby during the pause.
   if (isPaused && c.postgres.role !== 'standby_leader') c.postgres.setRole('replica')
-  // These cases differ only in the message. `beaten`: this member ran for the lock and lost. `stood back`: the rules kept it from running.
+  // These cases differ only in the message.
   if (lock === 'beaten') return follow(c, result('follow-race-lost'))
   if (lock === 'stood back')
     return follow(c, result(isNofailover(c.identity().tags) ? 'follow-not-allowed' : 'follow-not-healthiest'))
@@ -84,7 +84,6 @@ async function reconcile(c: Follower, following: CycleResult, isBehindRemote: bo
   if (keepReason === 'chosen by the DBA') return result('no-action', c.name)
   const change = keepReason ? 'none' : await c.configuration.recoveryDifference(upstream, c.signal)
   const history = await historyFacts(c, isBehindRemote)
-  // `isChangingUpstream`: the standby's recovery settings are about to change, as for a new upstream.
   const repair = await repairDivergence(c, signsOfDivergence({ ...history, isChangingUpstream: change !== 'none' }))
   if (repair) return repair
   if ((chooseUpstream(c) === null) !== (upstream === null)) return null

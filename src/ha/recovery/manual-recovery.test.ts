@@ -46,7 +46,7 @@ test('a diverged standby is only reported in a pause, and rewound afterwards', a
 
 test('a standby that the DBA stops in a pause stays stopped, even if the agent has yet to check whether it has diverged from the leader', async () => {
   const s = new Scene().leader(null).config({ pause: true })
-  s.ha.memory.divergence = { ...s.ha.memory.divergence, isUnanswered: true }
+  s.ha.memory.divergence = { ...s.ha.memory.divergence, isComparisonPending: true }
   s.stopped('shut down in recovery').ha.postgres.setRole('replica')
   assert.equal((await s.cycle()).rule, 'paused-not-running')
 })

@@ -15,7 +15,6 @@ import { type Cycle, holdsLock, withDcsBudget } from '../world.ts'
 export async function leavesManualRecoveryAlone(c: Cycle): Promise<boolean> {
   const { view, settings, postgres } = c
   if (!(await c.configuration.isInManualRecovery?.()) || !postgres.isAlive()) return false
-  // The role `promoted` means that the agent has already begun to promote this server.
   if (pendingRequest(view.failover)?.candidate === c.name || postgres.role === 'promoted') return false
   // This member's own lock overrules the restore only if it was won for the restored server. Outside a pause, that is a lock that this agent
   // took itself. In a pause the lock must come from a failover request, because any other lock dates from before the DBA exchanged the server.

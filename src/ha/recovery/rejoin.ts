@@ -46,7 +46,6 @@ export async function rejoin(c: RejoinScope, facts: Facts): Promise<CycleResult>
  * started again: one that is rewound already, or whose repair need not wait for the end of the pause.
  */
 export async function leaveStopped(c: RejoinScope, facts: Facts): Promise<CycleResult> {
-  // `idle`: this member still holds the leader lock, although its server is not running.
   if (facts.lock === 'idle') return deleteLock(c, c.signal, null).then(() => result('paused-lock-removed-not-running'))
   const isRewinding =
     c.memory.divergence.lastRepair === 'rewound' || (!repairAwaitsResume(c) && mayNeedRepair(c.memory))

@@ -364,7 +364,7 @@ test('half-rewound data that can be neither moved aside nor removed are tried ag
   Object.assign(s.ha.recovery, { removeOnRewindFailure: true })
   s.server.canRewind = false
   s.remembers('divergence', {
-    judged: { leader: 'b', verdict: 'unreadable-wal', at: s.ha.clock.now() },
+    lastVerdict: { leader: 'b', verdict: 'unreadable-wal', at: s.ha.clock.now() },
     lastRepair: 'failed',
   })
   const begin = s.ha.actions.begin.bind(s.ha.actions)

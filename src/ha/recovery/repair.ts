@@ -109,7 +109,7 @@ const IN_CYCLE: Record<CycleStep, Step<[pass: Pass, because: string], CycleResul
     if (source && isComparisonSkipped) await lookForReuse(c, source)
     if (source) await refreshDataVerdict(c, source)
     // A comparison is due, and the source has not answered one yet.
-    if (source && c.memory.divergence.isUnanswered) await compareWithLeader(c, source)
+    if (source && c.memory.divergence.isComparisonPending) await compareWithLeader(c, source)
   },
   // Gathers the facts about the files that are too costly to read in every cycle.
   async inspect({ memory, postgres, recovery, dataDirectory, signal }, pass) {
@@ -177,7 +177,6 @@ const IN_ACTION: Record<ActionStep, Step<[source: Upstream, because: string, sig
     return recordStandbyStart(c.memory, true, c.clock.now())
   },
   discard: (c, source, because, signal) => discardData(c, source, because, signal).then(() => true),
-  // The data stay as they are. `removalSetting` is the `remove_data_directory_*` setting that would permit their removal, or `null`.
   keep(c, _, because) {
     if (removalSetting(c.recovery) === null) recordRemovalForbidden(c.memory)
     else c.log.error(because)

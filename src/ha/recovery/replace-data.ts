@@ -46,8 +46,6 @@ export async function replaceData(
 ): Promise<Replacement> {
   const obstacle = await obstacleToCopy(ha, source, { basebackupOnly }, signal)
   if (obstacle !== null) return { kind: 'obstacle', reason: obstacle }
-  // The fate of the old data is `replaced` (set aside until the new copy streams), `kept` (set aside for good) or `overwritten`, unless the copy is
-  // `refused`.
   const fate = await fateOfOldData(ha, source, { basebackupOnly, keepsOldData }, signal)
   // A refusal does not count if another member has become the primary meanwhile (`isSourceReplaced`).
   if (signal.aborted || (fate.kind === 'refused' && isSourceReplaced(ha, source))) return { kind: 'called off' }
@@ -175,8 +173,7 @@ export async function saveDivergedWal(
   isUnreplayed = false,
 ): Promise<void> {
   const { finding } = ha.memory.divergence
-  // The fork that a comparison has found is used only if that comparison was with this leader. `numberUsedTwice` means that the two have different
-  // histories under one timeline ID.
+  // A fork counts only if it was found in a comparison with this leader.
   const found = finding?.name === upstreamName(leader) ? finding : null
   const known = { knownFork: found?.fork ?? null, numberUsedTwice: found?.numberUsedTwice ?? false }
   const report = await ha.recovery.saveDivergedWal(

@@ -14,15 +14,9 @@ import type { ControlData } from '../../ports/postgres-data.ts'
 import { recordStartAfterRepair } from '../data/divergence.ts'
 import { guardLease, isLeader } from '../lease/lease.ts'
 import type { Memory, ServerStart } from '../memory.ts'
-import { setAwaitingStandbysSince } from '../sync/readiness.ts'
+import { setAwaitingStandbysSince } from '../sync/memory.ts'
 import { type Cycle, type Ha, holdsLock } from '../world.ts'
 
-/**
- * The record before any start.
- * - `order` is a start that the agent has asked for, until a cycle has seen its result.
- * - `crashRecovery` says whether a single-user recovery was `tried` since the last successful start, or `declined` after a look at the WAL.
- * - `walOnDisk` is `unread` until a cycle has decided whether a start is due, and `null` if none is or the end is unknown.
- */
 export const NO_START: ServerStart = {
   order: null,
   failed: false,
@@ -125,7 +119,7 @@ export async function permissionToLaunch(
   c: Pick<Ha, 'memory' | 'dataDirectory' | 'fence' | 'clock' | 'fastFailover'>,
 ): Promise<Pick<LaunchRequest, 'mayLaunch' | 'launched'> | null> {
   const { memory, fence } = c
-  // `allowsLaunch` disarms fast failover. It is false while the voters may still revoke the lock, and then no primary may start.
+  // No primary may start until fast failover is disarmed, because the voters may still revoke the lock.
   if ((await c.fastFailover?.allowsLaunch()) === false && (await comesUpAsPrimary(c))) return null
   // This cluster has been demoted to a standby cluster by `swap-clusters`, so no member may take writes.
   if (isDemotedBySwap(memory.settings) && (await comesUpAsPrimary(c))) return null

@@ -6,9 +6,9 @@ import { isLocked } from '../../cluster/keys/view.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { PeerStatus } from '../../ports/peers.ts'
 import type { MeasuredWal } from '../../ports/postgres-recovery.ts'
+import { type IncompleteWalScope, NEW_COPY, setIncompleteWalMarker } from '../data/incomplete-wal.ts'
 import { hasCrashed } from '../data/recovery-plan.ts'
 import { checkWal, isCountedBySyncKey, objectionToUnmeasuredWal, type PlannedStart } from '../data/wal-check-plan.ts'
-import { type IncompleteWalScope, NEW_COPY, setIncompleteWalMarker } from '../data/wal-doubt.ts'
 import { otherAddresses } from '../leadership/facts/known-members.ts'
 import { askMembers } from '../leadership/gathering/ask-members.ts'
 import { type Cycle, holdsLock } from '../world.ts'
@@ -53,13 +53,12 @@ export async function checkWalBeforeStart(
   recordWalEndOnDisk(memory, wal)
   const answers = mayHaveRebooted(c, start) ? await askOthers(c, signal) : []
   const crashed = wal.damage !== null && hasCrashed(await c.dataDirectory.controlData(signal))
-  // `objection` says why the server must not recover as a primary. `doubt` is the marker to write if this member has lost WAL, or cannot read it.
-  const { objection, doubt } = checkWal({ view, settings, name, wal, start, hasCrashed: crashed, answers })
-  const markerKind = memory.wal.doubt?.kind
+  const { objection, incomplete } = checkWal({ view, settings, name, wal, start, hasCrashed: crashed, answers })
+  const markerKind = memory.wal.incomplete?.kind
   // A marker for a crashed primary's unreadable WAL always stays, because its tables may hold changes from beyond the damage. One for other
   // unreadable WAL is cleared if the WAL can be read now.
-  if (markerKind !== 'unreadable primary' && (doubt !== null || markerKind === 'unreadable'))
-    await setIncompleteWalMarker(c, doubt)
+  if (markerKind !== 'unreadable primary' && (incomplete !== null || markerKind === 'unreadable'))
+    await setIncompleteWalMarker(c, incomplete)
   if (objection === null || start === 'standby') return { mayRecover: true, wal }
   log.warning(`PostgreSQL recovers as a standby, because ${objection}`)
   await archiveIfAnotherLeads(c, signal)
@@ -72,7 +71,7 @@ function mayHaveRebooted({ memory }: Pick<Cycle, 'memory'>, start: PlannedStart)
 }
 
 function askOthers(c: WalCheckScope, signal: AbortSignal): Promise<readonly PeerStatus[]> {
-  return askMembers({ ...c, signal }, otherAddresses({ ...c, lockedView: c.memory.store.lockedView }))
+  return askMembers({ ...c, signal }, otherAddresses({ ...c, lastLeaderView: c.memory.store.lastLeaderView }))
 }
 
 /** Whether a former primary may recover as one although pg_waldump is missing, has failed or has taken too long. */

@@ -35,10 +35,8 @@ export async function handleRequestAsLeader(c: Cycle): Promise<CycleResult | nul
   const request = pendingRequest(view.failover)
   // In a pause, a lock holder whose server is no primary leaves the request alone.
   if (!request || (settings.paused && !(await isPrimary(c)))) return null
-  // The `order` is the request in the form that `scheduleOrder` judges: when it is due, and whether its conditions hold.
   const order = handoverOrder(request, name, settings.paused)
   const verdict = scheduleOrder(c, order)
-  // The request is scheduled for later (`wait`), or it is a scheduled one and the cluster is paused (`hold`).
   if (verdict.kind === 'wait' || verdict.kind === 'hold') return null
   if (verdict.kind !== 'run') return dismissRequest(c, verdict.kind === 'drop' ? verdict.because : null)
   // `handoverObstacle` asks the other members, and says why none could take over. So it comes last, for a request that would otherwise run.
@@ -74,7 +72,6 @@ export async function interruptForFailover(c: Cycle, action: LongAction): Promis
   const request = manualFailover(c)
   if (!request) return null
   const isPlanned = action.kind === 'restart' || action.text === longAction('demote-for-request', 'switchover').text
-  // `since` is when the running long action began.
   const { since } = c.actions
   const isOverdue = isPlanned && since !== null && elapsedMs(since, c.clock.now()) >= c.settings.retryTimeoutMs
   if (!isOverdue && action.kind !== 'wait-for-disk') return null
@@ -132,7 +129,6 @@ async function switchOver(c: Cycle, request: FailoverRequest, seen: Observation 
   // tested those logins, and the candidates' fitness, so only a scheduled one is checked here.
   const due = request.scheduledAt === null ? null : await checkDueRequest(c, request)
   const successors = due && due.kind !== 'go' ? due : await checkSlots(c, request, seen)
-  // `name`: the election might choose a member that fails a check, so the request is rewritten to name one that passes.
   if (successors.kind === 'name') return nameCandidate(c, request, successors)
   if (successors.kind === 'refused') return stayLeader(c, successors.because)
   // While clients can still write, the leader waits for a successor to receive the WAL flushed so far, and then for its replay. Then
@@ -193,7 +189,6 @@ async function resume(
   await stayLeader(c, `${because}. PostgreSQL was stopped, and a failover may follow if it does not start again`)
   // While killed processes still hang in I/O, the data directory must be left alone.
   if (c.postgres.hasKilledProcesses || !(await comesUpAsPrimary(c))) return
-  // `permissionToLaunch` arms the watchdog or the lease guard, and returns `null` if no primary may start.
   const permission = await permissionToLaunch(c)
   if (!permission || !isLeader(c) || c.signal.aborted) return
   recordStartRequested(c.memory)

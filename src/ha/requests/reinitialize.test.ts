@@ -99,7 +99,7 @@ test('reinit keeps the data as long as the source of the copy does not answer, b
 test('reinit checks the source again just before it stops the server, and keeps the data if the source refuses the connection', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
-  const leader = s.ha.memory.store.lockedView?.members.find(({ name }) => name === 'b')
+  const leader = s.ha.memory.store.lastLeaderView?.members.find(({ name }) => name === 'b')
   assert.ok(leader)
   s.server.copyObstacle = 'connection refused'
   assert.equal(await reinitializeFrom(s.ha, { kind: 'member', member: leader }, never), false)
@@ -110,7 +110,7 @@ test('reinit checks the source again just before it stops the server, and keeps 
 test('reinit does not replace the files of a server that cannot be stopped', async () => {
   const s = new Scene().leader('b')
   await s.cycle()
-  const leader = s.ha.memory.store.lockedView?.members.find(({ name }) => name === 'b')
+  const leader = s.ha.memory.store.lastLeaderView?.members.find(({ name }) => name === 'b')
   assert.ok(leader)
   Object.assign(s.ha.copies, { fateOfOldData: async () => ({ kind: 'overwritten' }) })
   Object.assign(s.ha.lifecycle, { stop: async () => 'failed' })

@@ -14,7 +14,7 @@ async function obstacle(
   const s = new Scene().config(settings).leader('a')
   scene(s)
   await s.cycle()
-  const view = s.ha.memory.store.lockedView
+  const view = s.ha.memory.store.lastLeaderView
   assert.ok(view)
   return switchoverObstacle(s.ha, view, { leader, candidate, scheduledAt: null }, never)
 }

@@ -59,12 +59,11 @@ async function ownStatus(c: ServerScope & Pick<Cycle, 'name' | 'fence' | 'identi
   if (outcome.kind !== 'observed') return { kind: 'unreachable', name }
   const { observation } = outcome
   const { inRecovery } = observation
-  // A standby's WAL ends where the agent has proven it to end (`position.proof`), or else where the query shows it beyond doubt.
   const lsn = inRecovery
     ? (provenWalEnd(observation, memory.position.proof) ?? observedWalEnd(observation))
     : walEnd(observation.primaryLsn)
   // A standby whose WAL end is not proven, or whose WAL may be incomplete, has no position with which it could enter an election.
-  if (lsn === null || memory.wal.doubt !== null) return { kind: 'unreachable', name, unproven: true }
+  if (lsn === null || memory.wal.incomplete !== null) return { kind: 'unreachable', name, unproven: true }
   return {
     kind: 'reachable',
     name,

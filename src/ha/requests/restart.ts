@@ -40,7 +40,7 @@ export function beginRestart(ha: RestartScope, timeoutMs: number | null): Begun<
   const begun = ha.actions.begin(longAction('restart'), async (signal) => {
     journalAction(ha, 'restart')
     await awaitSyncStandbyRelease(ha, signal)
-    // `permissionToLaunch` arms the watchdog or the lease guard for a primary. Without that permission the server is not even stopped.
+    // Without a permission to start again, the server is not even stopped.
     const permission = await permissionToLaunch(ha)
     if (!permission) return 'failed'
     // With `routing.required`, the routers must confirm now that they hold their clients.

@@ -81,7 +81,7 @@ export function archiveNeed({ name, memory, identity, postgres }: AgentFacts): A
   const isPausedStandby = settings.paused && postgres.role !== 'promoted'
   if (isPausedStandby || settings.standbyCluster || isNostream(identity().tags)) return 'only source'
   // While the DCS cannot be read, the last view that had a leader stands in.
-  const view = store.view ?? store.lockedView
+  const view = store.view ?? store.lastLeaderView
   if (!view) return 'missing WAL'
   const owner = lockOwner(view)
   if (owner !== null && owner !== name)

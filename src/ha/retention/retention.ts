@@ -9,7 +9,7 @@ import { isNostream } from '../../cluster/keys/tags.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Cycle } from '../world.ts'
-import { retainedBeforeStaleRead } from './doubtful-read.ts'
+import { retainedBeforeDistrust } from './doubtful-read.ts'
 
 /** The slots for `status.retain_slots`. The call also updates when each was last seen. `existing` names the slots that the server has. */
 export function retainedSlots(
@@ -24,7 +24,7 @@ export function retainedSlots(
   const slotsInUse = present.filter((name) => existing.includes(name) && !isPermanentPhysical(c, name))
   const asOfNow = (names: readonly string[]): [string, Instant][] => names.map((name) => [name, now])
   // After a read of the DCS that may be outdated, the slots that were listed before it are retained too.
-  const listed = [...view.status.retainSlots, ...retainedBeforeStaleRead(memory.store)]
+  const listed = [...view.status.retainSlots, ...retainedBeforeDistrust(memory.store)]
   // Later entries win: a slot in use counts as seen now, and a listed slot only if this agent has no time for it yet.
   const lastSeen = [...new Map([...asOfNow(listed), ...memory.slotsSeen, ...asOfNow(slotsInUse)])]
   const retained = lastSeen.filter(([, at]) => elapsedMs(at, now) < ttlMs).map(([name]) => name)

@@ -28,9 +28,9 @@ export async function copyMissingSlots(
   missing: readonly string[],
 ): Promise<CycleResult | null> {
   const { actions, settings, slots } = c
-  // Copying a slot restarts the server. A member that may lack WAL (`wal.doubt`) first has to stream: it may be the leader's only
-  // synchronous standby, and once the leader is lost, the member can no longer prove that it has caught up.
-  if (settings.paused || actions.running || c.memory.wal.doubt !== null) return null
+  // Copying a slot restarts the server. A member that may lack WAL first has to stream: it may be the leader's only
+  // synchronous standby, and once the leader is lost, it can no longer prove that it has caught up.
+  if (settings.paused || actions.running || c.memory.wal.incomplete !== null) return null
   const leader = leaderMember(c.view)
   if (missing.length === 0 || !leader || isFailsafeActive(c) || (await isPrimary(c))) return null
   const begun = actions.begin(longAction('copy_logical_slots'), (signal) => slots.copyLogical(missing, leader, signal))
@@ -45,7 +45,7 @@ export async function syncSlotsWithoutStore(
   c: Pick<Cycle, 'settings' | 'memory' | 'clock' | 'signal' | 'actions' | 'postgres' | 'slots'>,
 ): Promise<void> {
   const { actions, memory, settings, postgres } = c
-  const lastViewWithLeader = memory.store.lockedView
+  const lastViewWithLeader = memory.store.lastLeaderView
   if (!settings.failsafeMode || !lastViewWithLeader) return
   if (actions.running !== null || isStarting(postgres.state) || !postgres.isAlive()) return
   await syncSlots({ ...c, view: withFailsafePositions(c, lastViewWithLeader) })

@@ -93,13 +93,10 @@ async function readOwnSiteFacts(
     recorded: view.history,
     local: control && { timeline: last, switches },
     checkpointMs: localTimeMs(control?.items['Time of latest checkpoint'] ?? ''),
-    // The highest timeline that a leader of this site has reserved.
-    reserved: view.status.timeline ?? 0,
-    // `followed` is the last timeline that this site has streamed from the partner. A fork of the two histories on that timeline is explained by this
-    // site's own promotion, and so does not suggest a takeover by the partner. During a swap (a planned exchange of the sites' roles) that
-    // explanation does not count: the partner may not stream from this site yet, and may have been promoted from the same timeline.
+    reservedTimeline: view.status.timeline ?? 0,
+    // This site's own promotion explains a fork on the timeline that it has last streamed from the partner. Not so
+    // during a swap: the partner may not stream from this site yet, and may have been promoted from the same timeline.
     followed: settings.clusterSwap ? null : (view.status.followedTimeline ?? null),
-    // The other system identifiers that this cluster has had or gets through a major upgrade.
     otherSystems: upgradeSystems(view.config?.document ?? {}).filter((system) => system !== view.initialize),
   }
 }

@@ -135,7 +135,6 @@ export async function checkSiteMayStart(c: Scope): Promise<SiteClosure | null> {
       heldMember: othersReporting(c, 'site_held')[0] ?? null,
       now: clock.now(),
     })
-  // The first verdict is made from memory (`null`: the members were not asked). Only the verdict `ask` leads to questions.
   const verdictWithoutAsking = judge(null)
   const verdict =
     verdictWithoutAsking.kind === 'ask' ? judge(await askMembersAndPartner(c, servers)) : verdictWithoutAsking
@@ -288,7 +287,6 @@ function reportVerdict({ problems, log }: Scope, verdict: SiteStartVerdict): voi
   problems.report('site_replaced', verdict.kind === 'closed' ? { evidence: verdict.reason } : null, onClosed)
   problems.report('site_held', verdict.kind === 'held' ? { evidence: verdict.reason } : null, onClosed)
   if (verdict.kind === 'closed' || verdict.kind === 'held') problems.report('partner_in_doubt', null)
-  // A verdict with a `doubt` lets the site take writes although the partner may be a primary.
   if (!('doubt' in verdict)) return
   problems.report('partner_in_doubt', { evidence: verdict.doubt }, (text) =>
     log.warning(`The agent has no proof of a promotion, and ${text}`),

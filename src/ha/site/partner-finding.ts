@@ -20,7 +20,7 @@ export interface OwnSite extends OwnHistory {
   /** The time of the last checkpoint in this member's data; `NaN` if it is unknown. */
   readonly checkpointMs: number
   /** The highest timeline that a leader of this site has reserved. */
-  readonly reserved: number
+  readonly reservedTimeline: number
   /** The system identifiers that this database had under the other major version of its last upgrade or rollback. */
   readonly otherSystems: readonly string[]
 }
@@ -54,7 +54,6 @@ function hasRefusedLogin({ source, acceptsConnections }: Omit<Answer, 'history'>
  */
 export function needsHistory(answer: Omit<Answer, 'history'>): boolean {
   const { source } = answer
-  // An `unreachable` source has given no usable result. `answered` is then set if the server itself has responded, as with an error.
   return source.kind === 'unreachable'
     ? source.answered !== undefined || hasRefusedLogin(answer)
     : source.kind === 'in-recovery'
@@ -108,7 +107,7 @@ export function findingOf(answer: Answer, own: OwnSite): Omit<Finding, 'address'
  * number that this site has reserved or skipped shows nothing, because the standby may have followed a promotion that this site then lost.
  */
 function signOfPromotion(standby: ServerHistory, own: OwnSite): string | null {
-  const isLater = standby.timeline > own.reserved
+  const isLater = standby.timeline > own.reservedTimeline
   // `takeoverBy` returns the switch at which the server's history leaves this site's present timeline.
   const fork = isLater ? takeoverBy(standby, own) : null
   if (fork) return `has left timeline ${fork.timeline} of this site`

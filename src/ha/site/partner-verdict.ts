@@ -24,11 +24,6 @@ const [SLOW_PARTNER_MS] = WAITS['slow partner'].limit
 /** An ordinary failover ends within this time after the last cycle that has seen the primary with the lock. */
 export const ordinaryFailoverMs = ({ ttlMs, loopWaitMs }: ClusterSettings): number => ttlMs + loopWaitMs
 
-/**
- * `inServiceUntil`: until then the site counts as in service, because this member has seen its primary. `mayLeadUntil`:
- * until then the partner's last answers let this member lead. `inquiry`: the questions to the partner's servers, with
- * one `Finding` for each. `record`: what the site's last primary knew of the partner.
- */
 export interface SiteStartFacts extends Pick<Partner, 'inServiceUntil' | 'mayLeadUntil' | 'inquiry' | 'record'> {
   readonly hasPartner: boolean
   /** How the partner looked to the site's last primary, according to the `status` key. */
@@ -117,7 +112,7 @@ function newPartnerFindings({
 }): News {
   const { word } = inquiry
   const findings = excuse(inquiry.findings, word, record?.was)
-  // `hearsay` is another member's report of a promotion. A member that has not got the record, or runs 5.6, takes a drill for production.
+  // A member that has not got the record, or runs 5.6, reports a drill as a promotion.
   const isDrill = word === 'drill' || (record?.was === 'primary' && word !== 'production')
   const hearsay = isDrill ? null : inquiry.reportedPromotion
   const [silent] = was === 'sound' && !findings.some(isAnswer) ? findings : []
@@ -171,8 +166,7 @@ function judgeAnswers(f: SiteStartFacts, { findings, proof, suspicion }: News): 
   // well, and the two would keep each other down for ever.
   if (f.heldMember !== null && !f.isPaused && !findings.some(isAnswer))
     return { kind: 'asking', reason: `the partner site does not answer, and ${f.heldMember} suspects its promotion` }
-  // The site opens. `doubt` is the gravest finding that leaves the partner's role open. Outside a pause, a server that is still slow or failing
-  // counts too.
+  // The site opens, and reports the gravest finding that leaves the partner's role open.
   const [doubt] = (f.isPaused ? DOUBTFUL_KINDS : [...DOUBTFUL_KINDS, 'failing', 'slow']).flatMap((kind) =>
     findings.filter((one) => one.kind === kind),
   )

@@ -31,7 +31,6 @@ type Scope = OneCycle &
  * @returns why the server is not started in this cycle
  */
 export async function takeRejoinSteps(c: Scope): Promise<string> {
-  // `rejoined` lists the members that have rejoined already. It is `null` if this member has no step left.
   const rejoined = rejoinedIfStillPending(c)
   if (rejoined === null) return UNDER_WAY
   const hasData = (await c.dataDirectory.inspect()).kind !== 'empty'
@@ -57,7 +56,6 @@ async function setDataAside(c: Scope): Promise<string | null> {
   const obstacle = await obstacleToNewCopy(c)
   reportWait(c, obstacle)
   if (obstacle !== null) return obstacle
-  // `fateOfData` says whether the old data must be kept, or may be deleted later because they are only a copy of the partner's.
   await c.copies.setOldDataAside(fateOfData(c))
   forgetDivergence(c.memory)
   return (await c.dataDirectory.inspect()).kind === 'empty' ? null : UNDER_WAY

@@ -47,8 +47,6 @@ export const siteTimeline = ({ history }: ClusterView): Timeline => timeline(Mat
 export async function watchPartner(c: Scope, servers: readonly ServerAddress[]): Promise<void> {
   const { memory } = c
   const now = c.clock.now()
-  // `dueAt` is when the next round is due, `round` is set while one runs, and `outageAt` is the time of the last cycle without the DCS. `primaryAt`,
-  // set below, is the time of the last cycle as the primary.
   const watch = memory.partner.watch ?? { ...NEW_WATCH, dueAt: LONG_AGO }
   // The first cycle after an outage may still find a primary that is about to be deposed, so the record is offered for another `ttl` plus `loop_wait`
   // (`ordinaryFailoverMs`).
@@ -86,10 +84,7 @@ async function recordPromotion(
   await withDcsBudget(c, (budget) => c.dcs.writeConfig(document, config.version, budget))
 }
 
-/**
- * Asks the partner's servers once. The watch stores `startedAt` as `round`, which identifies the running round. Its `closure` stores a reason to
- * close the site.
- */
+/** Asks the partner's servers once. */
 async function askRound(c: Scope, servers: readonly ServerAddress[], startedAt: Instant): Promise<void> {
   const { memory, postgres } = c
   changeWatch(memory, { round: startedAt, dueAt: later(startedAt, QUIET_PAUSE_MS) })

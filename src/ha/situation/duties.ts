@@ -44,10 +44,6 @@ interface Duty {
   readonly does: Step<CycleResult>
 }
 
-/**
- * What the agent does in each situation. Two checks recur: `handOverIfDue` passes the lock on, on request or if the server is of no use to clients,
- * and `armFenceOrStepDown` steps down if the lease guard or the watchdog cannot be armed.
- */
 export const DUTIES: Readonly<Record<Situation, Duty>> = {
   primary: {
     says: 'The member has the lock and its server takes writes. The agent reconciles synchronous replication and the `history` key.',
@@ -74,7 +70,6 @@ export const DUTIES: Readonly<Record<Situation, Duty>> = {
   },
   'primary cut off': {
     says: 'The DCS does not answer, and the server takes writes. The agent demotes it before its lease ends, unless failsafe mode keeps it. That mode keeps no stalled primary that the others can replace.',
-    // `leadByConsent` keeps the primary by failsafe consent, and `leadWithinLease` retries the DCS while the lease still runs.
     unless: [endStallWithoutDcs, leadByConsent, leadWithinLease],
     does: endWritesWithoutDcs,
   },

@@ -14,7 +14,7 @@ import { mustYieldBootstrap } from '../bootstrap/bootstrap.ts'
 import { admitData, examineDirectory } from '../bootstrap/directory.ts'
 import type { Obstacle } from '../bootstrap/standing.ts'
 import { mayNeedRepair } from '../data/divergence.ts'
-import { recheckIncompleteWalMarker } from '../data/wal-doubt.ts'
+import { recheckIncompleteWalMarker } from '../data/incomplete-wal.ts'
 import { reportOutage } from '../failures/store-outage.ts'
 import { runForLock } from '../leadership/election.ts'
 import { isPrimary, isPrimaryOrPromoting } from '../local-server.ts'
@@ -43,8 +43,7 @@ const RENEWALS = { done: 'renewed', refused: 'lost', unknown: 'unknown' } as con
 export async function survey(c: Cycle): Promise<Survey> {
   const { settings, postgres } = c
   await handlePauseAndResume(c)
-  // Fast failover may have suspended the primary's server; `awaitedBeforeResuming` then names the members whose answers it needs to resume. A query
-  // of a suspended server would only run into its time limit, while the lease ends.
+  // A query of a server that fast failover has suspended would only run into its time limit, while the lease ends.
   const isSuspended = (): boolean => holdsLock(c) && !!c.fastFailover?.awaitedBeforeResuming()
   const condition: ServerCondition = isSuspended()
     ? { server: 'suspended' }
@@ -96,8 +95,6 @@ async function examineProcess(c: Cycle): Promise<ServerCondition | null> {
   const isFree = !isStuck && !action
   if (isFree && c.settings.paused) postgres.syncStateWithProcess('stopped')
   else if (isFree && isStarting(postgres.state)) await c.lifecycle.resolveStarting(c.signal)
-  // `beaten`: there is a sign of another cluster, so this member must abandon its bootstrap. `isOpening`: the server is starting, as the leader or as
-  // a primary. `isDownAgain`: the agent has ordered a start (`start.order`), and no server runs, although the data need no repair.
   const server = conditionOfProcess({
     isStuck,
     isBusy: action !== null,
@@ -114,7 +111,6 @@ async function examineFiles(c: Cycle): Promise<ServerCondition> {
   if (isStarting(postgres.state)) c.log.info('Still starting up as a standby.')
   const lacksInitializeKey = c.view.initialize === null
   const standing = await examineDirectory(c)
-  // The outcome `fill` means that the directory has no data, and needs a bootstrap or a copy.
   const isEmpty = standing.obstacle?.outcome === 'fill'
   // With `partner_site`, the server may have to stay down, because the other site may have been promoted.
   const site = isEmpty || !standing.obstacle ? await examineSite(c) : null

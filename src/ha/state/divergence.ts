@@ -45,13 +45,13 @@ export interface Divergence {
   /** This lasts until a comparison shows that the leader has the local WAL, or the data are replaced. */
   readonly reuse: Reuse | null
   /** A comparison was due, and the leader has not answered yet. */
-  readonly isUnanswered: boolean
+  readonly isComparisonPending: boolean
   /** The leader that has let a question time out, and when a running standby asks it again. */
   readonly silence: { readonly leader: string; readonly until: Instant } | null
   /** `rewound` lasts until the server has started, and `failed` until the next comparison. */
   readonly lastRepair: 'rewound' | 'failed' | null
   /** The verdict on whether the local data may be discarded, from the last comparison with the named leader. */
-  readonly judged: { readonly leader: string; readonly verdict: DataVerdict; readonly at: Instant } | null
+  readonly lastVerdict: { readonly leader: string; readonly verdict: DataVerdict; readonly at: Instant } | null
   /** Why the histories could not be compared or repaired at the last attempt; `null`: nothing is known to stand in the way. */
   readonly obstacle: string | null
   /** The number of repairs that have failed in a row. */

@@ -36,7 +36,7 @@ export interface FreeLock {
    * During or after the last race, the old primary's agent has said that its server is no primary any more. The winner then need not wait for the
    * voters to leave the old primary.
    */
-  readonly isOldPrimaryEnded: boolean
+  readonly isOldPrimaryStopped: boolean
   /** Since when this member has held the lock and waited, before its promotion, for the quorum standbys to stop streaming from the old primary. */
   readonly promisesAskedAt: Instant | null
   /** A server that may be a primary without an agent. */

@@ -13,8 +13,8 @@ import type { Observation, WalSender } from '../../ports/postgres-sql.ts'
 import { observeServer, walPosition } from '../local-server.ts'
 import type { Cycle, Ha } from '../world.ts'
 import { revokeVoters, type SyncScope } from './key.ts'
+import { recordPromotionTime, setAwaitingStandbysSince, updateSyncMemory } from './memory.ts'
 import { memberNames } from './names.ts'
-import { recordPromotionTime, setAwaitingStandbysSince, updateSyncMemory } from './readiness.ts'
 import {
   canConfirm,
   foreignSender,
@@ -42,7 +42,7 @@ export async function excludeForeignSenders(c: SyncScope & Pick<Cycle, 'problems
   const syncNames = listed.with(c.view.sync.voters)
   const otherMembers = c.view.members.map(({ name }) => name).filter((name) => name !== c.name)
   const nameStates = judgeNames(c, seen, syncNames.with(otherMembers))
-  updateSyncMemory(c.memory, { nameUses: nameStates })
+  updateSyncMemory(c.memory, { sendersByName: nameStates })
   // A client that sees the `sync` key change may ask the REST API why, so the problem is reported now and not at the end of the cycle.
   reportForeignSenders(c)
   // WAL is written because on an idle primary only new WAL shows whether a member really streams from a sender, and which of two senders is
@@ -67,7 +67,7 @@ function judgeNames(c: SyncScope, seen: Observation, names: NameSet): ReadonlyMa
     const key = name.toLowerCase()
     const member = view.members.find((one) => one.name.toLowerCase() === key) ?? null
     const upstream = member && replicatefrom(member.data.tags)
-    const nameState = judgeSenderIdentity(memory.sync.nameUses.get(key), {
+    const nameState = judgeSenderIdentity(memory.sync.sendersByName.get(key), {
       name,
       member,
       // The member should stream from another running standby, and so should have no WAL sender here.
@@ -97,9 +97,8 @@ export function senderCountsAsMember(
   name: string,
   sender: WalSender,
 ): boolean {
-  const nameState = memory.sync.nameUses.get(name.toLowerCase())
+  const nameState = memory.sync.sendersByName.get(name.toLowerCase())
   const judged = nameState?.senders.find(({ pid }) => pid === sender.pid)
-  // A stale sender is a leftover of an earlier connection. `nameState.proof` is the last sender that was proven to be the member.
   if (mayHaveForeignSender(nameState) || judged?.isStale) return false
   if (judged && nameState?.verdict === 'proven') return true
   const isVoter = new NameSet(view.sync.voters).has(name)
@@ -116,7 +115,7 @@ export function reportForeignSenders({
 }: Pick<Ha, 'memory' | 'postgres' | 'problems' | 'log'>): void {
   const isJudged = postgres.role === 'primary' && syncMode(memory.settings) !== 'off'
   const [first = null] = isJudged
-    ? [...memory.sync.nameUses].flatMap(([name, nameState]) => foreignSender(name, nameState) ?? [])
+    ? [...memory.sync.sendersByName].flatMap(([name, nameState]) => foreignSender(name, nameState) ?? [])
     : []
   problems.report('foreign_sender', first, (text) => log.error(text))
 }

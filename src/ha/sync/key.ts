@@ -1,15 +1,15 @@
 /**
  * Reads and writes the `sync` key, which names the standbys (voters) that have the primary's commits. A write with an unknown outcome may arrive
  * later, and a restored DCS shows an old key, so what a primary reads there can be wrong. It therefore goes by its own last write, and counts no key
- * as stored while a write may still arrive (`isWriteOpen`).
+ * as stored while a write may still arrive (`mayWriteStillArrive`).
  */
 import { isSyncLeader, NO_SYNC } from '../../cluster/keys/sync-state.ts'
 import { NameSet } from '../../cluster/name-set.ts'
 import type { SyncWrite } from '../../ports/dcs.ts'
 import type { ServerScope } from '../local-server.ts'
 import { type Cycle, journalAction, withDcsBudget } from '../world.ts'
+import { updateSyncMemory } from './memory.ts'
 import { isSameKey, type Key, NO_VOTERS } from './plan.ts'
-import { updateSyncMemory } from './readiness.ts'
 
 type KeyReader = Pick<Cycle, 'name' | 'view' | 'memory'>
 export type KeyWriter = KeyReader & Pick<Cycle, 'clock' | 'signal' | 'dcs' | 'journal'>
@@ -21,7 +21,7 @@ function storedKey({ view: { sync } }: Pick<Cycle, 'view'>): Key {
 
 /** Whether the DCS is known to hold exactly this key, with this member as its leader. */
 export function isSyncKeyStored(c: KeyReader, key: Key): boolean {
-  return !c.memory.sync.isWriteOpen && isSyncLeader(c.view.sync, c.name) && isSameKey(key, storedKey(c))
+  return !c.memory.sync.mayWriteStillArrive && isSyncLeader(c.view.sync, c.name) && isSameKey(key, storedKey(c))
 }
 
 /**
@@ -38,8 +38,8 @@ export function trustedKey(c: KeyReader): Key {
  */
 export async function revokeVoters(c: KeyWriter): Promise<'done' | 'failed'> {
   // Every standby has to show again that it has all commits.
-  updateSyncMemory(c.memory, { names: null })
-  const isAbsent = c.view.sync.leader === null && !c.memory.sync.isWriteOpen
+  updateSyncMemory(c.memory, { shownNames: null })
+  const isAbsent = c.view.sync.leader === null && !c.memory.sync.mayWriteStillArrive
   // No write is needed if there is no key, or if both the DCS and this agent's last write have no voters.
   const isRevoked = isAbsent || (isSyncKeyStored(c, NO_VOTERS) && isSyncKeyStored(c, trustedKey(c)))
   return isRevoked ? 'done' : writeSync(c, new NameSet(), 0)
@@ -50,7 +50,7 @@ export async function writeSync(c: KeyWriter, voters: NameSet, quorum: number): 
   updateSyncMemory(c.memory, { key: { voters, quorum } })
   const state: SyncWrite = { leader: c.name, voters: voters.names(), quorum }
   const outcome = await withDcsBudget(c, (budget) => c.dcs.writeSync(state, c.view.sync.version, budget))
-  updateSyncMemory(c.memory, { isWriteOpen: outcome.kind === 'unknown' })
+  updateSyncMemory(c.memory, { mayWriteStillArrive: outcome.kind === 'unknown' })
   journalAction(c, 'write sync key', { ...state, outcome: outcome.kind })
   if (outcome.kind !== 'done') return 'failed'
   c.view = { ...c.view, sync: { version: outcome.value, ...state } }

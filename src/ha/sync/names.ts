@@ -1,12 +1,9 @@
 /**
- * All writes of `synchronous_standby_names` go through this file. On a leader the planner (plan.ts) chooses every value. The placeholder is a name
- * that no standby has, so that every commit waits.
+ * All writes of `synchronous_standby_names` go through this file. On a leader the planner (plan.ts) chooses every
+ * value. The placeholder is a name that no standby has, so that every commit waits.
  *
- * A reload does not make commits wait at once: the checkpointer has to read the setting first, and a busy one reads it late. So this file also waits
- * for the proof that it has. Until then an observation of the server has a `syncDoubt`.
- *
- * In `memory.sync`, `requested` is the value that this agent wrote last. `names` is the value that the server showed last, followed by its
- * `syncDoubt` if there is one, and `changedAtLsn` is the WAL position at which that text was first seen.
+ * A reload does not make commits wait at once: the checkpointer has to read the setting first, and a busy one reads it
+ * late. So this file also waits for the proof that it has. Until then an observation of the server has a `syncDoubt`.
  */
 
 import { applicationName } from '../../cluster/connections/application-name.ts'
@@ -21,8 +18,8 @@ import { observeServer, type ServerScope, walPosition } from '../local-server.ts
 import { cappedCycleWaitMs } from '../waiting.ts'
 import { type Cycle, journalAction } from '../world.ts'
 import type { SyncScope } from './key.ts'
+import { updateSyncMemory } from './memory.ts'
 import type { Setting } from './plan.ts'
-import { updateSyncMemory } from './readiness.ts'
 
 /** How long the server may take to read a changed parameter. */
 const RELOAD_MS = 1000
@@ -41,14 +38,14 @@ type ResetScope = Pick<Cycle, 'signal' | 'configuration' | 'memory'>
  * or upgraded cluster, a standby, or a primary without that key. The planner forgets what it knew about the server.
  */
 export async function resetNames(c: ResetScope, commits: 'hold commits' | 'release commits'): Promise<void> {
-  updateSyncMemory(c.memory, { key: null, requested: null, ignoredSince: null, names: null })
+  updateSyncMemory(c.memory, { key: null, requestedNames: null, reloadIgnoredSince: null, shownNames: null })
   await c.configuration.setSynchronousStandbyNames(commits === 'hold commits' ? STRICT_PLACEHOLDER : null, c.signal)
 }
 
 /** Writes the planner's setting and requests a reload. */
 export async function requestNames(c: SyncScope, setting: Setting): Promise<void> {
   const text = printNames(c, setting)
-  updateSyncMemory(c.memory, { requested: text ?? '', names: null })
+  updateSyncMemory(c.memory, { requestedNames: text ?? '', shownNames: null })
   await c.configuration.setSynchronousStandbyNames(text, c.signal)
 }
 
@@ -93,8 +90,8 @@ export async function assignNames(c: SyncScope, setting: Setting): Promise<void>
  */
 export function willCommitsWait({ memory }: Pick<Cycle, 'memory'>, seen: Observation | null): boolean {
   if (!seen?.synchronousStandbyNames) return false
-  // `unproven`: this agent has never seen the server with an empty setting. If the server does not show its checkpointer's activity either, no proof
-  // is possible. The setting is then accepted if this agent has taken the lock itself, and has not merely found its name in the DCS.
+  // No proof is possible if the server does not show its checkpointer's activity. The setting is then accepted if this
+  // agent has taken the lock itself, and has not merely found its name in the DCS.
   const isUnprovable = seen.syncDoubt === 'unproven' && !seen.activity?.checkpointerPid
   return seen.syncDoubt === undefined || (isUnprovable && memory.lease.isSelfAcquired)
 }
@@ -143,9 +140,9 @@ export async function recordSyncNamesChange(c: ServerScope): Promise<void> {
   const text = seen.synchronousStandbyNames
   // The moment at which the setting is first proven to be in force counts as a change, because commits up to then may be on no standby.
   const state = seen.syncDoubt ? `${text} (${seen.syncDoubt})` : text
-  if (state === c.memory.sync.names) return
+  if (state === c.memory.sync.shownNames) return
   hurryCheckpoint(c, seen)
-  updateSyncMemory(c.memory, { names: state, changedAtLsn: walPosition(seen) })
+  updateSyncMemory(c.memory, { shownNames: state, shownSinceLsn: walPosition(seen) })
   await c.sql.nudgeWal(c.signal)
   c.sql.forgetObservation()
 }

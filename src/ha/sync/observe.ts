@@ -56,14 +56,12 @@ export async function observeSync(
     ? votersBySite(policy, candidates, wanted).filter(({ member }, i) => i < wanted || !isNofailover(member.data.tags))
     : candidates.slice(0, wanted)
   const goal = new NameSet(wanted > 0 ? chosen.map(({ member }) => member.name) : [])
-  const { names, requested, changedAtLsn } = c.memory.sync
-  // `requested` is the setting that this agent wrote last. `names` is the one that the server showed at the WAL position `changedAtLsn`.
-  const isLoaded = (requested ?? text) === text
-  // `syncDoubt` is set until the checkpointer is known to have read the setting. Before that, commits may not wait for any standby.
-  const isEnforced = isLoaded && !seen.inRecovery && !seen.syncDoubt && names === text
+  const { shownNames, requestedNames, shownSinceLsn } = c.memory.sync
+  const isLoaded = (requestedNames ?? text) === text
+  const isEnforced = isLoaded && !seen.inRecovery && !seen.syncDoubt && shownNames === text
   // A standby has caught up once it has confirmed the WAL up to the last change of the setting, and its WAL sender has loaded that setting. Each
   // sender reloads by itself, and its `sync_state` shows that it has done so.
-  const caughtUp = usable.filter((one) => one.isSynchronous && one.lsn >= (changedAtLsn ?? walPosition(seen)))
+  const caughtUp = usable.filter((one) => one.isSynchronous && one.lsn >= (shownSinceLsn ?? walPosition(seen)))
   return {
     text,
     inRecovery: seen.inRecovery,

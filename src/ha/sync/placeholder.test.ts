@@ -126,7 +126,7 @@ test("if PostgreSQL ignores the reload that should replace the placeholder with 
     const s = standby({ ...ON, synchronous_mode_strict: isStrict }).primary()
     s.keys.set('sync', printJson({ leader: 'a', sync_standby: 'b' }))
     const now = s.ha.clock.now()
-    s.remembers('sync', { requested: 'b', promotingAt: now, awaitedSince: now })
+    s.remembers('sync', { requestedNames: 'b', promotingAt: now, awaitingStandbysSince: now })
     s.caughtUp = ['b']
     showing(s, { synchronousStandbyNames: STRICT_PLACEHOLDER })
     await s.cycle()

@@ -16,8 +16,8 @@ import { possibleStandbys } from '../admission/catch-up.ts'
 import type { Leader } from '../admission/rule.ts'
 import { observeServer, type ServerScope } from '../local-server.ts'
 import type { Cycle } from '../world.ts'
+import { updateSyncMemory } from './memory.ts'
 import { isCheckpointerIdle, willCommitsWait } from './names.ts'
-import { updateSyncMemory } from './readiness.ts'
 
 type Scope = ServerScope & Leader & Pick<Cycle, 'clock' | 'identity' | 'problems'>
 

@@ -11,10 +11,10 @@ import { isQuorumMode } from '../leadership/facts/facts.ts'
 import { observeServer, walPosition } from '../local-server.ts'
 import { cappedCycleWaitMs } from '../waiting.ts'
 import { isSyncKeyStored, type SyncScope, trustedKey, writeSync } from './key.ts'
+import { updateSyncMemory } from './memory.ts'
 import { assignNames, POLL_MS, readNames, willCommitsWait } from './names.ts'
 import { observeSync, standbySamples } from './observe.ts'
 import { type Key, nextStep, type Policy, planHandover, type Setting } from './plan.ts'
-import { updateSyncMemory } from './readiness.ts'
 
 /** How long to wait for a newly listed standby. It usually catches up within a moment, and it cannot be elected until the key says so. */
 export const CATCH_UP_MS = 1000
@@ -34,13 +34,10 @@ export async function reconcile(c: SyncScope, policy: Policy, goal: Setting): Pr
       // Without a readable `sync` key every member may be elected. So a missing key gets a warning, unless this primary has named no voter.
       const { leader } = c.view.sync
       const isKeyExpected = leader !== null || Boolean(c.memory.sync.key?.voters.size)
-      // `key` is what this primary believes the key to be, normally its own last write. `isKeyStored` says whether the DCS is known to hold exactly
-      // that.
       const key = trustedKey(c)
       updateSyncMemory(c.memory, { key })
       const isKeyStored = isSyncKeyStored(c, key)
       const step = nextStep({ ...policy, ...observed, goal, key, isKeyStored })
-      // `revoke` empties the key, because it lets a standby be elected that the present setting does not guarantee to have every commit.
       if (step.kind === 'revoke')
         c.log.warning(
           `The sync key allows a failover to (${key.voters.print()}) with quorum ${key.quorum}, which could lose commits under synchronous_standby_names = '${observed.text}'. These standbys leave the key until they have caught up`,

@@ -7,8 +7,8 @@ import { elapsedMs, later } from '../../cluster/time.ts'
 import { observeServer } from '../local-server.ts'
 import { type Cycle, journalSeen } from '../world.ts'
 import type { SyncScope } from './key.ts'
+import { updateSyncMemory } from './memory.ts'
 import { standbySamples } from './observe.ts'
-import { updateSyncMemory } from './readiness.ts'
 import { conditionOf, isStalled, judgeStandbys, type ReplicationProgress } from './standby-progress.ts'
 
 /**
@@ -43,8 +43,7 @@ export async function watchStandbys(c: SyncScope & Pick<Cycle, 'alarm' | 'fastFa
     const isSuspect = isListed && waiting && waiting.samples > 1 && condition?.kind !== 'removed'
     return isSuspect ? [elapsedMs(waiting.since, clock.now())] : []
   })
-  // `lostVoters` have stopped answering the heartbeats of fast failover, so they need not be awaited for `retry_timeout`. `isStalled` means that the
-  // verdict is already to replace or remove the standby.
+  // A standby that misses the heartbeats of fast failover need not be awaited for `retry_timeout`.
   const mayBeLost = standbys.some(
     ({ name, isListed }) => isListed && lostVoters.includes(name) && !isStalled(conditionOf(progress, name)),
   )

@@ -8,7 +8,7 @@ import { walEnd } from '../../cluster/wal/wal-end.ts'
 import type { WalSender } from '../../ports/postgres-sql.ts'
 import { Scene } from '../testing/scene.ts'
 import { freshCycle, newCycle } from '../view-loading.ts'
-import { setAwaitingStandbysSince } from './readiness.ts'
+import { setAwaitingStandbysSince } from './memory.ts'
 import { nameCaughtUpStandbys } from './reconcile.ts'
 import { prepareSyncForPromotion } from './step.ts'
 
@@ -227,7 +227,7 @@ test('in quorum mode a sync key whose quorum is too low gets the higher quorum a
   await s.step()
   s.key('a', 'b,c', 0)
   s.streaming = { b: 900, c: 900 }
-  s.remembers('sync', { changedAtLsn: lsn(1000) })
+  s.remembers('sync', { shownSinceLsn: lsn(1000) })
   assert.deepEqual(await s.step(), ['sync a:b,c:1'], 'with the key of the backup each of them could take over alone')
 })
 

@@ -27,11 +27,11 @@ import {
   trustedKey,
   writeSync,
 } from './key.ts'
+import { setAwaitingStandbysSince, setStandbyCatchUp, updateSyncMemory } from './memory.ts'
 import { awaitEnforcement, requestNames, resetNames, willCommitsWait } from './names.ts'
 import { observeSync } from './observe.ts'
 import { needsProofToPromote } from './placeholder.ts'
 import { NO_STANDBYS, type Policy, planPromotion } from './plan.ts'
-import { setAwaitingStandbysSince, setStandbyCatchUp, updateSyncMemory } from './readiness.ts'
 import { CATCH_UP_MS, reconcile } from './reconcile.ts'
 import { watchStandbys } from './stalled-standbys.ts'
 
@@ -52,8 +52,6 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
   // is no member. If that write fails, the next cycle tries again.
   if (!(await revokeAfterOverride(c)) || !(await excludeForeignSenders(c))) return
   await watchStandbys(c)
-  // `seen.text` is the server's `synchronous_standby_names`. `seen.goal` has the standbys that should be synchronous, and the `count` of them that a
-  // commit should wait for.
   const seen = await observeSync(c)
   if (!seen) return
   // The placeholder is a name that no standby has, so that every commit waits.
@@ -74,8 +72,8 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
   const givesUpAt = afterWrites && reloadDeadline(c, afterWrites.synchronousStandbyNames)
   if (givesUpAt !== null) c.alarm.set(givesUpAt)
   await reportDelayedCommits(c, policy.isStrict && wantsNoStandby)
-  // `mayVoterReturn`: commits wait, and the key still names standbys that may reconnect. The agent polls, because no event says that a standby has
-  // begun to stream or has caught up, and commits may be blocked until that standby is in `synchronous_standby_names`.
+  // No event says that a standby has begun to stream or has caught up, and commits may be blocked until it is in
+  // `synchronous_standby_names`. So the agent polls.
   const mayVoterReturn = wantsNoStandby && hasPlaceholder && c.view.sync.voters.length > 0 && c.view.members.length > 1
   if (policy.awaitsStandbys) c.alarm.set(later(c.clock.now(), Math.min(POLL_MS + waitedMs / 4, POLL_MAX_MS)))
   else if (isCatchingUp || mayVoterReturn) c.alarm.set(later(c.clock.now(), CATCH_UP_MS))
@@ -85,36 +83,36 @@ export async function syncStep(c: SyncScope & Pick<Cycle, 'alarm' | 'problems'>)
  * After an error in a configuration file, PostgreSQL ignores reloads, and a promoted standby keeps its placeholder. No standby can then confirm a
  * commit, so without strict mode this primary goes on as if it had none. The reload may only be slow, so it gets `retry_timeout` if the standbys
  * would have to leave the `sync` key. That time counts from this agent's own request, because another agent may have promoted the server. This
- * function records its start in `ignoredSince`.
+ * function records its start in `reloadIgnoredSince`.
  * @returns when this primary gives up its standbys; `null`: no reload is outstanding, or strict mode forbids that
  */
 function reloadDeadline({ memory, settings, clock, view }: SyncScope, liveNames: string): Instant | null {
   // A reload counts as ignored while the server has only the placeholder, although this agent has requested another value.
-  const isIgnored = liveNames === STRICT_PLACEHOLDER && (memory.sync.requested ?? liveNames) !== liveNames
-  const ignoredSince = isIgnored ? (memory.sync.ignoredSince ?? clock.now()) : null
-  updateSyncMemory(memory, { ignoredSince })
-  if (ignoredSince === null || minimumSync(settings) > 0) return null
-  return later(ignoredSince, view.sync.voters.length > 0 ? settings.retryTimeoutMs : 0)
+  const isIgnored = liveNames === STRICT_PLACEHOLDER && (memory.sync.requestedNames ?? liveNames) !== liveNames
+  const reloadIgnoredSince = isIgnored ? (memory.sync.reloadIgnoredSince ?? clock.now()) : null
+  updateSyncMemory(memory, { reloadIgnoredSince })
+  if (reloadIgnoredSince === null || minimumSync(settings) > 0) return null
+  return later(reloadIgnoredSince, view.sync.voters.length > 0 ? settings.retryTimeoutMs : 0)
 }
 
 /**
- * Builds the planner's policy. A new primary stops waiting for standbys when its wait has ended (`awaitedSince` is `null`) or, without strict mode,
+ * Builds the planner's policy. A new primary stops waiting for standbys when its wait has ended (`awaitingStandbysSince` is `null`) or, without strict mode,
  * if no member is left that could be one. A former leader that has crashed does not count as such a member. Without strict mode the previous
  * synchronous standbys get `retry_timeout` to reconnect, and commits wait for them meanwhile.
  */
 function policyOf(c: SyncScope): Policy {
-  const { awaitedSince, crashedLeader } = c.memory.sync
+  const { awaitingStandbysSince, crashedLeader } = c.memory.sync
   return {
     isQuorum: isQuorumMode(c),
     isStrict: minimumSync(c.settings) > 0,
-    awaitsStandbys: awaitedSince !== null && keepsSyncStandbys(c, crashedLeader),
+    awaitsStandbys: awaitingStandbysSince !== null && keepsSyncStandbys(c, crashedLeader),
   }
 }
 
 /** How long the standbys have had to connect. The time that the server took to start does not count. */
 function awaitedMs({ memory, postgres, clock }: SyncScope): number {
   const now = clock.now()
-  return Math.min(elapsedMs(memory.sync.awaitedSince ?? now, now), elapsedMs(postgres.stateSince, now))
+  return Math.min(elapsedMs(memory.sync.awaitingStandbysSince ?? now, now), elapsedMs(postgres.stateSince, now))
 }
 
 /** Warns once that strict mode blocks commits. Outside tools match the warning, so its wording must stay. */
@@ -156,7 +154,6 @@ export async function prepareSyncForPromotion(c: Promoting): Promise<Preparation
   const trusted = trustedKey(c)
   // If the key already names this member as leader, the key that the agent remembers counts, because the DCS may show an older one.
   const before = isSyncLeader(sync, c.name) ? { ...sync, voters: trusted.voters.names(), quorum: trusted.quorum } : sync
-  // `key` is the new `sync` key, and `setting` the new `synchronous_standby_names`.
   const { key, setting } = planPromotion(policy, before, c.name)
   // The time limit below counts from when this leader began to wait for its standbys (admission/catch-up.ts), or from now if it has not.
   const standbyWait = catchUpWaitOf(c)
@@ -241,7 +238,7 @@ export async function mayEndInTornRecord(c: SyncScope & Pick<Cycle, 'recovery'>)
   const segmentOf = (position: number): number =>
     Math.floor(position / (seen.archiver?.segmentBytes ?? LEAST_SEGMENT_BYTES))
   if (seen.receivedLsn > 0) return segmentOf(seen.receivedLsn) > segmentOf(seen.replayedLsn)
-  // The standby has not streamed since its start, so the WAL on disk is read. `pagesEnd` is where its pages end, and `lsn` its last whole record.
+  // The standby has not streamed since its start, so the WAL on disk is read.
   const wal = await withBudget(c.clock, cappedCycleWaitMs(c, MEASURE_MS), c.signal, ({ signal }) =>
     c.recovery.measureWal(seen.replayedLsn, signal),
   )

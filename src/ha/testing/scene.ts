@@ -66,7 +66,7 @@ export interface ServerFacts {
   replaysAt: number | null
   /** What reading the server's `pg_wal` finds; `null`: the end of its WAL cannot be measured. */
   wal: { readonly damage: string | null } | null
-  doubt: IncompleteWalMarker | null
+  incomplete: IncompleteWalMarker | null
 }
 
 /** What the DCS answers to reads and writes. */
@@ -131,7 +131,7 @@ export class Scene {
     archiver: null,
     replaysAt: null,
     wal: { damage: null },
-    doubt: null,
+    incomplete: null,
   }
   openTransactions: readonly OpenTransaction[] = []
   /** What the routers report when they are asked to hold their clients. */
@@ -147,12 +147,12 @@ export class Scene {
   }
   /** The fake Citus coordinator, which records what it is told. This member belongs to no formation unless a test says so. */
   readonly coordinator = {
-    isThere: false,
+    isWorker: false,
     hold: async (): Promise<void> => {
-      if (this.coordinator.isThere) this.calls.push('hold queries at the coordinator')
+      if (this.coordinator.isWorker) this.calls.push('hold queries at the coordinator')
     },
     announcePromotion: (): void => {
-      if (this.coordinator.isThere) this.calls.push('announce the promotion')
+      if (this.coordinator.isWorker) this.calls.push('announce the promotion')
     },
     announcePrimary: (): void => {},
   }
@@ -611,9 +611,9 @@ export class Scene {
             timeline: timeline(server.timeline),
           },
         suspectFile: async () => null,
-        readIncompleteWalMarker: async () => server.doubt,
-        writeIncompleteWalMarker: async (doubt) => {
-          server.doubt = doubt
+        readIncompleteWalMarker: async () => server.incomplete,
+        writeIncompleteWalMarker: async (incomplete) => {
+          server.incomplete = incomplete
         },
         shutdownCheckpointEnd: async (): Promise<Lsn> => lsn(server.lsn),
         lastChange: async () => null,

@@ -34,7 +34,7 @@ import { UpstreamQueries } from '../rewind/source.ts'
 import { commandWords } from '../tools/shell-words.ts'
 import { toolArguments } from '../tools/tool-options.ts'
 import { binaryVersion, majorOf } from '../version.ts'
-import { writeIncompleteWalFile } from '../wal/doubt-note.ts'
+import { writeIncompleteWalFile } from '../wal/incomplete-wal-marker.ts'
 import { baseBackup, compressionArguments, saysDiskIsFull } from './base-backup.ts'
 import { isManagedRestore, reduceToLargeFiles } from './delta.ts'
 import { keepsData, methodArguments, methodNames, methodSection, needsNoSource } from './methods.ts'
@@ -224,9 +224,9 @@ export class ReplicaCopies implements Copies {
       // from archiving into its source's backup repository (pg-tools/copy-mark.ts).
       if (upstream?.kind === 'remote' && systemIdentifier === null)
         await markNewCluster(dataDir, 'standby', config.postgresql.parameters)
-      // `doubt` says why the copy may lack WAL that this member has confirmed to a primary. The file `matriarch.incomplete` records that, so that the
+      // `incomplete` says why the copy may lack WAL that this member has confirmed to a primary. The file `matriarch.incomplete` records that, so that the
       // member neither votes nor leads without that WAL.
-      if (request.doubt) await writeIncompleteWalFile(dataDir, request.doubt)
+      if (request.incomplete) await writeIncompleteWalFile(dataDir, request.incomplete)
       await syncData(this.#parts)
     }
     // After a failure the marker of the unfinished copy stays if files are left, as they are after a method with `keep_data`.

@@ -62,7 +62,7 @@ export async function factsSeenBy(
   { lost = teller.host.incarnations === 1 ? [...world.hosts.keys()] : [], misaddressed = [] }: Asking = {},
 ): Promise<ClusterFacts | null> {
   const { memory, peers, clock, name: self } = teller.ha
-  const view = memory.store.view ?? memory.store.lockedView
+  const view = memory.store.view ?? memory.store.lastLeaderView
   if (!view) return null
   const budget = budgetOf(clock, ASK_MS, new AbortController().signal)
   const heard: PeerStatus[] = []

@@ -417,7 +417,7 @@ for (const mode of [true, 'quorum'])
         const heal = cutFrom(stage, unlisted, [STORE])
         await stage.run(20_000)
         crashHost(world, leaver)
-        const listed = (): number | undefined => old.agent?.ha.memory.store.lockedView?.members.length
+        const listed = (): number | undefined => old.agent?.ha.memory.store.lastLeaderView?.members.length
         await stage.until('both member keys have expired', () => listed() === 2, 90_000)
         await stage.run(3000)
         const snapshot = new Map(world.store.tree.keys)
@@ -464,7 +464,7 @@ for (const mode of [true, 'quorum'])
         // This standby withdraws as a voter and loses the DCS. Strict mode keeps it in the sync key even after its member key has expired.
         other.agent?.fastFailover.expectReplacement()
         const heal = cutFrom(stage, other, [STORE])
-        const listed = (): number | undefined => old.agent?.ha.memory.store.lockedView?.members.length
+        const listed = (): number | undefined => old.agent?.ha.memory.store.lastLeaderView?.members.length
         await stage.until('its member key has expired', () => listed() === 2, 90_000)
         restartAgent(stage, old)
         await stage.until('one voter is left', () => votersOf(stage).join() === voter.name)
@@ -574,7 +574,7 @@ async function returnUnknown(stage: Stage, isSwitchoverAsked = false) {
   const { leader: old, standbys, world } = stage
   const [voter = assert.fail(), ...unknown] = standbys
   for (const host of unknown) crashHost(world, host)
-  const listed = (): number | undefined => old.agent?.ha.memory.store.lockedView?.members.length
+  const listed = (): number | undefined => old.agent?.ha.memory.store.lastLeaderView?.members.length
   await stage.until('their member keys have expired', () => listed() === 2, 90_000)
   restartAgent(stage, old)
   await stage.until('one voter is left', () => votersOf(stage).join() === voter.name)

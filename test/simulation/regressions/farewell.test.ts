@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { walEnd } from '../../../src/cluster/wal/wal-end.ts'
-import { hasGivenFailsafeConsent, receiveFarewell } from '../../../src/ha/lease/failsafe.ts'
+import { hasGivenFailsafeConsent, receiveFailsafeRelease } from '../../../src/ha/lease/failsafe.ts'
 import type { FailsafeRelease } from '../../../src/ports/peers.ts'
 import { Rng } from '../engine/random.ts'
 import { cutFrom } from '../fast-failover/incidents.ts'
@@ -160,7 +160,7 @@ function lateFarewell(outageOf: (late: FailsafeRelease, current: number) => numb
       const wake = freezeHost(scene, leader)
       for (const { agent } of standbys)
         for (const late of held)
-          agent?.process.deliver(() => receiveFarewell(agent.ha, { ...late, outage: outageOf(late, current) }))
+          agent?.process.deliver(() => receiveFailsafeRelease(agent.ha, { ...late, outage: outageOf(late, current) }))
       await stage.run(15_000)
       wake()
       await stage.run(5000)

@@ -355,7 +355,7 @@ export const betterCopyStarts: Scenario = {
     name: 'a member whose server is about to start says how far its data go',
     out: {
       filters: mishearing((answer) =>
-        answer.kind === 'unreachable' && answer.startsFrom !== undefined
+        answer.kind === 'unreachable' && answer.aboutToStartFrom !== undefined
           ? { kind: 'unreachable', name: answer.name, stopped: true }
           : answer,
       ),

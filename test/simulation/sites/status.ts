@@ -10,7 +10,7 @@ import { hostsOf } from './two-sites.ts'
  */
 export async function statusIn(site: World, member?: string): Promise<ClusterState | null> {
   const hosts = member === undefined ? hostsOf(site) : [site.host(member)]
-  const teller = hosts.find(({ agent }) => agent?.ha.memory.store.view ?? agent?.ha.memory.store.lockedView)?.agent
+  const teller = hosts.find(({ agent }) => agent?.ha.memory.store.view ?? agent?.ha.memory.store.lastLeaderView)?.agent
   const facts = teller && (await factsSeenBy(site, teller, () => null))
   return facts ? clusterStateOf(facts) : null
 }

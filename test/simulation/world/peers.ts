@@ -4,7 +4,7 @@ import { voteOf } from '../../../src/cluster/reports/vote.ts'
 import type { JsonObject } from '../../../src/cluster/text/json.ts'
 import { walEnd } from '../../../src/cluster/wal/wal-end.ts'
 import { voterFacts } from '../../../src/ha/leadership/gathering/own-position.ts'
-import { isFailsafeActive, receiveFarewell } from '../../../src/ha/lease/failsafe.ts'
+import { isFailsafeActive, receiveFailsafeRelease } from '../../../src/ha/lease/failsafe.ts'
 import { Witness } from '../../../src/ha/progress/witness.ts'
 import { offeredPartnerRecord } from '../../../src/ha/site/watch.ts'
 import type { Budget } from '../../../src/ports/clock.ts'
@@ -60,7 +60,9 @@ export class SimPeers implements Peers {
   }
 
   endFailsafe({ apiUrl }: PeerAddress, farewell: FailsafeRelease, budget: Budget): Promise<boolean> {
-    return this.#request<boolean>(apiUrl, budget, false, (agent, reply) => reply(receiveFarewell(agent.ha, farewell)))
+    return this.#request<boolean>(apiUrl, budget, false, (agent, reply) =>
+      reply(receiveFailsafeRelease(agent.ha, farewell)),
+    )
   }
 
   probe({ apiUrl }: PeerAddress, question: ProbeQuestion, budget: Budget): Promise<ProbeAnswer> {
@@ -104,10 +106,12 @@ export class SimPeers implements Peers {
       const { state, role } = agent.postgres.postgres
       const { walOnDisk: onDisk } = agent.ha.memory.start
       const start =
-        onDisk === null || isNofailover(agent.host.tags) ? {} : { startsFrom: onDisk === 'unread' ? null : onDisk }
+        onDisk === null || isNofailover(agent.host.tags)
+          ? {}
+          : { aboutToStartFrom: onDisk === 'unread' ? null : onDisk }
       const isStopped = STOPPED.includes(state) || (state === 'stopping' && role === 'demoted')
       const isSure = isStopped && !failsafeActive && onDisk !== 'unread'
-      const measuring = start.startsFrom?.isMeasuring ? { isMeasuring: true as const } : {}
+      const measuring = start.aboutToStartFrom?.isMeasuring ? { isMeasuring: true as const } : {}
       const says: PeerStatus = { ...unreachable, ...(isSure ? { stopped: true } : {}), ...start, ...measuring }
       if (postmaster?.phase !== 'ready') return reply(says)
       postmaster.process.after(1.5, () => {
@@ -119,7 +123,7 @@ export class SimPeers implements Peers {
           const isAwaited = !vote.isIncomplete && !isNofailover(agent.host.tags)
           const rest = {
             ...(failsafeActive ? {} : { stopped: true as const }),
-            ...(isAwaited ? { startsFrom: null } : {}),
+            ...(isAwaited ? { aboutToStartFrom: null } : {}),
           }
           return reply({ ...unreachable, unproven: true, ...rest })
         }

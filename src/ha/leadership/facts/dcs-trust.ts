@@ -81,7 +81,7 @@ export function trustAfterFailedRead(trust: DcsTrust): DcsTrust {
 
 /** The WAL position that a running or starting member reports; `null`: it reports none. */
 export function walOf(peer: PeerStatus): { readonly lsn: Lsn; readonly timeline: Timeline | null } | null {
-  return peer.kind === 'reachable' ? peer : (peer.startsFrom ?? null)
+  return peer.kind === 'reachable' ? peer : (peer.aboutToStartFrom ?? null)
 }
 
 /**

@@ -39,7 +39,7 @@ export interface OwnFacts extends ClusterFacts, Pick<FreeLock, 'promotionFailedA
   /** The operator's request, once it is due. It is `null` while it is scheduled for later. */
   readonly request: FailoverRequest | null
   /** The last view in which the lock had an owner: members whose keys have expired since still count. */
-  readonly lockedView: ClusterView | null
+  readonly lastLeaderView: ClusterView | null
   /**
    * This election may follow an outage of all members, so others may be about to return. Either this agent has seen no leader since its start, or it
    * was cut off from the DCS and a standby does not answer.
@@ -122,8 +122,8 @@ export function stoppedAmong(answers: readonly PeerStatus[]): readonly string[] 
 }
 
 /** The member that had the lock last, as far as this member has seen. */
-export function formerLeader({ lockedView }: Pick<OwnFacts, 'lockedView'>): string | null {
-  return lockedView?.leader?.name ?? null
+export function formerLeader({ lastLeaderView }: Pick<OwnFacts, 'lastLeaderView'>): string | null {
+  return lastLeaderView?.leader?.name ?? null
 }
 
 /** Whether a synchronous mode is on, and the `sync` key names a leader. */

@@ -29,8 +29,6 @@ export function mustAskFailsafeMembers(
  * can have an outdated `shutdown_lsn` too. The agent of a former leader therefore stays up to answer (demotion/shutdown.ts).
  */
 export function mayBeFailsafePrimary(peer: PeerStatus): boolean {
-  // A peer without a usable answer may be one, unless its agent has said that the server is `stopped`. A peer that answers is one if it is out of
-  // recovery, and `failsafeActive` shows that it leads by consent or has given its consent.
   return peer.kind === 'unreachable' ? peer.stopped !== true : !peer.inRecovery || peer.failsafeActive === true
 }
 

@@ -19,7 +19,7 @@ export const NO_FREE_LOCK: FreeLock = {
   request: null,
   win: null,
   raced: [],
-  isOldPrimaryEnded: false,
+  isOldPrimaryStopped: false,
   promisesAskedAt: null,
   primarySeen: null,
   promotionFailedAt: null,
@@ -74,7 +74,7 @@ export function recordWaitForBetterMember(memory: FreeLockMemory, wait: Wait | n
  * the other members that took part in the election.
  */
 export function noteWin(memory: FreeLockMemory, win: Win, raced: readonly PeerAddress[]): void {
-  updateFreeLock(memory, { win, raced, isOldPrimaryEnded: false, promisesAskedAt: null })
+  updateFreeLock(memory, { win, raced, isOldPrimaryStopped: false, promisesAskedAt: null })
 }
 
 /**
@@ -89,8 +89,7 @@ export function recordElectionWaits(
 ): Pick<FreeLock, 'primarySeen' | 'startSeenAt' | 'aheadSeenAt' | 'outdatedSeenAt'> {
   const before = memory.freeLock
   const alive = primaryAmong(answers)
-  // `startsFrom` is set for a member whose agent is about to start its server, which may then take over.
-  const isStartSeen = answers.some((peer) => peer.kind === 'unreachable' && peer.startsFrom !== undefined)
+  const isStartSeen = answers.some((peer) => peer.kind === 'unreachable' && peer.aboutToStartFrom !== undefined)
   const seen = {
     primarySeen: alive ? { name: alive.name, at: now } : before.primarySeen,
     startSeenAt: isStartSeen ? (before.startSeenAt ?? now) : null,

@@ -31,17 +31,17 @@ export function knownMember(member: Member): KnownMember {
 }
 
 /**
- * All other members that may exist, each with the newest data about it. They come from the last view that had a leader (`lockedView`), the `failsafe`
+ * All other members that may exist, each with the newest data about it. They come from the last view that had a leader (`lastLeaderView`), the `failsafe`
  * key and the current view, because the key of a member that has lost the DCS expires although that member may have the best copy.
  */
 export function otherMembers({
   view,
   settings,
   name: self,
-  lockedView,
-}: Pick<OwnFacts, 'view' | 'settings' | 'name' | 'lockedView'>): readonly KnownMember[] {
+  lastLeaderView,
+}: Pick<OwnFacts, 'view' | 'settings' | 'name' | 'lastLeaderView'>): readonly KnownMember[] {
   const known = new Map<string, KnownMember>()
-  for (const member of lockedView?.members ?? []) known.set(member.name, knownMember(member))
+  for (const member of lastLeaderView?.members ?? []) known.set(member.name, knownMember(member))
   const failsafeUrls = settings.failsafeMode ? (failsafeMembers(view) ?? {}) : {}
   for (const [name, apiUrl] of Object.entries(failsafeUrls))
     known.set(name, { name, address: { name, apiUrl }, isNofailover: false })

@@ -11,29 +11,29 @@ import type { DcsTrust } from './dcs-trust.ts'
 import type { WalPosition } from './facts.ts'
 
 /**
- * Updates `lockedView`, the last view in which this agent saw a leader, with the record of the last leader in the current `status` key. That record
+ * Updates `lastLeaderView`, the last view in which this agent saw a leader, with the record of the last leader in the current `status` key. That record
  * outlives the leader's session, so it can name a leader that this agent has never seen. The view stays as it is if it already has that leader, with
  * its address and the same pause state. Otherwise the leader gets a member key that is made from the record.
  */
-export function withLastLeader(lockedView: ClusterView | null, view: ClusterView): ClusterView | null {
+export function withLastLeader(lastLeaderView: ClusterView | null, view: ClusterView): ClusterView | null {
   const { leader: record, version } = view.status
-  if (!record || version === null || !lockedView) return lockedView
-  const seenLeader = lockOwner(lockedView)
+  if (!record || version === null || !lastLeaderView) return lastLeaderView
+  const seenLeader = lockOwner(lastLeaderView)
   if (
     seenLeader === record.name &&
-    leaderMember(lockedView)?.data.connUrl &&
-    lockedView.status.leader?.paused === record.paused
+    leaderMember(lastLeaderView)?.data.connUrl &&
+    lastLeaderView.status.leader?.paused === record.paused
   )
-    return lockedView
+    return lastLeaderView
   // The record in `status` may be outdated: Patroni writes none, and on Kubernetes it leaves its predecessor's record in place. So the record
   // overrules the leader that this agent has seen only if the record or the reserved timeline has changed since.
   const isRecordNewer =
-    lockedView.status.leader?.name !== record.name || lockedView.status.timeline !== view.status.timeline
-  if (seenLeader !== null && seenLeader !== record.name && !isRecordNewer) return lockedView
+    lastLeaderView.status.leader?.name !== record.name || lastLeaderView.status.timeline !== view.status.timeline
+  if (seenLeader !== null && seenLeader !== record.name && !isRecordNewer) return lastLeaderView
   const { name } = record
   const member: Member = { name, version, session: null, data: memberDataFrom(printLastLeader(record)) }
-  const others = lockedView.members.filter((one) => one.name !== name)
-  return { ...lockedView, leader: { name, version: null, session: null }, members: [...others, member] }
+  const others = lastLeaderView.members.filter((one) => one.name !== name)
+  return { ...lastLeaderView, leader: { name, version: null, session: null }, members: [...others, member] }
 }
 
 /**
@@ -65,10 +65,8 @@ export function leaseOfLostSession(
 ): Instant | null {
   const { leader } = view.status
   if (!leader || memberNamed(view, leader.name)) return null
-  // `renewedAfter` is a moment after which the leader is known to have renewed its lease.
   const isEarly = renewedAfter !== null && now < later(renewedAfter, leader.leaseMs * ON_TIME_SHARE)
   // The leader may have renewed its lease once more than it has published, so a whole lease is counted from now.
   if (isEarly) return later(now, leader.leaseMs)
-  // `renewal` is the mark in `status` that changes with each renewal, and `seenAt` is when this agent first read its current value.
   return renewal ? later(renewal.seenAt, leader.leaseMs) : null
 }

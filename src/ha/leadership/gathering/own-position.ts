@@ -36,10 +36,8 @@ const FAILED_PROMOTION_MS = 600_000
 export async function ownPosition(c: PositionSources): Promise<WalPosition | null> {
   const { memory, dataDirectory } = c
   const seen = await observeServer(c)
-  // With a `doubt`, the data directory may lack WAL that this member has confirmed, so it must neither vote nor lead.
-  if (!seen?.inRecovery || memory.wal.doubt !== null) return null
+  if (!seen?.inRecovery || memory.wal.incomplete !== null) return null
   const timeline = await learnTimeline(c, seen, c.signal)
-  // The end is known if the server has replayed all of `pg_wal`, or if the agent has a proof from this run of the server.
   const isProven = (observedWalEnd(seen) ?? provenWalEnd(seen, memory.position.proof)) !== null
   if (!isProven) await awaitWalMeasurement(c, seen)
   const lsn = provenWalEnd(seen, memory.position.proof) ?? observedWalEnd(seen)
@@ -88,8 +86,7 @@ export function voterFacts({
     seesPrimary: runningPrimary?.isPrimary ? runningPrimary.name : unfenced,
     view: mayHaveMissedLeader(trust, clock.now(), settings.ttlMs) ? null : store.view,
     proof: position.proof,
-    // `null`: the agent has not looked for a marker of missing WAL yet.
-    isIncomplete: wal.isRead ? wal.doubt !== null : null,
+    isIncomplete: wal.isRead ? wal.incomplete !== null : null,
   }
 }
 

@@ -131,11 +131,10 @@ type SuspectScope = Pick<Cycle, 'name' | 'view' | 'settings' | 'memory' | 'clock
  * to this standby. The second is the last leader.
  */
 function suspects(c: SuspectScope, local: Observation | null): readonly Suspect[] {
-  // `lockedView` is the last view in which this agent saw a leader. `withLastLeader` updates it with the last leader that the `status` key records.
-  const { lockedView } = c.memory.store
-  const viewWithLastLeader = withLastLeader(lockedView, c.view)
+  const { lastLeaderView } = c.memory.store
+  const viewWithLastLeader = withLastLeader(lastLeaderView, c.view)
   const leader = suspectFromLeader(c, viewWithLastLeader && leaderMember(viewWithLastLeader))
-  const leaderSeenByAgent = lockedView && leaderMember(lockedView)
+  const leaderSeenByAgent = lastLeaderView && leaderMember(lastLeaderView)
   // If this agent has not seen the last leader itself, the record of that leader in `status` may be outdated. The server that sends WAL to this
   // standby is then suspected first.
   const hasSeenLastLeader =

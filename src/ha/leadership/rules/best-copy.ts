@@ -27,20 +27,18 @@ export const betterCopyStarts: RaceRule = {
   prevents: 'A member takes over with less WAL, a second before the member that has all of it is up.',
   judge(facts) {
     const { answers, position, startSeenAt, now } = facts
-    // `startSeenAt` is when this member first saw another that is about to start. With synchronous replication a member that may race has every
-    // commit, so it does not wait.
+    // With synchronous replication a member that may race has every commit, so it does not wait.
     if (position === null || startSeenAt === null || isSyncActive(facts)) return null
     // A leader that has just given up the lock is being replaced, and the failover does not wait while it reads its WAL. After an outage of the whole
     // cluster, the last leader is waited for like any member.
     const replaced = facts.mayFollowFullOutage ? null : formerLeader(facts)
-    // `startsFrom` is set for a member whose agent is about to start its server: the WAL position, or `null` if that is not read yet. While
-    // `isMeasuring`, the real end of its WAL may be later. A member that the `failsafe` key leaves out cannot lead, so it is not waited for.
+    // A member that the `failsafe` key leaves out cannot lead, so it is not waited for.
     const better = answers.find(
       (peer) =>
         peer.kind === 'unreachable' &&
-        peer.startsFrom !== undefined &&
-        (peer.startsFrom === null ||
-          isAhead(peer.startsFrom, position) ||
+        peer.aboutToStartFrom !== undefined &&
+        (peer.aboutToStartFrom === null ||
+          isAhead(peer.aboutToStartFrom, position) ||
           (peer.isMeasuring && peer.name !== replaced)) &&
         !isLeftOutOfFailsafe(facts, peer.name),
     )
@@ -61,7 +59,7 @@ export function compareWithRivals(facts: RaceFacts, rivals: readonly KnownMember
   if (result.won) return { verdict: 'undecided', notes: result.notes, considered }
   const waiting = waitAfterLosing(result, facts)
   // A running standby may still be finding the end of its WAL. Nothing in the DCS changes when it has done so, so this member has to poll.
-  const isPeerMeasuringWal = facts.answers.some((peer) => peer.kind === 'unreachable' && peer.startsFrom === null)
+  const isPeerMeasuringWal = facts.answers.some((peer) => peer.kind === 'unreachable' && peer.aboutToStartFrom === null)
   return { ...(isPeerMeasuringWal ? withPolling(facts.now, waiting) : waiting), notes: result.notes, considered }
 }
 
@@ -98,8 +96,7 @@ export function comparisonWithRivals(
     timeline: position.timeline,
     priority: failoverPriority(tags),
     quorum: isQuorumActive(facts) ? view.sync : null,
-    // The highest timeline that a leader has reserved in the DCS.
-    reserved: view.status.timeline ?? null,
+    reservedTimeline: view.status.timeline ?? null,
     syncLeader,
     formerLeader: syncLeader ?? former,
     // A `barred` member wins no tie by its priority or its site. If a request names this member, that holds for all others. Otherwise it holds for

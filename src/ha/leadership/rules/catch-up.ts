@@ -21,8 +21,6 @@ const POLL_MS = 100
 export function standbyToCatchUpFrom(facts: GivingWayFacts & Pick<RaceFacts, 'position'>): Reachable | null {
   const { view, position, answers } = facts
   if (position === null) return null
-  // These members are not expected to take the lock: the `failsafe` key bars them, their promotion has failed, or this member has given way for too
-  // long.
   const unlikely = unlikelyWinners(facts)
   // In a synchronous mode, a standby that the `sync` key leaves out, or names as the former leader, is not expected to lead either.
   const willNotLead = (peer: Reachable): boolean =>
@@ -46,7 +44,6 @@ export const catchUpFirst: RaceRule = {
     const peer = standbyToCatchUpFrom(facts)
     if (peer === null) return null
     const ahead = `${peer.name} has more WAL (${printLsn(peer.lsn)})`
-    // `aheadSeenAt` is since when such a standby has been ahead. `waiting` is `null` once the time is over.
     const waiting = waitAtMost(
       'missing WAL',
       aheadSeenAt ?? now,

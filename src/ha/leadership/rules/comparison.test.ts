@@ -14,7 +14,7 @@ const OWN: CandidateFacts = {
   quorum: null,
   syncLeader: null,
   formerLeader: 'a',
-  reserved: null,
+  reservedTimeline: null,
 }
 
 function standby(name: string, position: number, tags = {}): PeerStatus {
@@ -148,7 +148,7 @@ test('the leader of the sync key does not stand back for a member on a timeline 
   const own: CandidateFacts = {
     ...OWN,
     timeline: timeline(9),
-    reserved: timeline(11),
+    reservedTimeline: timeline(11),
     quorum: quorum('b', ['a', 'c'], 1),
     syncLeader: 'b',
   }
@@ -164,15 +164,20 @@ test('the leader of the sync key does not stand back for a member on a timeline 
   )
   assert.equal(wins(on(50, 11)), false, 'somebody has begun the timeline that was reserved, or a later one')
   assert.equal(wins(on(101, 10)), false, 'it may hold what was lost here since')
-  assert.equal(wins(on(50, 10), { reserved: null }), false, 'nobody knows whether it was passed over')
+  assert.equal(wins(on(50, 10), { reservedTimeline: null }), false, 'nobody knows whether it was passed over')
   assert.equal(wins(on(50, 10), { quorum: quorum('a', ['b', 'c'], 1), syncLeader: 'a' }), false, 'another was elected')
   assert.equal(wins(on(50, 10), { quorum: quorum('c', ['a', 'b'], 1), syncLeader: 'c' }), false, 'another was elected')
 })
 
 test('a member with more WAL on an older timeline gives a vote only if its replay position shows that the last election abandoned that WAL', () => {
-  const wins = (replayed: readonly [lsn: number, timeline: number] | null, reserved = 2): boolean => {
+  const wins = (replayed: readonly [lsn: number, timeline: number] | null, reservedTimeline = 2): boolean => {
     const point = replayed && { replayed: { lsn: walEnd(replayed[0]), timeline: timeline(replayed[1]) } }
-    const own = { ...OWN, timeline: timeline(2), reserved: timeline(reserved), quorum: quorum('c', ['a', 'b'], 1) }
+    const own = {
+      ...OWN,
+      timeline: timeline(2),
+      reservedTimeline: timeline(reservedTimeline),
+      quorum: quorum('c', ['a', 'b'], 1),
+    }
     return compareCandidate(own, [{ ...standby('a', 900), ...point }]).won
   }
   assert.equal(wins([900, 1]), true)

@@ -29,7 +29,7 @@ export interface CandidateFacts {
   readonly syncLeader: string | null
   readonly formerLeader: string | null
   /** The highest timeline number that any member has reserved for a promotion; `null`: none is known. */
-  readonly reserved: Timeline | null
+  readonly reservedTimeline: Timeline | null
   /** Members that will not take over themselves. This member does not give way to them in a tie, whatever their priority. */
   readonly barred?: readonly string[]
   /** Between equal positions the site counts before the priority. */
@@ -149,7 +149,10 @@ function aheadText(name: string): string {
 }
 
 /** Whether the position of a peer that is not ahead proves that this member has every commit that the peer has confirmed. */
-export function isConfirming(peer: Reachable, own: Pick<CandidateFacts, 'lsn' | 'timeline' | 'reserved'>): boolean {
+export function isConfirming(
+  peer: Reachable,
+  own: Pick<CandidateFacts, 'lsn' | 'timeline' | 'reservedTimeline'>,
+): boolean {
   if (peer.lsn === 0) return false
   if (peer.lsn > own.lsn) return hasOnlyAbandonedWal(peer, own)
   // A member that does not know its timeline may have begun it a moment ago, and have acknowledged commits on it.
@@ -165,9 +168,9 @@ export function isConfirming(peer: Reachable, own: Pick<CandidateFacts, 'lsn' | 
  */
 function hasOnlyAbandonedWal(
   { replayed }: Reachable,
-  own: Pick<CandidateFacts, 'lsn' | 'timeline' | 'reserved'>,
+  own: Pick<CandidateFacts, 'lsn' | 'timeline' | 'reservedTimeline'>,
 ): boolean {
-  if (!replayed || own.timeline === null || own.timeline !== own.reserved) return false
+  if (!replayed || own.timeline === null || own.timeline !== own.reservedTimeline) return false
   return replayed.timeline < own.timeline && replayed.lsn > own.lsn
 }
 
@@ -198,6 +201,6 @@ export function isAhead(
  */
 function isPassedOver(peer: Reachable, own: CandidateFacts): boolean {
   if (!own.quorum || !isSyncLeader(own.quorum, own.name)) return false
-  if (own.timeline === null || peer.timeline === null || own.reserved === null) return false
-  return own.timeline < peer.timeline && peer.timeline < own.reserved && peer.lsn <= own.lsn
+  if (own.timeline === null || peer.timeline === null || own.reservedTimeline === null) return false
+  return own.timeline < peer.timeline && peer.timeline < own.reservedTimeline && peer.lsn <= own.lsn
 }

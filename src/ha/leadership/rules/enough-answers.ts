@@ -67,7 +67,7 @@ function mayBeOutranked(facts: RaceFacts): boolean {
  */
 export function maySkipSilentVoters(facts: RaceFacts, others: number): boolean {
   const { revokedLeader, trust, view, name } = facts
-  // `isConfirmed`: this agent has followed the DCS without a gap or a rollback since it last saw a primary, so the `sync` key is current.
+  // The `sync` key must be known to be current.
   if (!revokedLeader || !isQuorumActive(facts) || !trust.isConfirmed || mustAskFailsafeMembers(facts)) return false
   return others > votesNeeded(view.sync, name)
 }

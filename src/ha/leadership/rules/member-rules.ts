@@ -67,11 +67,8 @@ export const tooFarBehind: MemberRule<DataFacts, Lag> = {
   name: 'too-far-behind',
   prevents: 'More than maximum_lag_on_failover of acknowledged commits is lost with a failover.',
   objection({ position, view, settings, isRequested }) {
-    // After a clean shutdown of an asynchronous primary, a member that lacks any of its WAL is refused, whatever `maximum_lag_on_failover` allows. In
-    // all other cases `shortBytes` is 0.
+    // After a clean shutdown, a member that lacks any WAL is refused, whatever `maximum_lag_on_failover` allows.
     const shortBytes = bytesShortOfShutdown({ view, settings }, position)
-    // `lastLsn` is the leader's last published WAL position. `acknowledgedEnd` is lower in synchronous mode if the standbys had not confirmed that
-    // much.
     const neededLsn = isRequested ? view.status.lastLsn : acknowledgedEnd({ view, settings })
     const lostBytes = shortBytes || lostBytesIfPromoted({ view, settings }, position, neededLsn)
     if (shortBytes === 0 && lostBytes <= settings.maximumLagOnFailover) return null

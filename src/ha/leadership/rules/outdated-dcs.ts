@@ -39,7 +39,6 @@ export type OutdatedDcsFacts = Pick<RaceFacts, 'view' | 'settings' | 'name' | 't
 export function whyDcsIsOutdated(facts: OutdatedDcsFacts): string | null {
   const { view, settings, name, trust, position, answers } = facts
   if (trust.isConfirmed || settings.standbyCluster) return null
-  // `trust.syncVersion` and `trust.timeline` are the newest version of the `sync` key and the highest timeline that this agent has seen.
   if (isOlder(view.sync.version, trust.syncVersion)) return 'its sync key was rolled back'
   const dcsTimeline = timelineOfPitr(facts) ?? highestDcsTimeline(facts)
   if (dcsTimeline === null) return null
@@ -78,8 +77,7 @@ export function memberAhead(facts: OutdatedDcsFacts): { readonly peer: PeerStatu
     const how = best.wal.lsn > position.lsn ? 'has more WAL' : 'is on a newer timeline'
     return { peer: best.peer, because: `${best.peer.name} ${how} (${where})` }
   }
-  // `startsFrom` is `null` for a member that is about to start its server, and has not read its WAL position yet.
-  const unread = answers.find((peer) => peer.kind === 'unreachable' && peer.startsFrom === null)
+  const unread = answers.find((peer) => peer.kind === 'unreachable' && peer.aboutToStartFrom === null)
   return unread ? { peer: unread, because: `${unread.name} is about to start and may have more WAL` } : null
 }
 

@@ -16,15 +16,14 @@ export const OWN_RULES: readonly Rule<OwnFacts>[] = [
   {
     name: 'a member whose promotion has just failed leaves the lock to others',
     prevents: 'It takes the lock again at once, fails again, and no other member ever gets it.',
-    judge({ promotionFailedAt, lockedView, freeSince, now, settings }) {
+    judge({ promotionFailedAt, lastLeaderView, freeSince, now, settings }) {
       if (promotionFailedAt === null) return null
       const text =
         'This member stays out of elections for ttl, because its promotion or its pre_promote script has just failed'
       const because = 'it has just released the lock because its promotion or its pre-promote script failed'
-      // `waitAtMost` returns a verdict to wait, or `null` once the limit for that kind of wait has passed.
       const waiting = waitAtMost('failed promotion', promotionFailedAt, { now, settings }, because, info(text))
-      // `lockedView` is the last view with a leader. If that leader was still a replica, its promotion has failed too, or never began.
-      const wasUnpromoted = lockedView !== null && leaderMember(lockedView)?.data.role === 'replica'
+      // If the last leader was still a replica, its promotion has failed too, or never began.
+      const wasUnpromoted = lastLeaderView !== null && leaderMember(lastLeaderView)?.data.role === 'replica'
       if (waiting || !wasUnpromoted) return waiting
       // By the time that a second member has won the lock and failed too, this member's wait of `ttl` may be over. The two could then pass the lock
       // back and forth, so this member waits once more, to give a third member a head start.

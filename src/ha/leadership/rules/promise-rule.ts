@@ -21,10 +21,10 @@ export interface PromiseFacts {
   readonly sync: SyncState
   readonly position: WalPosition
   /** The highest timeline number that any member has reserved for a promotion; `null`: none is known. */
-  readonly reserved: Timeline | null
+  readonly reservedTimeline: Timeline | null
   readonly answers: readonly PeerStatus[]
   /** The old primary was known to have stopped before the voters were asked. A voter's answer from before that stop may lack the last commits. */
-  readonly hasEnded: boolean
+  readonly isOldPrimaryStopped: boolean
 }
 
 export type PromiseVerdict =
@@ -48,14 +48,20 @@ export function hasOldPrimaryEnded(
 }
 
 /** Decides whether the winner of the lock has enough promises to promote. If the old primary is known to have stopped, every vote counts as one. */
-export function judgePromises({ name, sync, position, reserved, answers, hasEnded }: PromiseFacts): PromiseVerdict {
+export function judgePromises({
+  name,
+  sync,
+  position,
+  reservedTimeline,
+  answers,
+  isOldPrimaryStopped,
+}: PromiseFacts): PromiseVerdict {
   const voters = answers.filter((peer) => peer.kind === 'reachable').filter((peer) => isSyncMember(sync, peer.name))
-  // These voters are standbys whose positions prove that the winner has every commit that they have confirmed (`isConfirming`).
   const notAhead = voters.filter(
-    (peer) => peer.inRecovery && !isAhead(peer, position) && isConfirming(peer, { ...position, reserved }),
+    (peer) => peer.inRecovery && !isAhead(peer, position) && isConfirming(peer, { ...position, reservedTimeline }),
   )
   // Patroni does not report which member it follows, so its votes count without that check.
-  const promised = notAhead.filter(({ follows }) => hasEnded || follows === undefined || follows === name)
+  const promised = notAhead.filter(({ follows }) => isOldPrimaryStopped || follows === undefined || follows === name)
   const needed = votesNeeded(sync, name)
   if (promised.length >= needed) return { kind: 'promote' }
   const ahead = voters.find((peer) => !peer.inRecovery || isAhead(peer, position))

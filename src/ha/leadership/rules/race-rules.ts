@@ -70,11 +70,6 @@ export const awaitFailsafeConsentEnd: RaceRule = {
   },
 }
 
-/**
- * `unattended` is the old primary's server, which this member has probed directly because neither its agent nor a lease guard may have stopped it.
- * Its `sign` says why it may still be a primary, `role` is what the probe found, and `silentMs` is for how long it has not answered. `isSlow` means
- * that it is silent now, but has answered as a primary since the lock became free, or still sends WAL.
- */
 export const primaryWithoutAgent: Rule<Pick<RaceFacts, 'unattended' | 'settings' | 'now' | 'request' | 'answers'>> = {
   name: 'a primary that runs on without its agent is left alone',
   // Example: the agent of leader A was stopped in a pause, and the cluster was resumed. A's key expires, and A goes on taking writes.
@@ -121,13 +116,14 @@ function isWithinLease({ sign, suspectedMs }: UnattendedServer, settings: RaceFa
 
 /**
  * Whether the server's own agent accounts for it, which counts only for the weakest sign, `lease-may-run`. An agent that answers reports the role of
- * its server itself. A server that is stopped or about to start (`startsFrom`) is expected to be silent.
+ * its server itself. A server that is stopped or about to start (`aboutToStartFrom`) is expected to be silent.
  */
 function isAgentInCharge({ name, sign, role }: UnattendedServer, answers: RaceFacts['answers']): boolean {
   const agent = answers.find((peer) => peer.name === name)
   if (sign !== 'lease-may-run' || !agent) return false
   return (
-    agent.kind === 'reachable' || (role !== 'primary' && (agent.stopped === true || agent.startsFrom !== undefined))
+    agent.kind === 'reachable' ||
+    (role !== 'primary' && (agent.stopped === true || agent.aboutToStartFrom !== undefined))
   )
 }
 
@@ -150,8 +146,7 @@ export const primaryWithLease: typeof primaryWithoutAgent = {
       const because = `${name} still is a primary without an agent; if its lease guard does not stop it, start its agent, or stop it`
       return withPolling(now, waitWithoutEnd('living primary', because, info(text)))
     }
-    // `hasLeaseLeft`: the DCS has ended the leader's session early. A leader that is cut off has not heard of that, so even a silent server is waited
-    // for while its lease may still run.
+    // A leader that is cut off has not heard that the DCS has ended its session, so even a silent server is waited for.
     if (!isSlow && !(role === 'unknown' && hasLeaseLeft)) return null
     const text = `Primary (${name}) was there a moment ago without an answer of its agent, and its lease may run too: waiting, at most ttl`
     const because = `${name} was a primary a moment ago, and its lease may not have ended`
@@ -289,10 +284,10 @@ export const failsafeRecord: RaceRule = {
 export const knownPosition: Rule<Pick<RaceFacts, 'position' | 'incompleteWalReason' | 'now'>> = {
   name: 'a member that does not know how far it is does not race',
   prevents: 'A server that hangs, or that lacks WAL which it has confirmed, is promoted with whatever it has.',
-  judge({ position, incompleteWalReason: doubt, now }) {
+  judge({ position, incompleteWalReason, now }) {
     if (position !== null) return null
-    return doubt
-      ? standBack(doubt)
+    return incompleteWalReason
+      ? standBack(incompleteWalReason)
       : withPolling(now, waitWithoutEnd('own position', 'PostgreSQL does not say how far it is'))
   },
 }

@@ -150,7 +150,6 @@ export const oldLeaderComesLast: RaceRule = {
   name: 'the old leader takes the lock back only where no other member can take it',
   prevents: 'A switchover ends where it began, because the old leader was the first to ask for the lock.',
   judge(facts) {
-    // Only the old leader of a switchover has `succession`. Its `winners` are the other members that could win the election.
     if (!facts.succession) return null
     const { winners, notes, considered } = facts.succession
     if (winners.length === 0) return { verdict: 'undecided', notes, considered }
@@ -191,7 +190,7 @@ export const noSecondPrimary: RaceRule = {
       const text = `${consenting.name} has consented that a primary goes on without the DCS`
       return waitWithoutEnd('failsafe primary', `${text}; that ends within ttl`, warning(text))
     }
-    // `primarySeen` is the member that last answered as a primary while the lock was free. Unless it now says that it is none, its lease is awaited.
+    // The lease of a primary that was seen earlier is awaited, unless it now says that it is none.
     const answer = answers.find(({ name }) => name === primarySeen?.name)
     const primaryHasStopped = answer !== undefined && !mayBeFailsafePrimary(answer)
     if (!primarySeen || primaryHasStopped) return warnOfSilentPrimaries(facts)

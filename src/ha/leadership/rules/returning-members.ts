@@ -16,14 +16,13 @@ import { info, waitAtMost, withPolling } from './rule.ts'
  */
 export function returnWaitMs(facts: Pick<OwnFacts, 'view' | 'settings' | 'mayFollowFullOutage'>): number {
   const { mayFollowFullOutage, view, settings } = facts
-  // After a clean shutdown no wait is needed: the end of the WAL is known, and `hasShutdownWal` compares each member's position with it.
-  // `mayFollowFullOutage` means that this election may follow an outage of all members.
+  // After a clean shutdown the end of the WAL is known, and `hasShutdownWal` compares each member with it.
   if (!mayFollowFullOutage || isSyncActive(facts) || view.status.shutdownLsn !== undefined) return 0
   return waitLimitMs('returning members', settings)
 }
 
 /** Whether a standby that this member knew before it was cut off from the DCS is silent. It may have received more WAL, and be about to return too. */
-export function isKnownStandbySilent(facts: Pick<RaceFacts, 'answers' | 'lockedView'>): boolean {
+export function isKnownStandbySilent(facts: Pick<RaceFacts, 'answers' | 'lastLeaderView'>): boolean {
   return facts.answers.some((peer) => peer.kind === 'unreachable' && !peer.stopped && peer.name !== formerLeader(facts))
 }
 

@@ -67,7 +67,7 @@ function situation({ keys = {}, config = {}, facts = {}, b, c }: Situation): Rac
     now: NOW,
     server: { kind: 'standby' },
     request: view.failover,
-    lockedView: viewFromKeys(stored({ leader: 'b' })),
+    lastLeaderView: viewFromKeys(stored({ leader: 'b' })),
     trust: { ...NO_TRUST, isConfirmed: true },
     freeSince: NOW,
     agentStartedAt: LONG_AGO,
@@ -237,11 +237,11 @@ const CASES: Readonly<Record<string, { readonly decides: Situation; readonly sil
   'a better copy that is about to start is waited for': {
     decides: {
       facts: { startSeenAt: JUST_NOW },
-      c: { kind: 'unreachable', startsFrom: { lsn: walEnd(1001), timeline: null } },
+      c: { kind: 'unreachable', aboutToStartFrom: { lsn: walEnd(1001), timeline: null } },
     },
     silent: {
       facts: { startSeenAt: JUST_NOW },
-      c: { kind: 'unreachable', startsFrom: { lsn: walEnd(1000), timeline: null } },
+      c: { kind: 'unreachable', aboutToStartFrom: { lsn: walEnd(1000), timeline: null } },
     },
   },
   'after an outage of all members one that may lack commits gives the others time to appear': {
@@ -403,7 +403,11 @@ test('after a clean shutdown and a PITR by hand, the last leader may take the lo
 })
 
 test('an election waits for a member that is still reading its WAL files to find their end, unless that member is the leader that is being replaced', () => {
-  const reads = { kind: 'unreachable', startsFrom: { lsn: walEnd(500), timeline: null }, isMeasuring: true } as const
+  const reads = {
+    kind: 'unreachable',
+    aboutToStartFrom: { lsn: walEnd(500), timeline: null },
+    isMeasuring: true,
+  } as const
   const ruleFor = (more: Situation): string | null =>
     elect(situation({ ...more, facts: { startSeenAt: JUST_NOW, ...more.facts } })).rule
   assert.equal(ruleFor({ c: reads }), betterCopyStarts.name)

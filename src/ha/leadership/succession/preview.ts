@@ -62,10 +62,8 @@ export function previewSuccession(
     // Patroni does not report `follows`, the leader that a standby follows.
     const isPatroni = peer.kind === 'reachable' && peer.inRecovery && peer.follows === undefined
     const uncertainty = isPatroni ? { unknown: 'runs Patroni' } : {}
-    // `consideredAs` without an objection gives the verdict `fit`.
     if (winners.includes(peer)) return { ...consideredAs(peer, null), ...uncertainty }
     const verdict = verdictAfterWaits(cluster, peer, leader === null ? answers : withOthersBehind(peer, answers))
-    // `yields`: the member is fit, but with the present WAL positions another member wins.
     if (verdict.objection === null) return { ...consideredAs(peer, null), yields: true, ...uncertainty }
     const prospect = prospectOfLoser(cluster, peer, verdict)
     // A member that is not allowed to lead is certain to lose, whichever agent it runs.
@@ -146,7 +144,7 @@ function simulateCandidacy(
         ? { kind: 'primary', timeline: peer.timeline, systemIdentifier: null }
         : { kind: 'standby' },
     request,
-    lockedView: view,
+    lastLeaderView: view,
     trust: { ...NO_TRUST, isConfirmed: true, listedSince: LONG_AGO },
     freeSince: FREE_SINCE,
     agentStartedAt: LONG_AGO,
@@ -160,17 +158,22 @@ function simulateCandidacy(
     unattended: null,
     primarySeen: null,
   }
-  // `OWN_RULES` judge the member by itself, before any comparison. `ordered-to-me` below is a manual failover that names this member.
   const early = decide(OWN_RULES, facts)
   if (early.verdict !== 'undecided') return early
   const verdict = elect(facts)
   const { position, answers } = facts
   if (verdict.objection !== null || position === null || !isQuorumActive(facts) || contestOf(facts) === 'ordered-to-me')
     return verdict
-  // In quorum mode the winner also needs promises: enough synchronous standbys must have stopped confirming the old primary's WAL.
-  // `reserved` is the highest timeline that a promotion has reserved. `hasEnded` assumes that the old primary has stopped before the standbys answer.
-  const reserved = view.status.timeline ?? null
-  const promised = judgePromises({ name, sync: view.sync, position, answers, reserved, hasEnded: true })
+  // In quorum mode the winner also needs promises. The old primary is assumed to have stopped before they are given.
+  const reservedTimeline = view.status.timeline ?? null
+  const promised = judgePromises({
+    name,
+    sync: view.sync,
+    position,
+    answers,
+    reservedTimeline,
+    isOldPrimaryStopped: true,
+  })
   if (promised.kind === 'promote') return verdict
   return { ...verdict, verdict: 'stand-back', objection: { rule: bestCopy.name, because: promised.because } }
 }
@@ -208,7 +211,6 @@ function prospectOfLoser(
   if (rule === knownPosition.name) return withVerdict('unreachable')
   if (peer.kind === 'unreachable')
     return withVerdict(OWN_RULES.some(({ name }) => name === rule) ? 'not-allowed' : 'unreachable')
-  // `ownObjection` is an objection that needs no rival: the member reports that it cannot take over, or its WAL is too old.
   const ownObjection = whyCannotTakeOver(peer) ?? dataObjection({ ...cluster, position: positionOf(peer) })
   const onOldTimeline = { ...withVerdict('old-timeline'), detail: { timeline: peer.timeline } }
   // The member lacks more than the positions show, because its WAL past the fork does not count.

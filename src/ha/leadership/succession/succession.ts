@@ -95,7 +95,6 @@ function silentMembers(
   { view, name, absent = [] }: SuccessionQuestion,
   answers: readonly PeerStatus[],
 ): readonly Member[] {
-  // An `unproven` member runs as a standby, but does not know where its WAL ends.
   const hasClearAnswer = (peer: PeerStatus): boolean => isReachable(peer) || (peer.stopped === true && !peer.unproven)
   return view.members
     .filter((member) => member.name !== name && !absent.includes(member.name))
@@ -141,7 +140,6 @@ function judgeAnswers(question: SuccessionQuestion, answers: readonly PeerStatus
     notes.push(info(`No member in site ${request.site} can take over`))
   const unfit = obstacle === 'no successor' ? judged.flatMap(logLineFor).map(({ text }) => text) : []
   const because = obstacle && `${OBSTACLES[obstacle]}${unfit.length > 0 ? ` (${unfit.join('; ')})` : ''}`
-  // A prospect's `unknown` says why its verdict is only an estimate.
   const uncertain = prospects.find(({ unknown }) => unknown !== undefined)
   const doubt = uncertain ? `${uncertain.member} ${uncertain.unknown}` : null
   return { winners: leaders, writers, obstacle, because, doubt, notes, considered: judged }

@@ -1,18 +1,22 @@
 /*
- * In failsafe mode a primary goes on without the DCS while every member promises not to lead for `ttl`. If it then shuts down, those promises would
- * keep the cluster without a primary. So it releases the members with a message, the farewell. Its member key cannot always do that: the DCS may
- * still be out of reach, and Kubernetes hides the key of a terminating pod that has no lock.
+ * In failsafe mode a primary goes on without the DCS while every member consents, which is a promise not to lead for
+ * `ttl`. If it then shuts down, that would keep the cluster without a primary. So it sends the members a release. Its
+ * member key cannot always do that: the DCS may still be out of reach, and Kubernetes hides the key of a terminating
+ * pod that has no lock.
  *
- * Invariant: a farewell lets no member lead beside a server that takes writes, and releases none that lacks a commit of that server.
- * - It is sent only by an agent that is exiting, after the shutdown checkpoint of its server is written. That agent starts no server again.
- * - It ends only a promise that was given for its own outage alone (lease/failsafe.ts). The next agent of this member needs the lock before it can
- *   lead, and has another number for its outage. So it does not matter when a farewell arrives, or how often.
- * - It is sent only if every member that gave consent has the shutdown checkpoint. Without the lock the primary cannot publish `shutdown_lsn`,
- *   which would hold back a member that lags. To skip only that member is not enough: if its agent has restarted, only the others' promises
- *   keep it waiting.
+ * Invariant: a release lets no member lead beside a server that takes writes, and frees none that lacks a commit of
+ * that server.
+ * - It is sent only by an agent that is exiting, after the shutdown checkpoint of its server is written. That agent
+ *   starts no server again.
+ * - It ends only a consent that was given for its own outage alone (lease/failsafe.ts). The next agent of this member
+ *   needs the lock before it can lead, and has another number for its outage. So it does not matter when a release
+ *   arrives, or how often.
+ * - It is sent only if every member that gave consent has the shutdown checkpoint. Without the lock the primary cannot
+ *   publish `shutdown_lsn`, which would hold back a member that lags. To skip only that member is not enough: if its
+ *   agent has restarted, only the others' consent keeps it waiting.
  *
- * A farewell elects no member, and every rule of the election still applies. Without one, a promise ends after `ttl`, or with the primary's last
- * member key, whatever WAL the member has.
+ * A release elects no member, and every rule of the election still applies. Without one, a consent ends after `ttl`, or
+ * with the primary's last member key, whatever WAL the member has.
  */
 import { EMPTY_VIEW } from '../../cluster/keys/view.ts'
 import type { Lsn } from '../../cluster/wal/lsn.ts'
@@ -24,19 +28,18 @@ import { endFailsafeOutage, openFailsafeConsents } from '../lease/failsafe.ts'
 import { type Ha, journalAction } from '../world.ts'
 import { lsnAfterRecordStart } from './handover.ts'
 
-type FarewellScope = Pick<Ha, 'name' | 'memory' | 'clock' | 'peers' | 'journal' | 'log'>
+type ReleaseScope = Pick<Ha, 'name' | 'memory' | 'clock' | 'peers' | 'journal' | 'log'>
 
-/** How long a member may take to show the shutdown checkpoint, and then to answer the farewell. */
+/** How long a member may take to show the shutdown checkpoint, and then to answer the release. */
 const ANSWER_MS = 3000
 const POLL_MS = 50
 
 /** Releases the members from their failsafe promises, provided that all of them have received this server's shutdown `checkpoint`. */
-export async function sayFarewell(ha: FarewellScope, checkpoint: Lsn, signal: AbortSignal): Promise<void> {
+export async function sendFailsafeRelease(ha: ReleaseScope, checkpoint: Lsn, signal: AbortSignal): Promise<void> {
   const { name, clock, peers, log } = ha
-  const promises = openFailsafeConsents(ha)
-  if (promises === null) return
-  // `members` may still keep a promise. `outage` is the number by which this agent has named the DCS outage for which they gave it.
-  const { members, outage } = promises
+  const consents = openFailsafeConsents(ha)
+  if (consents === null) return
+  const { members, outage } = consents
   // A released member asks this agent at once, and must not hear that failsafe mode is still active here.
   endFailsafeOutage(ha)
   const hasCheckpoint = await Promise.all(members.map((member) => awaitCheckpointOn(ha, member, checkpoint, signal)))
@@ -61,14 +64,14 @@ export async function sayFarewell(ha: FarewellScope, checkpoint: Lsn, signal: Ab
  * may still be on its way, also through a cascading standby.
  */
 async function awaitCheckpointOn(
-  ha: FarewellScope,
+  ha: ReleaseScope,
   member: PeerAddress,
   checkpoint: Lsn,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { memory, clock, peers } = ha
-  // `lockedView` is the last view that had a leader. Only its timeline history is used, so that WAL of a diverged timeline does not count.
-  const view = memory.store.lockedView ?? EMPTY_VIEW
+  // The timeline history keeps WAL of a diverged timeline from counting.
+  const view = memory.store.lastLeaderView ?? EMPTY_VIEW
   const found = await withBudget(clock, ANSWER_MS, signal, (budget) =>
     pollUntil(clock, { everyMs: POLL_MS, limitMs: ANSWER_MS, signal: budget.signal }, async () => {
       const [peer] = await peers.statuses([member], budget, 'quiet')

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { IncompleteWalMarker } from '../../cluster/wal/wal-end.ts'
 import { Scene } from '../testing/scene.ts'
-import { NEW_COPY } from './wal-doubt.ts'
+import { NEW_COPY } from './incomplete-wal.ts'
 
 /** The only synchronous standby may lack WAL, and is behind the position that the leader has published. */
-async function behind(doubt: IncompleteWalMarker): Promise<Scene> {
+async function behind(incomplete: IncompleteWalMarker): Promise<Scene> {
   const s = new Scene().leader('b').config({ synchronous_mode: true })
   s.keys.set('sync', JSON.stringify({ leader: 'b', sync_standby: 'a' }))
   s.keys.set('status', JSON.stringify({ optime: 2 ** 40 }))
-  await s.ha.recovery.writeIncompleteWalMarker(doubt)
+  await s.ha.recovery.writeIncompleteWalMarker(incomplete)
   return s
 }
 
@@ -17,17 +17,17 @@ test('a new copy restarts for its logical slots only after it has caught up, so 
   const s = await behind(NEW_COPY)
   Object.assign(s.ha.slots, { sync: async () => ['changes'], copyLogical: () => new Promise(() => {}) })
   await s.cycle()
-  assert.deepEqual([s.server.doubt, s.ha.actions.running?.kind], [NEW_COPY, undefined])
+  assert.deepEqual([s.server.incomplete, s.ha.actions.running?.kind], [NEW_COPY, undefined])
   s.keys.set('status', JSON.stringify({ optime: 1 }))
   await s.cycle()
-  assert.deepEqual([s.server.doubt, s.ha.actions.running?.kind], [null, 'copy_logical_slots'])
+  assert.deepEqual([s.server.incomplete, s.ha.actions.running?.kind], [null, 'copy_logical_slots'])
 })
 
 test('a synchronous standby that has lost WAL, like a new copy, looks again within a second whether it has caught up', async () => {
-  for (const doubt of [NEW_COPY, { kind: 'lost', evidence: 'its disk was reverted' } as const]) {
-    const s = await behind(doubt)
+  for (const incomplete of [NEW_COPY, { kind: 'lost', evidence: 'its disk was reverted' } as const]) {
+    const s = await behind(incomplete)
     await s.cycle()
-    assert.equal(s.ha.alarm.at, s.ha.clock.now() + 1000, doubt.kind)
+    assert.equal(s.ha.alarm.at, s.ha.clock.now() + 1000, incomplete.kind)
   }
 })
 

@@ -4,14 +4,12 @@ import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { INCOMPLETE_WAL_KINDS, type IncompleteWalMarker } from '../../cluster/wal/wal-end.ts'
 import { dataDirectoryModes, readText, replaceFile, syncDirectory } from '../files.ts'
 
+/** The marker says that this member may lack WAL that it has confirmed (the problem `wal_incomplete`). */
 function markerPath(dataDir: string): string {
   return join(dataDir, 'matriarch.incomplete')
 }
 
-/**
- * Reads the marker `matriarch.incomplete`, which says that this member may lack WAL that it has confirmed (the problem `wal_incomplete`). A marker
- * that cannot be parsed still counts.
- */
+/** A marker that cannot be parsed still counts. */
 export async function readIncompleteWalFile(dataDir: string): Promise<IncompleteWalMarker | null> {
   const text = await readText(markerPath(dataDir))
   if (text === null) return null
@@ -24,8 +22,8 @@ export async function readIncompleteWalFile(dataDir: string): Promise<Incomplete
 }
 
 /** Writes the marker durably. With `null` it removes the marker. */
-export async function writeIncompleteWalFile(dataDir: string, doubt: IncompleteWalMarker | null): Promise<void> {
-  if (doubt === null) return rm(markerPath(dataDir), { force: true })
-  await replaceFile(markerPath(dataDir), `${JSON.stringify(doubt)}\n`, (await dataDirectoryModes(dataDir)).file)
+export async function writeIncompleteWalFile(dataDir: string, marker: IncompleteWalMarker | null): Promise<void> {
+  if (marker === null) return rm(markerPath(dataDir), { force: true })
+  await replaceFile(markerPath(dataDir), `${JSON.stringify(marker)}\n`, (await dataDirectoryModes(dataDir)).file)
   await syncDirectory(dataDir)
 }

@@ -22,10 +22,6 @@ const ADVICE = 'It may hold commits that no other member has: keep its data, and
 
 export const NEW_COPY: IncompleteWalMarker = { kind: 'copy', evidence: 'its data directory is a new copy' }
 
-/**
- * The kinds of marker are `copy` (a new copy), `lost` (the WAL ends before a position that this member had confirmed), `unreadable` (the WAL is
- * damaged) and `unreadable primary` (the same on a former primary, which streaming does not cure).
- */
 function incompleteWal({ kind, evidence: headline }: IncompleteWalMarker): Wording {
   if (kind === 'unreadable primary')
     return { headline, advice: `It neither votes nor leads. ${ADVICE}. Reinitialize it once one of them leads` }
@@ -40,16 +36,22 @@ export function incompleteWalText(marker: IncompleteWalMarker): string {
  * Records that this member may lack WAL that it has confirmed, or clears that record. It is a marker in the data directory, because it must
  * outlive the agent.
  */
-export async function setIncompleteWalMarker(c: IncompleteWalScope, doubt: IncompleteWalMarker | null): Promise<void> {
-  rememberAndReport(c, doubt)
-  await c.recovery.writeIncompleteWalMarker(doubt)
+export async function setIncompleteWalMarker(
+  c: IncompleteWalScope,
+  incomplete: IncompleteWalMarker | null,
+): Promise<void> {
+  rememberAndReport(c, incomplete)
+  await c.recovery.writeIncompleteWalMarker(incomplete)
 }
 
-function rememberAndReport({ memory, problems, log }: IncompleteWalScope, doubt: IncompleteWalMarker | null): void {
-  memory.wal = { isRead: true, doubt }
+function rememberAndReport(
+  { memory, problems, log }: IncompleteWalScope,
+  incomplete: IncompleteWalMarker | null,
+): void {
+  memory.wal = { isRead: true, incomplete }
   // Every `reinit` in a synchronous mode marks its new copy as possibly lacking WAL, so that is no reason for a warning.
-  const level = doubt?.kind === 'copy' ? 'info' : 'warning'
-  problems.report('wal_incomplete', doubt && incompleteWal(doubt), (text) =>
+  const level = incomplete?.kind === 'copy' ? 'info' : 'warning'
+  problems.report('wal_incomplete', incomplete && incompleteWal(incomplete), (text) =>
     log[level](`This member may lack WAL: ${text}`),
   )
 }
@@ -60,8 +62,8 @@ export async function recheckIncompleteWalMarker(
 ): Promise<void> {
   const { memory, view, name } = c
   if (!memory.wal.isRead) rememberAndReport(c, await c.recovery.readIncompleteWalMarker())
-  const { doubt } = memory.wal
-  if (doubt === null || !isLocked(view)) return
+  const { incomplete } = memory.wal
+  if (incomplete === null || !isLocked(view)) return
   const seen = await observeServer(c)
   const leaderRole = leaderMember(view)?.data.role
   const hasRunningLeader = leaderRole === 'primary' || leaderRole === 'standby_leader'
@@ -69,9 +71,9 @@ export async function recheckIncompleteWalMarker(
   const hasCaughtUp = seen !== null && streamedTimeline(seen) !== null && walPosition(seen) >= view.status.lastLsn
   // A member that merely lacks WAL, without damage, needs no marker once the `sync` key does not name it, because the primary names it again only
   // after it has caught up.
-  const isOnlyBehind = doubt.kind === 'copy' || doubt.kind === 'lost'
+  const isOnlyBehind = incomplete.kind === 'copy' || incomplete.kind === 'lost'
   const isNeedless = isOnlyBehind && !isCountedBySyncKey(c, name)
-  const hasStreamedMissingWal = doubt.kind !== 'unreadable primary' && hasRunningLeader && hasCaughtUp
+  const hasStreamedMissingWal = incomplete.kind !== 'unreadable primary' && hasRunningLeader && hasCaughtUp
   // The marker also ends if this server has become a primary.
   if (seen?.inRecovery === false || isNeedless || hasStreamedMissingWal) await setIncompleteWalMarker(c, null)
   else if (isOnlyBehind && c.postgres.isAlive()) c.alarm.set(later(c.clock.now(), POLL_MS))

@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lsn } from '../../cluster/wal/lsn.ts'
-import { hasGivenFailsafeConsent, isFailsafeActive, receiveFailsafe, receiveFarewell } from '../lease/failsafe.ts'
+import {
+  hasGivenFailsafeConsent,
+  isFailsafeActive,
+  receiveFailsafe,
+  receiveFailsafeRelease,
+} from '../lease/failsafe.ts'
 import { Scene } from '../testing/scene.ts'
 import { loadView } from '../view-loading.ts'
 import { shutdown } from './shutdown.ts'
@@ -28,14 +33,14 @@ test('a farewell ends only a promise that was given for its sender and its outag
     [[request('c', 5), request('b', 7)], false],
   ] as const) {
     const { ha } = await replicaAfter(...requests)
-    const answers = [1, 2].map(() => receiveFarewell(ha, { name: 'b', outage: 7 }))
+    const answers = [1, 2].map(() => receiveFailsafeRelease(ha, { name: 'b', outage: 7 }))
     assert.deepEqual([...answers, hasGivenFailsafeConsent(ha)], [isEnded, isEnded, !isEnded], JSON.stringify(requests))
   }
 })
 
 test('a request that the farewell has overtaken gets no consent, but one of a later outage does', async () => {
   const { ha } = await replicaAfter(request('b', 7))
-  receiveFarewell(ha, { name: 'b', outage: 7 })
+  receiveFailsafeRelease(ha, { name: 'b', outage: 7 })
   assert.deepEqual([receiveFailsafe(ha, request('b', 7)).status, hasGivenFailsafeConsent(ha)], [409, false])
   assert.deepEqual([receiveFailsafe(ha, request('b', 8)).status, hasGivenFailsafeConsent(ha)], [200, true])
 })

@@ -4,37 +4,37 @@ import type { Key } from '../sync/plan.ts'
 import type { SenderNameState } from '../sync/sender-identity.ts'
 import type { ReplicationProgress } from '../sync/standby-progress.ts'
 
-/** What this member keeps of synchronous replication from cycle to cycle. Written only by sync/readiness.ts. */
-export interface SyncReadiness {
-  /** The `synchronous_standby_names` that the server has shown since `changedAtLsn`. */
-  readonly names: string | null
+/** What this member keeps of synchronous replication from cycle to cycle. Written only by sync/memory.ts. */
+export interface SyncMemory {
+  /** The `synchronous_standby_names` that the server showed last, followed by its `syncDoubt` if it had one. */
+  readonly shownNames: string | null
   /** Where the WAL was when `synchronous_standby_names` last changed: every commit after that waits for the standbys of the new value. */
-  readonly changedAtLsn: Lsn | null
+  readonly shownSinceLsn: Lsn | null
   /** The `synchronous_standby_names` that this agent last wrote. A reload is outstanding while the server shows another. */
-  readonly requested: string | null
+  readonly requestedNames: string | null
   /**
    * Since when this primary has shown the placeholder (a name that no standby has, so that every commit waits) although the agent has requested other
    * names.
    */
-  readonly ignoredSince: Instant | null
+  readonly reloadIgnoredSince: Instant | null
   /** The voters and the quorum of the `sync` key that this primary last accepted or tried to write. */
   readonly key: Key | null
   /** A write of the `sync` key had an unknown outcome, and can still arrive until the DCS has answered a later one. */
-  readonly isWriteOpen: boolean
+  readonly mayWriteStillArrive: boolean
   /** The log has said that there are too few standbys for strict mode. */
   readonly strictWarned: boolean
   /** The agent shuts down, and will stop a running standby. */
-  readonly isFinalStop: boolean
+  readonly isAgentStopping: boolean
   /** The last sample of the standbys' positions, and which of them have stalled. */
   readonly progress: ReplicationProgress | null
   /** The WAL senders that use each member's name, by that name in lower case. */
-  readonly nameUses: ReadonlyMap<string, SenderNameState>
+  readonly sendersByName: ReadonlyMap<string, SenderNameState>
   /** When this member last began a promotion, or saw it unfinished. */
   readonly promotingAt: Instant | null
   /** The wait of this leader, which is not promoted yet, for its standbys to receive its WAL. */
   readonly catchUp: CatchUp | null
   /** Since when this new or restarted primary has been waiting for its first standby to connect. */
-  readonly awaitedSince: Instant | null
+  readonly awaitingStandbysSince: Instant | null
   /**
    * The primary that this member has replaced, unless it had shut down cleanly. It is set only while the new primary waits for its first
    * standby.
