@@ -3,13 +3,12 @@ import { randomUUID } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Member } from '../../test/harness/member.ts'
-import { signalAll } from '../../test/harness/processes.ts'
 import { removeTree } from '../../test/harness/remove-tree.ts'
 import { until } from '../../test/harness/wait.ts'
 import { backlogMb, checkRows, DATABASES, writeWal } from './data.ts'
 import { REPOSITORY } from './object-store.ts'
 import { execute, expect, flushDisk, LIMIT_MS, psql, psqlCommand, startServer, stopServer, timed } from './programs.ts'
-import { type Stage, waitingWal } from './stage.ts'
+import { type Stage, suspend, waitingWal } from './stage.ts'
 import type { Turn } from './task.ts'
 
 /** The WAL between a backup and the recovery target, as a share of the database. */
@@ -18,10 +17,8 @@ export const CHANGED_SHARE = 0.02
 /** The archiver is suspended while the backlog grows. Both tools then archive the same segments, each into a repository of its own. */
 export async function archiveBacklog({ stage, primary, measure }: Turn): Promise<void> {
   const host = stage.hostOf(primary)
-  const [archiver] = await primary.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'archiver'")
-  const signal = (name: NodeJS.Signals): void => signalAll([Number(archiver?.['pid'])], name)
   const [tool, repository] = await ownRepository(stage, primary)
-  signal('SIGSTOP')
+  const resume = await suspend(primary, 'archiver')
   try {
     await writeWal(primary, backlogMb(stage.seed))
     await primary.sql('SELECT pg_switch_wal()')
@@ -45,13 +42,13 @@ export async function archiveBacklog({ stage, primary, measure }: Turn): Promise
     })
     await measure('agent', async () => {
       const last = join(primary.dataDir, 'pg_wal/archive_status', `${segments.at(-1)}.ready`)
-      signal('SIGCONT')
+      resume()
       const ms = await timed(() => until('the backlog is archived', LIMIT_MS, () => !existsSync(last)))
       await checkArchive(REPOSITORY)
       return { ms, segments: segments.length }
     })
   } finally {
-    signal('SIGCONT')
+    resume()
   }
 }
 

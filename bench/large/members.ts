@@ -8,7 +8,7 @@ import { probe, streamsAfterMs } from '../probe.ts'
 import type { Figures } from '../run.ts'
 import { backlogMb, checkChurn, checkRows, writeWal } from './data.ts'
 import { expect, flushDisk, LIMIT_MS, timed } from './programs.ts'
-import type { Stage } from './stage.ts'
+import { type Stage, suspend } from './stage.ts'
 import type { Turn } from './task.ts'
 
 /** Runs a scenario of the failover benchmark. */
@@ -57,15 +57,18 @@ export async function returnReplica({ stage, primary, measure }: Turn): Promise<
 /** The standbys have the WAL, but replay it only once the killed primary's leader lock is deleted. So no time for detection is counted. */
 export function failOverWithBacklog({ stage, primary, measure }: Turn): Promise<void> {
   const { bench, cluster } = stage
-  const onStandbys = (sql: string): Promise<unknown> =>
-    Promise.allSettled(stage.standbysOf(primary).map((one) => one.sql(sql)))
+  const resumes: (() => void)[] = []
+  const resumeReplay = (): void => {
+    for (const resume of resumes.splice(0)) resume()
+  }
   const lock = cluster.key('leader')
   let [rows, failoverMs] = [0, Number.NaN]
   return measure('agent', async () => {
     const figures = await probe(bench, {
       load: async (old, { repair }) => {
-        await onStandbys('SELECT pg_wal_replay_pause()')
-        repair(async () => void (await onStandbys('SELECT pg_wal_replay_resume()')))
+        repair(async () => resumeReplay())
+        // Patroni would end a pause by pg_wal_replay_pause().
+        for (const standby of stage.standbysOf(old)) resumes.push(await suspend(standby, 'startup'))
         rows = await writeWal(old, backlogMb(stage.seed))
         await stage.archived(old)
         await flushDisk()
@@ -77,7 +80,7 @@ export function failOverWithBacklog({ stage, primary, measure }: Turn): Promise<
           return true
         })
         const since = performance.now()
-        await onStandbys('SELECT pg_wal_replay_resume()')
+        resumeReplay()
         const first = await until('commits resume', HEAL_MS, () =>
           clients.commits.find(({ at, target }) => at > since && target !== old.name),
         )

@@ -5,6 +5,7 @@ import { stateDirOf } from '../../test/chaos/quick-start.ts'
 import type { Cluster } from '../../test/harness/cluster.ts'
 import type { Member } from '../../test/harness/member.ts'
 import { CURRENT_PATRONI } from '../../test/harness/patroni.ts'
+import { signalAll } from '../../test/harness/processes.ts'
 import { asUser, serverUser } from '../../test/harness/server-user.ts'
 import { Bench, HEAL_MS, setParameters, slowly } from '../bench.ts'
 import { type Conditions, USUAL } from '../conditions.ts'
@@ -210,4 +211,13 @@ export async function waitingWal(primary: Member): Promise<readonly string[]> {
     "SELECT left(name, -6) AS name FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' ORDER BY 1",
   )
   return rows.map(({ name }) => String(name))
+}
+
+/** Suspends a process of the server. @returns a function that resumes it */
+export async function suspend(member: Member, backendType: 'archiver' | 'startup'): Promise<() => void> {
+  const [found] = await member.sql('SELECT pid FROM pg_stat_activity WHERE backend_type = $1', [backendType])
+  if (!found) throw new Error(`${member.name} has no ${backendType} process`)
+  const pids = [Number(found['pid'])]
+  signalAll(pids, 'SIGSTOP')
+  return () => signalAll(pids, 'SIGCONT')
 }
