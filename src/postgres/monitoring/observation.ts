@@ -38,7 +38,7 @@ export type CatalogUse = 'read' | 'cache' | 'avoid'
  * Positions come as text, lists as JSON, so that no number can lose digits on the way.
  *
  * It calls the functions behind the statistics views, because those views join catalogs that VACUUM FULL or REINDEX can lock. Names come from the
- * session's cache.
+ * session's cache. The sessions are listed once, because with hundreds of them that is most of the query's cost.
  */
 export function observationQuery(version: ServerVersion, catalogs: CatalogUse = 'read'): string {
   const ifCatalogsAreRead = (expression: string): string => (catalogs === 'read' ? expression : 'NULL')
@@ -46,6 +46,8 @@ export function observationQuery(version: ServerVersion, catalogs: CatalogUse = 
   const since = (first: ServerVersion, expression: string, otherwise: string): string =>
     version >= first ? expression : otherwise
   return `
+WITH activity AS (SELECT pid, backend_type, usesysid, application_name, client_addr, query_start, wait_event_type, wait_event
+  FROM pg_catalog.pg_stat_get_activity(NULL))
 SELECT r.in_recovery,
   CASE WHEN NOT r.in_recovery THEN pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn()) END AS wal_file,
   CASE WHEN r.in_recovery THEN '0/0' ELSE pg_catalog.pg_current_wal_flush_lsn()::text END AS primary_lsn,
@@ -54,8 +56,7 @@ SELECT r.in_recovery,
   pg_catalog.pg_last_wal_replay_lsn()::text AS replayed_lsn,
   pg_catalog.to_char(pg_catalog.pg_last_xact_replay_timestamp(), ${TIMESTAMP_FORMAT}) AS replayed_at,
   CASE WHEN r.in_recovery THEN pg_catalog.pg_is_wal_replay_paused() ELSE false END AS replay_paused,
-  r.in_recovery AND EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(NULL)
-    WHERE wait_event = 'RecoveryApplyDelay') AS replay_delayed,
+  r.in_recovery AND EXISTS (SELECT FROM activity WHERE wait_event = 'RecoveryApplyDelay') AS replay_delayed,
   pg_catalog.to_char(pg_catalog.pg_postmaster_start_time(), ${TIMESTAMP_FORMAT}) AS started_at,
   w.status AS receiver_status, w.slot_name::text AS receiver_slot,
   CASE WHEN w.receive_start_lsn <= pg_catalog.pg_last_wal_replay_lsn() THEN w.received_tli END AS receiver_timeline,
@@ -83,7 +84,7 @@ SELECT r.in_recovery,
     SELECT pid, application_name, ${catalogs === 'avoid' ? 'NULL' : 'pg_catalog.pg_get_userbyid(usesysid)'} AS user_name, client_addr, w.state, sync_state,
       (SELECT pg_catalog.min(slot_name::text) FROM pg_catalog.pg_get_replication_slots() WHERE active_pid = pid) AS slot_name,
       reply_time, sync_priority, write_lsn::text AS write_lsn, flush_lsn::text AS flush_lsn, replay_lsn::text AS replay_lsn
-    FROM pg_catalog.pg_stat_get_wal_senders() w JOIN pg_catalog.pg_stat_get_activity(NULL) a USING (pid)) s) AS wal_senders,
+    FROM pg_catalog.pg_stat_get_wal_senders() w JOIN activity a USING (pid)) s) AS wal_senders,
   (SELECT coalesce(pg_catalog.json_agg(s), '[]'::json) FROM (
     SELECT slot_name::text AS name, slot_type AS type, plugin::text AS plugin, active,
       (pg_catalog.pg_identify_object_as_address(${PG_DATABASE_OID}, datoid, 0)).object_names[1] AS database,
@@ -103,11 +104,11 @@ FROM (SELECT pg_catalog.pg_is_in_recovery() AS in_recovery) r, pg_catalog.pg_sta
     (pg_catalog.max(query_start) FILTER (WHERE application_name NOT LIKE 'Patroni%'))::text AS last_statement_at,
     pg_catalog.current_setting('max_connections')::int - pg_catalog.current_setting('superuser_reserved_connections')::int
       - ${since(160000, "pg_catalog.current_setting('reserved_connections')::int", '0')} - pg_catalog.count(*)::int AS free_connections
-    FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_type = 'client backend') clients,
+    FROM activity WHERE backend_type = 'client backend') clients,
   (SELECT pg_catalog.max(wait_event) FILTER (WHERE backend_type = 'startup') AS startup_wait,
     pg_catalog.max(${since(140000, 'wait_event', TRACKED_WAIT)}) FILTER (WHERE backend_type = 'checkpointer') AS checkpointer_wait,
     pg_catalog.max(pid) FILTER (WHERE backend_type = 'checkpointer') AS checkpointer_pid
-    FROM pg_catalog.pg_stat_get_activity(NULL)) others`
+    FROM activity) others`
 }
 
 /** The oldest open transactions of clients. The server's own processes have no client port. */
