@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { reflinkUnchangedFiles } from './reflink.ts'
+import { pgBackRest } from './tools/pgbackrest.ts'
 
 const LARGE = Buffer.alloc(3 * 2 ** 20, 1)
 const BACKUP_MS = 2_000_000
@@ -46,6 +47,18 @@ test("on XFS a copy begins with the large files that the member has not written 
   assert.deepEqual((await readdir(into, { recursive: true })).sort(), ['PG_VERSION', 'base', 'base/5', 'base/5/cold'])
   await writeFile(join(into, 'base/5/cold'), 'changed', { flag: 'r+' })
   assert.ok(LARGE.equals(await readFile(join(live, 'base/5/cold'))))
+})
+
+test("a delta restore follows no link or mapping of pgBackRest's file, which may lead to the member's own directories", {
+  skip,
+}, async (t) => {
+  const folder = await mountXfs(t)
+  const { live, into } = await fill(folder)
+  const tool = pgBackRest(['sh', '-c', `printf '%s\\n' "$@" > ${folder}/words`, 'sh'], 's', undefined, 1)
+  await tool.restore({ into, liveDir: live, backup: { label: 'b' }, until: { kind: 'newest' } }, t.signal)
+  const words = (await readFile(join(folder, 'words'), 'utf8')).split('\n')
+  for (const option of ['--delta', '--no-link-all', '--reset-link-map', '--reset-tablespace-map'])
+    assert.ok(words.includes(option), option)
 })
 
 test('without reflinks nothing is copied, so the directory stays empty for a whole restore', async (t) => {

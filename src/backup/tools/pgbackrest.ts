@@ -33,6 +33,11 @@ import { pgBackRestWriters } from './writer-files.ts'
 const INFO_IO_TIMEOUT = '--io-timeout=5'
 /** pgBackRest fills its queue of eight segments again when half of them are used, so more processes would have nothing to do. */
 const PREFETCHERS = 4
+/**
+ * A delta restore deletes and overwrites files wherever it restores to. With `link-all`, `link-map` or `tablespace-map` in the user's file, that may
+ * be the WAL directory or a tablespace of the running member.
+ */
+const DELTA_OPTIONS = ['--delta', '--no-link-all', '--reset-link-map', '--reset-tablespace-map']
 const HISTORIES_AT_ONCE = 4
 const BUILT_IN_DATABASES = ['postgres', 'template0', 'template1']
 /** Matches a database in the JSON of `info --set`. Tablespaces have a `destination` before their name. */
@@ -182,7 +187,7 @@ export function pgBackRest(
           ...setOptions(backup),
           ...selection,
           ...(await processOptions(signal)),
-          ...(isDelta ? ['--delta'] : []),
+          ...(isDelta ? DELTA_OPTIONS : []),
           ...recoveryOptions(until),
           ...(timeline === undefined ? [] : [`--target-timeline=${timeline}`]),
           `--recovery-option=restore_command=${escapeSetting(restoreCommand)}`,
