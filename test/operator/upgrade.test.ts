@@ -100,7 +100,7 @@ story(
     await agree(/To finish/)
     await running('orders')
     for (const pod of PODS) await answers(pod, STATE, `${newer}|a`)
-    await answers(await running('orders'), WAYS, "linked|it had replayed exactly the old primary's WAL")
+    assert.equal(await ask(await running('orders'), WAYS), "linked|it had replayed exactly the old primary's WAL")
     await assert.rejects(setVersion(older), /cannot go back/)
     await run('kubectl matriarch backup orders')
   },

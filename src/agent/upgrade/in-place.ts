@@ -305,10 +305,7 @@ export class InPlaceUpgrade {
     await this.#cleanUpWorkDirectory(c, record)
     const obstacle = whyNotLinked ?? (await startLinked(c))
     if (c.signal.aborted) return
-    if (obstacle === null) {
-      log.info('Upgrade in place: this member has linked its own files')
-      return noteReplicaUpgrade(c, 'linked', "it had replayed exactly the old primary's WAL")
-    }
+    if (obstacle === null) return log.info('Upgrade in place: this member has linked its own files')
     log.warning(`Upgrade in place: this member needs a whole copy, because ${obstacle}`)
     await this.#deleteData(c, () => noteReplicaUpgrade(c, 'copied', obstacle))
   }

@@ -98,6 +98,8 @@ export async function linkOwnFiles(
   }
   if ((await peekSystemIdentifier(newData)) !== record.new.system)
     throw new Error("the leader's files are of another cluster than the record of the upgrade names")
+  // This comes first, because the next agent would not know the way. The operator replaces the pods just after `finish`.
+  await noteReplicaUpgrade(c, 'linked', "it had replayed exactly the old primary's WAL")
   await folder.moveDataIn()
 }
 
