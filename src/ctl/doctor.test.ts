@@ -93,7 +93,7 @@ test('a member whose output_plugin_libraries does not allow the output plugin of
 
 test('a backend crash that PostgreSQL has recovered from is a note, and leaves the exit code at 0', async () => {
   const crash = { code: 'backend_crashed', text: 'it crashed' }
-  const ofStatus = [{ severity: 'note', member: 'db2', text: crash.text, todo: '' }]
+  const ofStatus = [{ ...crash, severity: 'note', member: 'db2' }]
   assert.deepEqual(await doctor(checkup({ problems: [crash] }), ofStatus), [0, 'note backend_crashed'])
 })
 
@@ -117,7 +117,7 @@ test('a member that cannot be checked gives the finding not_checked and exit cod
 test("doctor includes the problems that status reports, and lists a problem only once if the member's checkup has it too", async () => {
   const expires = { code: 'certificate_expires', text: 'expires in 5 days' }
   const ofStatus = [
-    { severity: 'error', member: 'db2', text: expires.text, todo: '' },
+    { ...expires, severity: 'error', member: 'db2' },
     { severity: 'warning', text: 'the cluster is paused', todo: 'Turn it on again.' },
   ]
   assert.deepEqual(await doctor(checkup({ problems: [expires] }), ofStatus), [
@@ -178,21 +178,19 @@ test('a switchover to an unfit member needs --allow-unfit, unless the leader has
 })
 
 test("a member's missing libraries or changed collations do not block a switchover if the leader has the same ones, or runs Patroni, which does not check for them", async () => {
-  const reports = (code: string, ...items: string[]): JsonObject => ({
-    problems: [{ code, text: `found (${items.length}): ${items.join(', ')}` }],
+  const reports = (code: string, ...subjects: string[]): JsonObject => ({
+    problems: [{ code, text: subjects.join(), subjects }],
   })
-  const icu = (here: string, databases: number): JsonObject =>
-    reports(
-      'collation_mismatch',
-      ...Array.from({ length: databases }, (_, i) => `default in db${i} (153.14, here ${here})`),
-    )
+  const icu = (here: string, databases: number, subjects: string[] | null = [`153.14/${here}`]): JsonObject => ({
+    problems: [{ code: 'collation_mismatch', text: `${here} in ${databases} databases`, subjects }],
+  })
   for (const version of ['4.1.5', '4.1.0']) assert.equal(await switchoverOf([{ version }, icu('153.120', 2)]), 'db2')
   assert.equal(await switchoverOf([icu('153.120', 1), icu('153.120', 2)]), 'db2')
-  assert.equal(await switchoverOf([icu('153.120', 30), icu('153.120', 30)]), 'db2')
+  assert.equal(await switchoverOf([icu('153.120', 30, null), icu('153.120', 30)]), 'db2')
   assert.equal(await switchoverOf([reports('library_missing', 'a', 'b'), reports('library_missing', 'b')]), 'db2')
   for (const worse of [
     [icu('153.120', 2), icu('153.128', 2)],
-    [icu('153.120', 20), icu('153.120', 30)],
+    [icu('153.120', 20, null), icu('153.120', 30)],
     [reports('library_missing', 'b'), reports('library_missing', 'a', 'b')],
   ])
     assert.match(String(await switchoverOf(worse)), /db2 is unfit/)
@@ -219,7 +217,7 @@ test("without a primary, doctor reports that first, and still lists a problem th
     [code, ...findings.map(({ text }) => text)],
     [2, 'NO PRIMARY. No member may lead.', 'it led last', 'not checked: its agent does not answer'],
   )
-  const repeated = [{ severity: 'error', text: verdict.sentence, todo: 'See the agents.' }]
+  const repeated = [{ reason: 'bad_verdict', severity: 'error', text: verdict.sentence, todo: 'See the agents.' }]
   assert.equal((await examined({ verdict, problems: repeated })).findings.length, 1)
   assert.equal((await examined({ verdict: { code: 'not-known', sentence: 'x' } })).code, 3)
   assert.equal((await examined({ verdict: { code: 'follows', sentence: 'x' } })).code, 0)

@@ -123,7 +123,13 @@ const CASES: readonly Case[] = [
     rule: 'directory-inaccessible',
     didNot: ['clone', 'remove'],
     check: (s) =>
-      assert.deepEqual(s.problems.list, [{ code: 'data_unusable', text: 'its data directory cannot be read: EACCES' }]),
+      assert.deepEqual(s.problems.list, [
+        {
+          code: 'data_unusable',
+          text: 'its data directory cannot be read: EACCES',
+          facts: { headline: 'its data directory cannot be read', detail: 'EACCES' },
+        },
+      ]),
   },
   {
     title: 'data that pg_controldata cannot read keep the server down, and are reported as a problem',

@@ -4,6 +4,7 @@ import { after, before, type TestContext, test } from 'node:test'
 import { leaveRoot, newCluster, type TestCluster } from '../../../test/support/postgres.ts'
 import { until } from '../../../test/support/real.ts'
 import { serverOf, type TestServer } from '../../../test/support/server.ts'
+import { problemsJson } from '../../cluster/reports/member-problem.ts'
 import { sessionEnvironmentOf } from '../../pg-tools/session-environment.ts'
 import { runTool } from '../../pg-tools/tool.ts'
 import type { Observation } from '../../ports/postgres-sql.ts'
@@ -197,7 +198,7 @@ test("the agent's sessions work on a server with ordinary defaults", async (t) =
       await agent.sql.observe(never)
       const text =
         'the agent cannot query its own PostgreSQL: ERROR: function pg_catalog.pg_conf_load_time() does not exist'
-      assert.deepEqual(agent.problems.list, [{ code: 'cannot_query', text }])
+      assert.deepEqual(problemsJson(agent.problems.list), { problems: [{ code: 'cannot_query', text }] })
       await cluster.sql('ALTER FUNCTION away RENAME TO pg_conf_load_time')
       await observed(agent)
       assert.deepEqual(agent.problems.list, [])
