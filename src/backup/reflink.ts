@@ -6,7 +6,7 @@
 import { constants, copyFile, lstat, readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { makeFolder } from '../pg-tools/copy.ts'
-import { BUNDLED_BYTES } from '../pg-tools/delta-restore.ts'
+import { BUNDLED_BYTES } from '../pg-tools/managed-command.ts'
 
 /**
  * Reflinks the large relation files that the member has not written since `unchangedSinceMs`. The others would be fetched anyway, and sharing their

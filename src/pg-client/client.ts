@@ -6,9 +6,9 @@ import {
   ANY_AUTHENTICATION,
   AuthenticationCheck,
   type AuthenticationPolicy,
+  proveAsLibpq,
   type ServerMessage,
 } from './authentication.ts'
-import { proveAsLibpq } from './scram-proof.ts'
 import { checkServerName } from './server-name.ts'
 
 export interface ClientOptions extends Omit<pg.ClientConfig, 'ssl' | 'enableChannelBinding' | 'sslnegotiation'> {

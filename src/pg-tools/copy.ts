@@ -10,7 +10,6 @@ import { inOneLine } from '../cluster/text/values.ts'
 import { withScratchFolder } from '../files/scratch.ts'
 import { appendFile, writeFile } from '../files/write.ts'
 import type { Clock } from '../ports/clock.ts'
-import { ensureAccessRule } from './copy-access.ts'
 import { printSettings } from './recovery-settings.ts'
 import { sessionEnvironmentOf } from './session-environment.ts'
 import { runTool } from './tool.ts'
@@ -190,4 +189,15 @@ export function removeTree(path: string): Promise<void> {
 
 export async function makeFolder(path: string): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o700 })
+}
+
+/**
+ * Gives a restored copy an access rule if it has none. If the configuration is outside the data directory, as on Debian, a backup has no
+ * pg_hba.conf, and PostgreSQL does not start without one. The new rule admits only the owner of the copy's files, through the socket.
+ */
+async function ensureAccessRule(dataDir: string): Promise<void> {
+  const file = join(dataDir, 'pg_hba.conf')
+  if ((await readFile(file, { encoding: 'utf8', flag: 'a+' })).trim() !== '') return
+  await appendFile(join(dataDir, 'postgresql.conf'), "\nunix_socket_permissions = '0700'\n")
+  await writeFile(file, 'local all all trust\n')
 }

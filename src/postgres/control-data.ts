@@ -1,12 +1,12 @@
 /*
  * Reads PostgreSQL's control file: in full through pg_controldata, and a few fields straight from `global/pg_control`.
  */
-import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Lsn, parseLsn } from '../cluster/wal/lsn.ts'
 import { parseTimeline } from '../cluster/wal/timeline.ts'
 import type { WalSizes } from '../pg-tools/wal-record.ts'
 import type { ControlData } from '../ports/postgres-data.ts'
+import { readPart } from './files.ts'
 import type { Commands } from './tools/command-runner.ts'
 
 /** The agent parses the output of tools, so that must be in English. */
@@ -88,19 +88,9 @@ export async function peekUpdateTime(dataDir: string): Promise<number | null> {
 
 const PEEKED_WORDS = 6
 
-async function peekControlFile(dataDir: string, count = PEEKED_WORDS): Promise<Uint32Array<ArrayBuffer> | null> {
-  try {
-    const file = await open(join(dataDir, 'global', 'pg_control'), 'r')
-    try {
-      const words = new Uint32Array(count)
-      const { bytesRead } = await file.read(new Uint8Array(words.buffer), 0, words.byteLength, 0)
-      return bytesRead === words.byteLength ? words : null
-    } finally {
-      await file.close()
-    }
-  } catch {
-    return null
-  }
+async function peekControlFile(dataDir: string, count = PEEKED_WORDS): Promise<Uint32Array | null> {
+  const part = await readPart(join(dataDir, 'global', 'pg_control'), 0, 4 * count).catch(() => null)
+  return part?.bytesRead === 4 * count ? new Uint32Array(part.buffer.buffer) : null
 }
 
 /** The sizes of a WAL page and a WAL segment according to the control file, or else PostgreSQL's defaults. */

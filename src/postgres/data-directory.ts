@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { readFile, stat } from 'node:fs/promises'
+import { readFile, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Role } from '../cluster/instance.ts'
 import { isSystemIdentifier } from '../cluster/keys/view.ts'
@@ -18,10 +18,10 @@ import type { Context } from './context.ts'
 import { readControlData } from './control-data.ts'
 import { moveDataDirectoryAside } from './data-change/move-aside.ts'
 import { removeDataDirectory } from './data-change/remove.ts'
-import { errorText, exists, inspectDataDirectory } from './files.ts'
+import { dataDirectoryModes, errorText, exists, inspectDataDirectory, updateFile } from './files.ts'
 import type { WatchedServer } from './processes/watched-server.ts'
 import { dataDirectoryVersion } from './version.ts'
-import { shutdownPositions } from './wal/shutdown-positions.ts'
+import { shutdownPositions } from './wal/waldump.ts'
 
 /** The files that make a server start in recovery. recovery.conf is included because an old restore script may still write it. */
 const RECOVERY_FILES = ['standby.signal', 'recovery.signal', 'recovery.conf'] as const
@@ -140,4 +140,16 @@ export async function readTimelineHistory(dataDir: string, timeline: Timeline): 
   } catch {
     return null
   }
+}
+
+/**
+ * Creates this signal file and removes the other recovery files. It is created first, so that the data cannot start as a primary after a crash in
+ * between.
+ */
+export async function signalRecovery(
+  dataDir: string,
+  file: 'standby.signal' | 'recovery.signal' | null,
+): Promise<void> {
+  if (file) await updateFile(join(dataDir, file), '', (await dataDirectoryModes(dataDir)).file)
+  for (const other of RECOVERY_FILES) if (other !== file) await rm(join(dataDir, other), { force: true })
 }

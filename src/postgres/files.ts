@@ -1,7 +1,9 @@
 /*
  * File helpers for the data directory and PostgreSQL's configuration: permissions, atomic replacement, and whether a directory holds a cluster.
  */
-import { lstat, mkdir, open, readdir, realpath, stat } from 'node:fs/promises'
+
+import type { FileHandle, FileReadResult } from 'node:fs/promises'
+import { lstat, open, readdir, realpath, stat } from 'node:fs/promises'
 import { dirname, join, relative, sep } from 'node:path'
 import { errorText } from '../cluster/text/error-text.ts'
 import { ForeignFileError } from '../files/own-file.ts'
@@ -82,16 +84,28 @@ export async function updateFile(path: string, text: string, mode: number): Prom
 }
 
 /** The mode is set first, so that the new text is never readable by more users than intended. */
-async function overwrite(path: string, text: string | Uint8Array, mode: number): Promise<void> {
-  const file = await open(path, 'r+')
-  try {
+function overwrite(path: string, text: string | Uint8Array, mode: number): Promise<void> {
+  return withFile(open(path, 'r+'), async (file) => {
     if (((await file.stat()).mode & 0o777) !== mode) await file.chmod(mode)
     await file.truncate(0)
     await file.writeFile(text)
     await file.sync()
+  })
+}
+
+/** Closes the file after its use. */
+export async function withFile<T>(opening: Promise<FileHandle>, use: (file: FileHandle) => Promise<T>): Promise<T> {
+  const file = await opening
+  try {
+    return await use(file)
   } finally {
     await file.close()
   }
+}
+
+/** Reads `length` bytes at `offset`. Beyond the end of the file, the buffer has zeros. */
+export function readPart(path: string, offset: number, length: number): Promise<FileReadResult<Buffer>> {
+  return withFile(open(path, 'r'), (file) => file.read(Buffer.alloc(length), 0, length, offset))
 }
 
 /** A missing directory has no entries. */
@@ -112,10 +126,6 @@ export async function exists(path: string): Promise<boolean> {
 export async function isSameFile(one: string, other: string): Promise<boolean> {
   const [first, second] = await Promise.all([one, other].map((path) => realpath(path).catch(() => path)))
   return first === second
-}
-
-export async function makeDirectory(path: string, mode: number): Promise<void> {
-  await mkdir(path, { recursive: true, mode })
 }
 
 export function errorCode(error: unknown): string {

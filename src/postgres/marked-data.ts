@@ -74,7 +74,7 @@ function writerOf(work: UnfinishedWork): MarkerWriter {
  */
 async function originFacts(
   dataDir: string,
-  { work, isInside, writtenMs }: Marker,
+  { work, isInDataDirectory, writtenMs }: Marker,
   control: ControlFile,
   isRunning: boolean,
 ): Promise<OriginFacts> {
@@ -95,10 +95,8 @@ async function originFacts(
   const initdbAt = Number(BigInt((await peekSystemIdentifier(dataDir)) ?? 0) >> 32n)
   return {
     writer: writerOf(work),
-    // `isInside` means that the marker lies in the data directory itself.
-    hasSignOfWork: isInside || isOwnCopy || hasExpectedLine(label),
-    // `other`: there is a complete backup_label, and it is known what the work would have written there. It may be the work's own label, but then
-    // `hasSignOfWork` is true, which `judgeDataOrigin` checks first.
+    hasSignOfWork: isInDataDirectory || isOwnCopy || hasExpectedLine(label),
+    // It may be the work's own label, but then `hasSignOfWork` is true, which `judgeDataOrigin` checks first.
     label: hasComparableLabel ? 'other' : (await exists(labelPath)) ? 'unknown' : 'none',
     isControlFileCreatedSince: control.createdMs > writtenMs,
     isControlFileOlder: state !== null && control.modifiedMs < writtenMs,
@@ -144,7 +142,6 @@ export async function withUnfinishedMarker<T>(
     return writing
   }
   try {
-    // `whileMeasuring` calls `queueRecord` again and again while the script runs.
     return await whileMeasuring(clock, queueRecord, script)
   } finally {
     await queueRecord()

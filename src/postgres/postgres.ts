@@ -90,7 +90,6 @@ export function createPostgres(surroundings: ContextOptions): LocalPostgres {
 /** Each part is given the parts that were made before it. All calls from a part to a later one are wired up here. */
 function createPorts(context: Context) {
   const server: WatchedServer = new WatchedServer(context, () => sql.onServerEnded())
-  // `guard` keeps data with an interrupted copy, bootstrap or rewind from starting.
   const guard = new StartGuard(context, server)
   const callbacks = new CallbackRunner(context)
   const sql: SqlSessions = new SqlSessions(context, server, {
@@ -104,17 +103,13 @@ function createPorts(context: Context) {
   })
   const probes = new LocalProbes(context, server, sql)
   const upkeepWait = new UpkeepWait(context, probes)
-  // `slotWitness` remembers failover slots that the DCS has no record of, before a rewind or a new copy deletes them.
-  const slotWitness = new UnrecordedSlotTracker(context)
-  const dataDirectory = new LocalDataDirectory(context, server, () => slotWitness.readDisk())
+  const unrecordedSlots = new UnrecordedSlotTracker(context)
+  const dataDirectory = new LocalDataDirectory(context, server, () => unrecordedSlots.readDisk())
   const files = new ConfigurationFiles({ ...context, server, sql, dataDirectory, guard })
   const configuration = new Configuration({ ...context, server, sql, callbacks, files })
-  // These three watch a standby's use of the archive. `timelineLimit` keeps it from following a timeline that its cluster never had, `restoreCalls`
-  // ends a `restore_command` that hangs, and `timelines` looks in the archive for timelines beyond the cluster's own.
   const timelineLimit = new TimelineLimit({ ...context, server, dataDirectory, files })
   const restoreCalls = new RestoreWatch({ ...context, server, sql, dataDirectory, files })
   const timelines = new ArchivedTimelines({ ...context, server, files })
-  // `backlog` archives the WAL that a former primary has left unarchived.
   const backlog = new ArchiveBacklog({ ...context, server, dataDirectory, files })
   const archiveWatch: ArchiveWatch = {
     async run(facts, signal) {
@@ -145,9 +140,8 @@ function createPorts(context: Context) {
   }
   const lifecycle = new Lifecycle({ ...context, server, sql, callbacks, dataDirectory, files }, hooks)
   const parts = { ...context, server, sql, dataDirectory, guard, files, configuration, lifecycle }
-  // `walKeeper` keeps WAL from filling its disk, and tells `slots` which slots it has given up for that.
   const walKeeper = new WalKeeper(parts)
-  const slots = new ServerSlots({ ...parts, slotWitness, givenUp: walKeeper })
+  const slots = new ServerSlots({ ...parts, unrecordedSlots, givenUp: walKeeper })
   return {
     postgres: server,
     lifecycle,

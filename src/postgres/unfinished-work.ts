@@ -44,11 +44,11 @@ export const CopyWork = s.lazy(() =>
   }),
 )
 
-/** A marker as it was found on disk. `paths` are its copies, and `isInside` says that one of them is in the data directory. */
+/** A marker as it was found on disk. `paths` are its copies, and `isInDataDirectory` says that one of them is in the data directory. */
 export interface Marker {
   readonly work: UnfinishedWork
   readonly paths: readonly string[]
-  readonly isInside: boolean
+  readonly isInDataDirectory: boolean
   /** When the marker was written, by the wall clock. */
   readonly writtenMs: number
 }
@@ -110,7 +110,7 @@ export class UnfinishedWorkMarker {
     const document = parseJson(first.text)
     const at = isObject(document) ? document['at'] : null
     const writtenMs = typeof at === 'number' ? at : (await stat(first.path)).mtimeMs
-    return { work: first.work, paths, isInside: paths.includes(this.#insidePath), writtenMs }
+    return { work: first.work, paths, isInDataDirectory: paths.includes(this.#insidePath), writtenMs }
   }
 
   /** The marker is on disk when this returns. @throws if it can be written nowhere; the work must then not begin */

@@ -9,7 +9,7 @@ import type { Insight } from '../../ports/insight.ts'
 import type { Job, TaskOutcome } from '../../ports/scheduler.ts'
 import { failureText, queryOnce, type SqlOutcome } from '../../postgres/connection/sql.ts'
 import type { SqlSessions } from '../../postgres/connection/sql-sessions.ts'
-import { lookupFaults } from '../../postgres/monitoring/exposures.ts'
+import { lookupFaults } from '../../postgres/monitoring/latent-faults.ts'
 
 const LIMIT_MS = 10_000
 /** A promotion leaves no session of a writer, and a router opens one only on demand. PgBouncer keeps an idle one this long. */

@@ -5,7 +5,7 @@ import { elapsedMs, type Instant, LONG_AGO } from '../../cluster/time.ts'
 import type { Ha } from '../../ha/world.ts'
 import { type Budget, withBudget } from '../../ports/clock.ts'
 import type { Insight, UnreachedPort } from '../../ports/insight.ts'
-import { accepts } from '../../postgres/connection/accepts.ts'
+import { accepts } from '../../postgres/monitoring/probes.ts'
 
 const ATTEMPT_MS = 2000
 /** The least time between two checks, after one that found no fault and after one that did. */

@@ -1,6 +1,6 @@
 // `matriarchctl drill` commits test rows at each member and at the application's address (`--via`). On an application's host it has only the
 // application's login, so it derives the login at the members from that.
-import { lookUpPassword } from '../../postgres/connection/password-lookup.ts'
+import { lookUpPassword } from '../../postgres/connection/password-file.ts'
 import { CtlError } from '../errors.ts'
 import type { RouterHost, Session } from '../session.ts'
 import { askServer } from '../sql/ask.ts'

@@ -3,7 +3,7 @@ import { publishedPasswordKeys } from '../../config/published-passwords.ts'
 import type { Config } from '../../config/types.ts'
 import { toolArguments } from '../tools/tool-options.ts'
 import { customMethod } from './custom.ts'
-import { choosesMethod } from './initdb-access.ts'
+import { choosesMethod } from './initdb.ts'
 
 /** A standby cluster has the roles of its source, and a router uses one password for both sites. */
 const SHARED_BY_SITES = /^(postgresql|restapi\.routers)\./

@@ -1,8 +1,8 @@
 import type { Config } from '../../config/types.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { Context } from '../context.ts'
+import { failureLineOf } from '../tools/command-runner.ts'
 import { runSourceTool, type SourceTool } from '../tools/source-tool.ts'
-import { failureLineOf } from '../tools/tool-complaint.ts'
 
 type BaseBackup = Omit<SourceTool, 'name' | 'args'>
 

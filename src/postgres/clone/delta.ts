@@ -5,7 +5,7 @@
 import { lstat, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { BackupPlan } from '../../cluster/settings/backup-plan.ts'
-import { BUNDLED_BYTES } from '../../pg-tools/delta-restore.ts'
+import { BUNDLED_BYTES } from '../../pg-tools/managed-command.ts'
 import { linkedDirectories } from '../data-change/move-aside.ts'
 import { removeSynced } from '../data-change/remove.ts'
 

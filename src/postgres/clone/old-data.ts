@@ -97,9 +97,8 @@ export async function setDataAside(
 ): Promise<string> {
   const suffix = oldDataSuffix(kind, wallMs)
   await recordWalLinkTarget(dataDir, log)
-  // `keep` is unrelated to `kind`: it means that a directory which already has the new name is not overwritten.
-  const moved = await renameAside(dataDir, suffix, 'keep')
-  await moveLinkedDirectories(moved, dataDir, suffix, 'keep')
+  const moved = await renameAside(dataDir, suffix, 'leave existing')
+  await moveLinkedDirectories(moved, dataDir, suffix, 'leave existing')
   return moved
 }
 
@@ -108,8 +107,8 @@ export async function finishSettingAside(dataDir: string): Promise<void> {
   const newest = (await oldDirectories(dataDir)).at(-1)
   if (!newest) return
   // The data directory is renamed already. If its path is a link, this gives the link an empty target again.
-  await renameAside(dataDir, newest.suffix, 'keep')
-  await moveLinkedDirectories(newest.path, dataDir, newest.suffix, 'keep')
+  await renameAside(dataDir, newest.suffix, 'leave existing')
+  await moveLinkedDirectories(newest.path, dataDir, newest.suffix, 'leave existing')
 }
 
 /** Limits which old data directories `deleteReplacedData` may delete. */

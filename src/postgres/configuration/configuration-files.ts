@@ -8,6 +8,7 @@ import type { Config } from '../../config/types.ts'
 import { appendFile } from '../../files/write.ts'
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
+import type { Listening } from '../connection/local-address.ts'
 import { listeningOf } from '../connection/local-address.ts'
 import { queryOnce, textColumn } from '../connection/sql.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
@@ -16,8 +17,8 @@ import { type WriteReason, type WriteScope, writeScope } from '../core/hands-off
 import { planSettings, type Setting, type SettingVerdict, settingsToTry } from '../core/settings-plan.ts'
 import { inheritsSyncNames, type SyncNamesFacts } from '../core/sync-names.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
+import { signalRecovery } from '../data-directory.ts'
 import { errorText, exists, fileModeFor, readText } from '../files.ts'
-import type { LaunchPlan, ServerFiles } from '../lifecycle/start.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import type { StartGuard } from '../rewind/start-guard.ts'
 import type { CallbackRunner } from '../tools/callbacks.ts'
@@ -37,6 +38,7 @@ import {
   isAccessFileElsewhere,
   lastAccepted,
   managedLines,
+  removeLegacyHbaBlock,
   trustLines,
   writeAccessFile,
 } from './files/access-files.ts'
@@ -44,18 +46,20 @@ import { backupConfiguration, type ConfigurationFileSet, restoreConfiguration } 
 import { CommitWaitLibrary } from './files/commit-wait-library.ts'
 import { provideDirectories } from './files/directories.ts'
 import { printAccessFile, settingsIn } from './files/layout.ts'
-import { removeLegacyHbaBlock } from './files/leftover-block.ts'
 import { type CustomBootstrap, mainFilePath, SYNC_NAMES, writeMainFile } from './files/main-file.ts'
 import { ManagedFiles } from './files/managed-files.ts'
-import { signalRecovery } from './files/signal-files.ts'
 import { StandbyNamesFile } from './files/standby-names-file.ts'
 import { type ConfigurationState, newConfigurationState } from './state.ts'
 import { planRecoveryStart } from './wanted/control-file-minima.ts'
 import { type RecoverySettings, recoverySettingsFor } from './wanted/following.ts'
 import { type Parameters, parametersFrom, valueOf, withParameters } from './wanted/parameters.ts'
 import { SESSION_LIBRARIES } from './wanted/preload-libraries.ts'
-import { STANDBY_SLOTS } from './wanted/standby-slots.ts'
-import { type WantedParameters, wantedParameters, withModernRecoveryNames } from './wanted/wanted-parameters.ts'
+import {
+  STANDBY_SLOTS,
+  type WantedParameters,
+  wantedParameters,
+  withModernRecoveryNames,
+} from './wanted/wanted-parameters.ts'
 
 const QUERY_LIMIT_MS = 5000
 /** A start waits this long for the `postgres` program to check the settings (trials.ts), because an unchecked setting could make the start fail. */
@@ -67,6 +71,11 @@ export interface ConfigurationParts extends Context {
   readonly sql: SqlSessions
   readonly dataDirectory: LocalDataDirectory
   readonly guard: StartGuard
+}
+
+export interface LaunchPlan extends Listening {
+  /** What follows `postgres -D <data_dir> --config-file=…`: `--name=value`, in the order of spec 2.3. */
+  readonly options: readonly string[]
 }
 
 /** What the agent needs to configure a running server. */
@@ -89,7 +98,7 @@ export interface RunningParts extends Context {
  * 4. `plan`: these together with the recovery settings, after the `postgres` program has checked them.
  * 5. `state.written`: what the agent last wrote to postgresql.conf.
  */
-export class ConfigurationFiles implements ServerFiles {
+export class ConfigurationFiles {
   readonly state: ConfigurationState = newConfigurationState()
   readonly #parts: ConfigurationParts
   readonly #binary: BinaryFacts

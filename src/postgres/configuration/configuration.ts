@@ -21,8 +21,13 @@ import { accessFilesOf } from './files/access-files.ts'
 import { mainFilePath, SYNC_NAMES } from './files/main-file.ts'
 import type { PostponedStep } from './phase.ts'
 import { CommitRelease } from './server/commit-release.ts'
-import { type LiveSettings, liveSettings } from './server/live-settings.ts'
-import { askPendingRestart, configurationLoadedAt, waitForLoad } from './server/pending-restart.ts'
+import {
+  askPendingRestart,
+  configurationLoadedAt,
+  type LiveSettings,
+  liveSettings,
+  waitForLoad,
+} from './server/live-settings.ts'
 import { RecoveryCheck } from './server/recovery-check.ts'
 import type { ConfigurationState } from './state.ts'
 import { type Parameters, valueOf } from './wanted/parameters.ts'

@@ -9,7 +9,7 @@ import { type ClientOptions, LoginRefused } from '../../pg-client/client.ts'
 import { errorText } from '../files.ts'
 import { protocolOptions, tlsOptions } from './connection-tls.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
-import { lookUpPassword } from './password-lookup.ts'
+import { lookUpPassword } from './password-file.ts'
 
 /** One host of a connection string, with the attempts in their order: each has its TLS options, or is unencrypted. */
 export interface HostAttempts {

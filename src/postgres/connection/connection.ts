@@ -22,6 +22,7 @@ import {
   mayTryNextWay,
 } from './connection-attempts.ts'
 import type { ConnectionKeywords } from './conninfo.ts'
+import type { SqlFailure } from './sql.ts'
 import {
   failureText,
   type LoginGuard,
@@ -127,7 +128,7 @@ class PgConnection implements SqlConnection {
     session.socket.destroySoon() // This flushes the Terminate message, and does not wait for a server that hangs.
   }
 
-  open(budget: Budget): Promise<SqlOutcome | null> {
+  open(budget: Budget): Promise<SqlFailure | null> {
     return this.#serialized(budget, () => this.#ensureConnected(budget))
   }
 

@@ -7,8 +7,7 @@ import { fullDirectory } from '../../../test/support/full-directory.ts'
 import { asServerUser, asStranger, needsRoot } from '../../../test/support/other-user.ts'
 import { recordedLog } from '../../../test/support/server.ts'
 import type { Config } from '../../config/types.ts'
-import { PasswordFile, passwordFileProblem, passwordLines } from './password-file.ts'
-import { passwordFromFile } from './password-lookup.ts'
+import { PasswordFile, passwordFileProblem, passwordFromFile, passwordLines } from './password-file.ts'
 
 test("2.11 the password file has one line for each host, with the common port or with that host's entry in the list of ports", () => {
   const who = { user: 'rep', password: 'pw' }

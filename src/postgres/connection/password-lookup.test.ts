@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { passwordFromFile } from './password-lookup.ts'
+import { passwordFromFile } from './password-file.ts'
 
 const KEY = { host: 'db1', port: '5432', database: 'postgres', user: 'rep' }
 

@@ -17,7 +17,6 @@ import { CONTROL_FILE_MINIMA } from '../configuration/wanted/control-file-minima
 import type { Context } from '../context.ts'
 import { readControlData } from '../control-data.ts'
 import { SyncEnforcement } from '../core/sync-enforcement.ts'
-import { BARRIER_HOLDERS, BarrierHolders } from '../monitoring/barrier-holders.ts'
 import { COMMIT_SETTINGS, CommitSettingsReader } from '../monitoring/commit-settings.ts'
 import { hasWaitingLogin, LOGIN_LOCK, readLoginLock, UNSEEN_LOCK } from '../monitoring/login-lock.ts'
 import {
@@ -28,6 +27,8 @@ import {
   readTransaction,
 } from '../monitoring/observation.ts'
 import {
+  BARRIER_HOLDERS,
+  BarrierHolders,
   DELAY_IS_NOT_RAISED,
   RESUME_PAUSED_REPLAY,
   TERMINATE_REPLAY_BLOCKERS,
@@ -46,7 +47,16 @@ import { identifyTimeline } from './identify-timeline.ts'
 import { configuredListening, type Listening, type LocalAddress, localAddress } from './local-address.ts'
 import { Logins } from './logins.ts'
 import { askReadiness, isNotAcceptingYet, type Readiness } from './readiness.ts'
-import { failureText, queryOnce, type SqlConnection, type SqlConnector, type SqlOutcome, type SqlRow } from './sql.ts'
+import type { SqlFailure } from './sql.ts'
+import {
+  failureText,
+  queryOnce,
+  type SqlConnection,
+  type SqlConnector,
+  type SqlOutcome,
+  type SqlRow,
+  WRITE_WAL,
+} from './sql.ts'
 
 const MONITOR_OPTIONS = '-c statement_timeout=2000 -c pg_stat_statements.track=none'
 /**
@@ -81,11 +91,12 @@ const LIMITS_BELOW_CONTROL_FILE = `SELECT name
   FROM ROWS FROM (pg_catalog.unnest($1::text[]), pg_catalog.unnest($2::bigint[])) AS needed(name, least)
   WHERE pg_catalog.current_setting(name)::bigint < least`
 
-/** Taking a transaction ID forces a commit record, and needs no privilege. That commit waits for no standby. */
-export const WRITE_WAL = `SELECT pg_catalog.txid_current() FROM pg_catalog.set_config('synchronous_commit', 'off', true)`
-
 /** `final`: an immediate second attempt would not help. `isQueryRefused`: the server has answered the status query with an error. */
 type StatusQueryResult = ObservationOutcome & { readonly final?: boolean; readonly isQueryRefused?: boolean }
+
+function unanswered(reason: string, final: boolean): StatusQueryResult {
+  return { kind: 'unreachable', reason, silent: true, final }
+}
 
 type CatalogFacts = Pick<Observation, 'writeLimit' | 'checksumFailures'>
 
@@ -117,8 +128,8 @@ export class SqlSessions implements ServerSql {
   readonly connector: SqlConnector
   /** The connection of the HA cycle. It stays open while the server runs, so its loss is the first sign that the server has ended. */
   readonly heartbeat: SqlConnection
-  /** The connection of the REST server. */
   readonly #commitSettings = new CommitSettingsReader()
+  /** The connection of the REST server. */
   readonly #restapi: SqlConnection
   readonly logins: Logins
   /** Lowers the position of a standby that reports WAL which it may lack after a timeline switch. */
@@ -398,11 +409,10 @@ export class SqlSessions implements ServerSql {
   }
 
   /** Opens the connection unless it is open, and records the login's result in `logins`. It returns the failure, or `null` on success. */
-  async #open(connection: SqlConnection, budget: Budget): Promise<SqlOutcome | null> {
+  async #open(connection: SqlConnection, budget: Budget): Promise<SqlFailure | null> {
     const wasOpen = connection.isOpen
     const failure = await connection.open(budget)
-    // A failure has the type `SqlOutcome`, but never has rows. The test for `rows` only narrows that type.
-    if (!wasOpen) this.logins.recordAttempt(failure?.kind === 'rows' ? null : failure)
+    if (!wasOpen) this.logins.recordAttempt(failure)
     return failure
   }
 
@@ -417,16 +427,11 @@ export class SqlSessions implements ServerSql {
     if (this.#server.state === 'restarting') return finalFailure('PostgreSQL is restarting')
     if (this.isNotThereYet()) return finalFailure('PostgreSQL is starting')
     // In the next two cases a new login would only hang. A lock is `final` only for the heartbeat connection, because `observeNow` can still turn to
-    // that one. `silent` means that the server gave no answer at all, not even an error.
+    // that one.
     if (!connection.isOpen && this.#hooks?.isPostmasterSilent())
-      return { kind: 'unreachable', reason: 'the postmaster does not answer', silent: true, final: true }
+      return unanswered('the postmaster does not answer', true)
     if (!connection.isOpen && this.loginLock !== null)
-      return {
-        kind: 'unreachable',
-        reason: 'logins wait for a lock',
-        silent: true,
-        final: connection === this.heartbeat,
-      }
+      return unanswered('logins wait for a lock', connection === this.heartbeat)
     const { clock } = this.#context
     const startedAt = clock.now()
     const budget = budgetOf(clock, OBSERVATION_LIMIT_MS, signal)
@@ -490,10 +495,8 @@ export class SqlSessions implements ServerSql {
       budgetOf(this.#context.clock, STATEMENT_LIMIT_MS, signal),
     )
     if (outcome.kind !== 'rows') return null
-    const [settings, applyDelayMs] = [
-      await this.#commitSettings.read(outcome.rows[0]),
-      Number(outcome.rows[0]?.['apply_delay']),
-    ]
+    const settings = await this.#commitSettings.read(outcome.rows[0])
+    const applyDelayMs = Number(outcome.rows[0]?.['apply_delay'])
     return settings && applyDelayMs > 0 ? { ...settings, applyDelayMs } : settings
   }
 
@@ -670,7 +673,7 @@ export class SqlSessions implements ServerSql {
       if (failure === null) return
       if (this.loginLock !== null || (failure.kind === 'unreachable' && failure.sqlState === undefined))
         await this.#afterUnansweredLogin()
-      const reason = failure.kind === 'rows' ? '' : failureText(failure)
+      const reason = failureText(failure)
       if (reason !== lastLogged && isWanted()) log.warning(`The heartbeat connection to postgres failed: ${reason}`)
       lastLogged = reason
       await clock.sleep(pauseMs, watchSignal)

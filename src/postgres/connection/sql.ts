@@ -30,7 +30,7 @@ export interface SqlConnection {
   /** The version of the server last connected to, as in `version.ts`; 0 before the first connection. */
   readonly serverVersion: number
   /** Connects now if it is not connected. `null`: connected. */
-  open(budget: Budget): Promise<SqlOutcome | null>
+  open(budget: Budget): Promise<SqlFailure | null>
   /**
    * @param name for a long statement without parameters that runs often. Each session prepares it once, so that the server neither
    * plans nor logs its text again.
@@ -59,6 +59,11 @@ export function failureText(failure: SqlFailure): string {
   return failure.kind === 'error' ? failure.message : failure.reason
 }
 
+export function rowsOrThrow(outcome: SqlOutcome): readonly SqlRow[] {
+  if (outcome.kind !== 'rows') throw new Error(failureText(outcome))
+  return outcome.rows
+}
+
 /** Runs one query on a connection of its own. @param limitMs `null`: it may take as long as it must */
 export async function queryOnce(
   { connector, clock }: { readonly connector: SqlConnector; readonly clock: Clock },
@@ -84,3 +89,6 @@ export function nullableText(row: SqlRow, name: string): string | null {
   if (typeof value === 'string') return value
   return typeof value === 'number' || typeof value === 'boolean' || typeof value === 'bigint' ? String(value) : null
 }
+
+/** Taking a transaction ID forces a commit record, and needs no privilege. That commit waits for no standby. */
+export const WRITE_WAL = `SELECT pg_catalog.txid_current() FROM pg_catalog.set_config('synchronous_commit', 'off', true)`

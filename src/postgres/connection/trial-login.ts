@@ -29,9 +29,7 @@ export async function tryReplicationLogin(
   const connection = connector.connection({ ...keywords, replication: 'true', application_name: 'Matriarch rehearsal' })
   try {
     const failure = await connection.open(budget)
-    return failure === null || failure.kind === 'rows'
-      ? { outcome: 'passed', error: '' }
-      : judgeLogin(failure, isStreaming)
+    return failure === null ? { outcome: 'passed', error: '' } : judgeLogin(failure, isStreaming)
   } finally {
     connection.close()
   }

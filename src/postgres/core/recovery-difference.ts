@@ -60,7 +60,6 @@ export function recoveryDifferenceOf(
   const setByAgent = rows.filter(([, { source }]) => source === 'agent')
   const written = new Map(setByAgent.map(([name, { setting }]) => [name, { name, value: setting }]))
   const facts = { wanted: wanted.filter(affectsRecovery), version, live: new Map(rows), trials: new Map(), written }
-  // `replaces` is set only where the server runs with another value than the wanted one.
   const action = strongestAction(planSettings(facts).filter(({ replaces }) => replaces !== null))
   return action === 'nothing' ? 'none' : action
 }

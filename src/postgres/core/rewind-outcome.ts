@@ -101,7 +101,7 @@ export function judgeFailure(failed: FailedRewind, settings: RemovalSettings): R
   if (source.kind === 'outage') return { outcome: { kind: 'postponed', reason: source.reason }, data: 'keep' }
   const sourceHealthy = source.kind === 'primary' && source.timeline === failed.timeline
   if (failed.isHalfDone && sourceHealthy && !failed.isCancelled) return giveUp(reason, settings)
-  // `isFinal`: the source was lost, and pg_rewind has left data that a second run will not accept.
+  // The source was lost, and pg_rewind has left data that a second run will not accept.
   const isFinal = !sourceHealthy && !failed.isRewindable && !failed.isCancelled
   return { outcome: { kind: 'failed', reason, sourceHealthy, ...(isFinal && { isFinal }) }, data: 'keep' }
 }

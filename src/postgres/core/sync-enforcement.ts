@@ -117,7 +117,6 @@ export class SyncEnforcement {
     // An observation over another connection may have begun before the standby names were set, and then does not count.
     if (!IN_RELOAD.includes(checkpointerWait ?? '') && seen.at >= evidence.since)
       evidence.outsideReloadAt ??= serverTime
-    // `newestWaitingCommit` is when the newest statement began whose commit waits. Without either time, nothing is proven.
     return (newestWaitingCommit ?? 0) > (evidence.outsideReloadAt ?? Number.POSITIVE_INFINITY)
   }
 }

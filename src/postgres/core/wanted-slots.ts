@@ -232,34 +232,29 @@ function permanentPhysical(name: string, { view, role }: SlotSituation): WantedS
   return { kind: 'physical', name, expectedActive: actsAsLeader(role) && cascading.length === 0, lsn }
 }
 
-/** Whether WAL reaches this server from the primary by streaming alone, through every member of its `replicatefrom` chain. */
-function hasStreamingChain({ view, name, tags }: SlotSituation): boolean {
-  const seen = new Set([name])
-  let current: Tags = tags
+type Cascade = Pick<SlotSituation, 'view' | 'name' | 'tags'>
+
+/** The standbys through which `replicatefrom` leads from this server towards the leader, the nearest first. */
+function upstreamChain({ view, name, tags }: Cascade): { readonly members: Member[]; readonly isLoop: boolean } {
+  const members: Member[] = []
   for (;;) {
-    if (isNostream(current)) return false
-    const from = replicatefrom(current)
+    const from = replicatefrom(members.at(-1)?.data.tags ?? tags)
     const member = view.members.find((one) => one.name === from)
-    if (!member || member.name === lockOwner(view)) return true
-    if (seen.has(member.name)) return false
-    seen.add(member.name)
-    current = member.data.tags
+    if (!member || member.name === lockOwner(view)) return { members, isLoop: false }
+    if (member.name === name || members.includes(member)) return { members, isLoop: true }
+    members.push(member)
   }
 }
 
-/** The member at the top of this server's `replicatefrom` chain. Its slot on the primary retains the catalog rows that this server needs. */
-export function topOfChain({ view, name, tags }: Pick<SlotSituation, 'view' | 'name' | 'tags'>): string {
-  const seen = new Set([name])
-  let top = name
-  let current: Tags = tags
-  for (;;) {
-    const from = replicatefrom(current)
-    const member = view.members.find((one) => one.name === from)
-    if (!member || member.name === lockOwner(view) || seen.has(member.name)) return top
-    seen.add(member.name)
-    top = member.name
-    current = member.data.tags
-  }
+/** Whether WAL reaches this server from the primary by streaming alone. */
+function hasStreamingChain(server: Cascade): boolean {
+  const { members, isLoop } = upstreamChain(server)
+  return !isLoop && !isNostream(server.tags) && !members.some(({ data }) => isNostream(data.tags))
+}
+
+/** The top member's slot on the primary retains the catalog rows that this server needs. */
+export function topOfChain(server: Cascade): string {
+  return upstreamChain(server).members.at(-1)?.name ?? server.name
 }
 
 /**

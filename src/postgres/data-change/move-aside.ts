@@ -68,8 +68,8 @@ export async function moveDataDirectoryAside(dataDir: string, log: Log, suffix =
   await renameAside(dataDir, suffix, 'replace')
 }
 
-/** What to do if a directory with the new name exists already: `replace` it, or `keep` it and regard the renaming as done. */
-type Older = 'replace' | 'keep'
+/** What to do if a directory with the new name exists already: `replace` it, or leave it and regard the renaming as done. */
+type Older = 'replace' | 'leave existing'
 
 /**
  * Moves the linked WAL directory and tablespaces aside, and points their links at the new names.

@@ -2,7 +2,7 @@ import { dirname } from 'node:path'
 import { parseBool } from '../../cluster/text/values.ts'
 import type { Context } from '../context.ts'
 import { errorCode, syncDirectory } from '../files.ts'
-import { failureLineOf } from '../tools/tool-complaint.ts'
+import { failureLineOf } from '../tools/command-runner.ts'
 import { directoriesOf } from './move-aside.ts'
 
 /** Syncs a data directory with its WAL and tablespaces, whatever program has written them. @throws where that fails */

@@ -9,7 +9,7 @@ import { putFile } from '../../files/put-file.ts'
 import { onFile } from '../../files/write.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
-import { errorCode, errorText, syncDirectory } from '../files.ts'
+import { errorCode, errorText, syncDirectory, withFile } from '../files.ts'
 
 const REPORT = 'report.json'
 const REPORT_BYTES_MAX = 2_000_000
@@ -220,12 +220,7 @@ export async function copyDurably(from: string, to: string, signal: AbortSignal)
   const unfinished = `${to}.tmp`
   try {
     await copyFile(from, unfinished, constants.COPYFILE_FICLONE)
-    const file = await open(unfinished, 'r')
-    try {
-      await onFile(to, file.sync())
-    } finally {
-      await file.close()
-    }
+    await withFile(open(unfinished, 'r'), (file) => onFile(to, file.sync()))
     // A copy that ends after the time limit is discarded: the rewind may have begun by then, and put the leader's WAL into the segment.
     signal.throwIfAborted()
     await rename(unfinished, to)

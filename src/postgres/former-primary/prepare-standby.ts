@@ -9,7 +9,8 @@
  */
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { dataDirectoryModes, errorText, exists, readText, replaceFile } from '../files.ts'
 import { dropConflictSlot, hasConflictSlot } from '../slots/conflict-slot.ts'
 import { findLeftovers } from './leftover-files.ts'
@@ -23,6 +24,8 @@ interface Findings {
   /** The relation files that may be left over from a crash, relative to the data directory. */
   readonly suspects: readonly string[]
 }
+
+const StoredFindings = s.lazy(() => s.object({ point: s.orNull(s.text), suspects: s.listOf(s.text) }))
 
 /** Finds which conditions the data have yet to meet. The server must be stopped. This function changes nothing. */
 export async function examineFormerPrimary(parts: ReplayParts, signal: AbortSignal): Promise<Findings> {
@@ -80,18 +83,14 @@ export async function forgetFormerPrimary(dataDir: string): Promise<void> {
 }
 
 async function writeMarker(dataDir: string, findings: Findings): Promise<void> {
-  await replaceFile(
-    join(dataDir, MARKER_FILE),
-    `${JSON.stringify(findings)}\n`,
-    (await dataDirectoryModes(dataDir)).file,
-  )
+  const { file: mode } = await dataDirectoryModes(dataDir)
+  await replaceFile(join(dataDir, MARKER_FILE), `${JSON.stringify(findings)}\n`, mode)
 }
 
 /** Only called if the control file has a minimum recovery point. So if the marker says that the point is `missing`, PostgreSQL has set it since. */
 async function readMarker(dataDir: string): Promise<Findings> {
   const marker = parseJson((await readText(join(dataDir, MARKER_FILE))) ?? '{}')
-  const { point, suspects } = isObject(marker) ? marker : {}
-  const paths = Array.isArray(suspects) ? suspects.map(String) : []
+  const { point, suspects: paths } = s.readFields(StoredFindings, marker)
   const remain = await Promise.all(paths.map((path) => exists(join(dataDir, path))))
   return { point: point === 'early' ? point : 'right', suspects: paths.filter((_, i) => remain[i]) }
 }

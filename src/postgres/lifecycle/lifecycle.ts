@@ -126,16 +126,15 @@ export class Lifecycle implements ServerLifecycle {
   async stop(request: StopRequest, signal: AbortSignal): Promise<'stopped' | 'failed'> {
     const { settings, sql } = this.#parts
     sql.forgetObservation()
-    // A promotion by hand is looked for twice. `isCalledOff` is the last check before the stop signal. It also notes whether the cluster is paused at
-    // that moment (`mayBePromoted`), because a pause may begin during the restartpoint before the stop. If that check has let the stop go on in a
-    // pause, the files are checked again after the stop: a standby.signal that has gone since then shows a promotion.
+    // A pause may begin during the restartpoint before the stop. If the last check lets the stop go on in a pause, the
+    // files are checked again afterwards: a standby.signal that has gone since then shows a promotion by hand.
     let mayBePromoted = false
     const isCalledOff = (): Promise<boolean> => {
       mayBePromoted = settings().paused
       return this.#isBeingPromotedByHand()
     }
     const outcome = await stopServer(this.#parts, request, signal, request.unlessPromoted ? isCalledOff : undefined)
-    // `untilFenced` marks the stop for a failover from a disk that hangs, which must not wait for that disk.
+    // A failover from a disk that hangs must not wait for that disk.
     if (!request.untilFenced) await this.#awaitConfigurationBackup(signal)
     return mayBePromoted && outcome === 'stopped' && (await this.#restartIfPromotedByHand(request, signal))
       ? 'failed'
@@ -175,7 +174,6 @@ export class Lifecycle implements ServerLifecycle {
     const { server, files } = this.#parts
     // If a setting such as `max_connections` was lowered, a standby can start with the new value only after it has replayed the primary's change.
     if (server.role === 'replica') await awaitLoweredMinima(files.pendingRestart, this.#parts, signal)
-    // `triesTwice` repeats a start that has failed, because a user waits for the result, and the first failure may be chance.
     return this.#restart({ ...request, triesTwice: true }, callback ? 'on_restart' : null, signal)
   }
 
@@ -277,7 +275,6 @@ export class Lifecycle implements ServerLifecycle {
     const { server, callbacks } = this.#parts
     if (this.#runsAsStandby() && (await this.#isBeingPromotedByHand())) return 'failed'
     if (!(await this.#prepareToFollow(request, signal))) return 'failed'
-    // The user's scripts know the server's role once any callback has been fired since the agent started (`attempted`).
     const plan = planFollowMethod(
       { isAlive: server.isAlive(), role: server.role, isRoleKnown: callbacks.attempted },
       request,

@@ -1,8 +1,7 @@
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { IDLE_MS, type Idleness, isHung, nextIdleness } from '../monitoring/hung-recovery.ts'
-import { processStat, signalProcess, waitsForEvent } from '../processes/process-table.ts'
-import { startingProcesses } from '../processes/starting-processes.ts'
+import { processStat, signalProcess, startingProcesses, waitsForEvent } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 
 interface Parts extends Pick<Context, 'clock' | 'log'> {

@@ -11,8 +11,8 @@ import type { FollowRequest, LaunchRequest, StartOutcome } from '../../ports/pos
 import type { PendingRestart } from '../../ports/postgres-settings.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import { spawnBelowAgent } from '../../system/priority.ts'
+import type { LaunchPlan } from '../configuration/configuration-files.ts'
 import { withDataDirectory } from '../configuration/files/running-server-file.ts'
-import type { Listening } from '../connection/local-address.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { overdueStart, roleAtStart, startLimitMs } from '../core/start-role.ts'
@@ -60,11 +60,6 @@ export interface ServerFiles {
   readonly pendingRestart: PendingRestart
   /** Whether the recovery settings of the next start name a server to stream from. */
   readonly hasUpstream: boolean
-}
-
-export interface LaunchPlan extends Listening {
-  /** What follows `postgres -D <data_dir> --config-file=…`: `--name=value`, in the order of spec 2.3. */
-  readonly options: readonly string[]
 }
 
 export interface ServerStart extends LaunchRequest {

@@ -7,10 +7,9 @@ import { peekClusterState, readControlData } from '../control-data.ts'
 import { killAfterMs, SUSPECT_HOOK_MS } from '../core/stop-plan.ts'
 import { signalProcess } from '../processes/process-table.ts'
 import { isUserBackend, type Postmaster } from '../processes/watched-server.ts'
-import { shutdownPositions } from '../wal/shutdown-positions.ts'
+import { shutdownPositions } from '../wal/waldump.ts'
 import { type LifecycleParts, runHook } from './start.ts'
-import { askSenders, stoppingProcesses } from './stop-progress.ts'
-import { type WatchedStop, watchCheckpoint, watchStop } from './stop-watch.ts'
+import { askSenders, stoppingProcesses, type WatchedStop, watchCheckpoint, watchStop } from './stop-watch.ts'
 
 const SIGNALS: Readonly<Record<StopMode, NodeJS.Signals>> = { smart: 'SIGTERM', fast: 'SIGINT', immediate: 'SIGQUIT' }
 /** PostgreSQL offers no event for the steps of its shutdown. */
@@ -39,16 +38,17 @@ export async function stopServer(
 ): Promise<'stopped' | 'failed'> {
   const { server, callbacks, log, sql } = parts
   const { onShutdownCheckpoint: checkpointHook } = request
-  // `hooked` is the request with wrapped hooks: `onSafePoint` runs only once, and the last call of `onShutdownCheckpoint` is kept in `hookCall`.
-  let hookCall: Promise<boolean> = Promise.resolve(false)
+  let lastCheckpointHook: Promise<boolean> = Promise.resolve(false)
   const hooked: RequestWithSafePoint = {
     ...request,
     onSafePoint: safePointOnce(parts, request.onSafePoint),
-    ...(checkpointHook ? { onShutdownCheckpoint: (positions) => (hookCall = checkpointHook(positions)) } : {}),
+    ...(checkpointHook
+      ? { onShutdownCheckpoint: (positions) => (lastCheckpointHook = checkpointHook(positions)) }
+      : {}),
   }
   const end = await shutDown(parts, hooked, signal, isCalledOff)
   // The shutdown-checkpoint hook may be releasing the leader lock, and the caller must not decide about that lock meanwhile.
-  await Promise.allSettled([hookCall])
+  await Promise.allSettled([lastCheckpointHook])
   parts.problems.report('shutdown_waits', null)
   if (end === 'called off') {
     server.syncStateWithProcess('stopped')
@@ -169,7 +169,6 @@ async function awaitShutdown(shutdown: Shutdown, before: Pick<WatchedStop, 'send
   if (request.mode === 'smart') sql.close()
   let hasBegun = false
   const processes = stoppingProcesses(postmaster)
-  // Follows the shutdown through its steps. The result `wait` means that this was aborted before the server had ended.
   const toTheEnd = async (limited: Shutdown): Promise<'ended' | 'wait'> => {
     hasBegun = await awaitShutdownBegin(limited)
     if (hasBegun) {
@@ -248,7 +247,7 @@ async function awaitShutdownCheckpoint({ parts, postmaster, request, signal }: S
   let pauseMs = FIRST_HOOK_PAUSE_MS
   while (!signal.aborted && isRunning(parts, postmaster)) {
     const state = await peekClusterState(dataDir)
-    // `state` is that of pg_control, or `null` if it is unknown. A standby writes no shutdown checkpoint, so the hook is not called for it.
+    // A standby writes no shutdown checkpoint, so the hook is not called for it.
     if (state === 'shut down in recovery') return
     if (state === 'shut down' || state === null) {
       // The positions are read only once. The hook is then called again and again until it returns true. If the server has shut down and the

@@ -100,9 +100,9 @@ export async function checkServer(
   const databases = texts(server, 'databases')
   const { rows, changed, unchecked } = await readDatabases(ask, databases, Number(textColumn(server, 'number')), signal)
   const all = (column: string): readonly string[] => rows.flatMap((row) => texts(row, column))
-  // `used` has the output plugins of the logical slots. `allowed` is `output_plugin_libraries`, or `null` if the server has no such setting.
-  const [used, allowed] = [new Set([...texts(server, 'plugins'), ...plugins]), server['allowed_plugins']]
-  const needed = new Set([...all('libraries'), ...used])
+  const usedPlugins = new Set([...texts(server, 'plugins'), ...plugins])
+  const allowed = server['allowed_plugins']
+  const needed = new Set([...all('libraries'), ...usedPlugins])
   const missing = await missingLibraries(ask, [...needed], server)
   if (typeof missing === 'string') return missing
   if (missing === null) unchecked.push('whether libraries are installed (only a superuser can see that)')
@@ -112,7 +112,7 @@ export async function checkServer(
     archives_wal: server['archives'] === true,
     missing_libraries: missing?.toSorted() ?? [],
     unlisted_plugins:
-      typeof allowed === 'string' ? [...used].filter((name) => !librariesIn(allowed).includes(name)) : [],
+      typeof allowed === 'string' ? [...usedPlugins].filter((name) => !librariesIn(allowed).includes(name)) : [],
     changed_collations: [...changed, ...all('changed')].sort(),
     unlogged_tables: all('unlogged'),
     physical_slots: texts(server, 'slots'),

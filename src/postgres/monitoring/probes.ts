@@ -4,7 +4,7 @@
  * background, and `read` returns their last results without waiting. The class also finds the errors of archiving and streaming. It judges nothing.
  */
 import { once } from 'node:events'
-import { Socket } from 'node:net'
+import { connect, Socket } from 'node:net'
 import { join } from 'node:path'
 import { type Instant, LONG_AGO } from '../../cluster/time.ts'
 import { tryArchive } from '../../pg-tools/archive-trial.ts'
@@ -17,13 +17,11 @@ import {
   type StreamError,
 } from '../../ports/postgres-probes.ts'
 import { configuredValue } from '../configuration/checks/binary-facts.ts'
-import { accepts } from '../connection/accepts.ts'
 import { askReadiness } from '../connection/readiness.ts'
 import type { SqlSessions } from '../connection/sql-sessions.ts'
 import type { Context } from '../context.ts'
 import { errorText } from '../files.ts'
-import { isBlockedOutsidePoll, processStat } from '../processes/process-table.ts'
-import { startingProcesses } from '../processes/starting-processes.ts'
+import { isBlockedOutsidePoll, processStat, startingProcesses } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { readServerLog } from '../server-log/log-files.ts'
 import { logRecords } from '../server-log/records.ts'
@@ -93,7 +91,6 @@ export class LocalProbes implements ServerProbes {
    * connection, so that the agent notices when the server answers again.
    */
   isPostmasterSilent(): boolean {
-    // `openSince` is when the present series of failed or unanswered attempts began.
     const { openSince } = this.#connection.state
     if (openSince === null || openSince < this.#server.stateSince) return false
     this.#connection.start()
@@ -240,5 +237,16 @@ export function probePostmaster(
     socket.on('end', () => end({ kind: 'passed' }))
     if (host.startsWith('/')) socket.connect(`${host}/.s.PGSQL.${port}`)
     else socket.connect(Number(port), host)
+  })
+}
+
+/** Whether the port accepts a TCP connection. It sends nothing, because a login that is refused or broken off would fill the other server's log. */
+export function accepts(host: string, port: number, signal: AbortSignal): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port, signal }, () => {
+      resolve(true)
+      socket.destroy()
+    })
+    socket.on('error', () => resolve(false))
   })
 }

@@ -6,6 +6,7 @@ import { firstStartFaults } from '../configuration/edits/first-start.ts'
 import { sqlConnector } from '../connection/connection.ts'
 import { userKeywords } from '../connection/credentials.ts'
 import { configuredListening, localAddress } from '../connection/local-address.ts'
+import type { SqlOutcome } from '../connection/sql.ts'
 import { failureText, queryOnce, type SqlConnector } from '../connection/sql.ts'
 import { checkServer } from './checkup.ts'
 import { CommitSettingsReader, commitSettingsQuery } from './commit-settings.ts'
@@ -48,10 +49,12 @@ export function serverReader(config: () => Config, clock: Clock): ServerReader {
     connection: (given) =>
       plain.connection({ ...(typeof given === 'function' ? given() : given), options: optionsFor(10_000) }),
   }
+  const ask = (sql: string, signal: AbortSignal): Promise<SqlOutcome> =>
+    mainConnection.query(sql, [], budgetOf(clock, LIMIT_MS, signal))
   return {
     async connect(signal) {
       const failure = await mainConnection.open(budgetOf(clock, LIMIT_MS, signal))
-      if (failure === null || failure.kind === 'rows') return null
+      if (failure === null) return null
       return { reason: failureText(failure), isDown: failure.kind === 'unreachable' && failure.noListener === true }
     },
     async observeNow(signal) {
@@ -67,11 +70,7 @@ export function serverReader(config: () => Config, clock: Clock): ServerReader {
         : { kind: 'unreachable', reason: 'the answer of the server cannot be understood' }
     },
     async commitSettings(signal) {
-      const outcome = await mainConnection.query(
-        commitSettingsQuery(FILE_SETTINGS),
-        [],
-        budgetOf(clock, LIMIT_MS, signal),
-      )
+      const outcome = await ask(commitSettingsQuery(FILE_SETTINGS), signal)
       return outcome.kind === 'rows' ? new CommitSettingsReader().read(outcome.rows[0]) : null
     },
     async sessions(signal) {
@@ -88,9 +87,7 @@ export function serverReader(config: () => Config, clock: Clock): ServerReader {
       return typeof outcome === 'string' ? outcome : outcome.found
     },
     async latentFaults(settings, signal) {
-      const faults = await latentFaults(config(), (sql) =>
-        mainConnection.query(sql, [], budgetOf(clock, LIMIT_MS, signal)),
-      )
+      const faults = await latentFaults(config(), (sql) => ask(sql, signal))
       return [...(await firstStartFaults(config(), settings)), ...faults]
     },
     close: () => mainConnection.close(),

@@ -1,7 +1,16 @@
-import { readFileSync } from 'node:fs'
+import { readFileSync, realpathSync } from 'node:fs'
+import { basename, dirname } from 'node:path'
 import { withBudget } from '../../ports/clock.ts'
 import type { Context } from '../context.ts'
-import { isSameProcessAlive, type ProcessIdentity } from './process-table.ts'
+import {
+  argumentsOf,
+  isSameProcessAlive,
+  killTree,
+  type ProcessIdentity,
+  processIds,
+  processStat,
+  workingDirectoryOf,
+} from './process-table.ts'
 
 const SIGKILL_BIT = 1n << 8n
 const POLL_MS = 100
@@ -49,5 +58,26 @@ export class KilledProcesses {
     if (this.anyRemain) return false
     this.#known = []
     return true
+  }
+}
+
+/**
+ * Kills the runs of `pgbackrest archive-push` that a stopped server has left behind. The asynchronous one is detached, and would go on reading
+ * segments that a standby recycles or a rewind overwrites. It would also write acknowledgements into a data directory that has been replaced.
+ * Nothing waits for their end, because they may hang on the repository, which must not keep the server from starting.
+ */
+export function killArchivePushes(dataDir: string, realDataDir = realpathSync(dataDir)): void {
+  const ownPaths = [dataDir.replace(/\/+$/, ''), realDataDir]
+  for (const pid of processIds()) {
+    const words = argumentsOf(pid)
+    if (basename(words[0] ?? '') !== 'pgbackrest') continue
+    // PostgreSQL passes a relative path, and the agent an absolute one. The detached process gets the path of `pg_wal`.
+    const isOfServer = words.includes('archive-push:async')
+      ? words.some((word) => basename(word) === 'pg_wal' && ownPaths.includes(dirname(word)))
+      : words.includes('archive-push') &&
+        words.some((word) => word.startsWith('pg_wal/')) &&
+        workingDirectoryOf(pid) === realDataDir
+    const stat = isOfServer ? processStat(pid) : null
+    if (stat) killTree(stat)
   }
 }

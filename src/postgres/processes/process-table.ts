@@ -1,5 +1,6 @@
 /* Reads Linux's /proc and signals processes. Unlike SQL, this works for a server that starts, stops or hangs. */
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { closeSync, openSync, readdirSync, readFileSync, readlinkSync, readSync } from 'node:fs'
+import type { StartingProcesses } from '../../ports/postgres-probes.ts'
 
 /** A process, told apart from a later one with the same number by the moment the kernel started it. */
 export interface ProcessIdentity {
@@ -164,4 +165,70 @@ export function killTree(root: ProcessIdentity): void {
   const below = descendants(root.pid)
   signalProcess(root.pid, 'SIGKILL')
   for (const one of below) if (isSameProcessAlive(one)) signalProcess(one.pid, 'SIGKILL')
+}
+
+export function startingProcesses(postmaster: number): StartingProcesses {
+  const children = childrenOfSingleThreaded(postmaster).map(({ pid }) => ({ pid, title: titleOf(pid) }))
+  const pidOf = (title: RegExp): number | null => children.find((child) => title.test(child.title))?.pid ?? null
+  return { postmaster, startup: pidOf(/: startup\b/), checkpointer: pidOf(/: checkpointer\b/) }
+}
+
+/** The longest line of /proc/PID/stat: a name, and fifty numbers of up to twenty digits. */
+const LINE_BYTES = 1200
+
+/**
+ * Watches a process that is checked very often. Its stat file stays open, so that a check is a single read. The open file belongs to this
+ * very process, and never shows a later one with the same PID (ESRCH, proc(5)). If the file cannot be opened or read, the process table is
+ * asked.
+ */
+export class WatchedProcess {
+  readonly #identity: ProcessIdentity
+  readonly #line = Buffer.alloc(LINE_BYTES)
+  readonly #childrenPath: string
+  #file: number | null = null
+  #children: number | null = null
+
+  constructor(identity: ProcessIdentity, root = '/proc') {
+    this.#identity = identity
+    this.#childrenPath = `${root}/${identity.pid}/task/${identity.pid}/children`
+    try {
+      this.#file = openSync(`${root}/${identity.pid}/stat`, 'r')
+    } catch {
+      return
+    }
+    if (parseStat(this.#read() ?? '')?.startTicks !== identity.startTicks) this.close()
+  }
+
+  isAlive(): boolean {
+    const statLine = this.#read()
+    if (statLine === null) return isSameProcessAlive(this.#identity)
+    return !isDead({ state: statLine[statLine.lastIndexOf(')') + 2] ?? '?' })
+  }
+
+  /** `false` only if the kernel lists no child of this single-threaded process. Some kernels have no such list. */
+  mayHaveChildren(): boolean {
+    if (this.#file === null) return true
+    try {
+      this.#children ??= openSync(this.#childrenPath, 'r')
+      return readSync(this.#children, this.#line, 0, LINE_BYTES, 0) > 0
+    } catch {
+      return true
+    }
+  }
+
+  close(): void {
+    for (const file of [this.#file, this.#children]) if (file !== null) closeSync(file)
+    this.#file = null
+    this.#children = null
+  }
+
+  #read(): string | null {
+    try {
+      return this.#file === null
+        ? null
+        : this.#line.toString('latin1', 0, readSync(this.#file, this.#line, 0, LINE_BYTES, 0))
+    } catch {
+      return null
+    }
+  }
 }

@@ -5,8 +5,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readlinkSync, rmSync, 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { processStat } from './process-table.ts'
-import { WatchedProcess } from './watched-process.ts'
+import { processStat, WatchedProcess } from './process-table.ts'
 
 /** Counts the `/proc/PID/stat` files that this process has open. */
 function kept(): number {

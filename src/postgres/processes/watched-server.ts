@@ -6,10 +6,8 @@ import { ServerStatus } from '../../cluster/reports/server-status.ts'
 import type { Instant } from '../../cluster/time.ts'
 import type { LocalServer } from '../../ports/postgres.ts'
 import type { Context } from '../context.ts'
-import { killArchivePushes } from './archive-pushes.ts'
-import { isFenced, KilledProcesses } from './killed-processes.ts'
-import { type PostmasterFile, readPostmasterFile } from './postmaster-file.ts'
-import { judgePostmaster } from './postmaster-identity.ts'
+import { isFenced, KilledProcesses, killArchivePushes } from './killed-processes.ts'
+import { judgePostmaster, type PostmasterFile, readPostmasterFile } from './postmaster-file.ts'
 import {
   children,
   executableOf,
@@ -22,9 +20,9 @@ import {
   signalProcess,
   startedAt,
   titleOf,
+  WatchedProcess,
   workingDirectoryOf,
 } from './process-table.ts'
-import { WatchedProcess } from './watched-process.ts'
 
 /** A living postmaster of this member's data directory. */
 export interface Postmaster extends ProcessIdentity {

@@ -9,7 +9,7 @@ import type { Context } from '../context.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
 import { errorText, exists } from '../files.ts'
 import type { ProcessIdentity } from '../processes/process-table.ts'
-import { WatchedProcess } from '../processes/watched-process.ts'
+import { WatchedProcess } from '../processes/process-table.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import {
   isRetrying,

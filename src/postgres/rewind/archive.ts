@@ -6,7 +6,7 @@ import { isManagedCommand } from '../../pg-tools/managed-command.ts'
 import { configuredValue } from '../configuration/checks/binary-facts.ts'
 import type { Context } from '../context.ts'
 import { errorText, exists } from '../files.ts'
-import { killArchivePushes } from '../processes/archive-pushes.ts'
+import { killArchivePushes } from '../processes/killed-processes.ts'
 
 type ArchiveContext = Pick<Context, 'config' | 'commands' | 'log'>
 

@@ -3,7 +3,7 @@
  * history has the same bytes at the same LSN, while the records of two primaries differ in their timestamps, links and checksums. So this file
  * compares two pages of the segment in which the local WAL ends. The leader has that segment whenever this member could stream from it.
  */
-import { open, readdir } from 'node:fs/promises'
+import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { timelineHex } from '../../cluster/wal/timeline.ts'
 import { segmentName } from '../../cluster/wal/wal-segment.ts'
@@ -13,6 +13,7 @@ import type { Upstream } from '../../ports/upstream.ts'
 import { askUpstream, type UpstreamContext } from '../connection/ask-upstream.ts'
 import { walSizes } from '../control-data.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
+import { readPart } from '../files.ts'
 
 const read = (offset: string, length: string): string =>
   `pg_catalog.encode(pg_catalog.pg_read_binary_file($1::text, ${offset}::bigint, ${length}::bigint, true), 'hex')`
@@ -46,7 +47,7 @@ export async function compareWal(
   const names = await readdir(folder).catch(() => [])
   if (names.some((name) => name > ownName && name.slice(8) === ownName.slice(8))) return 'unknown'
   const ownFile = join(folder, ownName)
-  const own = await Promise.all([readPart(ownFile, lastAt, lastBytes), readPart(ownFile, 0, firstBytes)])
+  const own = await Promise.all([readPage(ownFile, lastAt, lastBytes), readPage(ownFile, 0, firstBytes)])
   if (own.every((page) => page === null)) return 'unknown'
   const question = { sql: READ, parameters: [theirFile, lastAt, lastBytes, firstBytes] }
   const row = (await askUpstream(parts, upstream, question, signal))?.[0]
@@ -67,9 +68,7 @@ function isPageAt(page: Buffer, address: number): boolean {
 }
 
 /** @returns `null`: the file is missing, unreadable or too short */
-async function readPart(path: string, offset: number, length: number): Promise<Buffer | null> {
-  const file = await open(path, 'r').catch(() => null)
-  const found = await file?.read(Buffer.alloc(length), 0, length, offset).catch(() => null)
-  await file?.close()
+async function readPage(path: string, offset: number, length: number): Promise<Buffer | null> {
+  const found = await readPart(path, offset, length).catch(() => null)
   return found?.bytesRead === length ? found.buffer : null
 }

@@ -2,10 +2,13 @@
  * Runs pg_rewind, and gives it the WAL that it needs from the archive. A failure that comes from the network or the archive is marked as an `outage`,
  * so that it postpones the rewind instead of costing the data.
  */
-import { rename, rm } from 'node:fs/promises'
+import { type FileHandle, open, readdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { elapsedMs } from '../../cluster/time.ts'
+import { parseLsn } from '../../cluster/wal/lsn.ts'
+import { SEGMENT_NAME, segmentStart } from '../../cluster/wal/wal-segment.ts'
 import type { Config } from '../../config/types.ts'
+import { writeFile } from '../../files/write.ts'
 import { walFolder } from '../../pg-tools/history-files.ts'
 import { withBudget } from '../../ports/clock.ts'
 import type { Log } from '../../ports/log.ts'
@@ -14,13 +17,13 @@ import type { ConfigurationFiles } from '../configuration/configuration-files.ts
 import { mainFilePath } from '../configuration/files/main-file.ts'
 import type { Context } from '../context.ts'
 import { C_LOCALE } from '../control-data.ts'
-import { exists } from '../files.ts'
+import { errorText, exists, readText } from '../files.ts'
 import { childrenOfSingleThreaded, killTree, titleOf } from '../processes/process-table.ts'
 import { MISSING_WAL_FACTOR } from '../restore-command/patience.ts'
 import { unwrapRestoreCommand } from '../restore-command/wrapper.ts'
 import type { RunResult } from '../tools/command-runner.ts'
+import { lastErrorLine, withoutProgress } from '../tools/command-runner.ts'
 import { runSourceTool, type SourceTool, type SourceToolResult } from '../tools/source-tool.ts'
-import { failureLineOf } from '../tools/tool-complaint.ts'
 import { toolArguments } from '../tools/tool-options.ts'
 import { majorOf, type ServerVersion } from '../version.ts'
 import { expandWalCommand, inDataDirectory } from './archive.ts'
@@ -159,19 +162,6 @@ function logOutput(result: RunResult, log: Log): void {
   if (stderr.trim() !== '') log.info(` stderr=${withoutProgress(stderr)}`)
 }
 
-/** Removes the running count of kilobytes, which is meant for a terminal. */
-function withoutProgress(text: string): string {
-  const lines = text
-    .split(/\r?\n|\r/)
-    .filter((line) => line.trim() !== '' && !/^\s*\d+\/\d+ kB \(\d+%\) copied/.test(line))
-  return lines.join('\n')
-}
-
-/** The last thing that a program said about its failure; `null`: nothing. */
-export function lastErrorLine({ stderr }: Pick<RunResult, 'stderr'>): string | null {
-  return withoutProgress(stderr).split('\n').reduce(failureLineOf, '') || null
-}
-
 /** The segment without which pg_rewind could not follow the local history back. */
 export function missingSegment({ stderr }: Pick<RunResult, 'stderr'>): string | null {
   return /could not open file "(?:[^"]*\/)?pg_wal\/([0-9A-F]{24})": /.exec(stderr)?.[1] ?? null
@@ -203,4 +193,57 @@ async function fillGap(
   await rm(temporary, { force: true })
   log.warning(`restore_command has not delivered ${segment} (${failure ?? `exit code ${code}`})`)
   return failure === 'cancelled' && !signal.aborted ? 'late' : 'open'
+}
+
+/** The number is limited because each held segment takes a file descriptor. */
+const OPEN_SEGMENTS_MAX = 2000
+/** A segment has this name while it is written back, so that PostgreSQL never finds half of one. */
+const TEMP_SEGMENT = 'pgsql_tmp.matriarch_redo'
+
+/**
+ * A rewound server replays from the redo point of the last common checkpoint. pg_rewind deletes the segments before that checkpoint's record if the
+ * source has recycled them, and the server then needs an archive or a new copy. So the agent holds the segments open while pg_rewind runs, and
+ * writes the deleted ones back afterwards.
+ *
+ * Invariant: only segments that end before the common checkpoint are put back, so all their WAL is in both histories.
+ */
+export async function keepingRedoWal<T>(dataDir: string, log: Log, rewind: () => Promise<T>): Promise<T> {
+  const wal = walFolder(dataDir)
+  const openSegments = new Map<string, FileHandle>()
+  try {
+    const names = (await readdir(wal).catch(() => [])).filter((name) => SEGMENT_NAME.test(name))
+    for (const name of names.sort().slice(0, OPEN_SEGMENTS_MAX)) {
+      const file = await open(join(wal, name), 'r').catch(() => null)
+      if (file) openSegments.set(name, file)
+    }
+    const result = await rewind()
+    await putBack(dataDir, openSegments, log).catch(async (error: unknown) => {
+      log.warning(`WAL that pg_rewind has deleted could not be put back: ${errorText(error)}`)
+      await rm(join(wal, TEMP_SEGMENT), { force: true })
+    })
+    return result
+  } finally {
+    for (const file of openSegments.values()) await file.close()
+  }
+}
+
+async function putBack(dataDir: string, openSegments: ReadonlyMap<string, FileHandle>, log: Log): Promise<void> {
+  const wal = walFolder(dataDir)
+  const label = (await readText(join(dataDir, 'backup_label'))) ?? ''
+  const redo = parseLsn(/^START WAL LOCATION: (\S+)/m.exec(label)?.[1])
+  const checkpoint = parseLsn(/^CHECKPOINT LOCATION: (\S+)/m.exec(label)?.[1])
+  if (redo === null || checkpoint === null) return
+  let count = 0
+  for (const [name, file] of openSegments) {
+    const { size } = await file.stat()
+    const begin = segmentStart(name, size)
+    if (begin + size > redo && begin + size <= checkpoint && !(await exists(join(wal, name)))) {
+      await writeFile(join(wal, TEMP_SEGMENT), await file.readFile(), { mode: 0o600, flush: true })
+      await rename(join(wal, TEMP_SEGMENT), join(wal, name))
+      count += 1
+    }
+    // Closing a deleted segment frees its space.
+    await file.close()
+  }
+  if (count > 0) log.info(`Put back ${count} WAL segments that pg_rewind deleted, and that recovery needs`)
 }

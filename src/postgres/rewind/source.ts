@@ -1,15 +1,14 @@
 import { type Lsn, parseLsn } from '../../cluster/wal/lsn.ts'
 import { parseTimeline, parseTimelineHistory, type Timeline, type TimelineSwitch } from '../../cluster/wal/timeline.ts'
-import type { PgUser } from '../../config/types.ts'
 import { budgetOf } from '../../ports/clock.ts'
 import type { ProbedRole, RewindSource, ServerHistory, ServerRole } from '../../ports/postgres-recovery.ts'
 import type { Upstream } from '../../ports/upstream.ts'
+import type { UpstreamContext } from '../connection/ask-upstream.ts'
 import { isLoginRefused, isServerError } from '../connection/connection.ts'
 import type { ConnectionKeywords } from '../connection/conninfo.ts'
 import { rewindUser, upstreamKeywords } from '../connection/credentials.ts'
 import type { SqlOutcome, SqlRow } from '../connection/sql.ts'
-import { WRITE_WAL } from '../connection/sql-sessions.ts'
-import type { Context } from '../context.ts'
+import { WRITE_WAL } from '../connection/sql.ts'
 
 const ANSWER_LIMIT_MS = 3000
 const CHECKPOINT_LIMIT_MS = 3_600_000
@@ -29,22 +28,22 @@ WHEN pg_catalog.current_setting('recovery_target_action') = 'promote' AND EXISTS
   WHERE name ~ '^recovery_target(_name|_time|_xid|_lsn)?$' AND setting <> '') THEN 'restoring'
 ELSE 'standby' END AS role`
 
-type SourceContext = Pick<Context, 'config' | 'connector' | 'clock'>
+type Query = (sql: string, limitMs?: number) => Promise<readonly SqlRow[]>
 
 /**
  * Asks another PostgreSQL server for its role, its timeline and its history, before this member follows it, copies it or rewinds to it. The questions
  * go to the server itself, because its agent may be down and the DCS out of date. No answer is cached.
  */
 export class UpstreamQueries {
-  readonly #context: SourceContext
+  readonly #context: UpstreamContext
 
-  constructor(context: SourceContext) {
+  constructor(context: UpstreamContext) {
     this.#context = context
   }
 
   /** Asks whether the source is in recovery, and if not, for its timeline and history. */
   async rewindSource(upstream: Upstream, signal: AbortSignal): Promise<RewindSource> {
-    const replication = this.#keywords(upstream, this.#context.config().postgresql.replication)
+    const replication = this.#keywords(upstream, 'replication')
     if (!replication) return unreachable(new NoAnswer(NO_ADDRESS))
     const inRecovery = await this.#askRecovery(upstream, signal)
     if (inRecovery instanceof NoAnswer) return unreachable(inRecovery)
@@ -53,13 +52,11 @@ export class UpstreamQueries {
     const found = await this.#inSession(
       replicationKeywords,
       async (query): Promise<RewindSource> => {
-        const system = await query('IDENTIFY_SYSTEM')
-        const { timeline, lsn } = parseIdentifySystem(system)
-        const history = timeline > 1 ? historyOf(await query(`TIMELINE_HISTORY ${timeline}`)) : []
+        const server = await askHistory(query)
         // The questions use several connections. A switchover between them would make a good history look diverged.
-        if (parseIdentifySystem(await query('IDENTIFY_SYSTEM')).timeline !== timeline)
+        if (parseIdentifySystem(await query('IDENTIFY_SYSTEM')).timeline !== server.timeline)
           throw new NoAnswer('its timeline has just changed')
-        return { kind: 'primary', systemIdentifier: String(system[0]?.['systemid']), timeline, lsn, history }
+        return { kind: 'primary', ...server }
       },
       signal,
     )
@@ -69,19 +66,12 @@ export class UpstreamQueries {
 
   /** Returns the server's system identifier, timeline and history, or why they are unknown. */
   async historyOf(upstream: Upstream, signal: AbortSignal): Promise<ServerHistory | string> {
-    const keywords = this.#keywords(upstream, this.#context.config().postgresql.replication)
+    const keywords = this.#keywords(upstream, 'replication')
     if (!keywords) return NO_ADDRESS
-    const found = await this.#inSession(
-      { ...keywords, replication: 'true' },
-      async (query): Promise<ServerHistory> => {
-        const system = await query('IDENTIFY_SYSTEM')
-        const { timeline } = parseIdentifySystem(system)
-        const history = timeline > 1 ? historyOf(await query(`TIMELINE_HISTORY ${timeline}`)) : []
-        return { systemIdentifier: String(system[0]?.['systemid']), timeline, history }
-      },
-      signal,
-    )
-    return found instanceof NoAnswer ? found.message : found
+    const found = await this.#inSession({ ...keywords, replication: 'true' }, askHistory, signal)
+    if (found instanceof NoAnswer) return found.message
+    const { lsn: _position, ...history } = found
+    return history
   }
 
   /** Tries a login. Returns the server's refusal, or `null` if it admits the user or does not answer. */
@@ -90,13 +80,9 @@ export class UpstreamQueries {
     user: 'replication' | 'rewind',
     signal: AbortSignal,
   ): Promise<string | null> {
-    const isRewind = user === 'rewind'
-    const keywords = this.#keywords(
-      upstream,
-      isRewind ? this.#rewindUser() : this.#context.config().postgresql.replication,
-    )
+    const keywords = this.#keywords(upstream, user)
     if (!keywords) return null
-    const asked = isRewind ? keywords : { ...keywords, replication: 'true' }
+    const asked = user === 'rewind' ? keywords : { ...keywords, replication: 'true' }
     const found = await this.#inSession(asked, (query) => query('SHOW server_version'), signal)
     return found instanceof NoAnswer && found.refused ? found.message : null
   }
@@ -111,7 +97,7 @@ export class UpstreamQueries {
   /** As `roleOf`, for a server that a DBA may have worked on in a pause. `restoring`: it is in a PITR, and will open for writes by itself. */
   async roleAfterPause(upstream: Upstream, signal: AbortSignal): Promise<ProbedRole> {
     const role = await this.roleOf(upstream, signal)
-    const keywords = this.#keywords(upstream, this.#rewindUser())
+    const keywords = this.#keywords(upstream, 'rewind')
     if (role !== 'standby' || !keywords) return role
     const rows = await this.#inSession({ ...keywords, options: OPTIONS }, (query) => query(ROLE_AFTER_PAUSE), signal)
     // A rewind user that is not allowed to call `pg_stat_file` can never tell a standby from a restore that will open for writes. The server then
@@ -133,7 +119,7 @@ export class UpstreamQueries {
     timeline: number,
     signal: AbortSignal,
   ): Promise<string | null> {
-    const keywords = this.#keywords(upstream, this.#rewindUser())
+    const keywords = this.#keywords(upstream, 'rewind')
     if (!keywords) return NO_ADDRESS
     const found = await this.#inSession(
       keywords,
@@ -157,14 +143,14 @@ export class UpstreamQueries {
    * keep the server waiting until the next write. A failure is ignored, because a source that does not answer streams no WAL anyway.
    */
   protected async forceWalRecordOn(upstream: Upstream, signal: AbortSignal): Promise<void> {
-    const keywords = this.#keywords(upstream, this.#rewindUser())
+    const keywords = this.#keywords(upstream, 'rewind')
     if (keywords) await this.#inSession({ ...keywords, options: OPTIONS }, (query) => query(WRITE_WAL), signal)
   }
 
   /** Runs `use` in a new session. The first query without an answer ends it. */
   async #inSession<T>(
     keywords: ConnectionKeywords,
-    use: (query: (sql: string, limitMs?: number) => Promise<readonly SqlRow[]>) => Promise<T>,
+    use: (query: Query) => Promise<T>,
     signal: AbortSignal,
   ): Promise<T | NoAnswer> {
     const { connector, clock } = this.#context
@@ -181,18 +167,16 @@ export class UpstreamQueries {
     }
   }
 
-  #keywords(upstream: Upstream, user: PgUser): ConnectionKeywords | null {
-    const keywords = upstreamKeywords(upstream, user, this.#context.config())
+  #keywords(upstream: Upstream, as: 'replication' | 'rewind'): ConnectionKeywords | null {
+    const config = this.#context.config()
+    const user = as === 'rewind' ? rewindUser(config) : config.postgresql.replication
+    const keywords = upstreamKeywords(upstream, user, config)
     // Of several hosts, only the primary can be a source.
     return keywords && keywords['host']?.includes(',') ? { ...keywords, target_session_attrs: 'read-write' } : keywords
   }
 
-  #rewindUser(): PgUser {
-    return rewindUser(this.#context.config())
-  }
-
   async #askRecovery(upstream: Upstream, signal: AbortSignal): Promise<boolean | NoAnswer> {
-    const keywords = this.#keywords(upstream, this.#rewindUser())
+    const keywords = this.#keywords(upstream, 'rewind')
     if (!keywords) return new NoAnswer(NO_ADDRESS)
     const asked = { ...keywords, options: OPTIONS }
     const rows = await this.#inSession(asked, (query) => query('SELECT pg_is_in_recovery() AS r'), signal)
@@ -245,6 +229,13 @@ function rowsOf(outcome: SqlOutcome): readonly SqlRow[] {
         refused: isLoginRefused(outcome),
         isFromServer: isServerError(outcome),
       })
+}
+
+async function askHistory(query: Query): Promise<ServerHistory & { readonly lsn: Lsn }> {
+  const system = await query('IDENTIFY_SYSTEM')
+  const { timeline, lsn } = parseIdentifySystem(system)
+  const history = timeline > 1 ? historyOf(await query(`TIMELINE_HISTORY ${timeline}`)) : []
+  return { systemIdentifier: String(system[0]?.['systemid']), timeline, lsn, history }
 }
 
 function parseIdentifySystem(rows: readonly SqlRow[]): { readonly timeline: Timeline; readonly lsn: Lsn } {

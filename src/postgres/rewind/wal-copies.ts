@@ -172,7 +172,6 @@ export class WalCopies {
    */
   async #archiveOrFind(command: string | null, folder: string, name: string, signal: AbortSignal): Promise<boolean> {
     const { clock, log } = this.#parts
-    // `failure` is `null` both after a success and without a command.
     const failure =
       command &&
       (await withBudget(clock, ARCHIVE_MS, signal, (budget) =>

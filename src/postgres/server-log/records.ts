@@ -2,7 +2,8 @@
  * Splits a piece of PostgreSQL's log into messages. The piece may begin or end in the middle of one, and users' statements in it may imitate any
  * line. Invariant: only the primary message of a record is returned, never a statement, a detail or a context.
  */
-import { isObject, parseJson } from '../../cluster/text/json.ts'
+import { parseJson } from '../../cluster/text/json.ts'
+import * as s from '../../cluster/text/schema.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { SEVERITY } from './translated-log.ts'
 
@@ -53,13 +54,12 @@ function csvRecords(log: string): readonly LogRecord[] {
   })
 }
 
+const JsonLine = s.lazy(() => s.object({ error_severity: s.text, message: s.text, backend_type: s.orNull(s.text) }))
+
 function jsonRecords(log: string): readonly LogRecord[] {
   return log.split('\n').flatMap((line) => {
-    const record = line.startsWith('{') ? parseJson(line) : undefined
-    if (!isObject(record)) return []
-    const { error_severity: severityText, message, backend_type: backend } = record
-    if (typeof severityText !== 'string' || typeof message !== 'string') return []
-    return recordOf(severityText, message, typeof backend === 'string' ? backend : null)
+    const record = line.startsWith('{') ? s.read(JsonLine, parseJson(line)) : null
+    return record ? recordOf(record.error_severity, record.message, record.backend_type) : []
   })
 }
 

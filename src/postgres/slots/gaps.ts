@@ -124,8 +124,7 @@ function nextRecord(
 ): SlotRecord | null {
   const { timeline, primaryLsn, replayedLsn } = facts.seen
   const wasPromotedSince = before !== undefined && before.timeline !== timeline
-  // `fork` is where this server's timeline began, which a promoted server still reports as the end of its replay. Without a promotion it is the
-  // current position.
+  // A promoted server still reports where its timeline began as the end of its replay.
   const fork = wasPromotedSince && replayedLsn > 0 ? replayedLsn : primaryLsn
   // A record keeps its first gap, unless that is only `ahead`.
   const withGap = (record: SlotRecord, cause: GapCause): SlotRecord =>
@@ -136,8 +135,7 @@ function nextRecord(
   if (hasVanished && isStillWanted(name, before, facts.settings)) return withGap(before, 'dropped')
   // A failover slot that disappears without a promotion opens no gap, because it belongs to its consumer, which may drop it.
   if (!slot) return before && (wasPromotedSince || before.gap) ? withGap(before, 'missing') : null
-  // `origin` is the member on which a failover slot was created. A copy that PostgreSQL has synchronized from a former primary (`synced`) keeps the
-  // recorded origin.
+  // A copy that PostgreSQL has synchronized from a former primary keeps the recorded origin.
   const origin = slot.failover && !slot.synced ? facts.name : before?.origin
   const current: SlotRecord = {
     lsn: slot.confirmedFlushLsn ?? before?.lsn ?? ZERO_LSN,
@@ -152,7 +150,6 @@ function nextRecord(
   if (!before) return slot.confirmedFlushLsn === null ? null : current
   if (!wasPromotedSince) return before.gap ? before : current
   if (!continuesStream(slot, before, fork, facts.beforePromotion)) return withGap(before, 'missing')
-  // `ahead`: the consumer had received changes past the fork, which the promoted server never had.
   if (before.gap?.cause === 'ahead') return { ...before, timeline }
   return before.lsn > fork && !before.presumed ? withGap(before, 'ahead') : current
 }
@@ -200,4 +197,46 @@ export function gapProblem(records: SlotRecords): Wording | null {
     detail: `${CAUSES[first.cause]}${presumedNote}`,
     advice: `To resynchronize its consumer, first run: matriarchctl edit-config -s acknowledged_slot_gaps.${first.name}=${position}`,
   }
+}
+
+/*
+ * Before WAL fills the disk, the agent gives up slots that have `expendable: true` in `slots`. Their consumers then lose changes, which the leader
+ * records in the DCS as a "gap" of the slot.
+ */
+
+/** The slots that the guard of the WAL disk (`WalKeeper`) gives up. The slot management (`ServerSlots`) records them in the DCS. */
+export interface GivenUpSlots {
+  /** Expendable slots that a primary is about to give up. Invariant: none is touched before the DCS has its gap, so no crash can hide the loss. */
+  readonly slotsToGiveUp: readonly string[]
+  /** The slot that keeps the disk from being freed, once it retains as much WAL as there is room left. */
+  readonly crowdingSlot: string | null
+  /** Logical slots that were dropped here to free disk space, each with the server's LSN at the time of the drop. */
+  readonly dropped: ReadonlyMap<string, Lsn>
+}
+
+/**
+ * Returns the DCS slot records with a gap for each slot that is about to be given up, unless the user has already acknowledged that loss. The gap is
+ * removed again if a logical slot was not dropped after all, and still retains the WAL from before the gap.
+ */
+export function withGapsOfGivenUpSlots(
+  records: SlotRecords,
+  { slotsToGiveUp, dropped }: GivenUpSlots,
+  settings: Pick<ClusterSettings, 'acknowledgedSlotGaps'>,
+  seen: Pick<Observation, 'inRecovery' | 'slots' | 'timeline' | 'primaryLsn'>,
+): SlotRecords {
+  if (seen.inRecovery) return records
+  const changed = new Map(Object.entries(records))
+  for (const { name, type, database, plugin, failover, restartLsn, confirmedFlushLsn } of seen.slots) {
+    const lsn = confirmedFlushLsn ?? restartLsn
+    if (lsn === null || restartLsn === null) continue
+    const { gap, ...before } = entryForSlot(records, name) ?? {}
+    const record = { ...before, lsn, timeline: seen.timeline, database: database ?? '', plugin: plugin ?? '', failover }
+    // The observation may still show a slot that has been dropped since. Such a slot was not spared.
+    const isSpared = type === 'logical' && restartLsn >= (dropped.get(name) ?? 0)
+    if (slotsToGiveUp.includes(name)) {
+      if (!gap && !isGapAcknowledged(settings, name, lsn))
+        changed.set(name, { ...record, gap: { cause: 'expendable', at: seen.primaryLsn } })
+    } else if (gap?.cause === 'expendable' && isSpared && restartLsn < gap.at) changed.set(name, record)
+  }
+  return Object.fromEntries(changed)
 }

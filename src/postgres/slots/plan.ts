@@ -12,7 +12,6 @@ import { givesUpLogicalSlots } from '../../cluster/last-slots.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { type Lsn, maxLsn } from '../../cluster/wal/lsn.ts'
 import type { Observation, SlotFact } from '../../ports/postgres-sql.ts'
-import { isSlotOfCitus } from '../citus/own-slots.ts'
 import {
   awaitsPromotion,
   isIgnored,
@@ -40,7 +39,7 @@ export type SlotStep =
   /** A logical slot that a consumer created for itself, and may come back to. */
   | { readonly kind: 'leave-unmanaged'; readonly name: string }
   | { readonly kind: 'create-physical'; readonly name: string }
-  | { readonly kind: 'create-logical'; readonly slot: Extract<WantedSlot, { kind: 'logical' }> }
+  | { readonly kind: 'create-logical'; readonly slot: LogicalSlot }
   | { readonly kind: 'advance-physical'; readonly name: string; readonly lsn: Lsn }
   | { readonly kind: 'advance-logical'; readonly name: string; readonly database: string; readonly lsn: Lsn }
   /** Only a copy of the primary's slot can be used after a failover. */
@@ -162,7 +161,7 @@ function awaitsItsConsumer(slot: SlotFact, { situation, observation, unmanaged }
 
 /** The steps for a slot whose type, database or plugin differs from its definition. It is dropped, with extra care if it may be the last copy. */
 function redefinitionSteps(slot: SlotFact, want: WantedSlot, input: PlanInput): SlotStep[] {
-  const change = `from ${describeExisting(slot)} to ${describeWanted(want)}`
+  const change = `from ${definitionText(slot.type === 'logical' ? slot : null)} to ${definitionText(want.kind === 'logical' ? want : null)}`
   const step = dropOrLeave(slot, `Dropping slot '${slot.name}': its definition changes ${change}`)
   if (step.kind !== 'drop' || !mayBeLastCopy(slot, input)) return [step]
   if (input.observation.inRecovery) return []
@@ -208,16 +207,11 @@ function isSameSlot(want: WantedSlot, slot: SlotFact): boolean {
   return want.kind === 'physical' || (want.database === slot.database && want.plugin === slot.plugin)
 }
 
-function describeExisting(slot: SlotFact): string {
-  return slot.type === 'physical' ? 'physical' : `logical database=${slot.database} plugin=${slot.plugin}`
-}
-
-function describeWanted(want: WantedSlot): string {
-  return want.kind === 'physical' ? 'physical' : `logical database=${want.database} plugin=${want.plugin}`
+function definitionText(logical: Pick<SlotFact, 'database' | 'plugin'> | null): string {
+  return logical ? `logical database=${logical.database} plugin=${logical.plugin}` : 'physical'
 }
 
 type Physical = Extract<WantedSlot, { kind: 'physical' }>
-type Logical = Extract<WantedSlot, { kind: 'logical' }>
 
 function physicalSlotSteps(
   want: Physical,
@@ -228,8 +222,7 @@ function physicalSlotSteps(
   if (!slot) return [{ kind: 'create-physical', name }]
   if (slot.active || slot.type !== 'physical') return []
   const mayHoldBackVacuum = hasOtherLeader(situation) || roleClass(situation.role) === 'primary'
-  // `expectedActive` says whether a consumer should stream from this slot on this server, and is `null` if that is unknown. A slot's xmin can be
-  // cleared only by recreating it, which is done only while the cluster has a primary whose VACUUM it may hold back.
+  // A slot's xmin can be cleared only by recreating it.
   if (want.expectedActive === false && slot.xmin !== null && mayHoldBackVacuum && !keepsAll)
     return recreateSteps(name, `because it should be unused, and its xmin ${slot.xmin} holds back VACUUM`)
   // A slot is not advanced if its consumer is expected here, or if it has an xmin from one.
@@ -259,7 +252,7 @@ function cappedAt(wanted: Lsn | null, end: Lsn): Lsn | null {
 
 /** Creates a missing logical slot, unless its record has a gap, which a new slot would hide from the consumer. */
 function logicalStepsOnPrimary(
-  want: Logical,
+  want: LogicalSlot,
   slot: SlotFact | undefined,
   { situation, records }: PlanInput,
 ): SlotStep[] {
@@ -267,7 +260,7 @@ function logicalStepsOnPrimary(
   return mayCreate && roleClass(situation.role) === 'primary' ? [{ kind: 'create-logical', slot: want }] : []
 }
 
-function logicalStepsOnStandby(want: Logical, slot: SlotFact | undefined, input: PlanInput): SlotStep[] {
+function logicalStepsOnStandby(want: LogicalSlot, slot: SlotFact | undefined, input: PlanInput): SlotStep[] {
   const { situation, records } = input
   const record = entryForSlot(records, want.name)
   // During a gap a copy stays where it is: it may be the only way to the missing changes.
@@ -292,4 +285,15 @@ function advanceCopySteps(
   return target !== null && database !== null && confirmedFlushLsn !== null && confirmedFlushLsn < target
     ? [{ kind: 'advance-logical', name, database, lsn: target }]
     : []
+}
+
+/** The end of the name of a slot that Citus has made: two or three numbers without leading zeros, joined by `_`. */
+const NUMBERS = '(0|[1-9][0-9]*)(_(0|[1-9][0-9]*)){1,2}'
+const MOVE = new RegExp(`^citus_shard_move_slot_${NUMBERS}$`)
+const SPLIT = new RegExp(`^citus_shard_split_slot_${NUMBERS}$`)
+
+/** Whether Citus made the slot to move or to split a shard, and drops it itself (spec postgres.md 10.7). */
+export function isSlotOfCitus({ name, type, database, plugin }: SlotFact, citusDatabase: string | null): boolean {
+  if (type !== 'logical' || citusDatabase === null || database !== citusDatabase) return false
+  return (plugin === 'pgoutput' && MOVE.test(name)) || (plugin === 'citus' && SPLIT.test(name))
 }

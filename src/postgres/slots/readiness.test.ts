@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Readiness, readinessOf } from './readiness.ts'
+import { type Readiness, readinessOf } from './copy-limits.ts'
 
 type Xmin = number | null
 type Look = readonly [copy: Xmin, original: Xmin, physical: Xmin]

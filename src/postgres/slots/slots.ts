@@ -29,9 +29,8 @@ import {
 } from '../core/wanted-slots.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
-import { type GivenUpSlots, withGapsOfGivenUpSlots } from '../wal-space/given-up.ts'
 import { mustDisableSlotSync } from './failover-slots.ts'
-import { slotRecords } from './gaps.ts'
+import { type GivenUpSlots, slotRecords, withGapsOfGivenUpSlots } from './gaps.ts'
 import { type PlanInput, planSlots } from './plan.ts'
 import { SlotReports } from './reports.ts'
 import type { UnrecordedSlotTracker } from './slot-witness.ts'
@@ -46,7 +45,7 @@ export interface SlotParts extends Context {
   readonly lifecycle: Lifecycle
   readonly configuration: Configuration
   /** Remembers the slots that the DCS has no record of yet, and notices a permanent slot that was dropped and created again. */
-  readonly slotWitness: UnrecordedSlotTracker
+  readonly unrecordedSlots: UnrecordedSlotTracker
   /** The slots that are sacrificed to keep WAL from filling the disk. */
   readonly givenUp: GivenUpSlots
 }
@@ -112,7 +111,7 @@ export class ServerSlots implements ReplicationSlots {
 
   /** Logical slots that this server had as the primary, and that the DCS has no record of. */
   get unrecorded(): UnrecordedSlots {
-    return { ...this.#unmanaged.leftBehind, ...this.#parts.slotWitness.unrecorded }
+    return { ...this.#unmanaged.leftBehind, ...this.#parts.unrecordedSlots.unrecorded }
   }
 
   /** Returns the records to write to the DCS: the `known` ones, the presumed ones, and the gaps that `seen` shows. */
@@ -125,7 +124,7 @@ export class ServerSlots implements ReplicationSlots {
   recordsAtShutdown(cluster: Cluster): Promise<SlotRecords> {
     const situation = { ...this.#situation(cluster), role: 'primary' } as const
     return withSlotsAtShutdown(cluster.view.status.logicalSlots ?? {}, situation, (name) =>
-      this.#parts.slotWitness.has(name),
+      this.#parts.unrecordedSlots.has(name),
     )
   }
 
@@ -197,10 +196,10 @@ export class ServerSlots implements ReplicationSlots {
     const { observation } = outcome
     const situation = this.#situation({ view, settings })
     await this.#resetAfterRestart()
-    await this.#parts.slotWitness.markRecordedSlots(situation, observation)
+    await this.#parts.unrecordedSlots.markRecordedSlots(situation, observation)
     const { slots: wanted, errors } = wantedSlots(situation)
     this.#lastWanted = wanted
-    this.#recreated = await this.#parts.slotWitness.recreatedAmong(intactPermanentSlots(situation, observation))
+    this.#recreated = await this.#parts.unrecordedSlots.recreatedAmong(intactPermanentSlots(situation, observation))
     const records = observation.inRecovery
       ? this.#withGaps(view.status.logicalSlots ?? {}, situation, observation)
       : await this.#recordsOnPrimary(situation, observation, signal)
@@ -268,7 +267,7 @@ export class ServerSlots implements ReplicationSlots {
     this.#statesAsStandby = null
     this.#copies.resetReadiness()
     this.#couldExist.clear()
-    await this.#parts.slotWitness.readDisk()
+    await this.#parts.unrecordedSlots.readDisk()
   }
 
   /** Finds out which logical slots this server could serve as a primary. */

@@ -12,11 +12,16 @@ import type { Context } from '../context.ts'
 import { type LogicalSlot, needsFeedback, type SlotSituation, topOfChain } from '../core/wanted-slots.ts'
 import { errorText } from '../files.ts'
 import type { Lifecycle } from '../lifecycle/lifecycle.ts'
-import { LogicalAdvance } from './advance.ts'
-import { copyObstacle, MAX_FETCHED_WAL_BYTES, SlotCopyBackoff, type WalRange } from './copy-limits.ts'
-import { leaderSession, readPrimarySlots, readSlots, type SlotCopy, writeSlots } from './logical-copy.ts'
-import { OlderWal } from './older-wal.ts'
-import { type Readiness, readinessOf } from './readiness.ts'
+import {
+  copyObstacle,
+  MAX_FETCHED_WAL_BYTES,
+  type Readiness,
+  readinessOf,
+  SlotCopyBackoff,
+  type WalRange,
+} from './copy-limits.ts'
+import { leaderSession, OlderWal, readPrimarySlots, readSlots, type SlotCopy, writeSlots } from './logical-copy.ts'
+import { LogicalAdvance } from './steps.ts'
 
 type CopiesParts = Context & { readonly sql: SqlSessions; readonly lifecycle: Lifecycle }
 
@@ -28,7 +33,7 @@ const NO_FEEDBACK =
 
 /**
  * Keeps copies of the primary's logical slots on a standby, so that they survive a failover. A new copy is `unverified`, because the primary may
- * already have vacuumed catalog rows that it needs. It is `ready` once its `catalog_xmin` rules that out (readiness.ts). An `original` is the
+ * already have vacuumed catalog rows that it needs. It is `ready` once its `catalog_xmin` rules that out (`readinessOf`). An `original` is the
  * primary's slot of which a copy was made.
  *
  * `copyable` picks the missing slots that can be copied now, `copy` installs them with a restart of the standby, and `verify` tracks their readiness

@@ -6,7 +6,6 @@ import {
   type UnrecordedSlots,
 } from '../../cluster/keys/logical-slots.ts'
 import type { ClusterView } from '../../cluster/keys/view.ts'
-import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import { type SlotSituation, wantedSlots } from '../core/wanted-slots.ts'
@@ -36,7 +35,6 @@ export function withPresumedSlots(
 ): SlotRecords {
   const { view, settings, name: self } = situation
   const { leader, slots: positions, lastLsn, shutdownLsn } = view.status
-  // `leader` is the last primary that wrote `status`, and `positions` has the LSN that it published for each slot.
   if (settings.standbyCluster || leader?.name === self) return known
   // A primary that shut down cleanly has recorded all its slots, so a configured slot then counts only with evidence that it existed. `shutdownLsn`
   // alone does not prove that: it also comes from older releases, and outlasts the promotion of the next leader.
@@ -90,11 +88,7 @@ function omitsSlotOf(record: SlotRecord | undefined, member: string): boolean {
 
 /** Whether the DCS has yet to hear of a failover slot that was created on this member. */
 export function isUnrecorded(
-  {
-    view,
-    settings,
-    name: self,
-  }: { readonly view: ClusterView; readonly settings: ClusterSettings; readonly name: string },
+  { view, settings, name: self }: Pick<SlotSituation, 'view' | 'settings' | 'name'>,
   name: string,
   slot: UnrecordedSlots[string],
 ): boolean {

@@ -60,3 +60,25 @@ function processTree(pid: number, { killsTree, onStart }: TreeOptions): ProcessS
     kill: () => void (identity && killTree(identity)),
   }
 }
+
+/**
+ * Of two lines that a program of PostgreSQL has printed, returns the one that says why it failed. That is the later one, unless the earlier one is
+ * an error and the later one only a remark, such as "password retrieved from file", "Is the server running" or "removing data directory".
+ */
+export function failureLineOf(earlier: string, later: string): string {
+  const isError = (line: string): boolean => /^\w+: (?:error|fatal): /.test(line)
+  return later.trim() === '' || (isError(earlier) && !isError(later)) ? earlier : later.trim()
+}
+
+/** The last thing that a program said about its failure; `null`: nothing. */
+export function lastErrorLine({ stderr }: Pick<RunResult, 'stderr'>): string | null {
+  return withoutProgress(stderr).split('\n').reduce(failureLineOf, '') || null
+}
+
+/** Removes the running count of kilobytes, which is meant for a terminal. */
+export function withoutProgress(text: string): string {
+  const lines = text
+    .split(/\r?\n|\r/)
+    .filter((line) => line.trim() !== '' && !/^\s*\d+\/\d+ kB \(\d+%\) copied/.test(line))
+  return lines.join('\n')
+}

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { failureLineOf } from './tool-complaint.ts'
+import { failureLineOf } from './command-runner.ts'
 
 test("of a program's output the error line is reported rather than the hint after it, and without an error line the last line", () => {
   const error = 'pg_basebackup: error: connection to server failed: FATAL:  password authentication failed'

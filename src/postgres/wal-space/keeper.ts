@@ -13,22 +13,31 @@ import type { Context } from '../context.ts'
 import { errorText } from '../files.ts'
 import type { WatchedServer } from '../processes/watched-server.ts'
 import { archiveReadySegments } from '../rewind/archive.ts'
+import type { GivenUpSlots } from '../slots/gaps.ts'
 import { isGapAcknowledged } from '../slots/gaps.ts'
-import type { GivenUpSlots } from './given-up.ts'
-import { makeReserve, RESERVE_FILE, RESERVE_SEGMENTS, reserveBytes, shrinkReserve } from './reserve.ts'
-import { Standstills } from './standstill.ts'
 import {
   type Cluster,
   freeSpaceThreshold,
+  holderName,
   isWalRetentionStuck,
   judgeWalSpace,
+  retentionProblem,
   type SlotHolder,
   type WalFacts,
   type WalVerdict,
 } from './verdict.ts'
-import { firstUnarchived, least, readWalDisk, type WalDisk } from './wal-disk.ts'
-import { readWalUsers, WAL_USERS } from './wal-users.ts'
-import { holderName, retentionProblem } from './words.ts'
+import {
+  firstUnarchived,
+  least,
+  makeReserve,
+  RESERVE_FILE,
+  RESERVE_SEGMENTS,
+  readWalDisk,
+  reserveBytes,
+  shrinkReserve,
+  type WalDisk,
+} from './wal-disk.ts'
+import { readWalUsers, Standstills, WAL_USERS } from './wal-users.ts'
 
 /** What `WalKeeper` needs of the agent. */
 export interface WalKeeperHost {
@@ -149,9 +158,8 @@ export class WalKeeper implements GivenUpSlots {
     }
     const walBytes = disk.segments.length * disk.segmentBytes
     const reserved = await reserveBytes(this.#directory)
-    // `bytes` is the free space below which the disk counts as short. `refusal` says why the configured threshold is not used.
-    const { bytes, refusal } = freeSpaceThreshold(host.cluster().settings.minFreeWalBytes, disk)
-    if (problems.report('wal_threshold_refused', refusal)) log.error(String(refusal))
+    const threshold = freeSpaceThreshold(host.cluster().settings.minFreeWalBytes, disk)
+    if (problems.report('wal_threshold_refused', threshold.refusal)) log.error(String(threshold.refusal))
     // If all WAL is small compared with the free space, it does not matter what retains it. But a slot that was given up is still followed, until its
     // consumer has caught up.
     const isWalLarge = walBytes >= disk.freeBytes / 4 || this.#advanced.size > 0
@@ -162,7 +170,8 @@ export class WalKeeper implements GivenUpSlots {
     const hasArchivedWhatItCan = this.#hasArchivedWhatItCan
     this.#hasArchivedWhatItCan = false
     if (disk.freeBytes < disk.segmentBytes) await this.#onFullDisk(disk, verdict, host, hasArchivedWhatItCan)
-    else if ((isWalLarge || disk.freeBytes < 2 * bytes) && server.state === 'running') this.#keepReserve(disk, reserved)
+    else if ((isWalLarge || disk.freeBytes < 2 * threshold.bytes) && server.state === 'running')
+      this.#keepReserve(disk, reserved)
     if (verdict?.needsCheckpoint) this.#checkpoint(disk, host.signal)
     return disk.freeBytes
   }

@@ -6,10 +6,8 @@ import { clusterSettings, DEFAULT_TIMING } from '../../cluster/settings/settings
 import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Instant } from '../../cluster/time.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
-import { Standstills } from './standstill.ts'
-import { freeSpaceThreshold, isWalRetentionStuck, judgeWalSpace, type WalFacts } from './verdict.ts'
-import { type RetainingSlot, readWalUsers } from './wal-users.ts'
-import { holderName } from './words.ts'
+import { freeSpaceThreshold, holderName, isWalRetentionStuck, judgeWalSpace, type WalFacts } from './verdict.ts'
+import { type RetainingSlot, readWalUsers, Standstills } from './wal-users.ts'
 
 const MB = 2 ** 20
 const SEGMENT = 16 * MB

@@ -1,13 +1,13 @@
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import { entryForSlot, isUpgradeSlot } from '../../cluster/keys/logical-slots.ts'
 import type { ClusterView } from '../../cluster/keys/view.ts'
+import { type Wording } from '../../cluster/problems/wording.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { isObject } from '../../cluster/text/json.ts'
 import { parseBool } from '../../cluster/text/values.ts'
 import { isIgnored } from '../core/wanted-slots.ts'
-import type { Standstill } from './standstill.ts'
 import { least, type WalDisk } from './wal-disk.ts'
-import type { RetainingSlot, WalUsers } from './wal-users.ts'
+import type { RetainingSlot, Standstill, WalUsers } from './wal-users.ts'
 
 /**
  * Decides what to do about a disk that WAL fills: which replication slots to "give up" (drop or advance, so that they retain no WAL), and whether to
@@ -104,7 +104,7 @@ export function freeSpaceThreshold(
 export function judgeWalSpace(facts: WalFacts): WalVerdict {
   const { disk, users, settings } = facts
   const { segmentBytes, segments } = disk
-  // `segments` has the start positions of the files in pg_wal. Those beyond the end of the WAL are recycled ones, which are room too.
+  // Files beyond the end of the WAL are recycled ones, which are room too.
   const roomBytes = disk.freeBytes + segments.filter((start) => start > users.end).length * segmentBytes
   const isShort = roomBytes < freeSpaceThreshold(settings.minFreeWalBytes, disk).bytes
   const walStartLsn = least(segments) ?? 0
@@ -112,8 +112,6 @@ export function judgeWalSpace(facts: WalFacts): WalVerdict {
   const sortedHolders = holders(facts, roomBytes)
     .map((holder) => ({ ...holder, position: Math.max(holder.position, walStartLsn) }))
     .sort((one, other) => one.position - other.position)
-  // These would still retain WAL after a new checkpoint. `oldestNeededLsn` is how far WAL could be removed after giving up every slot that permits
-  // it.
   const holdersAfterCheckpoint = sortedHolders.filter(({ kind }) => kind !== 'checkpoint')
   const needed = holdersAfterCheckpoint.find((holder): boolean => !mayGiveUp(holder))
   const oldestNeededLsn = needed?.position ?? users.end
@@ -196,4 +194,37 @@ function standing(slot: RetainingSlot, { view, settings, standstills }: WalFacts
   if (!standstill || (standstill.ms < settings.ttlMs && standstill.bytes < roomBytes)) return 'moving member'
   if (!settings.givesUpMemberSlots) return 'switched off'
   return settings.paused ? 'paused' : 'stalled member'
+}
+
+export function holderName(holder: Holder): string {
+  if (holder.kind === 'slot') return `slot ${holder.slot.name}`
+  const names = { archiver: 'the archiver', replay: 'WAL replay', checkpoint: 'the last checkpoint' }
+  return holder.kind === 'wal_keep_size' ? holder.kind : names[holder.kind]
+}
+
+const SLOT_ADVICE: Readonly<Record<SlotStanding, string>> = {
+  'stalled member':
+    'Its member makes no progress. The agent stops retaining WAL for the slot before the disk is full; then the member needs the archive, or has to be reinitialized',
+  expendable: 'It is expendable: the agent stops retaining WAL for it before the disk is full, and reports the gap',
+  'moving member': 'Its member lags, and keeps the slot while it makes progress. Write less, or enlarge the disk',
+  synchronous:
+    'WAL is always retained for a synchronous standby. Bring that standby back, add another one, or enlarge the disk',
+  'switched off': 'Its member makes no progress, and give_up_member_slots is off. Bring it back, or enlarge the disk',
+  paused: 'WAL is retained for every slot while the cluster is paused. Start its consumer, resume, or enlarge the disk',
+  permanent:
+    'Start its consumer, or enlarge the disk. If the consumer can be resynchronized, set expendable: true for it in slots',
+  foreign: 'Start its consumer, drop the slot if it has none, or enlarge the disk',
+}
+
+const ADVICE = {
+  archiver: 'Unarchived WAL is never removed. Repair archive_command or make it faster, or enlarge the disk',
+  replay: 'Find out why replay lags or is paused, or enlarge the disk',
+  checkpoint: 'Lower max_wal_size, or enlarge the disk',
+  wal_keep_size: 'Lower wal_keep_size, or enlarge the disk',
+}
+
+/** The text contains no figures, because each change of it would rewrite the member key. */
+export function retentionProblem(holder: Holder): Wording {
+  const advice = holder.kind === 'slot' ? SLOT_ADVICE[holder.standing] : ADVICE[holder.kind]
+  return { headline: `WAL retained by ${holderName(holder)} is filling the disk`, advice }
 }

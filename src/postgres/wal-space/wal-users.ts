@@ -4,6 +4,7 @@
  */
 import { slotName } from '../../cluster/connections/slot-name.ts'
 import { parseStandbyNames } from '../../cluster/connections/standby-names.ts'
+import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import { type Lsn, maxLsn, parseLsn, ZERO_LSN } from '../../cluster/wal/lsn.ts'
 import { type SqlRow, textColumn } from '../connection/sql.ts'
 
@@ -94,5 +95,45 @@ export function readWalUsers(row: SqlRow): WalUsers {
     archives: row['archive_mode'] !== 'off',
     archivesAsStandby: row['archive_mode'] === 'always',
     slots,
+  }
+}
+
+/** Since a slot last moved forward: the time that has passed, and the WAL that was written. */
+export interface Standstill {
+  readonly ms: number
+  readonly bytes: number
+}
+
+/** A slot's position, with the time and the end of the WAL when it last moved forward. */
+interface Mark {
+  readonly position: number
+  readonly at: Instant
+  readonly end: number
+}
+
+/** Measures for how long each slot has not advanced, which tells a member that is stalled from one that only lags. */
+export class Standstills {
+  #marks = new Map<string, Mark>()
+
+  sample({ slots, end }: WalUsers, now: Instant): ReadonlyMap<string, Standstill> {
+    const marks = slots.map(({ name, position, isActive }): [string, Mark] => {
+      const before = this.#marks.get(name)
+      // For an inactive slot, all WAL beyond its position counts as written during the standstill.
+      if (!before) return [name, { position, at: now, end: isActive ? end : position }]
+      // A standby that asks for removed WAL pulls its slot backwards: that is no progress.
+      return [name, position > before.position ? { position, at: now, end } : { ...before, position }]
+    })
+    this.#marks = new Map(marks)
+    return new Map(marks.map(([name, mark]) => [name, { ms: elapsedMs(mark.at, now), bytes: end - mark.end }]))
+  }
+
+  /** Notes that the agent has advanced the slot, which is no progress of its consumer. */
+  recordAgentAdvance(name: string, position: number): void {
+    const mark = this.#marks.get(name)
+    if (mark) this.#marks.set(name, { ...mark, position })
+  }
+
+  clear(): void {
+    this.#marks.clear()
   }
 }

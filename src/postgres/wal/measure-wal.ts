@@ -7,9 +7,8 @@ import { walEnd } from '../../cluster/wal/wal-end.ts'
 import { parseEndOfWal, recordEnd, type WalRecord } from '../../pg-tools/wal-record.ts'
 import type { LastChange, MeasuredWal } from '../../ports/postgres-recovery.ts'
 import type { LocalDataDirectory } from '../data-directory.ts'
-import { endOfWrittenPages, type LocalWal, readLocalWal, runsFrom } from '../diverged/local-wal.ts'
+import { endOfRecords, endOfWrittenPages, type LocalWal, readLocalWal, runsFrom } from '../diverged/local-wal.ts'
 import type { Commands, RunResult } from '../tools/command-runner.ts'
-import { endOfRecords } from './record-chain.ts'
 import type { SegmentRun } from './waldump.ts'
 import { readWal, readWalRecord, type WalQuery } from './waldump.ts'
 
@@ -137,7 +136,7 @@ class WalReader {
     for (const [i, run] of runs.entries()) {
       if (run.from > end) break
       const { code, stderr } = await this.#read(run, { from: run.from, ...filter })
-      // pg_waldump reports the end of the WAL as an error. `lastValid` is the start of the last valid record, or `null` if the run has none.
+      // pg_waldump reports the end of the WAL as an error.
       const stop = parseEndOfWal(stderr)
       // A run of segments without a valid record need not be the end of the WAL: the last part of a timeline may hold only the tail of a record.
       if (code === 0 || (stop?.lastValid === null && runs[i + 1]?.from === run.to)) {

@@ -191,8 +191,6 @@ export class RefusedConfigCheck {
     const refusedByPlan = leftOut('refused value')
     const shown = (list: readonly Setting[]): string => list.map(({ name, value }) => `${name} = '${value}'`).join(', ')
     const refusedByServer = Array.from(refusedValues, ([name, { value }]) => ({ name, value }))
-    // `refusedByServer` are the values that the running server has refused. `refusedByPlan` are those that `planSettings` has left out before the
-    // server could read them. `kept` is the value that the file has instead, or `null` for none.
     const values = shown([...refusedByServer, ...refusedByPlan.filter(({ kept }) => kept !== null)])
     const unset = shown(refusedByPlan.filter(({ kept }) => kept === null))
     const names = (...reasons: readonly LeftOut[]): string =>

@@ -15,7 +15,7 @@ import type { RunningParts } from '../configuration-files.ts'
 import { type AccessFile, accessFilesOf, accessPath, managedLines } from '../files/access-files.ts'
 import { mainFilePath, SYNC_NAMES } from '../files/main-file.ts'
 import { fileFingerprint } from '../files/managed-files.ts'
-import { configurationLoadedAt, waitForLoad } from '../server/pending-restart.ts'
+import { configurationLoadedAt, waitForLoad } from '../server/live-settings.ts'
 import { valueOf } from '../wanted/parameters.ts'
 import { editedHaSettings } from './edits.ts'
 
@@ -49,7 +49,6 @@ export class ConfigurationDrift {
   /** @param isRecoveryKept the DBA has changed the standby's recovery settings, and the agent leaves them because the cluster is paused */
   async check(seen: Observation, isRecoveryKept: boolean, signal: AbortSignal): Promise<void> {
     const { clock, files, server } = this.#parts
-    // The role `promoted` means that a promotion is under way.
     if (seen === this.#checked || this.#isBusy || server.state !== 'running' || server.role === 'promoted') return
     if (files.state.customBootstrap) return
     this.#checked = seen
@@ -72,16 +71,17 @@ export class ConfigurationDrift {
   async #check(seen: Observation, isRecoveryKept: boolean): Promise<void> {
     const { clock, files, log, settings } = this.#parts
     const main = mainFilePath(files.config())
-    // `state` says how postgresql.conf compares with what the agent last wrote, and is `changed` if the text differs. `editedForHa` lists the changed
-    // settings on which HA depends.
-    const [state, editedForHa] = await files.managed.serialized(async () => {
+    const [mainFileState, editedForHa] = await files.managed.serialized(async () => {
       const found = await files.managed.stateOf(main)
       if (found !== 'changed') return [found, []] as const
       const isSyncMode = syncMode(settings()) !== 'off'
       return [found, editedHaSettings(files.managed.textOf(main) ?? '', await readText(main), isSyncMode)] as const
     })
     const { edited, missing } = await this.#accessFiles()
-    const toleratedEdits = [...edited, ...(state === 'changed' && editedForHa.length === 0 ? [basename(main)] : [])]
+    const toleratedEdits = [
+      ...edited,
+      ...(mainFileState === 'changed' && editedForHa.length === 0 ? [basename(main)] : []),
+    ]
     const notes = [
       await files.accessEdits.overwrittenEditsText(),
       toleratedEdits.length > 0 ? toleratedEditsText(toleratedEdits) : null,
@@ -98,8 +98,7 @@ export class ConfigurationDrift {
       const unrepaired = difference ?? (isRecoveryKept ? "the standby's recovery settings are not the agent's" : null)
       return this.#report(unrepaired && `${unrepaired}. It is repaired when the pause ends`, ...notes)
     }
-    // `unknown`: this agent has not written the file yet. `touched`: it has the agent's text, but the server may have loaded another in between.
-    const isIntact = harmfulEdit === null && state !== 'unknown' && state !== 'touched'
+    const isIntact = harmfulEdit === null && mainFileState !== 'unknown' && mainFileState !== 'touched'
     // Until the agent has chosen a standby's upstream, writing postgresql.conf would remove the present one.
     const lacksUpstream = seen.inRecovery && (files.state.recovery === null || files.state.hasInheritedFile)
     if (lacksUpstream || (isIntact && namesMismatch === null)) {
@@ -113,7 +112,7 @@ export class ConfigurationDrift {
     if (last && clock.now() < last.againAt) return
     if (difference !== null) log.warning(`Restoring the configuration: ${difference}`)
     try {
-      await this.#repair(difference !== null || state === 'touched')
+      await this.#repair(difference !== null || mainFileState === 'touched')
     } finally {
       const pauseMs = last ? Math.min(2 * last.pauseMs, LONGEST_BACKOFF_MS) : FIRST_BACKOFF_MS
       this.#attempt = { stamps: await stamps(), pauseMs, againAt: later(clock.now(), pauseMs) }

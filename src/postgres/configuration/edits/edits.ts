@@ -2,7 +2,7 @@
 import { ENFORCED_PARAMETERS } from '../../../config/enforced-parameters.ts'
 import { isRecoverySetting } from '../../core/recovery-names.ts'
 import { HEADER, settingsIn } from '../files/layout.ts'
-import { STANDBY_SLOTS } from '../wanted/standby-slots.ts'
+import { STANDBY_SLOTS } from '../wanted/wanted-parameters.ts'
 
 const FOR_HA = [...ENFORCED_PARAMETERS, STANDBY_SLOTS, 'hot_standby_feedback', 'sync_replication_slots']
 const FOR_SYNC_MODE = ['synchronous_standby_names', 'synchronous_commit', 'restart_after_crash']

@@ -20,8 +20,7 @@ import { type AccessFile, accessFilesOf, accessPath, managedLines } from '../fil
 import { HEADER, settingsIn } from '../files/layout.ts'
 import { autoConfPath, mainFilePath, SYNC_NAMES } from '../files/main-file.ts'
 import { valueOf } from '../wanted/parameters.ts'
-import { STANDBY_SLOTS } from '../wanted/standby-slots.ts'
-import { type WantedParameters, wantedParameters } from '../wanted/wanted-parameters.ts'
+import { STANDBY_SLOTS, type WantedParameters, wantedParameters } from '../wanted/wanted-parameters.ts'
 import { rulesIn } from './edits.ts'
 
 /** Compares the files of a server that Patroni or another agent runs with those that this agent would write. It changes nothing. */

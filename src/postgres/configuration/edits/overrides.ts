@@ -6,7 +6,7 @@ import { SERVER_SETTINGS } from '../../monitoring/server-settings.ts'
 import type { RunningParts } from '../configuration-files.ts'
 import { managedLines } from '../files/access-files.ts'
 import { SYNC_NAMES } from '../files/main-file.ts'
-import { configurationLoadedAt, waitForLoad } from '../server/pending-restart.ts'
+import { configurationLoadedAt, waitForLoad } from '../server/live-settings.ts'
 import { valueOf } from '../wanted/parameters.ts'
 
 /**
@@ -65,7 +65,6 @@ export class AlterSystemOverrides {
     if (!overrides) return
     this.#lastCheckKey = this.#checkKey(loadedAt)
     const isOverridden = this.#recordSyncOverride(overrides)
-    // `writeScopeFor` says which files the agent may write for a repair. In a pause that is `nothing`.
     this.isKeptInPause = isOverridden && (await files.writeScopeFor('repair')) === 'nothing'
     if (isOverridden && !this.isKeptInPause) {
       await this.#removeSyncNames(signal)
@@ -128,8 +127,7 @@ export class AlterSystemOverrides {
     const { files, log, problems, settings } = this.#parts
     const { parameters } = files.inForce
     const isLocalCommit = ['off', 'local'].includes(overrides.get('synchronous_commit') ?? '')
-    // These overrides are reported as a problem, because they defeat synchronous mode or the configured access rules. `managedLines` returns the
-    // rules that the agent writes to an access file, if it manages that file.
+    // These overrides are reported as a problem, because they defeat synchronous mode or the configured access rules.
     const unsafe = [
       ...(this.#conflictingSyncNames(overrides) === null ? [] : [`${SYNC_NAMES} (synchronous mode is not in force)`]),
       ...(isLocalCommit && syncMode(settings()) !== 'off' ? ['synchronous_commit (commits wait for no standby)'] : []),

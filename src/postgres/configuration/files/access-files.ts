@@ -1,13 +1,14 @@
 import { createSocket } from 'node:dgram'
 import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
+import { readFile, rm, stat } from 'node:fs/promises'
 import { isIPv6 } from 'node:net'
 import { join } from 'node:path'
+import { accountName } from '../../../config/system-user.ts'
 import type { Config } from '../../../config/types.ts'
 import type { LocalAddress } from '../../connection/local-address.ts'
-import { fileModeFor, readText, updateFile } from '../../files.ts'
+import { fileModeFor, readText, replaceFile, updateFile } from '../../files.ts'
 import { type Parameters, valueOf } from '../wanted/parameters.ts'
-import { ownAccountMap } from './own-account.ts'
 
 /** The access files, which say who may log in. The agent writes one if the user gives its lines in the configuration (spec postgres.md 2.6). */
 const FILES = {
@@ -108,4 +109,50 @@ async function sourceAddress(target: string): Promise<string> {
   } finally {
     socket.close()
   }
+}
+
+export const OWN_ACCOUNT_MAP = 'matriarch'
+
+/** The roles as which the agent's account may use the socket of a new database without a password. The superuser is first. */
+export function peerRoles({ postgresql }: Config): readonly string[] {
+  const { superuser, replication } = postgresql
+  const roles = [superuser.username || accountName(), !replication.password && replication.username]
+  return [...new Set(roles.flatMap((role) => role || []))]
+}
+
+/** The lines of pg_ident.conf that `peer` needs where those roles are not named like the account. */
+export function ownAccountMap(config: Config): readonly string[] {
+  const [account, roles] = [accountName(), peerRoles(config)]
+  if (account === null || roles.every((role) => role === account)) return []
+  const lines = roles.map((role) => `${OWN_ACCOUNT_MAP} ${quotedName(account)} ${quotedName(role)}`)
+  // `sudo -u postgres psql` works as with any other PostgreSQL.
+  return roles[0] === 'postgres' && account !== 'postgres' ? [...lines, `${OWN_ACCOUNT_MAP} postgres postgres`] : lines
+}
+
+export function quotedName(name: string): string {
+  return `"${name.replaceAll('"', '""')}"`
+}
+
+/** This file in the data directory names the access file into which release 5.1 has put its rules that reject clients. */
+const MARKER_FILE = 'matriarch.gate'
+const BLOCK = /^# BEGIN Matriarch: no clients until the synchronous standbys have the WAL\.[^]*?^# END Matriarch\n/m
+/** The user's file need not be UTF-8, and every byte of it has to stay. */
+const BYTE_ENCODING = 'latin1'
+
+/**
+ * Removes the rules by which release 5.1 kept clients out of a new primary. They are left by an agent that was upgraded while
+ * they were in force, and come along with a copy or rewind from such a primary.
+ * @returns whether a running server must reload
+ */
+export async function removeLegacyHbaBlock(dataDir: string, hbaPath: string): Promise<boolean> {
+  const markedPath = await readText(join(dataDir, MARKER_FILE))
+  let isChanged = markedPath !== null
+  for (const path of new Set([markedPath ?? hbaPath, hbaPath])) {
+    const text = await readFile(path, BYTE_ENCODING).catch(() => '')
+    if (!BLOCK.test(text)) continue
+    await replaceFile(path, Buffer.from(text.replace(BLOCK, ''), BYTE_ENCODING), (await stat(path)).mode & 0o777)
+    isChanged = true
+  }
+  if (markedPath !== null) await rm(join(dataDir, MARKER_FILE))
+  return isChanged
 }

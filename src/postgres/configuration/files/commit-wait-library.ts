@@ -8,7 +8,7 @@ import { access, constants, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { syncMode } from '../../../cluster/settings/settings.ts'
 import { elapsedMs, type Instant } from '../../../cluster/time.ts'
-import { failureText, queryOnce, textColumn } from '../../connection/sql.ts'
+import { queryOnce, rowsOrThrow, textColumn } from '../../connection/sql.ts'
 import type { SqlSessions } from '../../connection/sql-sessions.ts'
 import type { Context } from '../../context.ts'
 import { dataDirectoryModes, errorText, exists, readText, replaceFile } from '../../files.ts'
@@ -166,8 +166,7 @@ export class CommitWaitLibrary {
     try {
       await replaceFile(fresh, library, (await dataDirectoryModes(dataDirectory.path)).file | 0o100)
       const trial = { sql: `LOAD '${COMMIT_WAIT_PATH}.new'`, limitMs: TRIAL_LIMIT_MS }
-      const outcome = await queryOnce(this.#parts, sql.superuserKeywords, trial, signal)
-      if (outcome.kind !== 'rows') throw new Error(failureText(outcome))
+      rowsOrThrow(await queryOnce(this.#parts, sql.superuserKeywords, trial, signal))
       await rename(fresh, copy)
     } finally {
       await rm(fresh, { force: true })

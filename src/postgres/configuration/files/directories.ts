@@ -5,10 +5,10 @@
  * - The verdict on a directory comes from its state after the attempt to create it, so a concurrent creation is no error.
  * - A data directory without data stays untouched, because initdb and pg_basebackup refuse one that is not empty.
  */
-import { access, constants, stat } from 'node:fs/promises'
+import { access, constants, mkdir, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import type { PostgresqlConfig } from '../../../config/types.ts'
-import { dataDirectoryModes, errorCode, errorText, inspectDataDirectory, isInside, makeDirectory } from '../../files.ts'
+import { dataDirectoryModes, errorCode, errorText, inspectDataDirectory, isInside } from '../../files.ts'
 import { type Parameters, valueOf } from '../wanted/parameters.ts'
 
 type Places = Pick<PostgresqlConfig, 'dataDir' | 'pgpass' | 'krbsrvname'>
@@ -52,7 +52,7 @@ function socketDirectories(list: string): readonly string[] {
 
 /** Creates the directory if it is missing. @returns why no file can be created in it; `null`: it is usable */
 async function provide(path: string, mode: number): Promise<string | null> {
-  const refusal = await makeDirectory(path, mode).then(() => null, errorText)
+  const refusal = await mkdir(path, { recursive: true, mode }).then(() => null, errorText)
   try {
     if (!(await stat(path)).isDirectory()) return 'exists as a file'
   } catch (error) {

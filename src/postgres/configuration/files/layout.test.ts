@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isRecoverySetting } from '../../core/recovery-names.ts'
 import { parametersFrom, sortedParameters } from '../wanted/parameters.ts'
-import { printAccessFile, printMainFile, printSettings, settingsIn, withRecoverySettings } from './layout.ts'
+import { printAccessFile, printMainFile, printSettings, settingsIn, withLinesReplaced } from './layout.ts'
 
 test('2.4 postgresql.conf has its header, include, sorted and quoted parameters, access files and recovery settings', () => {
   const text = printMainFile({
@@ -56,12 +56,12 @@ test('2.12 recovery settings are taken out of postgresql.auto.conf, everything e
   const text =
     "# Do not edit\nwork_mem = '5MB'\nprimary_conninfo = 'host=a'\n Restore_Command='x'\n#primary_slot_name = 'a'\n"
   const kept = "# Do not edit\nwork_mem = '5MB'\n#primary_slot_name = 'a'\n"
-  assert.equal(withRecoverySettings(text, [], isRecoverySetting), kept)
-  assert.equal(withRecoverySettings(kept.trimEnd(), [], isRecoverySetting), kept.trimEnd())
+  assert.equal(withLinesReplaced(text, [], isRecoverySetting), kept)
+  assert.equal(withLinesReplaced(kept.trimEnd(), [], isRecoverySetting), kept.trimEnd())
   const settings = [{ name: 'primary_conninfo', value: "host='b'" }]
   const replaced = `${kept}primary_conninfo = 'host=''b'''\n`
-  assert.equal(withRecoverySettings(text, settings, isRecoverySetting), replaced)
-  assert.equal(withRecoverySettings(kept.trimEnd(), settings, isRecoverySetting), replaced)
+  assert.equal(withLinesReplaced(text, settings, isRecoverySetting), replaced)
+  assert.equal(withLinesReplaced(kept.trimEnd(), settings, isRecoverySetting), replaced)
 })
 
 test('a value with line breaks, quotes or control characters is printed on one line, and is parsed back unchanged', () => {

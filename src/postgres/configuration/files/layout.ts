@@ -78,7 +78,7 @@ export function settingsIn(text: string | null): ReadonlyMap<string, string> {
  * Returns the text of postgresql.auto.conf without the lines whose names `isReplaced` selects, and with `settings` appended. It serves above all for
  * recovery settings, because a forgotten one there would override the agent's file (spec postgres.md 2.12).
  */
-export function withRecoverySettings(
+export function withLinesReplaced(
   text: string,
   settings: readonly Parameter[],
   isReplaced: (name: string) => boolean,

@@ -1,5 +1,5 @@
-import { readFile, rename } from 'node:fs/promises'
-import { join } from 'node:path'
+import { readdir, readFile, rename } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
 import { STRICT_PLACEHOLDER } from '../../../cluster/connections/standby-names.ts'
 import type { Config } from '../../../config/types.ts'
 import type { Log } from '../../../ports/log.ts'
@@ -8,7 +8,7 @@ import { errorText, exists, fileModeFor, readText, replaceFile, updateFile } fro
 import { type ServerVersion } from '../../version.ts'
 import { type Parameter, type Parameters, sortedParameters, valueOf } from '../wanted/parameters.ts'
 import { accessFilesOf } from './access-files.ts'
-import { HEADER, printMainFile, settingsIn, withRecoverySettings } from './layout.ts'
+import { HEADER, printMainFile, settingsIn, withLinesReplaced } from './layout.ts'
 
 export const SYNC_NAMES = 'synchronous_standby_names'
 
@@ -121,8 +121,7 @@ async function replaceInAutoConf(
     // commit.
     const ownsLine = ownsSyncNames || present.includes(STRICT_PLACEHOLDER)
     const isOwned = (name: string): boolean => isRecoverySetting(name) || (ownsLine && isSyncNames(name))
-    // Despite its name, `withRecoverySettings` removes whichever lines its last argument selects, and appends the given settings.
-    const text = withRecoverySettings(present, isReadElsewhere ? agentSettings : [], isOwned)
+    const text = withLinesReplaced(present, isReadElsewhere ? agentSettings : [], isOwned)
     if (text === present) return
     await replaceFile(path, text, await fileModeFor(path, config.postgresql.dataDir, 0o077))
     // The values are left out, because a command or a connection string can hold a secret.
@@ -131,9 +130,23 @@ async function replaceInAutoConf(
     if (removed.length > 0)
       log.warning(`Removed ${removed.join(', ')} from ${path}: only the agent makes recovery settings`)
     // The last comparison tests whether the old file had a line for `synchronous_standby_names`.
-    if (ownsSyncNames && !isReadElsewhere && withRecoverySettings(present, [], isSyncNames) !== present)
+    if (ownsSyncNames && !isReadElsewhere && withLinesReplaced(present, [], isSyncNames) !== present)
       log.warning(`Removed ${SYNC_NAMES} from ${path}: in synchronous mode only the agent sets it`)
   } catch (error) {
     if (await exists(path)) log.error(`Failed to replace the agent's settings in ${path}: ${errorText(error)}`)
   }
+}
+
+const MOST_PATHS = 200
+
+/** These configuration files, and the files and directories that they include, whether those exist or not. */
+export async function withIncludes(files: readonly string[]): Promise<readonly string[]> {
+  const paths = new Set(files)
+  for (const path of paths) {
+    if (paths.size > MOST_PATHS) break
+    for (const name of await readdir(path).catch(() => [])) if (name.endsWith('.conf')) paths.add(join(path, name))
+    for (const line of (await readText(path))?.match(/^[ \t]*include(_dir|_if_exists)?\b.*/gim) ?? [])
+      for (const included of settingsIn(line).values()) paths.add(resolve(dirname(path), included))
+  }
+  return [...paths]
 }

@@ -64,8 +64,7 @@ export class StandbyNamesFile {
    * @returns whether the file has changed
    */
   async update(facts: SyncNamesFacts): Promise<boolean> {
-    // `usesStandbyNames` is true for a standby that gets its value from this file. In a pause every standby's file is updated, which empties the
-    // value.
+    // In a pause every standby's file is updated, which empties the value.
     if (!usesStandbyNames(facts) && !(facts.settings.paused && facts.role === 'replica')) return false
     const include = await this.#standbyInclude(facts)
     // The file is written only if postgresql.conf may include it. For an earlier agent's postgresql.conf, the existence of the file is the only sign.

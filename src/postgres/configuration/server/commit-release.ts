@@ -13,7 +13,7 @@ import { STRICT_PLACEHOLDER } from '../../../cluster/connections/standby-names.t
 import { lsn, parseLsn } from '../../../cluster/wal/lsn.ts'
 import { budgetOf } from '../../../ports/clock.ts'
 import type { Observation } from '../../../ports/postgres-sql.ts'
-import { failureText, textColumn } from '../../connection/sql.ts'
+import { rowsOrThrow, textColumn } from '../../connection/sql.ts'
 import { holdsCommitsNeedlessly } from '../../core/sync-names.ts'
 import { errorText } from '../../files.ts'
 import { signalProcess } from '../../processes/process-table.ts'
@@ -117,13 +117,9 @@ export class CommitRelease {
     const keywords = { ...sql.superuserKeywords, replication: 'database', application_name: STRICT_PLACEHOLDER }
     const connection = sql.connector.connection(keywords)
     const ask = async (call: string): Promise<string> => {
-      const outcome = await connection.query(
-        `SELECT pg_catalog.${call} AS value`,
-        [],
-        budgetOf(clock, QUERY_LIMIT_MS, signal),
-      )
-      if (outcome.kind !== 'rows') throw new Error(failureText(outcome))
-      return textColumn(outcome.rows[0] ?? {}, 'value')
+      const budget = budgetOf(clock, QUERY_LIMIT_MS, signal)
+      const [row = {}] = rowsOrThrow(await connection.query(`SELECT pg_catalog.${call} AS value`, [], budget))
+      return textColumn(row, 'value')
     }
     try {
       const pid = Number(await ask('pg_backend_pid()'))

@@ -41,13 +41,13 @@ type Receiver = Pick<NonNullable<Observation['walReceiver']>, 'sender' | 'slotNa
  */
 export class RecoveryCheck {
   readonly #parts: CheckParts
-  /** The fingerprint of the last check's inputs (`question`), and its time, if it found no difference. */
-  #lastMatch: { readonly question: string; readonly at: Instant } | null = null
+  /** The fingerprint of the last check's inputs, and its time, if it found no difference. */
+  #lastMatch: { readonly fingerprint: string; readonly at: Instant } | null = null
   /**
-   * The recovery settings that the agent last wanted (`text`), and for which postmaster (`server`). `isByHand` does not say that there is a
-   * difference from them, but that any difference, now or later, counts as the DBA's doing.
+   * The recovery settings that the agent last wanted (`text`), and for which postmaster (`server`). With `blamesDba`,
+   * any difference from them, now or later, counts as the DBA's doing.
    */
-  #lastWanted: { readonly server: string; readonly text: string; isByHand: boolean } | null = null
+  #lastWanted: { readonly server: string; readonly text: string; blamesDba: boolean } | null = null
   /** A pause has kept the agent from undoing a change that the DBA made to the recovery settings. */
   isKeptInPause = false
 
@@ -75,12 +75,11 @@ export class RecoveryCheck {
       seen?.configurationLoadedAt,
     ])
     const lastMatch = this.#lastMatch
-    if (lastMatch?.question === fingerprint && elapsedMs(lastMatch.at, clock.now()) < MATCH_VALID_MS) return 'none'
+    if (lastMatch?.fingerprint === fingerprint && elapsedMs(lastMatch.at, clock.now()) < MATCH_VALID_MS) return 'none'
     const found = await this.#findDifference(wanted, seen !== null, receiver, signal)
-    this.#lastMatch = found === 'none' ? { question: fingerprint, at: clock.now() } : null
+    this.#lastMatch = found === 'none' ? { fingerprint, at: clock.now() } : null
     if (found === 'unknown') return 'none'
     const isCausedByDba = await this.#isCausedByDba(wantedText, found)
-    // The write scope `nothing` means that the agent may not repair any configuration file now, as in a pause.
     this.isKeptInPause = found !== 'none' && isCausedByDba && (await files.writeScopeFor('repair')) === 'nothing'
     if (this.isKeptInPause || found === 'none') return 'none'
     // A missing standby.signal normally calls for a restart. It does not if the file is gone because the DBA is promoting the server.
@@ -109,16 +108,16 @@ export class RecoveryCheck {
         files.state.isReadElsewhere ? null : await readText(autoConfPath(files.config())),
       )
       const stillBlamesDba =
-        this.#lastWanted?.text === wantedText && this.#lastWanted.isByHand && (await this.#hasOwnFile())
+        this.#lastWanted?.text === wantedText && this.#lastWanted.blamesDba && (await this.#hasOwnFile())
       this.#lastWanted = {
         server,
         text: wantedText,
-        isByHand: stillBlamesDba || [...alterSystemSettings.keys()].some(isRecoverySetting),
+        blamesDba: stillBlamesDba || [...alterSystemSettings.keys()].some(isRecoverySetting),
       }
-    } else if (this.#lastWanted.text !== wantedText) this.#lastWanted = { server, text: wantedText, isByHand: false }
+    } else if (this.#lastWanted.text !== wantedText) this.#lastWanted = { server, text: wantedText, blamesDba: false }
     // The server has the wanted settings now, so any later difference from them is the DBA's doing.
-    if (found === 'none') this.#lastWanted.isByHand = true
-    return this.#lastWanted.isByHand
+    if (found === 'none') this.#lastWanted.blamesDba = true
+    return this.#lastWanted.blamesDba
   }
 
   /**

@@ -1,5 +1,7 @@
+import { splitHostPort } from '../../../cluster/text/host-port.ts'
 import type { JsonObject } from '../../../cluster/text/json.ts'
 import { textForm } from '../../../cluster/text/values.ts'
+import type { Config } from '../../../config/types.ts'
 
 /** One server parameter: its name in the letter case of the configuration, and its value as text. */
 export interface Parameter {
@@ -43,4 +45,10 @@ export function withParameters(
 /** Sorted as in every generated file: by code point, so that capitals come first. */
 export function sortedParameters(parameters: Parameters): Parameter[] {
   return [...parameters.values()].sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0))
+}
+
+/** The parameters that follow from `scope` and `postgresql.listen`. */
+export function derivedParameters(config: Config): Record<string, string> {
+  const { host, port } = splitHostPort(config.postgresql.listen, 5432)
+  return { cluster_name: config.scope, listen_addresses: host, port: port ?? '5432' }
 }

@@ -1,14 +1,17 @@
 import { isAbsolute, join } from 'node:path'
+import { slotName } from '../../../cluster/connections/slot-name.ts'
+import { parseStandbyNames, STRICT_PLACEHOLDER } from '../../../cluster/connections/standby-names.ts'
+import { type Role, roleClass } from '../../../cluster/instance.ts'
+import { type ClusterSettings, syncMode } from '../../../cluster/settings/settings.ts'
 import { parseBool, parseInteger } from '../../../cluster/text/values.ts'
 import type { Config } from '../../../config/types.ts'
-import { citusParameters } from '../../citus/parameters.ts'
+import { listeningOf, localAddress } from '../../connection/local-address.ts'
 import { isRecoverySetting } from '../../core/recovery-names.ts'
 import { type SyncNamesFacts, writtenSyncNames } from '../../core/sync-names.ts'
 import type { ServerVersion } from '../../version.ts'
 import { SYNC_NAMES } from '../files/main-file.ts'
-import { derivedParameters } from './derived-parameters.ts'
-import { type Parameters, parametersFrom, valueOf, withParameters } from './parameters.ts'
-import { standbySlots } from './standby-slots.ts'
+import { derivedParameters, type Parameters, parametersFrom, valueOf, withParameters } from './parameters.ts'
+import { librariesIn, printLibraries } from './preload-libraries.ts'
 
 export interface WantedParameters {
   readonly parameters: Parameters
@@ -81,4 +84,55 @@ export function withModernRecoveryNames(given: Parameters): Parameters {
     pause_at_recovery_target: null,
     standby_mode: null,
   })
+}
+
+/** What Citus needs, whatever is configured (spec postgres.md 10.2). */
+function citusParameters(parameters: Parameters, config: Config): Record<string, string> {
+  const libraries = librariesIn(valueOf(parameters, 'shared_preload_libraries') ?? '')
+  const connections = parseInteger(valueOf(parameters, 'max_connections')) ?? 100
+  // Citus commits distributed transactions in two phases.
+  const prepared = parseInteger(valueOf(parameters, 'max_prepared_transactions')) ?? 0
+  return {
+    shared_preload_libraries: printLibraries([...new Set(['citus', ...libraries])]),
+    ...(prepared === 0 ? { max_prepared_transactions: String(2 * connections) } : {}),
+    // Citus moves shards by logical replication.
+    wal_level: 'logical',
+    'citus.local_hostname': ownHost(parameters, config),
+  }
+}
+
+/** The host by which Citus connects to its own server: the one that the agent uses, or the TCP address if no socket directory is configured. */
+function ownHost(parameters: Parameters, config: Config): string {
+  const listening = listeningOf(parameters)
+  const { superuser, tcp } = localAddress(config, listening, null)
+  return listening.unixSocketDirectories === null ? tcp.host : superuser.host
+}
+
+export const STANDBY_SLOTS = 'synchronized_standby_slots'
+
+interface SlotsInput {
+  readonly config: Pick<Config, 'name'>
+  readonly settings: ClusterSettings
+  readonly role: Role
+  readonly version: ServerVersion
+  readonly syncNames: string | null | undefined
+}
+
+/**
+ * Computes `synchronized_standby_slots` (17 and later): the slots of the standbys that must have WAL before the consumer of a failover slot gets
+ * it.
+ */
+function standbySlots(configured: Parameters, input: SlotsInput): Record<string, string | null> {
+  const { config, settings, role, syncNames, version } = input
+  if (version < 170000) return {}
+  if (settings.managesStandbySlots && settings.useSlots && syncMode(settings) !== 'off') {
+    const standbys = roleClass(role) === 'primary' && syncNames ? (parseStandbyNames(syncNames)?.members ?? []) : []
+    const slots = standbys.filter((name) => name !== STRICT_PLACEHOLDER).map(slotName)
+    return { [STANDBY_SLOTS]: slots.join(',') || null }
+  }
+  // This member's own slot is removed from `synchronized_standby_slots`. A value for the whole cluster names it too, but a primary has no slot for
+  // itself, so consumers would wait for ever.
+  const named = valueOf(configured, STANDBY_SLOTS)?.split(',') ?? []
+  const others = named.filter((one) => one.trim().replaceAll('"', '').toLowerCase() !== slotName(config.name))
+  return others.length < named.length ? { [STANDBY_SLOTS]: others.join(',').trim() || null } : {}
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
-import { isSlotOfCitus } from './own-slots.ts'
+import { isSlotOfCitus } from './plan.ts'
 
 test('10.7 the slots that Citus creates to move or split shards are recognized by name, plugin and database, and no other slot is taken for one of them', () => {
   const isLeft = (name: string, plugin: string, database = 'shop', type = 'logical'): boolean =>

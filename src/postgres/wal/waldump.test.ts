@@ -5,7 +5,7 @@ import { timeline } from '../../cluster/wal/timeline.ts'
 import { parseWalRecord } from '../../pg-tools/wal-record.ts'
 import type { ControlData } from '../../ports/postgres-data.ts'
 import type { Commands, RunOptions } from '../tools/command-runner.ts'
-import { shutdownPositions } from './shutdown-positions.ts'
+import { shutdownPositions } from './waldump.ts'
 
 const CHECKPOINT =
   'rmgr: XLOG        len (rec/tot):    114/   114, tx:          0, lsn: 0/03000028, prev 0/020001A8, desc: CHECKPOINT_SHUTDOWN redo 0/3000028; tli 1; prev tli 1; fpw true; oldest running xid 0; shutdown'

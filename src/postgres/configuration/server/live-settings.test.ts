@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Config } from '../../../config/types.ts'
 import type { SqlRow } from '../../connection/sql.ts'
 import type { Commands } from '../../tools/command-runner.ts'
-import { askPendingRestart } from './pending-restart.ts'
+import { askPendingRestart } from './live-settings.ts'
 
 const OWN = '/data/postgresql.conf'
 const DEBIAN = '/etc/postgresql/15/main/postgresql.conf'

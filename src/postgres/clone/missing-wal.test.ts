@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import type { Upstream } from '../../ports/upstream.ts'
 import type { Context } from '../context.ts'
-import { fetchForkSegment } from './fork-segment.ts'
+import { fetchForkSegment } from './missing-wal.ts'
 
 const [OWN, NEWEST] = ['000000010000000000000001', '000000030000000000000001']
 const WAL = 'shared, missed'

@@ -7,8 +7,7 @@ import * as s from '../../cluster/text/schema.ts'
 import { lsn } from '../../cluster/wal/lsn.ts'
 import { timeline } from '../../cluster/wal/timeline.ts'
 import type { SlotFact } from '../../ports/postgres-sql.ts'
-import { gapProblem, slotRecords } from '../slots/gaps.ts'
-import { withGapsOfGivenUpSlots } from './given-up.ts'
+import { gapProblem, slotRecords, withGapsOfGivenUpSlots } from './gaps.ts'
 
 function gapText(...records: Parameters<typeof gapProblem>): string | null {
   const problem = gapProblem(...records)

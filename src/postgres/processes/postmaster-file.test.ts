@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type PostmasterFile, parsePostmasterFile } from './postmaster-file.ts'
-import { judgePostmaster, type Suspect } from './postmaster-identity.ts'
+import { judgePostmaster, type PostmasterFile, parsePostmasterFile, type Suspect } from './postmaster-file.ts'
 
 const FILE: PostmasterFile = {
   pid: 42,
