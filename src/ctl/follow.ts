@@ -3,12 +3,13 @@
 import { parseProblems } from '../cluster/reports/member-problem.ts'
 import { needsNoStream } from '../cluster/reports/stream-need.ts'
 import { ProgressMeter, parseAmount, progressText } from '../cluster/reports/work-progress.ts'
-import { isObject, type JsonObject, parseJson } from '../cluster/text/json.ts'
+import { type JsonObject } from '../cluster/text/json.ts'
 import { isTruthy, textForm } from '../cluster/text/values.ts'
 import { elapsedMs } from '../cluster/time.ts'
 import type { Target } from './dcs/snapshot.ts'
-import { callMember, QUICK_MS } from './members/calls.ts'
+import { callMember, documentOf } from './members/calls.ts'
 import { nameList } from './members/selection.ts'
+import { sleep } from './poll.ts'
 import type { Session } from './session.ts'
 import { ProgressDisplay } from './term/progress-display.ts'
 
@@ -21,7 +22,7 @@ export interface MemberWait {
   /** Whether the member has finished, judged by its answer to `GET /patroni`. */
   isDone(name: string, status: JsonObject): boolean
   /** Called with each status of a member that has not finished, so that the command can intervene. */
-  help?(member: Target, status: JsonObject): Promise<void>
+  whileUnfinished?(member: Target, status: JsonObject): Promise<void>
   readonly limitMs: number
 }
 
@@ -34,7 +35,7 @@ const SILENCE_LIMIT_MS = 300_000
  * @returns whether all have finished
  */
 export async function waitForMembers(session: Session, members: readonly Target[], work: MemberWait): Promise<boolean> {
-  const { terminal, clock, log, signal } = session
+  const { terminal, clock, log } = session
   const display = new ProgressDisplay(session)
   const meters = new Map<Target, ProgressMeter>()
   const began = clock.now()
@@ -46,8 +47,7 @@ export async function waitForMembers(session: Session, members: readonly Target[
   while (unfinished.length > 0) {
     if (nameList(unfinished) !== announced) terminal.write(`${work.announcement}${nameList(unfinished)}\n`)
     announced = nameList(unfinished)
-    await clock.sleep(POLL_MS, signal)
-    signal.throwIfAborted()
+    await sleep(session, POLL_MS)
     const details: string[] = []
     const stillUnfinished: Target[] = []
     for (const target of unfinished) {
@@ -66,7 +66,7 @@ export async function waitForMembers(session: Session, members: readonly Target[
       } else {
         stillUnfinished.push(target)
         warnOfProblems(target.name, status)
-        if (status) await work.help?.(target, status)
+        if (status) await work.whileUnfinished?.(target, status)
         const meter = meters.get(target) ?? new ProgressMeter(clock)
         meters.set(target, meter)
         details.push(`${target.name}: ${status ? describe(status, meter) : 'no answer'}`)
@@ -105,19 +105,12 @@ export async function waitForMembers(session: Session, members: readonly Target[
 
 /** Returns `null` if the member gives no status. */
 export async function statusOf(session: Session, target: Target): Promise<JsonObject | null> {
-  const answer = await callMember(session, target, {
-    method: 'GET',
-    endpoint: 'patroni',
-    body: null,
-    limitMs: QUICK_MS,
-  })
-  const document = answer.kind === 'answered' ? parseJson(answer.body) : undefined
-  return isObject(document) && typeof document['state'] === 'string' ? document : null
+  const document = documentOf(await callMember(session, target, { method: 'GET', endpoint: 'patroni' }))
+  return typeof document?.['state'] === 'string' ? document : null
 }
 
 /** During a copy this gives text such as `creating replica, 1.2 GB of 4.8 GB (25%), 80 MB/s, 45 s left`. */
 function describe(status: JsonObject, meter: ProgressMeter): string {
-  // `clone` has the bytes that a running copy has done, and its total. The meter derives the rate and the remaining time from them.
   const amount = parseAmount(status['clone'])
   if (amount) meter.report('copy', amount)
   else meter.end()

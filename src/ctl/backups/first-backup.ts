@@ -1,15 +1,16 @@
-import { lockOwner } from '../../cluster/keys/view.ts'
+import { isLocked } from '../../cluster/keys/view.ts'
 import { parseWorkProgress } from '../../cluster/reports/work-progress.ts'
-import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { elapsedMs } from '../../cluster/time.ts'
-import { readSnapshot } from '../dcs/reading.ts'
-import { allTargets, type Target } from '../dcs/snapshot.ts'
+import { readGroup } from '../dcs/reading.ts'
+import { type Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { callMember, hasStatus, QUICK_MS } from '../members/calls.ts'
+import { hasStatus, textOf } from '../members/calls.ts'
+import { sleep } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
-import { awaitBackup } from './backup-wait.ts'
+import { awaitBackup, backupReport, memberFor, objectsIn, requestWork } from './backup-wait.ts'
 
 const POLL_MS = 2000
 /**
@@ -45,25 +46,26 @@ function isUsable({ has_errors: hasErrors, test }: JsonObject): boolean {
 
 /** Polls a member's list of backups until `find` matches one, and requests `work` if the member stays idle. With `nothing` it only waits. */
 async function awaitListed(session: Session, cluster: string, work: Work | 'nothing', find: Find): Promise<JsonObject> {
-  const { clock, signal } = session
+  const { clock } = session
   const display = new ProgressDisplay(session)
   let activeAt = clock.now()
   let [idlePolls, wasRequested] = [0, false]
   try {
-    for (; ; await clock.sleep(POLL_MS, signal)) {
-      signal.throwIfAborted()
-      const target = await memberFor(session, cluster, work)
-      const report = target ? await reportOf(session, target) : 'the cluster has no leader'
+    for (; ; await sleep(session, POLL_MS)) {
+      const group = await readGroup(session, cluster)
+      const target = isLocked(group.view) ? memberFor(group, work) : undefined
+      const report = target ? await backupReport(session, target) : 'the cluster has no leader'
       const { backups, running }: JsonObject = typeof report === 'string' ? {} : report
-      const found = find(Array.isArray(backups) ? (backups as readonly Json[]).filter(isObject) : [])
+      const found = find(objectsIn(backups))
       if (found) return found
-      // `running` is the member's present backup or test. It is `null` if the member is idle, and undefined if there is no report.
+      // Without a report, the member does not count as idle.
       idlePolls = running === null ? idlePolls + 1 : 0
-      let reason = typeof report === 'string' ? report : 'the repository does not list the result'
+      const prefix = target ? `${target.name}: ` : ''
+      let reason = typeof report === 'string' ? prefix + report : 'the repository does not list the result'
       // The work is requested only after two polls have found the member idle, because it may be about to begin by itself.
       if (target && idlePolls > 1 && !wasRequested && work !== 'nothing') {
         display.clear()
-        const refusal = await requestWork(session, target, work)
+        const refusal = await haveDone(session, target, work)
         wasRequested = refusal === null
         if (refusal === null) activeAt = clock.now()
         else reason = refusal
@@ -80,34 +82,10 @@ async function awaitListed(session: Session, cluster: string, work: Work | 'noth
   }
 }
 
-/** Picks the member as the agents do. The leader takes backups, and the first running replica by name tests them. */
-async function memberFor(session: Session, cluster: string, work: Work | 'nothing'): Promise<Target | undefined> {
-  const members = allTargets(await readSnapshot(session, cluster, null))
-  const leader = members.find(({ name, group }) => name === lockOwner(group.view))
-  const replica = members.find((one) => one !== leader && one.member.data.state === 'running')
-  return (work === 'test' && leader && replica) || leader
-}
-
-/** Returns the member's answer to `GET /backups`, or why there is none. */
-async function reportOf(session: Session, target: Target): Promise<JsonObject | string> {
-  const call = { method: 'GET', endpoint: 'backups', body: null, limitMs: QUICK_MS } as const
-  const answer = await callMember(session, target, call)
-  const report = answer.kind === 'answered' && answer.status === 200 ? parseJson(answer.body) : null
-  return isObject(report)
-    ? report
-    : `${target.name}: ${answer.kind === 'answered' ? answer.body.trim() : answer.reason}`
-}
-
 /** Requests the work and waits for it. Returns the member's refusal, or `null` when the work is done. Throws a CtlError if the work fails. */
-async function requestWork(session: Session, target: Target, work: Work): Promise<string | null> {
-  const answer = await callMember(session, target, {
-    method: 'POST',
-    endpoint: 'backups',
-    body: { work },
-    limitMs: QUICK_MS,
-  })
-  if (!hasStatus(answer, 202))
-    return `${target.name}: ${answer.kind === 'answered' ? answer.body.trim() : answer.reason}`
-  await awaitBackup(session, target.name, () => reportOf(session, target))
+async function haveDone(session: Session, target: Target, work: Work): Promise<string | null> {
+  const answer = await requestWork(session, target, work)
+  if (!hasStatus(answer, 202)) return `${target.name}: ${textOf(answer)}`
+  await awaitBackup(session, target)
   return null
 }

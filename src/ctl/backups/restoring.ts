@@ -31,7 +31,7 @@ import { skipTimelines } from '../../postgres/lifecycle/passed-timelines.ts'
 import { integer } from '../cli/options.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { callMember, hasStatus } from '../members/calls.ts'
+import { callMember, hasStatus, textOf } from '../members/calls.ts'
 import { leaderFirst } from '../members/roles.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
@@ -284,7 +284,7 @@ async function archiveNow(session: Session, group: Group): Promise<string | null
     limitMs: ARCHIVE_LIMIT_MS,
   })
   if (hasStatus(answer, 200)) return null
-  const reason = answer.kind === 'answered' ? answer.body.trim() : answer.reason
+  const reason = textOf(answer)
   session.log.warning(`What was written last may not be in the archive: ${reason}`)
   return hasStatus(answer, 503) && !group.settings.standbyCluster ? `the newest WAL is not archived: ${reason}` : null
 }

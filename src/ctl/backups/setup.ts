@@ -18,18 +18,18 @@ import { lockOwner } from '../../cluster/keys/view.ts'
 import { hostOf, isLoopback } from '../../cluster/text/host-port.ts'
 import { isObject, type Json, type JsonObject, parseJson } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
-import { readSnapshot } from '../dcs/reading.ts'
+import { readOwnGroup, readSnapshot } from '../dcs/reading.ts'
 import { allTargets, type Group, promotionCandidates, type Snapshot, type Target } from '../dcs/snapshot.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
 import { CtlError, UsageError } from '../errors.ts'
-import { answerText, callMember, hasStatus, QUICK_MS } from '../members/calls.ts'
+import { answerText, callMember, hasStatus } from '../members/calls.ts'
 import { nameList } from '../members/selection.ts'
 import { poll } from '../poll.ts'
 import { BACK_IN_SERVICE_MS } from '../restart/rolling-restart.ts'
 import { rollingUpdate } from '../restart/rolling-update.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
-import { confirm } from '../term/prompts.ts'
+import { requireYes } from '../term/prompts.ts'
 import { firstBackup } from './first-backup.ts'
 import { setupObstacle, withBackups } from './setup-plan.ts'
 
@@ -81,8 +81,7 @@ export async function setUpBackups(session: Session, request: SetupRequest): Pro
   await checkStorage(runStep, storage, members).catch(rethrowAsUnchanged)
   terminal.write(`${nameList(members)} can use ${locationOf(storage)}\n`)
   for (const line of consequences(before, storage)) terminal.write(`${line}\n`)
-  if (!force && !(await confirm(terminal, `Set up the backups of ${cluster}?`)))
-    throw new CtlError('Nothing was changed')
+  if (!force) await requireYes(terminal, `Set up the backups of ${cluster}?`)
   // `create` makes the stanza. `offer` hands the storage settings to each member, which uses them once the dynamic configuration has their ID.
   const { salt } = await runStep('create', [leader]).catch(rethrowAsUnchanged)
   // The storage ID is a salted hash of the settings. If they are installed already, the leader returns their salt, so that a repeated setup computes
@@ -113,7 +112,7 @@ function rethrowAsUnchanged(error: unknown): never {
 }
 
 async function groupToSetUp(session: Session, cluster: string): Promise<Group> {
-  const group = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
+  const group = await readOwnGroup(session, cluster)
   const obstacle = setupObstacle(group)
   if (obstacle !== null) throw new CtlError(`Nothing was changed: ${obstacle}`)
   return group
@@ -140,8 +139,7 @@ async function readMembers(session: Session, cluster: string, id: string | null)
   const members: MemberStorage[] = []
   for (const target of allTargets(snapshot)) {
     const { name } = target
-    const call = { method: 'GET', endpoint, body: null, limitMs: QUICK_MS, needsCredentials: true } as const
-    const answer = await callMember(session, target, call)
+    const answer = await callMember(session, target, { method: 'GET', endpoint, needsCredentials: true })
     if (answer.kind !== 'answered') return `${name} does not answer: ${answer.reason}`
     const state = parseJson(answer.body)
     if (!isObject(state)) throw new CtlError(`${name}: ${reasonOf(answer)}`)

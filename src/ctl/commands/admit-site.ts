@@ -1,10 +1,10 @@
 import { parseHost } from '../../system/host-files.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, variadic } from '../cli/options.ts'
-import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import { clusterName, readGroup, requireConfig } from '../dcs/reading.ts'
 import { isSameValue } from '../edit-config/config-edit.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
-import { CtlError, SetupError, UsageError } from '../errors.ts'
+import { CtlError, UsageError } from '../errors.ts'
 import { planAdmission } from '../hosts/admission-plan.ts'
 
 export default defineCommand({
@@ -24,10 +24,9 @@ export default defineCommand({
       return host
     })
     const cluster = clusterName(session, null)
-    const { view } = (await readSnapshot(session, cluster, null)).groups[0]
-    if (!view.config) throw new SetupError(`The config key does not exist in the cluster ${cluster}`)
-    const { document: dynamic, version } = view.config
-    const members = view.members.map(({ name }) => name)
+    const group = await readGroup(session, cluster)
+    const { document: dynamic, version } = requireConfig(group)
+    const members = group.view.members.map(({ name }) => name)
     const plan = planAdmission({ file: session.config.document, dynamic, members }, hosts, replace)
     if (typeof plan === 'string') throw new CtlError(`Nothing was changed: ${plan}`)
     if (check) return

@@ -1,19 +1,18 @@
-import { lockOwner } from '../../cluster/keys/view.ts'
 import { parseWorkProgress, progressText } from '../../cluster/reports/work-progress.ts'
-import { isObject, type Json, type JsonObject, parseJson, sectionOf } from '../../cluster/text/json.ts'
+import { isObject, type Json, type JsonObject, sectionOf } from '../../cluster/text/json.ts'
 import { inOneLine, textForm } from '../../cluster/text/values.ts'
 import { parseWindow, windowLines } from '../../cluster/wal/recovery-window.ts'
 import { ago, byteText, shownMoment } from '../../terminal/backup-text.ts'
 import { prettyTable } from '../../terminal/pretty.ts'
-import { awaitBackup } from '../backups/backup-wait.ts'
+import { awaitBackup, backupReport, memberFor, objectsIn, requestWork } from '../backups/backup-wait.ts'
 import { setUpBackups } from '../backups/setup.ts'
 import { readStorage, STORAGE_OPTIONS } from '../backups/storage-options.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, flag, optional, text as textOption, withDefault } from '../cli/options.ts'
-import { clusterName, readSnapshot } from '../dcs/reading.ts'
-import type { Group, Target } from '../dcs/snapshot.ts'
+import { clusterName, readOwnGroup } from '../dcs/reading.ts'
+import type { Group } from '../dcs/snapshot.ts'
 import { CtlError, UsageError } from '../errors.ts'
-import { callMember, hasStatus, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { hasStatus, reportFailure } from '../members/calls.ts'
 import { leaderFirst } from '../members/roles.ts'
 import type { Session } from '../session.ts'
 
@@ -49,12 +48,12 @@ export default defineCommand({
     const cluster = clusterName(session, args.cluster)
     const storage = await readStorage(session, '--setup', setup, choices)
     if (storage) return setUpBackups(session, { cluster, storage, configDir, replicasFromBackup, force })
-    const group = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
+    const group = await readOwnGroup(session, cluster)
     if (group.settings.standbyCluster)
       throw new CtlError(
         `${cluster} is a standby cluster, whose agents neither take nor list backups. Run this command in the primary cluster`,
       )
-    if (make !== null || test) return requestWork(session, group, make ?? 'test', wait)
+    if (make !== null || test) return makeOrTest(session, group, make ?? 'test', wait)
     const report = await readReport(session, group)
     session.terminal.write(
       format === 'json' ? `${JSON.stringify(report, null, 2)}\n` : reportText(report, session.clock.wallMs(), cluster),
@@ -62,21 +61,12 @@ export default defineCommand({
   },
 })
 
-/** Asks the leader for a backup. A restore test goes to the first running replica by name, or to the leader if there is none. */
-async function requestWork(session: Session, group: Group, work: string, wait: boolean): Promise<void> {
-  const members = leaderFirst(group)
-  const leader = members.find(({ name }) => name === lockOwner(group.view))
-  const replicas = members.filter(({ name, member }) => name !== leader?.name && member.data.state === 'running')
-  const target = (work === 'test' ? replicas.sort((a, b) => (a.name < b.name ? -1 : 1))[0] : null) ?? leader
+async function makeOrTest(session: Session, group: Group, work: string, wait: boolean): Promise<void> {
+  const target = memberFor(group, work)
   if (!target) throw new CtlError('The cluster has no leader: see matriarchctl list')
-  const answer = await callMember(session, target, {
-    method: 'POST',
-    endpoint: 'backups',
-    body: { work },
-    limitMs: QUICK_MS,
-  })
+  const answer = await requestWork(session, target, work)
   if (wait && hasStatus(answer, 202)) {
-    await awaitBackup(session, target.name, () => ask(session, target))
+    await awaitBackup(session, target)
     session.terminal.write(
       `Success: the ${work === 'test' ? 'test restore' : `${work} backup`} on ${target.name} is complete\n`,
     )
@@ -91,31 +81,15 @@ async function requestWork(session: Session, group: Group, work: string, wait: b
 export async function readReport(session: Session, group: Group): Promise<JsonObject> {
   let refusal = 'no member can be reached'
   for (const target of leaderFirst(group)) {
-    const answer = await ask(session, target)
+    const answer = await backupReport(session, target)
     if (typeof answer !== 'string') return answer
     refusal = `${target.name}: ${answer}`
   }
   throw new CtlError(`No member reports backups (${refusal})`)
 }
 
-/** Returns the member's backup report, or the reason why it gives none. */
-async function ask(session: Session, target: Target): Promise<JsonObject | string> {
-  const answer = await callMember(session, target, {
-    method: 'GET',
-    endpoint: 'backups',
-    body: null,
-    limitMs: QUICK_MS,
-  })
-  if (answer.kind !== 'answered') return answer.reason
-  // Patroni answers every path that it does not know with its status.
-  const body = parseJson(answer.body)
-  if (isObject(body) && 'server_version' in body) return 'it is run by Patroni, which makes no backups'
-  const document = answer.status === 200 ? body : undefined
-  return isObject(document) ? document : inOneLine(answer.body.trim() || `status ${answer.status}`, 200)
-}
-
 function reportText(report: JsonObject, nowMs: number, cluster: string): string {
-  const backups = list(report['backups'])
+  const backups = objectsIn(report['backups'])
   const columns = [
     { header: 'Backup', align: 'left' },
     { header: 'Type', align: 'left' },
@@ -135,7 +109,10 @@ function reportText(report: JsonObject, nowMs: number, cluster: string): string 
     testText(one),
   ]
   // Backups from before a major upgrade get a table of their own, because `restore` and `recover` refuse them.
-  const earlier = list(report['earlier_backups']).map((one) => [text(sectionOf(one, 'series')['version']), ...row(one)])
+  const earlier = objectsIn(report['earlier_backups']).map((one) => [
+    text(sectionOf(one, 'series')['version']),
+    ...row(one),
+  ])
   const earlierTable = prettyTable(
     [{ header: 'PostgreSQL', align: 'right' }, ...columns],
     earlier,
@@ -191,10 +168,6 @@ function recoveryWindowLines({ recovery_window: document, archiving }: JsonObjec
   const isStopped = isObject(archiving) && archiving['state'] !== 'working'
   const since = isObject(archiving) ? archiving['last_archived_at'] : null
   return [...windowLines(window), ...(isStopped ? [`WAL is not archived any more, since ${shownMoment(since)}`] : [])]
-}
-
-function list(value: Json | undefined): readonly JsonObject[] {
-  return Array.isArray(value) ? (value as readonly Json[]).filter(isObject) : []
 }
 
 function text(value: Json | undefined): string {

@@ -3,10 +3,10 @@ import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional } from '../cli/options.ts'
 import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
-import { callMember, hasStatus, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { callMember, hasStatus, reportFailure } from '../members/calls.ts'
 import { membersOfRole } from '../members/roles.ts'
 import { nameList } from '../members/selection.ts'
-import { confirm } from '../term/prompts.ts'
+import { requireYes } from '../term/prompts.ts'
 
 export default defineCommand({
   description:
@@ -23,9 +23,8 @@ export default defineCommand({
     const target = present.find(({ member }) => !isNofailover(member.data.tags))
     if (!target) throw new CtlError(`No member of cluster ${cluster} runs that may become the primary`)
     const question = `Present: ${nameList(present)}. An absent member that has data will not be able to join. Create an EMPTY cluster on ${target.name}?`
-    if (!force && !(await confirm(terminal, question))) throw new CtlError('Aborted bootstrap')
-    const call = { method: 'POST', endpoint: 'bootstrap', body: null, limitMs: QUICK_MS } as const
-    const answer = await callMember(session, target, call)
+    if (!force) await requireYes(terminal, question, 'Aborted bootstrap')
+    const answer = await callMember(session, target, { method: 'POST', endpoint: 'bootstrap' })
     if (!hasStatus(answer, 200)) {
       reportFailure(session, `bootstrap for member ${target.name}`, answer)
       throw new CtlError(`${target.name} has not confirmed the bootstrap. See matriarchctl status`)

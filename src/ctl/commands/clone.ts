@@ -27,7 +27,7 @@ import { POINT_OPTIONS } from '../backups/target-options.ts'
 import { defineCommand } from '../cli/command.ts'
 import { choice, integer, optional, text, texts, withDefault } from '../cli/options.ts'
 import { requireSecrets } from '../configuration/unread-secrets.ts'
-import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import { clusterName, readOwnGroup } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { DcsUnreachableError } from '../dcs/without-store.ts'
 import { CtlError, UsageError } from '../errors.ts'
@@ -200,7 +200,7 @@ function ownUser(): string {
  */
 async function groupOrNull(session: Session, cluster: string, isNeeded: boolean): Promise<Group | null> {
   try {
-    return (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
+    return await readOwnGroup(session, cluster)
   } catch (error) {
     if (isNeeded) throw error
     // There is no warning if no DCS is configured, because that is normal on a host that only tests restores.

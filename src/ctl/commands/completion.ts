@@ -1,9 +1,9 @@
-import { later } from '../../cluster/time.ts'
 import { type AnyCommand, type CommandEntry, defineCommand } from '../cli/command.ts'
 import { choice, text, word } from '../cli/options.ts'
 import { type CompletedCommand, completionScript } from '../completion.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { allTargets } from '../dcs/snapshot.ts'
+import { withLimit } from '../poll.ts'
 import type { Session } from '../session.ts'
 
 /** The time limit for reading names from the DCS. It is short, because the user is waiting at the shell prompt. */
@@ -47,17 +47,11 @@ export function completionOf(entries: Readonly<Record<string, CommandEntry>>): A
 
 /** Errors are swallowed, because their messages would garble the line that the shell completes. */
 async function memberNames(session: Session, cluster: string | null): Promise<readonly string[]> {
-  const { clock } = session
-  const { signal, done } = clock.deadline(later(clock.now(), NAMES_MS), session.signal)
-  try {
-    const inTime = { ...session, signal }
-    const snapshot = await readSnapshot(inTime, clusterName(inTime, cluster || null), null)
-    return allTargets(snapshot).map(({ name }) => name)
-  } catch {
-    return []
-  } finally {
-    done()
-  }
+  const names = withLimit(session, NAMES_MS, async ({ signal }) => {
+    const hurried = { ...session, signal }
+    return allTargets(await readSnapshot(hurried, clusterName(hurried, cluster || null), null)).map(({ name }) => name)
+  })
+  return names.catch(() => [])
 }
 
 const isCluster = (metavar: string): boolean => metavar === 'CLUSTER_NAME' || metavar === 'CLUSTER_NAMES'

@@ -4,7 +4,7 @@ import { syncMode } from '../../cluster/settings/settings.ts'
 import { noDcsAccessField } from '../application-host/unseen.ts'
 import { defineCommand } from '../cli/command.ts'
 import { optional } from '../cli/options.ts'
-import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
+import { clusterName, groupOrConfigured, readGroup } from '../dcs/reading.ts'
 import { asApplication } from '../drill/application-login.ts'
 import { analyseRecording } from '../drill/checker.ts'
 import { Drill, type DrillPlan, unhealthyClusterError } from '../drill/drill.ts'
@@ -20,7 +20,7 @@ import type { Session } from '../session.ts'
 import { askServer } from '../sql/ask.ts'
 import { askAgents } from '../status/ask.ts'
 import { wrap } from '../status/wrap.ts'
-import { confirm } from '../term/prompts.ts'
+import { requireYes } from '../term/prompts.ts'
 
 /** Reads `synchronous_commit` for the report, and the tables that other drills have left in this database. */
 const PRECHECK_SQL = `SELECT current_setting('synchronous_commit'),
@@ -37,7 +37,7 @@ export default defineCommand({
     const { router } = session.config
     const givenLogins = loginsOf(session, options)
     const place = { cluster: clusterName(session, args.cluster), group: groupOrConfigured(session, options.group) }
-    const [group] = (await readSnapshot(session, place.cluster, place.group)).groups
+    const group = await readGroup(session, place.cluster, place.group)
     if (group.settings.standbyCluster)
       throw new CtlError(`${place.cluster} is a standby cluster, which takes no commits`)
     const primary = lockOwner(group.view)
@@ -130,5 +130,5 @@ async function confirmPlan(
   const promptTerminal = terminal.isInteractive
     ? terminal
     : { ...terminal, readLine, write: (text: string) => terminal.writeError(text) }
-  if (!(await confirm(promptTerminal, 'Begin the drill?'))) throw new CtlError('Nothing was changed')
+  await requireYes(promptTerminal, 'Begin the drill?')
 }

@@ -9,7 +9,7 @@ import { printLsn } from '../../cluster/wal/lsn.ts'
 import { planRestore, type RestorePlan } from '../backups/restoring.ts'
 import { defineCommand } from '../cli/command.ts'
 import { float, optional, text, withDefault } from '../cli/options.ts'
-import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import { clusterName, readOwnGroup } from '../dcs/reading.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { LiveLine, withProgress } from '../term/progress.ts'
@@ -31,7 +31,7 @@ export default defineCommand({
     const { terminal, signal } = session
     if (hours <= 0) throw new UsageError('--hours: expected a number above 0.')
     const cluster = clusterName(session, args.cluster)
-    const [group] = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups
+    const group = await readOwnGroup(session, cluster)
     const plan = await planRestore(session, cluster, group, { ...NO_TARGET, outsideWindow: true, binDir })
     const wal = await archivedWal(session, plan)
     const production = lockOwner(group.view) === null ? null : leaderServer(session, cluster, group)

@@ -6,7 +6,7 @@ import { ServerRefused } from '../../upgrade/server.ts'
 import { binDirFor } from '../backups/restoring.ts'
 import { defineCommand } from '../cli/command.ts'
 import { optional, text, texts } from '../cli/options.ts'
-import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import { clusterName, readOwnGroup } from '../dcs/reading.ts'
 import { CtlError, messageOf, UsageError } from '../errors.ts'
 import { type UndoSummary, writeUndoScript } from '../undo/undo-script.ts'
 import { LeaderServer, leaderServer } from '../upgrade/leader-server.ts'
@@ -30,7 +30,7 @@ export default defineCommand({
       throw new UsageError('Give --from, --dbname, --table and --output.')
     if (existsSync(output)) throw new CtlError(`${output} exists: name another file`)
     const cluster = clusterName(session, args.cluster)
-    const [group] = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups
+    const group = await readOwnGroup(session, cluster)
     const production = leaderServer(session, cluster, group)
     const [port = '', host = ''] = await readFile(join(from, 'postmaster.pid'), 'utf8').then(
       (content) => content.split('\n').slice(3),

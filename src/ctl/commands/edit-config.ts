@@ -6,7 +6,7 @@ import type { Finding } from '../../config/sections/section.ts'
 import { differingState, editedConfig } from '../../config/stored-state.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, integer, optional, text, texts } from '../cli/options.ts'
-import { clusterName, groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
+import { clusterName, groupOrConfigured, readGroup, requireConfig } from '../dcs/reading.ts'
 import { changedConfig, isSameValue, parseMapping } from '../edit-config/config-edit.ts'
 import { logFindings, newFindings, refuseUnusable, warnOfPatroniTiming } from '../edit-config/config-findings.ts'
 import { droppedSlotWarnings } from '../edit-config/dropped-slots.ts'
@@ -14,7 +14,7 @@ import { type EditedConfig, editConfig } from '../edit-config/editing.ts'
 import { parametersOfLeader } from '../edit-config/server-parameters.ts'
 import { showDiff } from '../edit-config/show-diff.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
-import { CtlError, SetupError } from '../errors.ts'
+import { CtlError } from '../errors.ts'
 import { warnIfSlotUnusable } from '../failover/slot-outcome.ts'
 import type { Session } from '../session.ts'
 import { yamlText } from '../table/format.ts'
@@ -44,9 +44,9 @@ export default defineCommand({
     const { terminal } = session
     const cluster = clusterName(session, args.cluster)
     const group = groupOrConfigured(session, options.group)
-    const [read] = (await readSnapshot(session, cluster, group)).groups
-    const { config, members } = read.view
-    if (!config) throw new SetupError(`The config key does not exist in the cluster ${cluster}`)
+    const read = await readGroup(session, cluster, group)
+    const config = requireConfig(read)
+    const { members } = read.view
     const before = await yamlText(config.document)
     // Only the faults that the change introduces are found. The leader is asked whether the added parameters exist.
     const findingsOf = (value: JsonObject): Promise<readonly Finding[]> =>

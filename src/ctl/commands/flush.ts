@@ -2,8 +2,8 @@ import { defineCommand } from '../cli/command.ts'
 import { choice, flag, integer, required, variadic, withDefault, word } from '../cli/options.ts'
 import { readSnapshot, tryStore } from '../dcs/reading.ts'
 import type { Snapshot } from '../dcs/snapshot.ts'
-import { answerText, callMember, hasStatus, QUICK_MS, reportFailure } from '../members/calls.ts'
-import { leaderFirst, ROLE_FILTERS, type RoleFilter } from '../members/roles.ts'
+import { answersInTurn, answerText, callMember, hasStatus, reportFailure } from '../members/calls.ts'
+import { ROLE_FILTERS, type RoleFilter } from '../members/roles.ts'
 import { confirmMembers, selectMembers } from '../members/selection.ts'
 import type { Session } from '../session.ts'
 import { printMoment } from '../term/time-text.ts'
@@ -42,8 +42,7 @@ async function flushRestarts(
       terminal.write(`No scheduled restart for member ${name}\n`)
       continue
     }
-    const call = { method: 'DELETE', endpoint: 'restart', body: null, limitMs: QUICK_MS } as const
-    const answer = await callMember(session, target, call)
+    const answer = await callMember(session, target, { method: 'DELETE', endpoint: 'restart' })
     if (hasStatus(answer, 200)) terminal.write(`Success: flush scheduled restart for member ${name}\n`)
     else reportFailure(session, `flush scheduled restart for member ${name}`, answer)
   }
@@ -51,27 +50,20 @@ async function flushRestarts(
 
 /** Asks the members in turn, the leader first, to cancel the scheduled switchover. A 404 means that there is none any more. */
 async function flushSwitchover(session: Session, snapshot: Snapshot): Promise<void> {
-  const { terminal, log } = session
+  const { terminal } = session
   const [main] = snapshot.groups
   if (!main.view.failover?.scheduledAt) {
     terminal.write('No pending scheduled switchover\n')
     return
   }
-  for (const target of leaderFirst(main)) {
-    const call = { method: 'DELETE', endpoint: 'switchover', body: null, limitMs: QUICK_MS } as const
-    const answer = await callMember(session, target, call)
-    if (answer.kind !== 'answered') {
-      log.warning(answer.reason)
-      log.warning(`Member ${target.name} is not accessible`)
-      continue
-    }
+  for await (const answer of answersInTurn(session, main, { method: 'DELETE', endpoint: 'switchover' })) {
     const body = answerText(answer.body)
     if (answer.status === 200 || answer.status === 404) {
       terminal.write(`${answer.status === 200 ? 'Success' : 'Failed'}: ${body}\n`)
       if (answer.status !== 200) session.recordFailure()
       return
     }
-    terminal.write(`Failed: member=${target.name}, status_code=${answer.status}, (${body})\n`)
+    terminal.write(`Failed: member=${answer.name}, status_code=${answer.status}, (${body})\n`)
   }
   await clearRequestInDcs(session, snapshot)
 }

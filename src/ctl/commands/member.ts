@@ -15,16 +15,16 @@ import { canonicalAddress, type Host, parseHost } from '../../system/host-files.
 import { defineCommand } from '../cli/command.ts'
 import { flag, optional, required, text, word } from '../cli/options.ts'
 import { changeRaftGroup, raftStatus } from '../dcs/raft-changes.ts'
-import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import { clusterName, readGroup, requireConfig } from '../dcs/reading.ts'
 import { isSameValue } from '../edit-config/config-edit.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
-import { CtlError, SetupError, UsageError } from '../errors.ts'
+import { CtlError, UsageError } from '../errors.ts'
 import { removalLoss } from '../failover/lost-commits.ts'
 import { DAYS_OPTION, trustedDirectory, validityDays, writeDirectory } from '../hosts/authority.ts'
 import { type LocalCertificateHost, localCertificates, memberHost } from '../hosts/certificate-holders.ts'
 import { type MemberRequest, planMembers } from '../hosts/member-plan.ts'
 import type { Session } from '../session.ts'
-import { confirm } from '../term/prompts.ts'
+import { requireYes } from '../term/prompts.ts'
 
 export default defineCommand({
   description:
@@ -57,14 +57,15 @@ export default defineCommand({
       copied: witness ? {} : otherSiteFile(thisHost),
     }
     const cluster = clusterName(session, null)
-    const { view } = (await readSnapshot(session, cluster, null)).groups[0]
-    if (!view.config) throw new SetupError(`The config key does not exist in the cluster ${cluster}`)
+    const group = await readGroup(session, cluster)
+    const { view } = group
+    const { document: dynamic, version } = requireConfig(group)
     const status = await raftStatus(session)
     const facts = {
       own: thisHost,
       ownVersion: session.version,
       file: session.config.written,
-      dynamic: view.config.document,
+      dynamic,
       running: view.members.map((member) => ({ name: member.name, address: memberHost({ member }) })),
       members: view.members,
       leader: lockOwner(view),
@@ -85,13 +86,12 @@ export default defineCommand({
     const loss = plan.leaving === null ? null : removalLoss(view, plan.leaving)
     if (loss !== null) session.log.warning(loss)
     const question = `Remove the host ${plan.leaving} from cluster ${cluster}? Its data are not touched`
-    if (plan.leaving !== null && !force && !(await confirm(terminal, question)))
-      throw new CtlError('Nothing was changed')
+    if (plan.leaving !== null && !force) await requireYes(terminal, question)
     // The steps are ordered so that a killed run can be repeated. The leaving host is removed from the Raft group first, while the pg_hba rules still
     // name it, so that a repeated run still finds that host. The new host's files are written last.
     for (const voter of plan.leavingVoters) await changeRaftGroup(session, 'remove', voter)
     if (!isSameValue(plan.dynamic, facts.dynamic))
-      await storeConfig(session, { cluster, group: null }, plan.dynamic, view.config.version)
+      await storeConfig(session, { cluster, group: null }, plan.dynamic, version)
     if (plan.leaving !== null && plan.leaving !== joining?.host.address)
       terminal.write(
         `${plan.leaving} is removed. Take it out of connection strings, routers, load balancers and monitoring\n`,

@@ -1,15 +1,15 @@
 import { ROUTER_LOGIN } from '../../cluster/connections/router-login.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { textAt } from '../../config/document-path.ts'
-import { aborted, withBudget } from '../../ports/clock.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, required } from '../cli/options.ts'
-import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import { clusterName, readGroup, requireConfig } from '../dcs/reading.ts'
 import { isSameValue, parseMapping } from '../edit-config/config-edit.ts'
 import { findingText, newFindings, type ServerParameter } from '../edit-config/config-findings.ts'
 import { parametersOfLeader } from '../edit-config/server-parameters.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
-import { Aborted, CtlError, SetupError } from '../errors.ts'
+import { Aborted, CtlError } from '../errors.ts'
+import { resultWithin } from '../poll.ts'
 import { type Primary, provideDatabases, provideRoles, serverObstacles } from '../provision/apply.ts'
 import { type Description, readDescription } from '../provision/description.ts'
 import { configObstacles, describedConfig, PREDEFINED_ROLES, unknownRoles } from '../provision/plan.ts'
@@ -57,9 +57,8 @@ async function configMistakes(
 
 async function provision(session: Session, description: Description, onlyCheck: boolean): Promise<void> {
   const cluster = clusterName(session, null)
-  const [group] = (await readSnapshot(session, cluster, null)).groups
-  const { config } = group.view
-  if (!config) throw new SetupError(`The config key does not exist in the cluster ${cluster}`)
+  const group = await readGroup(session, cluster)
+  const config = requireConfig(group)
   const [before, after] = [config.document, describedConfig(config.document, description)]
   const obstacles = [
     ...(await configMistakes(before, after, (names) => parametersOfLeader(session, cluster, group, names))),
@@ -89,7 +88,7 @@ async function provision(session: Session, description: Description, onlyCheck: 
 }
 
 async function onPrimary(
-  { clock, signal }: Session,
+  session: Session,
   server: LeaderServer,
   report: Primary['report'],
   work: (primary: Primary) => Promise<void>,
@@ -98,10 +97,10 @@ async function onPrimary(
     in: (database) => ({ query: async (sql) => ({ rows: await server.records(database, sql) }) }),
     report,
   }
-  const isDone = await withBudget(clock, LIMIT_MS, signal, (budget) =>
-    Promise.race([work(primary).then(() => true), aborted(budget.signal)]),
-  ).finally(() => server.close())
+  const isDone = await resultWithin(session, LIMIT_MS, () => work(primary).then(() => true)).finally(() =>
+    server.close(),
+  )
   if (isDone) return
-  if (signal.aborted) throw new Aborted()
+  if (session.signal.aborted) throw new Aborted()
   throw new CtlError(`The primary has not finished within ${LIMIT_MS / 1000} s. When commits work, run this again`)
 }

@@ -6,7 +6,7 @@ import { readSnapshot } from '../dcs/reading.ts'
 import type { Target } from '../dcs/snapshot.ts'
 import { newCopyLoss } from '../failover/lost-commits.ts'
 import { isInService, type MemberWait, statusOf, waitForMembers } from '../follow.ts'
-import { callMember, printFailure, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { callMember, printFailure, reportFailure, saysBusy, textOf } from '../members/calls.ts'
 import { confirmMembers, selectMembers } from '../members/selection.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 import { confirm } from '../term/prompts.ts'
@@ -94,10 +94,10 @@ async function reinitialize(
     const allowsSlotLoss = force || slotLossWarning !== null
     const consent = allowsSlotLoss === forced ? {} : { allow_slot_loss: allowsSlotLoss }
     const body: JsonObject = { force: forced, from_leader: fromLeader, ...consent }
-    return callMember(session, target, { method: 'POST', endpoint: 'reinitialize', body, limitMs: QUICK_MS })
+    return callMember(session, target, { method: 'POST', endpoint: 'reinitialize', body })
   }
   let answer = await request(force)
-  if (!force && isBusy(answer)) {
+  if (!force && saysBusy(textOf(answer))) {
     printFailure(session, `reinitialize for member ${target.name}`, answer)
     if (!(await confirm(terminal, 'Do you want to cancel it and reinitialize anyway?'))) {
       session.recordFailure()
@@ -111,9 +111,4 @@ async function reinitialize(
   }
   reportFailure(session, `reinitialize for member ${target.name}`, answer)
   return false
-}
-
-/** Whether the agent has refused because another long action runs. */
-function isBusy(answer: MemberAnswer): boolean {
-  return answer.kind === 'answered' && answer.status >= 400 && answer.body.trimEnd().endsWith(' already in progress')
 }

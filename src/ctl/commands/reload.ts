@@ -2,7 +2,7 @@ import { defineCommand } from '../cli/command.ts'
 import { choice, flag, integer, required, variadic, withDefault } from '../cli/options.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import { loopWaitSeconds } from '../dcs/snapshot.ts'
-import { callMember, hasStatus, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { callMember, hasStatus, reportFailure } from '../members/calls.ts'
 import { ROLE_FILTERS } from '../members/roles.ts'
 import { confirmMembers, selectMembers } from '../members/selection.ts'
 
@@ -22,8 +22,7 @@ export default defineCommand({
     if (!force) await confirmMembers(session, 'reload', selected)
     for (const target of selected) {
       const { name } = target
-      const call = { method: 'POST', endpoint: 'reload', body: null, limitMs: QUICK_MS } as const
-      const answer = await callMember(session, target, call)
+      const answer = await callMember(session, target, { method: 'POST', endpoint: 'reload' })
       if (hasStatus(answer, 200)) terminal.write(`No changes to apply on member ${name}\n`)
       else if (hasStatus(answer, 202)) {
         const seconds = loopWaitSeconds(target.group)

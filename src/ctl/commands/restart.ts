@@ -7,14 +7,14 @@ import { choice, flag, integer, optional, text, variadic, withDefault } from '..
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { loopWaitSeconds, type Snapshot, type Target } from '../dcs/snapshot.ts'
 import { CtlError, UsageError } from '../errors.ts'
-import { callMember, hasStatus, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { callMember, hasStatus, reportFailure } from '../members/calls.ts'
 import { ROLE_FILTERS } from '../members/roles.ts'
 import { nameList, selectMembers } from '../members/selection.ts'
 import { inRestartOrder } from '../restart/restart-order.ts'
 import { restartInTurn } from '../restart/rolling-restart.ts'
 import { rollingUpdate } from '../restart/rolling-update.ts'
 import type { MemberAnswer, Session } from '../session.ts'
-import { askText, confirm } from '../term/prompts.ts'
+import { askText, requireYes } from '../term/prompts.ts'
 import { exampleTime, parseScheduled } from '../term/time-text.ts'
 
 /** A server may have to write a long checkpoint before it stops, and to replay much before it starts. */
@@ -112,7 +112,7 @@ async function confirmRestart(
     : pending
       ? 'The nodes needing a restart will be identified at the scheduled time, and might be different from the ones showing pending restart right now. Is this fine?'
       : `Are you sure you want to schedule restart of members ${nameList(members)} at ${printTimestamp(at, ' ')}?`
-  if (!(await confirm(session.terminal, question))) throw new CtlError(`Aborted ${at ? 'scheduled ' : ''}restart`)
+  await requireYes(session.terminal, question, `Aborted ${at ? 'scheduled ' : ''}restart`)
 }
 
 /** The field of the request that limits the restart to members below a PostgreSQL version. The result is empty if no version is given. */
@@ -134,8 +134,7 @@ function isPaused({ groups: [main] }: Snapshot): boolean {
 }
 
 async function dropSchedule(session: Session, target: Target): Promise<void> {
-  const call = { method: 'DELETE', endpoint: 'restart', body: null, limitMs: QUICK_MS } as const
-  const answer = await callMember(session, target, call)
+  const answer = await callMember(session, target, { method: 'DELETE', endpoint: 'restart' })
   if (!hasStatus(answer, 200)) reportFailure(session, `flush scheduled restart for member ${target.name}`, answer)
 }
 

@@ -29,6 +29,7 @@ import type { RestartPurpose } from '../../cluster/reports/journal-event.ts'
 import { errorText } from '../../cluster/text/error-text.ts'
 import { elapsedMs } from '../../cluster/time.ts'
 import { type CopyServer, signalCopy, stopCopy } from '../../pg-tools/copy.ts'
+import { requestWork } from '../backups/backup-wait.ts'
 import { OUTSIDE_WINDOW_OPTION } from '../backups/restore-window.ts'
 import {
   planRestore,
@@ -43,12 +44,12 @@ import { POINT_OPTIONS } from '../backups/target-options.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, required, text } from '../cli/options.ts'
 import { requireSecrets } from '../configuration/unread-secrets.ts'
-import { readSnapshot } from '../dcs/reading.ts'
+import { readGroup, readOwnGroup } from '../dcs/reading.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
 import { CtlError, SetupError, UsageError } from '../errors.ts'
 import { setPause } from '../failover/pause.ts'
 import { statusOf } from '../follow.ts'
-import { callMember, hasStatus, QUICK_MS, reportFailure } from '../members/calls.ts'
+import { callMember, hasStatus, reportFailure } from '../members/calls.ts'
 import { poll } from '../poll.ts'
 import {
   applyStrictModeChoice,
@@ -93,7 +94,7 @@ export default defineCommand({
         state: 'restored, as the interrupted run was asked',
         suspends,
       })
-    const group = await readGroup(session, cluster)
+    const group = await readOwnGroup(session, cluster)
     const leader = localLeader(session, cluster, group)
     // The passwords are needed only after the long restore, so an unreadable one must fail the command now.
     requireSecrets(session.config.partial?.unread, /^(postgresql|ctl|restapi)\.authentication\.(\w+\.)?password$/)
@@ -120,10 +121,6 @@ interface RestoreOrder {
   readonly suspends: boolean
 }
 
-async function readGroup(session: Session, cluster: string): Promise<Group> {
-  return (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
-}
-
 /**
  * Continues or cleans up after a `restore` that was interrupted. If that run had not yet put the restored data in place of the leader's, the
  * cluster is resumed with its old data.
@@ -143,12 +140,12 @@ async function continueInterrupted(
       `Another restore runs as process ${marker.pid}. If that is no restore, delete ${restoreMarkerFile(dataDir)}`,
     )
   // `hasPaused` and `hasResumed` record what the earlier run did to the cluster. A pause after that run has resumed is the DBA's.
-  if (marker.hasResumed && (await readGroup(session, cluster)).settings.paused)
+  if (marker.hasResumed && (await readOwnGroup(session, cluster)).settings.paused)
     throw new CtlError('The cluster is paused, and not by the earlier restore: matriarchctl resume')
-  if (marker.target !== targetOptions && marker.hasPaused && (await readGroup(session, cluster)).settings.paused)
+  if (marker.target !== targetOptions && marker.hasPaused && (await readOwnGroup(session, cluster)).settings.paused)
     throw new CtlError('An interrupted restore has paused the cluster. Run it again with the same target')
   const isSwapped = await completeSwap(dataDir)
-  const group = await readGroup(session, cluster)
+  const group = await readOwnGroup(session, cluster)
   const member = memberNamed(group.view, name)
   const owner = lockOwner(group.view)
   // The earlier run is taken up if it had the same target and had come as far as the pause. This member must still have the lock, or the lock must be
@@ -217,7 +214,7 @@ function replaceData(
         `${shortfallText(origin)}From now on the cluster is ${untilText(origin.until)}. What was written later is left in ${beforeRestoreDir(dataDir)}, on this host.\n${strictModeText(target.group.settings, suspends)}`,
       )
       if (!force) await confirmName(terminal, cluster)
-      if ((await readGroup(session, cluster)).settings.paused)
+      if ((await readOwnGroup(session, cluster)).settings.paused)
         throw new CtlError('Nothing was changed: the cluster was paused meanwhile')
     } catch (error) {
       await removeUnfinished(place)
@@ -274,12 +271,12 @@ async function resumeAndAwaitReplicas(
   const marker = await readRestoreMarker(own.dataDir)
   // Replicas that Patroni or an older agent runs could rewind wrongly after a PITR, so they get a new copy. This is done even if the cluster is not
   // paused: if the DBA has ended the pause of a failed run, such a replica may already have rewound.
-  const copied = marker?.hasResumed ? [] : await copyOlderReplicas(session, await readGroup(session, cluster))
+  const copied = marker?.hasResumed ? [] : await copyOlderReplicas(session, await readOwnGroup(session, cluster))
   await resume(session, cluster)
   if (marker) await writeRestoreMarker(own.dataDir, { ...marker, hasResumed: true })
   await applyStrictModeChoice(session, cluster, { group: target.group.number, suspends })
   const began = session.clock.now()
-  const areBack = await awaitReplicas(session, await readGroup(session, cluster), copied)
+  const areBack = await awaitReplicas(session, await readOwnGroup(session, cluster), copied)
   const canCommit = await awaitRestoredCommits(
     session,
     cluster,
@@ -296,11 +293,11 @@ async function resumeAndAwaitReplicas(
 }
 
 async function resume(session: Session, cluster: string): Promise<void> {
-  const { settings, number } = await readGroup(session, cluster)
+  const { settings, number } = await readOwnGroup(session, cluster)
   if (!settings.paused) return
   await setPause(session, false, { cluster, group: number, wait: true })
   // The command must not go on in a pause. No replica rewinds then, so each would seem to need a new copy.
-  if ((await readGroup(session, cluster)).settings.paused)
+  if ((await readOwnGroup(session, cluster)).settings.paused)
     throw new CtlError('The cluster is still paused. Run this command again')
 }
 
@@ -311,7 +308,7 @@ async function resume(session: Session, cluster: string): Promise<void> {
 async function pauseIfStillLeader(session: Session, cluster: string, { name, group }: Target): Promise<void> {
   const options = { cluster, group: group.number, wait: true }
   await setPause(session, true, options)
-  const pausedGroup = (await readSnapshot(session, cluster, group.number)).groups[0]
+  const pausedGroup = await readGroup(session, cluster, group.number)
   if (!pausedGroup.settings.paused) throw new CtlError('Nothing was changed: the cluster could not be paused')
   if (lockOwner(pausedGroup.view) === name) return
   await setPause(session, false, options)
@@ -351,8 +348,12 @@ async function restartOnRestoredData(
 
 /** Has the agent start the server, so that all steps of an ordinary start are taken. */
 async function start(session: Session, target: Target, purpose: RestartPurpose): Promise<void> {
-  const request = { method: 'POST', endpoint: `restart?for=${purpose}`, body: {}, limitMs: START_LIMIT_MS } as const
-  const answer = await callMember(session, target, request)
+  const answer = await callMember(session, target, {
+    method: 'POST',
+    endpoint: `restart?for=${purpose}`,
+    body: {},
+    limitMs: START_LIMIT_MS,
+  })
   if (!hasStatus(answer, 200)) {
     reportFailure(session, `start of ${target.name}`, answer)
     throw new CtlError(`the server of ${target.name} did not start`)
@@ -363,7 +364,7 @@ async function start(session: Session, target: Target, purpose: RestartPurpose):
 async function awaitLock(session: Session, cluster: string, target: Target): Promise<void> {
   const { name, group } = target
   const isLeader = await poll(session, { everyMs: POLL_MS, limitMs: LOCK_LIMIT_MS }, async () => {
-    const { view } = (await readSnapshot(session, cluster, group.number)).groups[0]
+    const { view } = await readGroup(session, cluster, group.number)
     const data = memberNamed(view, name)?.data
     // The member key may still show the timeline of the replaced data. It must match the live status, because the replicas are compared with it.
     const status = await statusOf(session, target)
@@ -375,9 +376,7 @@ async function awaitLock(session: Session, cluster: string, target: Target): Pro
 
 /** A new backup is needed, because those that ended after the recovery target contain data that the cluster no longer has. */
 async function backUp(session: Session, leader: Target): Promise<void> {
-  const body = { work: 'incremental' }
-  const answer = await callMember(session, leader, { method: 'POST', endpoint: 'backups', body, limitMs: QUICK_MS })
-  if (answer.kind === 'answered' && answer.status === 202)
-    session.terminal.write(`${leader.name} makes a backup of the restored data\n`)
+  const answer = await requestWork(session, leader, 'incremental')
+  if (hasStatus(answer, 202)) session.terminal.write(`${leader.name} makes a backup of the restored data\n`)
   else reportFailure(session, 'backup of the restored data: matriarchctl backups --make incremental does it', answer)
 }

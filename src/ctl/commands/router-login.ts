@@ -1,10 +1,10 @@
 import { ROUTER_LOGIN } from '../../cluster/connections/router-login.ts'
 import { sessionOptions } from '../../cluster/connections/session-settings.ts'
-import { aborted, withBudget } from '../../ports/clock.ts'
 import { defineCommand } from '../cli/command.ts'
 import { optional, optionLabel, text } from '../cli/options.ts'
-import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import { clusterName, readGroup } from '../dcs/reading.ts'
 import { Aborted, CtlError, messageOf, UsageError } from '../errors.ts'
+import { resultWithin } from '../poll.ts'
 import { provideLogin } from '../router-login/provide.ts'
 import type { Session } from '../session.ts'
 import { leaderServer } from '../upgrade/leader-server.ts'
@@ -27,7 +27,7 @@ export default defineCommand({
   async run(session, args, { passwordFile }) {
     const given = passwordFile === null ? null : await readPassword(session, passwordFile)
     const cluster = clusterName(session, args.cluster)
-    const [group] = (await readSnapshot(session, cluster, null)).groups
+    const group = await readGroup(session, cluster)
     if (group.settings.standbyCluster)
       throw new CtlError(`Nothing was changed: ${cluster} is a standby cluster. Run this on its primary cluster`)
     const { host, port, user, password, security } = leaderServer(session, cluster, group).login
@@ -42,9 +42,9 @@ export default defineCommand({
       ...(password === null ? {} : { password }),
     })
     if (connected.kind === 'failed') throw new CtlError(`${host}:${port}, database ${database}: ${connected.message}`)
-    const provided = await withBudget(session.clock, LIMIT_MS, session.signal, (budget) =>
-      Promise.race([provideLogin(connected.session, given), aborted(budget.signal)]),
-    ).finally(() => connected.session.close())
+    const provided = await resultWithin(session, LIMIT_MS, () => provideLogin(connected.session, given)).finally(() =>
+      connected.session.close(),
+    )
     if (session.signal.aborted && !provided) throw new Aborted()
     if (!provided)
       throw new CtlError(

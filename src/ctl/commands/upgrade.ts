@@ -7,7 +7,7 @@ import { lockOwner } from '../../cluster/keys/view.ts'
 import { databasesWithoutSubscription } from '../../upgrade/following/following.ts'
 import { defineCommand } from '../cli/command.ts'
 import { flag, float, integer, optional, text, withDefault, word } from '../cli/options.ts'
-import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import { clusterName, readGroup, readOwnGroup } from '../dcs/reading.ts'
 import { CtlError, UsageError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { cutOver } from '../upgrade/change-sides.ts'
@@ -161,7 +161,7 @@ async function check(session: Session, cluster: string, { isRehearsal, ...option
   const into = isRehearsal
     ? path(options.into, 'rehearse needs --into PATH, a scratch directory with space for all data')
     : null
-  const group = (await readSnapshot(session, cluster, session.config.citus?.group ?? null)).groups[0]
+  const group = await readOwnGroup(session, cluster)
   const server = leaderServer(session, cluster, group)
   try {
     const found = await checkUpgrade(session, server, group, options)
@@ -179,7 +179,7 @@ async function status(session: Session, cluster: string): Promise<void> {
   const stored = await readUpgradeRecordOf(session, cluster)
   if (!stored) throw new CtlError(`${cluster} is not being upgraded: matriarchctl upgrade check ${cluster} --to MAJOR`)
   const { record } = stored
-  const { view } = (await readSnapshot(session, record.peer, null)).groups[0]
+  const { view } = await readGroup(session, record.peer)
   if (record.isFinished || lockOwner(view) === null) return session.terminal.write(oneSideText(cluster, record, view))
   await withSides(session, cluster, record, async (sides) => {
     if ((await databasesWithoutSubscription(sides.new.server, record.slots)).length > 0)

@@ -7,7 +7,7 @@ import { defineCommand } from '../cli/command.ts'
 import { integer, optional, variadic } from '../cli/options.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import { allTargets } from '../dcs/snapshot.ts'
-import { callMember, QUICK_MS } from '../members/calls.ts'
+import { callMember } from '../members/calls.ts'
 import type { MemberAnswer } from '../session.ts'
 
 /** Spec ctl.md 8.5. */
@@ -25,7 +25,7 @@ export default defineCommand({
       ({ name, member }) => member.data.apiUrl !== null && (args.members.length === 0 || args.members.includes(name)),
     )
     for (const target of asked) {
-      const answer = await callMember(session, target, { method: 'GET', endpoint: null, body: null, limitMs: QUICK_MS })
+      const answer = await callMember(session, target, { method: 'GET', endpoint: null })
       terminal.write(`${target.name}: ${versions(answer, terminal.isInteractive)}\n`)
     }
   },

@@ -8,6 +8,7 @@ import { openTls } from '../../raft/transport/trust.ts'
 import type { CtlConfiguration } from '../configuration/configuration.ts'
 import { CtlError, SetupError } from '../errors.ts'
 import { type RaftAnswer, RaftFigures, type RaftGroup, type RaftMember, type RaftStatus } from '../session.ts'
+import { withQuietRetries } from './stores.ts'
 
 /** Connects `matriarchctl` to the built-in Raft group as a client without a vote, to show its status and to change its members. */
 export function openRaftGroup(
@@ -77,9 +78,4 @@ function memberOf({ address, voter, staysLearner, leader, connected, match, acti
     isThere: typeof active === 'boolean' ? active : connected === true,
     match: typeof match === 'number' ? match : null,
   }
-}
-
-/** Lowers the client's warnings during its retries to INFO, because the final error includes them. */
-function withQuietRetries(log: Log): Log {
-  return { ...log, warning: (text) => log.info(text), error: (text) => log.info(text) }
 }

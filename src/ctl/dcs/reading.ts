@@ -1,11 +1,14 @@
 import { withHint } from '../../cluster/connections/connection-hints.ts'
+import type { Version } from '../../cluster/keys/stored.ts'
+import type { DynamicConfig } from '../../cluster/keys/view.ts'
 import { type ClusterView, EMPTY_VIEW } from '../../cluster/keys/view.ts'
-import { later } from '../../cluster/time.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
 import type { Budget } from '../../ports/clock.ts'
 import type { StoreOutcome } from '../../ports/dcs.ts'
 import { isRouterFile } from '../application-host/router-file.ts'
-import { CtlError } from '../errors.ts'
+import { CtlError, SetupError } from '../errors.ts'
 import { ownAgents } from '../members/own-agents.ts'
+import { withLimit } from '../poll.ts'
 import type { ClusterStore, Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
 import { type Group, groupOf, type Snapshot } from './snapshot.ts'
@@ -52,6 +55,22 @@ export async function readSnapshot(
   } catch (error) {
     throw error instanceof DcsUnreachableError ? await askWithoutStore(session, { cluster, group }, error) : error
   }
+}
+
+/** Reads a cluster without Citus, or one group of a formation. Without a number that is the coordinator's. */
+export async function readGroup(session: Session, cluster: string, group: number | null = null): Promise<Group> {
+  return (await readSnapshot(session, cluster, group)).groups[0]
+}
+
+/** As `readGroup`, for the Citus group of the configuration file. */
+export function readOwnGroup(session: Session, cluster: string): Promise<Group> {
+  return readGroup(session, cluster, groupOrConfigured(session, null))
+}
+
+/** @throws {SetupError} if the cluster has no dynamic configuration */
+export function requireConfig({ view, cluster }: Group): DynamicConfig {
+  if (view.config) return view.config
+  throw new SetupError(`The config key does not exist in the cluster ${cluster}`)
 }
 
 /**
@@ -104,15 +123,20 @@ export async function tryStore<T>(
   ask: Question<T>,
   limitMs = STORE_LIMIT_MS,
 ): Promise<StoreOutcome<T>> {
-  const { clock, stores } = session
-  const deadline = later(clock.now(), limitMs)
-  const { signal, done } = clock.deadline(deadline, session.signal)
-  const budget = { deadline, signal }
-  try {
-    return await withProgress(session, `Waiting for ${stores.description}`, limitMs, async () =>
+  const { stores } = session
+  return withLimit(session, limitMs, (budget) =>
+    withProgress(session, `Waiting for ${stores.description}`, limitMs, async () =>
       ask(await stores.open(place.cluster, place.group, budget), budget),
-    )
-  } finally {
-    done()
-  }
+    ),
+  )
+}
+
+/** Replaces the dynamic configuration, unless it has changed since it was read at `version`. */
+export function tryWriteConfig(
+  session: Session,
+  place: KeyTreeId,
+  document: JsonObject,
+  version: Version | null,
+): Promise<StoreOutcome> {
+  return tryStore(session, place, (store, budget) => store.writeConfig(document, version, budget))
 }

@@ -80,6 +80,6 @@ function describeDcs({ kind, section }: StoreConfig): string {
 }
 
 /** Lowers the client's warnings during its retries to INFO, because the final error includes them. */
-function withQuietRetries(log: Log): Log {
+export function withQuietRetries(log: Log): Log {
   return { ...log, warning: (text) => log.info(text), error: (text) => log.info(text) }
 }

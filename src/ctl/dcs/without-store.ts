@@ -6,11 +6,11 @@
 import { type MemberProblem, parseProblems } from '../../cluster/reports/member-problem.ts'
 import { isObject, parseJson } from '../../cluster/text/json.ts'
 import * as s from '../../cluster/text/schema.ts'
-import { later } from '../../cluster/time.ts'
 import { JournalPage } from '../../ports/journal-records.ts'
 import { SetupError } from '../errors.ts'
-import { callAt } from '../members/calls.ts'
+import { callAt, documentOf } from '../members/calls.ts'
 import { ownAgents } from '../members/own-agents.ts'
+import { withLimit } from '../poll.ts'
 import type { Session } from '../session.ts'
 
 /** The time limit for asking a member. It is short, because the user has already waited for the DCS. */
@@ -75,7 +75,7 @@ async function askMembers(
         endpoint: `journal?since=${since}`,
         limitMs: LIMIT_MS,
       })
-      const page = answer.kind === 'answered' ? s.read(JournalPage, parseJson(answer.body)) : null
+      const page = s.read(JournalPage, documentOf(answer))
       return page?.scope === cluster && page.name
         ? [[page.name, url] as const, ...Object.entries(page.members ?? {})]
         : []
@@ -141,29 +141,21 @@ export interface RaftTrouble {
  * Explains why the built-in Raft does not work, as when too few voters run. Returns `null` with another DCS, if no voter answers, or if a majority of
  * the voters is there.
  */
-export async function raftTrouble({ raft, clock, signal }: Session): Promise<RaftTrouble | null> {
-  const deadline = later(clock.now(), LIMIT_MS)
-  const time = clock.deadline(deadline, signal)
-  try {
-    const { self, members, waiting } = await raft.status({ deadline, signal: time.signal })
-    const voters = members.filter(({ isVoter }) => isVoter)
-    // `self` is the member that has answered, and `waiting` says why it takes no part in a group yet. A voter `isThere` if `self` is in contact with
-    // it.
-    if (waiting) {
-      const absent = voters.filter((one) => !one.isThere && one.address !== self).map(({ address }) => address)
-      const unreached = absent.length === 0 ? '' : `\nIt has no connection to the voters at ${absent.join(', ')}.`
-      return { text: `${self} says: ${waiting}${unreached}`, waitingAgent: self }
-    }
-    const there = voters.filter(({ isThere }) => isThere).length
-    if (voters.length === 0) return { text: NO_GROUP_YET }
-    const needed = Math.floor(voters.length / 2) + 1
-    if (there >= needed) return null
-    return {
-      text: `${there} of ${voters.length} voters of the Raft group ${there === 1 ? 'is' : 'are'} there, and ${needed} are needed: start the agents of the others.\nIf they are lost for good, run matriarchctl recover on a host that is left.`,
-    }
-  } catch {
-    return null
-  } finally {
-    time.done()
+export async function raftTrouble(session: Session): Promise<RaftTrouble | null> {
+  const status = await withLimit(session, LIMIT_MS, async (budget) => session.raft.status(budget)).catch(() => null)
+  if (!status) return null
+  const { self, members, waiting } = status
+  const voters = members.filter(({ isVoter }) => isVoter)
+  if (waiting) {
+    const absent = voters.filter((one) => !one.isThere && one.address !== self).map(({ address }) => address)
+    const unreached = absent.length === 0 ? '' : `\nIt has no connection to the voters at ${absent.join(', ')}.`
+    return { text: `${self} says: ${waiting}${unreached}`, waitingAgent: self }
+  }
+  const there = voters.filter(({ isThere }) => isThere).length
+  if (voters.length === 0) return { text: NO_GROUP_YET }
+  const needed = Math.floor(voters.length / 2) + 1
+  if (there >= needed) return null
+  return {
+    text: `${there} of ${voters.length} voters of the Raft group ${there === 1 ? 'is' : 'are'} there, and ${needed} are needed: start the agents of the others.\nIf they are lost for good, run matriarchctl recover on a host that is left.`,
   }
 }

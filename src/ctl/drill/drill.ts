@@ -13,7 +13,7 @@ import type { KeyTreeId } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { Aborted, CtlError } from '../errors.ts'
 import { leadershipIn, leavesOutcomeOpen } from '../failover/late-outcome.ts'
-import { answerText, callAt, hasStatus } from '../members/calls.ts'
+import { callAt, hasStatus, textOf } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
 import { isFaultEvidence, sourceOf, stateOf } from './checker.ts'
@@ -257,7 +257,7 @@ export class Drill {
     })
     const answer = await Promise.race([call, aborted(signal)])
     if (answer === null) return
-    const words = answer.kind === 'answered' ? answerText(answer.body) : answer.reason
+    const words = textOf(answer)
     if (hasStatus(answer, 200)) this.#recordEvent(`${primary} answers: ${words}`)
     else if (leavesOutcomeOpen(answer) && (await this.#seesSwitchover(answer.kind === 'answered', signal)))
       this.#recordEvent('The switchover has ended after its request.')

@@ -1,7 +1,7 @@
 import type { JsonObject } from '../../cluster/text/json.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
-import { confirm } from '../term/prompts.ts'
+import { requireYes } from '../term/prompts.ts'
 import { parseMapping } from './config-edit.ts'
 
 export interface EditedConfig {
@@ -36,7 +36,7 @@ export async function editConfig(
       } catch (error) {
         if (!(error instanceof CtlError)) throw error
         terminal.writeError(`Error: ${error.message}\n`)
-        if (!(await confirm(terminal, 'Edit it again?'))) throw new CtlError('Nothing was changed')
+        await requireYes(terminal, 'Edit it again?')
       }
     }
   })

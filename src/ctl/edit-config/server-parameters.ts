@@ -1,7 +1,7 @@
 import { errorText } from '../../cluster/text/error-text.ts'
-import { aborted, withBudget } from '../../ports/clock.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
+import { resultWithin } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { leaderServer } from '../upgrade/leader-server.ts'
 import type { ServerParameter } from './config-findings.ts'
@@ -40,9 +40,7 @@ async function ask(
   const sql = `SELECT n, (SELECT context FROM pg_catalog.pg_settings WHERE pg_catalog.lower(name) = pg_catalog.lower(n))
     FROM pg_catalog.unnest(ARRAY['${names.join("', '")}']) n WHERE pg_catalog.current_setting(n, true) IS NOT NULL`
   const server = leaderServer(session, cluster, group)
-  const rows = await withBudget(session.clock, ANSWER_MS, session.signal, ({ signal }) =>
-    Promise.race([server.rows('postgres', sql), aborted(signal)]),
-  ).finally(() => server.close())
+  const rows = await resultWithin(session, ANSWER_MS, () => server.rows('postgres', sql)).finally(() => server.close())
   if (rows === null) throw new CtlError(`no answer within ${ANSWER_MS / 1000} s`)
   return rows.flatMap(([name, context]) => (name ? [{ name, isReadOnly: context === 'internal' }] : []))
 }

@@ -11,12 +11,13 @@ import { textForm } from '../../cluster/text/values.ts'
 import { readSnapshot } from '../dcs/reading.ts'
 import type { Group, Snapshot } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { answerText, callMember, hasStatus, QUICK_MS } from '../members/calls.ts'
+import { answerText, callMember, hasStatus } from '../members/calls.ts'
+import { sleep } from '../poll.ts'
 import { restoreCommandKeys } from '../rejoin/plan.ts'
 import { askPartnerServer } from '../rejoin/run.ts'
 import type { Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
-import { confirm } from '../term/prompts.ts'
+import { requireYes } from '../term/prompts.ts'
 import { printSeconds } from '../term/time-text.ts'
 import { canBecomeProduction, type Purpose, promotionRecord } from './promotion-record.ts'
 
@@ -65,8 +66,8 @@ export async function changeClusterRole(session: Session, change: RoleChange): P
     session.log.warning(
       `If the other cluster was promoted while ${cluster} was a primary, the archive of ${cluster} has abandoned WAL, which can crash its servers later. In that case use demote-cluster --rejoin`,
     )
-  if (!force && !(await confirm(terminal, `Are you sure you want to ${action} ${cluster} cluster?`)))
-    throw new CtlError(`Aborted cluster ${noun}`)
+  if (!force)
+    await requireYes(terminal, `Are you sure you want to ${action} ${cluster} cluster?`, `Aborted cluster ${noun}`)
   await patchStandbySection(session, group, leader, change, record)
   await awaitNewRole(session, { ...change, target, leader })
   if (record?.['kind'] === 'drill')
@@ -110,7 +111,7 @@ async function patchStandbySection(
   // A promotion of a site with a partner also sets `partner_site.expect_backups`, unless it is set, so that `status` reports missing backups.
   const mark = action === 'promote' ? promotionMark(group.view.config?.document ?? {}) : {}
   const body = { standby_cluster: standbyCluster, ...mark, ...(record && { site_promotion: record }) }
-  const call = { method: 'PATCH', endpoint: 'config', body, limitMs: QUICK_MS } as const
+  const call = { method: 'PATCH', endpoint: 'config', body } as const
   let answer = await callMember(session, { name: leader, member }, call)
   // A REST API without a password takes a restore_command only from its own host, which may be another member's.
   for (const other of group.view.members.filter(({ name }) => name !== leader)) {
@@ -132,8 +133,7 @@ async function awaitNewRole(
   const { terminal, clock } = session
   const deadline = clock.now() + LIMIT_MS
   while (clock.now() < deadline) {
-    await clock.sleep(POLL_MS, session.signal)
-    session.signal.throwIfAborted()
+    await sleep(session, POLL_MS)
     const snapshot = await readClusterSnapshot(session, cluster)
     const { view } = snapshot.groups[0]
     const currentLeader = leaderMember(view)

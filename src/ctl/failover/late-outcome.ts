@@ -6,7 +6,7 @@ import { whyNoWrites } from '../../cluster/switchover-writes.ts'
 import { awaitLateSwitchover, type LateOutcome, type Leadership } from '../../ports/late-switchover.ts'
 import { type KeyTreeId, tryStore } from '../dcs/reading.ts'
 import { groupOf } from '../dcs/snapshot.ts'
-import { callAt, QUICK_MS } from '../members/calls.ts'
+import { callAt } from '../members/calls.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 
 const LIMIT_MS = 600_000
@@ -35,7 +35,7 @@ export async function lateOutcome(
     const now = leadershipIn(view)
     if (now.leader === null || now.leader === leaderBefore) return now
     const obstacle = await whyNoWrites(view, settings, action, async (apiUrl, endpoint) => {
-      const reply = await callAt(session, apiUrl, { method: 'GET', endpoint, limitMs: QUICK_MS })
+      const reply = await callAt(session, apiUrl, { method: 'GET', endpoint })
       return reply.kind === 'answered' ? reply : null
     })
     return { ...now, obstacle }

@@ -19,7 +19,7 @@ import { answerText, callMember } from '../members/calls.ts'
 import { requireKnownSite } from '../members/known-site.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
-import { askInteger, askText, confirm } from '../term/prompts.ts'
+import { askInteger, askText, requireYes } from '../term/prompts.ts'
 import { exampleTime, parseScheduled, printMoment } from '../term/time-text.ts'
 import { fitCandidate } from './fit-candidate.ts'
 import { DROPPED, lateOutcome, leavesOutcomeOpen } from './late-outcome.ts'
@@ -180,7 +180,7 @@ async function acceptAsynchronous(session: Session, group: Group, candidate: str
   const { view, settings } = group
   if (syncMode(settings) === 'off' || view.sync.leader === null || isSyncMember(view.sync, candidate)) return
   const question = `Are you sure you want to failover to the asynchronous node ${candidate}?`
-  if (!(await confirm(session.terminal, question))) throw new CtlError('Aborting failover')
+  await requireYes(session.terminal, question, 'Aborting failover')
 }
 
 async function schedule(
@@ -213,7 +213,7 @@ async function confirmOrder(
   const question = at
     ? `Are you sure you want to schedule ${action} of cluster ${cluster} at ${printTimestamp(at)}${demoting}${moving}?`
     : `Are you sure you want to ${action} cluster ${cluster}${demoting}${moving}?`
-  if (!(await confirm(session.terminal, question))) throw new CtlError(`Aborting ${at ? 'scheduled ' : ''}${action}`)
+  await requireYes(session.terminal, question, `Aborting ${at ? 'scheduled ' : ''}${action}`)
 }
 
 async function send(session: Session, group: Group, order: FailoverOrder): Promise<MemberAnswer> {

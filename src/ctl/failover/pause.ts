@@ -3,13 +3,13 @@
  * key shows the change.
  */
 import { memberNamed } from '../../cluster/keys/view.ts'
-import { groupOrConfigured, readSnapshot } from '../dcs/reading.ts'
+import { groupOrConfigured, readGroup } from '../dcs/reading.ts'
 import { type Group, loopWaitSeconds, type Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { answerText, callMember, QUICK_MS } from '../members/calls.ts'
+import { answersInTurn, answerText } from '../members/calls.ts'
 import { leaderFirst } from '../members/roles.ts'
 import { poll } from '../poll.ts'
-import type { MemberAnswer, MemberCall, Session } from '../session.ts'
+import type { Session } from '../session.ts'
 import { checkPrimaryBeforeResume } from './resume-check.ts'
 
 const POLL_MS = 1000
@@ -31,11 +31,12 @@ export async function setPause(
 ): Promise<void> {
   const { terminal } = session
   const group = groupOrConfigured(session, given)
-  const before = (await readSnapshot(session, cluster, group)).groups[0]
+  const before = await readGroup(session, cluster, group)
   if (before.settings.paused === paused) throw new CtlError(`Cluster is ${paused ? 'already paused' : 'not paused'}`)
   if (!paused) await checkPrimaryBeforeResume(session, before, force)
   const body = { pause: paused ? true : null }
-  const answer = await firstAnswer(session, before, { method: 'PATCH', endpoint: 'config', body, limitMs: QUICK_MS })
+  const { value: answer } = await answersInTurn(session, before, { method: 'PATCH', endpoint: 'config', body }).next()
+  if (!answer) throw new CtlError('Can not find accessible cluster member')
   if (answer.status !== 200) {
     const details = `status code=${answer.status}, (${answerText(answer.body)})`
     terminal.write(`Failed: ${paused ? 'pause' : 'resume'} cluster management ${details}\n`)
@@ -44,19 +45,6 @@ export async function setPause(
   }
   const isSuccess = !wait || (await waitForAll(session, before, paused, { cluster, group }))
   if (isSuccess) terminal.write(`Success: cluster management is ${paused ? 'paused' : 'resumed'}\n`)
-}
-
-type Answered = Extract<MemberAnswer, { kind: 'answered' }>
-
-/** Asks one member after the other, the leader first, until one gives any answer. */
-export async function firstAnswer(session: Session, group: Group, call: MemberCall): Promise<Answered> {
-  for (const target of leaderFirst(group)) {
-    const answer = await callMember(session, target, call)
-    if (answer.kind === 'answered') return answer
-    session.log.warning(answer.reason)
-    session.log.warning(`Member ${target.name} is not accessible`)
-  }
-  throw new CtlError('Can not find accessible cluster member')
 }
 
 /** Returns whether to announce success. Members that have not confirmed the change in time are named. */
@@ -73,7 +61,7 @@ async function waitForAll(
   const asked = leaderFirst(before)
   let [current, unconfirmed] = [before, asked]
   const allConfirmed = await poll(session, { everyMs: POLL_MS, limitMs: (seconds + 1) * 1000 }, async () => {
-    current = (await readSnapshot(session, cluster, group)).groups[0]
+    current = await readGroup(session, cluster, group)
     unconfirmed = asked.filter(({ name }) => memberNamed(current.view, name)?.data.paused === !paused)
     return unconfirmed.length === 0
   })

@@ -7,7 +7,8 @@ import { isObject, type JsonObject, parseJson, sectionOf } from '../../cluster/t
 import { SAVED_CONFIGURATION } from '../../upgrade/core/in-place/descent.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { callAt, QUICK_MS } from '../members/calls.ts'
+import { callAt, documentOf } from '../members/calls.ts'
+import { lastingObstacle } from '../poll.ts'
 import { firstRow } from '../rejoin/question.ts'
 import { askPartnerServer } from '../rejoin/run.ts'
 import type { Session } from '../session.ts'
@@ -48,7 +49,7 @@ export async function promotionRecord(
     ? null
     : primary
       ? `has a primary at ${primary.host}:${primary.port}`
-      : await lastingSign(session, group)
+      : await lastingObstacle(session, { everyMs: POLL_MS, limitMs: REPORT_AGE_MS }, () => reportedSign(session, group))
   if (sign === null) return nextPromotion(kind ?? 'production', session.clock.wallMs(), known)
   throw new CtlError(
     `Nothing was changed: the other site ${sign}, so both sites would take writes. For a planned move, use swap-clusters. For a drill, run matriarchctl promote-cluster ${cluster} --drill. To give up the other site and the commits that only it has, stop it or add --production`,
@@ -61,24 +62,12 @@ async function savedConfiguration(session: Session, server: ServerAddress): Prom
   return isObject(document) ? document : {}
 }
 
-/** What the leader's report shows of a primary in the other site, if it goes on showing that. */
-async function lastingSign(session: Session, group: Group): Promise<string | null> {
-  const { clock } = session
-  const deadline = clock.now() + REPORT_AGE_MS
-  for (;;) {
-    const sign = await reportedSign(session, group)
-    if (sign === null || clock.now() >= deadline) return sign
-    await clock.sleep(POLL_MS, session.signal)
-    session.signal.throwIfAborted()
-  }
-}
-
+/** What the leader's report shows of a primary in the other site. */
 async function reportedSign(session: Session, { view }: Group): Promise<string | null> {
   const { apiUrl = null, replicationState = null } = leaderMember(view)?.data ?? {}
-  const call = { method: 'GET', endpoint: 'dashboard/member', limitMs: QUICK_MS } as const
-  const answer = apiUrl === null ? null : await callAt(session, apiUrl, call)
-  const report = answer?.kind === 'answered' ? parseJson(answer.body) : null
-  const site = sectionOf(sectionOf(isObject(report) ? report : {}, 'dashboard'), 'other_site')
+  const report =
+    apiUrl === null ? null : documentOf(await callAt(session, apiUrl, { method: 'GET', endpoint: 'dashboard/member' }))
+  const site = sectionOf(sectionOf(report ?? {}, 'dashboard'), 'other_site')
   const { cause } = sectionOf(site, 'fault')
   if (site['role'] === 'primary' && cause !== 'other_data') return 'has a primary that answers the leader of this one'
   return cause === 'unasked' && replicationState === 'streaming'

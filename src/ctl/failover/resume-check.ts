@@ -1,10 +1,9 @@
 import { agentKind } from '../../cluster/agent-kind.ts'
 import { leaderMember, lockOwner } from '../../cluster/keys/view.ts'
 import type { Group } from '../dcs/snapshot.ts'
-import { CtlError } from '../errors.ts'
-import { callMember, QUICK_MS } from '../members/calls.ts'
+import { callMember } from '../members/calls.ts'
 import type { Session } from '../session.ts'
-import { confirm } from '../term/prompts.ts'
+import { requireYes } from '../term/prompts.ts'
 
 /**
  * The check before `matriarchctl resume`. In a pause, a primary may have been left without its agent and go on taking writes. Members that Matriarch
@@ -36,7 +35,7 @@ export async function checkPrimaryBeforeResume(session: Session, group: Group, f
   log.warning(
     `${fault}. If PostgreSQL still runs there, start its agent first: members that Patroni runs (${names}) take over without asking it, and two primaries would take writes`,
   )
-  if (!force && !(await confirm(terminal, 'Resume all the same?'))) throw new CtlError('The cluster stays paused')
+  if (!force) await requireYes(terminal, 'Resume all the same?', 'The cluster stays paused')
 }
 
 /** Returns what is wrong with the leader, or `null` if its agent answers. */
@@ -45,10 +44,6 @@ async function whyLeaderIsSilent(session: Session, group: Group): Promise<string
   const owner = lockOwner(group.view)
   if (owner === null) return 'No member has the lock'
   if (!member) return `${owner} has the lock, and its agent is gone`
-  const answer = await callMember(
-    session,
-    { name: owner, member },
-    { method: 'GET', endpoint: 'patroni', body: null, limitMs: QUICK_MS },
-  )
+  const answer = await callMember(session, { name: owner, member }, { method: 'GET', endpoint: 'patroni' })
   return answer.kind === 'answered' ? null : `The agent of ${owner}, which leads, does not answer (${answer.reason})`
 }

@@ -5,7 +5,7 @@
 
 import { raftAddressOf } from '../../cluster/keys/member.ts'
 import { hostOf, splitHostPort } from '../../cluster/text/host-port.ts'
-import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { type JsonObject } from '../../cluster/text/json.ts'
 import { textForm } from '../../cluster/text/values.ts'
 import { textAt } from '../../config/document-path.ts'
 import { isWitness } from '../../config/sections/section-store.ts'
@@ -24,7 +24,7 @@ import { raftStatus } from '../dcs/raft-changes.ts'
 import { clusterName, readSnapshot } from '../dcs/reading.ts'
 import { allTargets, type Target } from '../dcs/snapshot.ts'
 import { CtlError, SetupError } from '../errors.ts'
-import { answerText, callMember, QUICK_MS } from '../members/calls.ts'
+import { answerText, callMember, documentOf, hasStatus } from '../members/calls.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 
 /** A host with its certificates as they were when the command began. */
@@ -127,18 +127,12 @@ export function memberHost({ member }: Pick<Target, 'member'>): string {
 async function memberCertificates(session: Session, target: Target): Promise<CertificateHost | string> {
   const { name } = target
   const endpoint = 'certificates'
-  const answer = await callMember(session, target, {
-    method: 'GET',
-    endpoint,
-    body: null,
-    limitMs: QUICK_MS,
-    needsCredentials: true,
-  })
-  const body = answer.kind === 'answered' ? parseJson(answer.body) : undefined
-  const { certificate, authorities } = isObject(body) ? body : {}
+  const answer = await callMember(session, target, { method: 'GET', endpoint, needsCredentials: true })
+  const body = documentOf(answer)
+  const { certificate, authorities } = body ?? {}
   // Patroni treats the unknown path as a health check.
   if (typeof certificate !== 'string' || typeof authorities !== 'string')
-    return `${name}: ${isObject(body) ? 'Patroni runs it; see matriarchctl migrate' : reasonOf(answer)}`
+    return `${name}: ${body ? 'Patroni runs it; see matriarchctl migrate' : reasonOf(answer)}`
   return {
     name,
     address: memberHost(target),
@@ -151,8 +145,7 @@ async function memberCertificates(session: Session, target: Target): Promise<Cer
         body: { [part]: pem },
         limitMs: CHANGE_MS,
       })
-      if (done.kind !== 'answered' || done.status !== 200)
-        throw new CtlError(`${name}: ${reasonOf(done)}. ${RETRY_ADVICE}`)
+      if (!hasStatus(done, 200)) throw new CtlError(`${name}: ${reasonOf(done)}. ${RETRY_ADVICE}`)
     },
   }
 }

@@ -1,10 +1,12 @@
 import { withHint } from '../../cluster/connections/connection-hints.ts'
 import { whyFromWrongMember } from '../../cluster/reports/answerer.ts'
 import { hostOf } from '../../cluster/text/host-port.ts'
-import { parseJson } from '../../cluster/text/json.ts'
-import type { Target } from '../dcs/snapshot.ts'
+import type { JsonObject } from '../../cluster/text/json.ts'
+import { isObject, parseJson } from '../../cluster/text/json.ts'
+import type { Group, Target } from '../dcs/snapshot.ts'
 import type { Addressee, MemberAnswer, MemberCall, Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
+import { leaderFirst } from './roles.ts'
 
 /** The time limit for requests that a member answers at once. */
 export const QUICK_MS = 10_000
@@ -12,13 +14,18 @@ export const QUICK_MS = 10_000
 /** These requests change the DCS, so it does not matter which member gets them. */
 const CLUSTER_WIDE_ENDPOINTS: readonly MemberCall['endpoint'][] = ['config', 'switchover', 'failover']
 
+/** A request without a body, and with the limit `QUICK_MS`, unless it has its own. */
+export type MemberRequest = Pick<MemberCall, 'method' | 'endpoint'> & Partial<MemberCall>
+const QUICK = { body: null, limitMs: QUICK_MS }
+
 type CallTarget = Pick<Target, 'name' | 'member'> & Partial<Pick<Target, 'group'>>
 
 /**
  * Sends one request to a member's REST server. The result is `not sent` if the member has no address, or if another member answers a GET in its
  * place. A request that changes one particular member names it (`only`), so that no other member carries it out.
  */
-export async function callMember(session: Session, target: CallTarget, call: MemberCall): Promise<MemberAnswer> {
+export async function callMember(session: Session, target: CallTarget, request: MemberRequest): Promise<MemberAnswer> {
+  const call = { ...QUICK, ...request }
   const { apiUrl } = target.member.data
   if (apiUrl === null) return { kind: 'not sent', reason: `member ${target.name} has no REST address` }
   const suitsAnyMember = call.method === 'GET' || CLUSTER_WIDE_ENDPOINTS.includes(call.endpoint)
@@ -28,6 +35,19 @@ export async function callMember(session: Session, target: CallTarget, call: Mem
   if (answer.kind !== 'answered') return { ...answer, reason: withHint(answer.reason, 'ctl') }
   const wrong = call.method === 'GET' ? whyFromWrongMember(target.name, parseJson(answer.body)) : null
   return wrong === null ? answer : { kind: 'not sent', reason: wrong }
+}
+
+/** Asks one member after the other, the leader first, and yields each answer. It warns of the members that give none. */
+export async function* answersInTurn(
+  session: Session,
+  group: Group,
+  request: MemberRequest,
+): AsyncGenerator<Extract<MemberAnswer, { kind: 'answered' }> & { readonly name: string }, undefined> {
+  for (const target of leaderFirst(group)) {
+    const answer = await callMember(session, target, request)
+    if (answer.kind === 'answered') yield { ...answer, name: target.name }
+    else for (const text of [answer.reason, `Member ${target.name} is not accessible`]) session.log.warning(text)
+  }
 }
 
 /**
@@ -46,12 +66,8 @@ function addressee({ name, member, group }: CallTarget): Addressee {
  * Like `callMember`, but for any address, and without a progress display. The advice for a failed connection names the section of the configuration
  * file to check, which is `tls` in a router's file.
  */
-export async function callAt(
-  { members, config }: Session,
-  apiUrl: string,
-  call: Omit<MemberCall, 'body'> & Partial<Pick<MemberCall, 'body'>>,
-): Promise<MemberAnswer> {
-  const answer = await members.call(apiUrl, { body: null, ...call })
+export async function callAt({ members, config }: Session, apiUrl: string, call: MemberRequest): Promise<MemberAnswer> {
+  const answer = await members.call(apiUrl, { ...QUICK, ...call })
   return answer.kind === 'answered'
     ? answer
     : { ...answer, reason: withHint(answer.reason, config.router ? 'tls' : 'ctl') }
@@ -64,6 +80,23 @@ export function answerText(body: string): string {
   if (message === undefined) return body.trimEnd()
   const text = explanation === undefined ? message : `${message}: ${explanation}`
   return text.replaceAll('&lt;', '<').replaceAll('&gt;', '>').replaceAll('&amp;', '&')
+}
+
+/** The message of an answer, or the reason why there is no answer. */
+export function textOf(answer: MemberAnswer): string {
+  return answer.kind === 'answered' ? answerText(answer.body) : answer.reason
+}
+
+/** The JSON object in an answer, or `null`. With `status`, no answer of another status counts. */
+export function documentOf(answer: MemberAnswer, status?: number): JsonObject | null {
+  if (answer.kind !== 'answered' || answer.status !== (status ?? answer.status)) return null
+  const document = parseJson(answer.body)
+  return isObject(document) ? document : null
+}
+
+/** Whether a refusal says that another long action runs. The words are those of Patroni's API, which has no code for it. */
+export function saysBusy(refusal: string): boolean {
+  return refusal.endsWith(' already in progress')
 }
 
 /** Prints the outcome of a request that did not succeed, and records it for the exit code (spec ctl.md 7). */

@@ -1,5 +1,5 @@
 import { addressRemedy, whyFromWrongMember } from '../../cluster/reports/answerer.ts'
-import { isObject, parseJson, printJson, sectionOf } from '../../cluster/text/json.ts'
+import { printJson, sectionOf } from '../../cluster/text/json.ts'
 import { inOneLine } from '../../cluster/text/values.ts'
 import { later } from '../../cluster/time.ts'
 import { createHttpClient, type HttpClient, type HttpLimits, type HttpRequest } from '../../http/client.ts'
@@ -8,6 +8,7 @@ import { loadTls, type TlsOutcome } from '../../http/tls.ts'
 import type { Clock } from '../../ports/clock.ts'
 import type { RestAccess } from '../configuration/configuration.ts'
 import type { Addressee, MemberAnswer, MemberApi, MemberCall } from '../session.ts'
+import { documentOf } from './calls.ts'
 
 const CONNECT_MS = 5000
 /** The time limit for asking an agent for its member name. An agent answers within this time even if its PostgreSQL hangs. */
@@ -84,8 +85,8 @@ function readableCredentials(access: RestAccess): RestAccess['credentials'] {
  * follows. The exception is an address that is already suspected of leading to another member (`mustConfirmName`).
  */
 function wrongAddressee({ name, cluster, mustConfirmName }: Addressee, status: MemberAnswer): string | null {
-  const document = status.kind === 'answered' ? parseJson(status.body) : undefined
-  const { name: reportedName, scope } = isObject(document) ? sectionOf(document, 'patroni') : {}
+  const document = documentOf(status) ?? {}
+  const { name: reportedName, scope } = sectionOf(document, 'patroni')
   // The cluster name on the command line may include a part of the namespace, or a Citus group.
   if (cluster && typeof scope === 'string' && !scope.split('/').some((part) => cluster.split('/').includes(part)))
     return `the REST address of ${name} leads to a member of the cluster ${inOneLine(scope, 100)}`

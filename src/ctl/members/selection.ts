@@ -2,7 +2,7 @@ import type { Snapshot, Target } from '../dcs/snapshot.ts'
 import { CtlError, SetupError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
-import { askText, confirm } from '../term/prompts.ts'
+import { askText, requireYes } from '../term/prompts.ts'
 import { membersOfRole, type RoleFilter } from './roles.ts'
 
 export type Action = 'reload' | 'restart' | 'reinitialize' | 'flush'
@@ -60,7 +60,7 @@ function noMatchText(
 /** Asks the user to confirm the selection (spec ctl.md 7). `restart` asks its own question instead. */
 export async function confirmMembers(session: Session, action: Action, members: readonly Target[]): Promise<void> {
   const question = `Are you sure you want to ${action} members ${nameList(members)}?`
-  if (!(await confirm(session.terminal, question))) throw new CtlError(`Aborted ${action}`)
+  await requireYes(session.terminal, question, `Aborted ${action}`)
 }
 
 export function nameList(members: readonly Target[]): string {

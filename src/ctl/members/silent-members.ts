@@ -1,6 +1,6 @@
 import { inOneLine } from '../../cluster/text/values.ts'
 import { allTargets, type Snapshot } from '../dcs/snapshot.ts'
-import type { MemberAnswer, Session } from '../session.ts'
+import type { Session } from '../session.ts'
 import { callAt } from './calls.ts'
 
 /** The limit is short, because the user who lists the members waits for these requests. */
@@ -16,20 +16,12 @@ export async function silentMembers(session: Session, snapshot: Snapshot): Promi
   const members = allTargets(snapshot).flatMap(({ name, member: { data } }) =>
     data.apiUrl === null || data.state === 'stopped' ? [] : [{ name, url: data.apiUrl }],
   )
-  const answers = await Promise.all(
-    members.map(
-      async ({ name, url }): Promise<readonly [string, MemberAnswer]> => [
-        name,
-        await callAt(session, url, { method: 'GET', endpoint: 'liveness', limitMs: ASK_MS }),
-      ],
-    ),
+  const notes = await Promise.all(
+    members.map(async ({ name, url }) => {
+      const answer = await callAt(session, url, { method: 'GET', endpoint: 'liveness', limitMs: ASK_MS })
+      if (answer.kind === 'answered') return ''
+      return ` ${name} does not answer, the table shows what it said last: ${inOneLine(answer.reason, REASON_SHOWN)}\n`
+    }),
   )
-  if (!answers.some(([, { kind }]) => kind === 'answered')) return ''
-  return answers
-    .map(([name, answer]) =>
-      answer.kind === 'answered'
-        ? ''
-        : ` ${name} does not answer, the table shows what it said last: ${inOneLine(answer.reason, REASON_SHOWN)}\n`,
-    )
-    .join('')
+  return notes.includes('') ? notes.join('') : ''
 }

@@ -2,10 +2,10 @@
  * `matriarchctl migrate` guides the exchange of Patroni for Matriarch, or back, one member at a time. This file collects the facts from which it
  * chooses the next step, such as which of the two agents each member runs.
  */
-import { isObject, type JsonObject, parseJson } from '../../cluster/text/json.ts'
+import { type JsonObject } from '../../cluster/text/json.ts'
 import { type MigratingMember, migratingMembersOf } from '../../diagnostics/migration.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
-import { callMember, QUICK_MS } from '../members/calls.ts'
+import { callMember, documentOf } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 
 /** Asks the agent of each member for its status. The result includes the members that are already migrated, and those that do not answer. */
@@ -18,9 +18,6 @@ export async function readMigrationStates(session: Session, group: Group): Promi
 
 /** Returns the agent's status, or the reason why there is none. */
 async function ask(session: Session, target: Target): Promise<JsonObject | string> {
-  const call = { method: 'GET', endpoint: 'patroni', body: null, limitMs: QUICK_MS } as const
-  const answer = await callMember(session, target, call)
-  if (answer.kind !== 'answered') return answer.reason
-  const document = parseJson(answer.body)
-  return isObject(document) ? document : 'its answer can not be understood'
+  const answer = await callMember(session, target, { method: 'GET', endpoint: 'patroni' })
+  return answer.kind === 'answered' ? (documentOf(answer) ?? 'its answer can not be understood') : answer.reason
 }

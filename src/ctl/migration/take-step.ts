@@ -3,13 +3,14 @@
 
 import { later } from '../../cluster/time.ts'
 import { AGENT_TITLES, type Destination, type MigratingMember } from '../../diagnostics/migration.ts'
-import { readSnapshot } from '../dcs/reading.ts'
+import { readGroup, readSnapshot } from '../dcs/reading.ts'
 import { DcsUnreachableError } from '../dcs/without-store.ts'
 import { CtlError } from '../errors.ts'
 import { setPause } from '../failover/pause.ts'
+import { sleep } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { LiveLine } from '../term/progress.ts'
-import { confirm } from '../term/prompts.ts'
+import { requireYes } from '../term/prompts.ts'
 import { readMigrationStates } from './members.ts'
 import { exchangeCommands, hostText, type MigratingGroup, placeText } from './print.ts'
 
@@ -29,7 +30,7 @@ export async function migrateMember(
 ): Promise<void> {
   const { terminal, program } = session
   const question = `Pause ${placeText(place)} until ${AGENT_TITLES[to]} runs ${member.name}?`
-  if (!force && !(await confirm(terminal, question))) throw new CtlError('Nothing was changed')
+  if (!force) await requireYes(terminal, question)
   await setPause(session, true, { ...place, wait: false })
   await awaitPauseConfirmed(session, place)
   const commands = exchangeCommands(to).map((command) => `  ${command}\n`)
@@ -56,13 +57,12 @@ export async function migrateMember(
  * @throws {CtlError} unless every member confirms the pause within `ttl`
  */
 async function awaitPauseConfirmed(session: Session, place: MigratingGroup): Promise<void> {
-  const { clock, signal, program } = session
+  const { clock, program } = session
   const since = clock.now()
   for (;;) {
     // The sleep also precedes the first read, because the DCS server that answers may be a moment behind.
-    await clock.sleep(POLL_MS, signal)
-    signal.throwIfAborted()
-    const [{ view, settings }] = (await readSnapshot(session, place.cluster, place.group)).groups
+    await sleep(session, POLL_MS)
+    const { view, settings } = await readGroup(session, place.cluster, place.group)
     if (!settings.paused) throw new CtlError(`${placeText(place)} could not be paused. Stop no agent`)
     const unaware = view.members.filter(({ data }) => !data.paused).map(({ name }) => name)
     if (unaware.length === 0) return
@@ -80,12 +80,11 @@ async function awaitAgentExchange(
   before: MigratingMember,
   to: Destination,
 ): Promise<MigratingMember | null> {
-  const { clock, signal, terminal } = session
+  const { clock, terminal } = session
   const line = new LiveLine(terminal)
   const deadline = later(clock.now(), LIMIT_MS)
   while (clock.now() < deadline) {
-    await clock.sleep(POLL_MS, signal)
-    signal.throwIfAborted()
+    await sleep(session, POLL_MS)
     // A DCS outage is waited out, because an exit here would leave the cluster paused while the user is busy on another host.
     const snapshot = await readSnapshot(session, cluster, group).catch((error: unknown) => {
       if (!(error instanceof DcsUnreachableError)) throw error

@@ -8,23 +8,28 @@ import { isNostream, isNosync } from '../../cluster/keys/tags.ts'
 import { leaderMember, lockOwner, memberNamed } from '../../cluster/keys/view.ts'
 import type { ClusterSettings } from '../../cluster/settings/settings.ts'
 import { flag } from '../cli/options.ts'
-import { askStore, readSnapshot } from '../dcs/reading.ts'
+import { askStore, readGroup } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { callMember, hasStatus, QUICK_MS } from '../members/calls.ts'
-import { poll } from '../poll.ts'
+import { callMember, hasStatus } from '../members/calls.ts'
+import { lastingObstacle, poll } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
 import { isStrict } from './verdict.ts'
 
 const SUSPEND_FLAG = '--suspend-strict-mode'
-const NO_STANDBY = 'no synchronous standby streams'
+/** The one obstacle to commits that does not make a restore a failure. */
+const NO_STANDBY: Obstacle = { text: 'no synchronous standby streams' }
 /** How long the cluster may take to accept commits once no standby is awaited any more. */
 const COMMITS_LIMIT_MS = 120_000
 /** A standby may first need a copy of the whole database. */
 const STANDBY_LIMIT_MS = 86_400_000
 const STANDBY_POLL_MS = 1000
 const POLL_MS = 500
+
+interface Obstacle {
+  readonly text: string
+}
 
 export const SUSPEND_OPTION = flag(
   SUSPEND_FLAG,
@@ -66,7 +71,7 @@ export function warnWithoutStandby({ log }: Session, { view, settings }: Group):
  * leader writes the standbys that it remembers back into the key.
  */
 export async function suspendStrictMode(session: Session, cluster: string, group: number | null): Promise<void> {
-  const { view, settings } = (await readSnapshot(session, cluster, group)).groups[0]
+  const { view, settings } = await readGroup(session, cluster, group)
   const { config, sync } = view
   if (!config?.valid || !(isStrict(settings) || settings.isStrictModeSuspended)) return
   const place = { cluster, group }
@@ -85,7 +90,7 @@ export async function applyStrictModeChoice(
   { group: number, suspends }: { readonly group: number | null; readonly suspends: boolean },
 ): Promise<void> {
   const { terminal } = session
-  const group = (await readSnapshot(session, cluster, number)).groups[0]
+  const group = await readGroup(session, cluster, number)
   if (group.settings.isStrictModeSuspended)
     return terminal.write(
       `Commits have one copy until a standby streams. To make them wait instead: matriarchctl edit-config ${cluster} -s strict_mode_suspended=null\n`,
@@ -142,14 +147,14 @@ export async function awaitRestoredCommits(
   if (obstacle === null) return true
   if (obstacle !== NO_STANDBY) throw noCommits(cluster, obstacle)
   session.log.warning(
-    `${cluster} takes no commits: ${NO_STANDBY}. Start a replica, or repeat this command with ${SUSPEND_FLAG}`,
+    `${cluster} takes no commits: ${obstacle.text}. Start a replica, or repeat this command with ${SUSPEND_FLAG}`,
   )
   session.recordFailure()
   return false
 }
 
-function noCommits(cluster: string, obstacle: string): CtlError {
-  return new CtlError(`${cluster} takes no commits: ${obstacle}. See matriarchctl status`)
+function noCommits(cluster: string, obstacle: Obstacle): CtlError {
+  return new CtlError(`${cluster} takes no commits: ${obstacle.text}. See matriarchctl status`)
 }
 
 /** @returns why the cluster still takes no commits when the wait ends, or `null` as soon as it takes them */
@@ -158,31 +163,27 @@ async function awaitWritable(
   cluster: string,
   group: number | null,
   waitedMs: number,
-): Promise<string | null> {
+): Promise<Obstacle | null> {
   const limitMs = Math.max(0, STANDBY_LIMIT_MS - waitedMs)
-  const read = async (): Promise<Group> => (await readSnapshot(session, cluster, group)).groups[0]
+  const read = (): Promise<Group> => readGroup(session, cluster, group)
   await withProgress(session, 'Waiting for a synchronous standby', limitMs, () =>
     poll(session, { everyMs: STANDBY_POLL_MS, limitMs }, async () => !expectsStandby(await read())),
   )
-  let obstacle: string | null = null
-  await withProgress(session, 'Waiting until the cluster takes commits', COMMITS_LIMIT_MS, () =>
-    poll(session, { everyMs: POLL_MS, limitMs: COMMITS_LIMIT_MS }, async () => {
-      obstacle = await commitObstacle(session, await read())
-      return obstacle === null
-    }),
+  return withProgress(session, 'Waiting until the cluster takes commits', COMMITS_LIMIT_MS, () =>
+    lastingObstacle(session, { everyMs: POLL_MS, limitMs: COMMITS_LIMIT_MS }, async () =>
+      commitObstacle(session, await read()),
+    ),
   )
-  return obstacle
 }
 
 /** Asks the leader's agent, and returns why the cluster takes no commits now, or `null` if it takes them. */
-async function commitObstacle(session: Session, group: Group): Promise<string | null> {
+async function commitObstacle(session: Session, group: Group): Promise<Obstacle | null> {
   const member = leaderMember(group.view)
-  if (!member) return 'it has no leader'
+  if (!member) return { text: 'it has no leader' }
   // When commits wait for a standby, the check for writes succeeds at first and fails later. So the leader is then asked only whether it runs.
   const hasNoStandby = lacksStandby(group)
   const endpoint = hasNoStandby ? 'primary' : 'primary?writable=true'
-  const call = { method: 'GET', endpoint, body: null, limitMs: QUICK_MS } as const
-  const answer = await callMember(session, { name: member.name, member }, call)
+  const answer = await callMember(session, { name: member.name, member }, { method: 'GET', endpoint })
   if (hasStatus(answer, 200)) return hasNoStandby ? NO_STANDBY : null
-  return answer.kind === 'answered' ? `${member.name} is not writable` : answer.reason
+  return { text: answer.kind === 'answered' ? `${member.name} is not writable` : answer.reason }
 }

@@ -39,7 +39,7 @@ import {
   sourceText,
   untilText,
 } from '../backups/restoring.ts'
-import { askStore, readSnapshot } from '../dcs/reading.ts'
+import { askStore, readGroup } from '../dcs/reading.ts'
 import { groupOf, settingsOf } from '../dcs/snapshot.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import { withHosts } from '../hosts/member-plan.ts'
@@ -151,7 +151,7 @@ async function requireDeadCluster(session: Session, cluster: string): Promise<Cl
     if (signOfLife !== null) throw new CtlError(`Nothing was changed: ${signOfLife}`)
     return EMPTY_VIEW
   }
-  const { view } = (await readSnapshot(session, cluster, null)).groups[0]
+  const { view } = await readGroup(session, cluster)
   const names = view.members.map(({ name }) => name).join(', ')
   if (names === '' && !isLocked(view)) return view
   throw new CtlError(

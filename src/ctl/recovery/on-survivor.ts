@@ -6,10 +6,10 @@
 import { randomBytes } from 'node:crypto'
 import { byPlaybook } from '../../cluster/problems/remedies.ts'
 import { spanText } from '../../cluster/text/quantities.ts'
-import { later } from '../../cluster/time.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { CtlError } from '../errors.ts'
 import { callAt, hasStatus, QUICK_MS } from '../members/calls.ts'
+import { lastingObstacle, sleep } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
 import { confirmName } from '../term/prompts.ts'
@@ -55,7 +55,7 @@ A lost host that returns stays out once it reaches this one. docs/disaster-recov
  * @throws {CtlError} if the recovery is refused
  */
 async function awaitVerdict(session: Session, cluster: string): Promise<{ facts: RecoveryFacts; isFounded: boolean }> {
-  const { terminal, clock, signal } = session
+  const { terminal } = session
   for (let waits = 0; waits <= WAITS_MAX; waits += 1) {
     const facts = await withProgress(session, 'Asking the other hosts', QUICK_MS, () => surveyHosts(session, cluster))
     const verdict = judgeRecovery(facts)
@@ -63,8 +63,7 @@ async function awaitVerdict(session: Session, cluster: string): Promise<{ facts:
     if (verdict.kind !== 'wait') return { facts, isFounded: verdict.kind === 'founded' }
     const ms = Math.max(0, verdict.ms - facts.tookMs)
     terminal.write(`Waiting ${spanText(ms)}: ${verdict.because}\n`)
-    await clock.sleep(ms, signal)
-    signal.throwIfAborted()
+    await sleep(session, ms)
   }
   throw new CtlError('Nothing was changed: the Raft group has a leader now and then. See matriarchctl raft status')
 }
@@ -88,20 +87,15 @@ async function foundRaftGroup(session: Session, cluster: string, facts: Recovery
 }
 
 async function awaitLeader(session: Session, { own, settings }: RecoveryFacts): Promise<void> {
-  const { clock, signal, config } = session
-  const end = later(clock.now(), PROMOTION_MS)
   const endpoint = settings.standbyCluster ? 'standby-leader' : 'primary?writable=true'
-  let reason = ''
-  const leads = await withProgress(session, `Waiting for ${own.host.name} to lead`, PROMOTION_MS, async () => {
-    while (clock.now() < end && !signal.aborted) {
-      const answer = await callAt(session, config.agentUrls[0] ?? '', { method: 'GET', endpoint, limitMs: QUICK_MS })
-      if (hasStatus(answer, 200)) return true
-      reason = answer.kind === 'answered' ? '' : ` (${answer.reason})`
-      await clock.sleep(POLL_MS, signal)
-    }
-    return false
-  })
-  if (!leads)
+  const reason = await withProgress(session, `Waiting for ${own.host.name} to lead`, PROMOTION_MS, () =>
+    lastingObstacle(session, { everyMs: POLL_MS, limitMs: PROMOTION_MS }, async () => {
+      const answer = await callAt(session, session.config.agentUrls[0] ?? '', { method: 'GET', endpoint })
+      if (hasStatus(answer, 200)) return null
+      return answer.kind === 'answered' ? '' : ` (${answer.reason})`
+    }),
+  )
+  if (reason !== null)
     throw new CtlError(
       `The Raft group is founded, but ${own.host.name} does not lead yet${reason}. See matriarchctl status`,
     )

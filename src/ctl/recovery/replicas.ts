@@ -11,8 +11,8 @@ import { elapsedMs, type Instant } from '../../cluster/time.ts'
 import type { Group, Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { isInService, statusOf, waitForMembers } from '../follow.ts'
-import { answerText, callMember, hasStatus, QUICK_MS } from '../members/calls.ts'
-import { poll } from '../poll.ts'
+import { callMember, hasStatus, saysBusy, textOf } from '../members/calls.ts'
+import { lastingObstacle, poll } from '../poll.ts'
 import type { Session } from '../session.ts'
 
 const DAY_MS = 86_400_000
@@ -37,14 +37,9 @@ function replicasOf(group: Group): readonly Target[] {
 /** Asks a replica to reinitialize. Without `force` its agent refuses while pg_rewind runs. @returns the refusal, or `null` if it has accepted */
 async function requestReinit(session: Session, target: Target, force: boolean): Promise<string | null> {
   const body = { force, from_leader: true, allow_slot_loss: true }
-  const answer = await callMember(session, target, {
-    method: 'POST',
-    endpoint: 'reinitialize',
-    body,
-    limitMs: QUICK_MS,
-  })
+  const answer = await callMember(session, target, { method: 'POST', endpoint: 'reinitialize', body })
   if (hasStatus(answer, 200)) return null
-  return `${target.name}: ${answer.kind === 'answered' ? answerText(answer.body) : answer.reason}`
+  return `${target.name}: ${textOf(answer)}`
 }
 
 /**
@@ -54,11 +49,9 @@ async function requestReinit(session: Session, target: Target, force: boolean): 
  * @returns why the old data may still be there, or `null` if they are gone
  */
 async function discardData(session: Session, target: Target): Promise<string | null> {
-  let refusal: string | null = null
-  await poll(session, { everyMs: RETRY_MS, limitMs: PATIENCE_MS }, async () => {
-    refusal = await requestReinit(session, target, true)
-    return refusal === null
-  })
+  const refusal = await lastingObstacle(session, { everyMs: RETRY_MS, limitMs: PATIENCE_MS }, () =>
+    requestReinit(session, target, true),
+  )
   if (refusal !== null) return refusal
   const isCopying = async (): Promise<boolean> => {
     const status = await statusOf(session, target)
@@ -133,7 +126,7 @@ export async function awaitReplicas(
       const why = isDelayed ? 'has a delayed or paused replay' : 'cannot be rewound'
       return terminal.write(`${target.name} ${why}, and is reinitialized\n`)
     }
-    if (!refusals.has(refusal) && !refusal.includes('already in progress')) log.warning(refusal)
+    if (!refusals.has(refusal) && !saysBusy(refusal)) log.warning(refusal)
     refusals.add(refusal)
   }
   return waitForMembers(session, replicasOf(group), {
@@ -142,8 +135,7 @@ export async function awaitReplicas(
     // The timeline is compared too, because a replica that is stuck on the abandoned timeline is in archive recovery, and so seems to be in
     // service.
     isDone: (_name, status) => isInService(status) && Number(status['timeline']) >= (leader?.data.timeline ?? 0),
-    // `help` is called with the status of each replica that is not done yet.
-    help: copyIfNeeded,
+    whileUnfinished: copyIfNeeded,
     limitMs: DAY_MS,
   })
 }

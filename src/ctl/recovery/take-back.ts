@@ -6,7 +6,7 @@ import type { HostReport } from '../../cluster/reports/host-report.ts'
 import { withBudget } from '../../ports/clock.ts'
 import { parseSuccessor } from '../../raft/node/lineage.ts'
 import { raftStatus } from '../dcs/raft-changes.ts'
-import { clusterName, readSnapshot } from '../dcs/reading.ts'
+import { clusterName, readGroup, readSnapshot } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { askPeer } from './look.ts'
@@ -50,7 +50,7 @@ export async function checkTakeBack(session: Session, address: string): Promise<
   const { id, group } = peer.survey
   // Only a left-out host needs the check: one that is still in a replaced Raft group, and was not among the first members of the new one.
   if (group === null || !successor.replaces.includes(group) || successor.members.includes(id)) return
-  const { settings } = (await readSnapshot(session, clusterName(session, null), null)).groups[0]
+  const { settings } = await readGroup(session, clusterName(session, null))
   // `recoveredTimeline` applies only to hosts of `replaces[0]`, the old Raft group of the host on which `recover` ran. Hosts of the other replaced
   // groups did not share that host's timelines, so for them it counts as unknown.
   const obstacle = takeBackObstacle(peer.host, group === successor.replaces[0] ? settings.recoveredTimeline : 0)

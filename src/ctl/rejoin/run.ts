@@ -16,7 +16,7 @@ import { memberAddress } from '../../cluster/reports/member-rows.ts'
 import { needsNoStream } from '../../cluster/reports/stream-need.ts'
 import { isObject, type JsonObject } from '../../cluster/text/json.ts'
 import { generationInForce, type InPlaceRecord, isInPlaceUpgradeOver } from '../../upgrade/core/in-place/record.ts'
-import { readSnapshot } from '../dcs/reading.ts'
+import { readGroup, readSnapshot } from '../dcs/reading.ts'
 import { allTargets, type Group } from '../dcs/snapshot.ts'
 import { storeConfig } from '../edit-config/store-config.ts'
 import { CtlError } from '../errors.ts'
@@ -24,7 +24,7 @@ import { statusOf } from '../follow.ts'
 import { poll } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
-import { confirm } from '../term/prompts.ts'
+import { requireYes } from '../term/prompts.ts'
 import { printSeconds } from '../term/time-text.ts'
 import {
   archiveKeys,
@@ -61,7 +61,7 @@ FROM pg_catalog.pg_control_system()`
 export async function rejoinSite(session: Session, request: RejoinRequest): Promise<void> {
   const { cluster } = request
   if (session.config.citus) throw new CtlError('A Citus cluster cannot use --rejoin')
-  const [group] = (await readSnapshot(session, cluster, null)).groups
+  const group = await readGroup(session, cluster)
   await (group.settings.standbyCluster ? beginInStandby : beginInLostSite)(session, group, request)
   await awaitRejoin(session, cluster)
 }
@@ -155,8 +155,7 @@ async function checkAndStore(session: Session, group: Group, request: RejoinRequ
   if (record) session.terminal.write(upgradeAnnouncement(group, partner, record, replaceable))
   if (!settings.standbyCluster) session.terminal.write(lostSiteAnnouncement(group, cluster, partner))
   const aim = settings.standbyCluster ? `copy ${partner.host} anew` : `make ${cluster} a standby cluster`
-  if (!force && !(await confirm(session.terminal, `Are you sure you want to ${aim}?`)))
-    throw new CtlError('Aborted cluster demotion')
+  if (!force) await requireYes(session.terminal, `Are you sure you want to ${aim}?`, 'Aborted cluster demotion')
   // A lost site also gets `partner_site` without `keep_open`, so that it closes again if its partner is promoted later.
   const documentToStore = settings.standbyCluster ? document : withGuardedSite(document, partner)
   await storeConfig(session, { cluster, group: null }, documentToStore, view.config?.version ?? null)

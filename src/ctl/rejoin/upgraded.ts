@@ -6,7 +6,6 @@
 import type { Member } from '../../cluster/keys/member.ts'
 import { expectedSystem } from '../../cluster/partner-site.ts'
 import { memberAddress } from '../../cluster/reports/member-rows.ts'
-import { isObject, parseJson } from '../../cluster/text/json.ts'
 import { textItems } from '../../cluster/text/values.ts'
 import { parseLsn } from '../../cluster/wal/lsn.ts'
 import {
@@ -17,7 +16,7 @@ import {
 } from '../../upgrade/core/in-place/descent.ts'
 import { generationInForce, type InPlaceRecord, inPlaceRecordOf } from '../../upgrade/core/in-place/record.ts'
 import type { Group } from '../dcs/snapshot.ts'
-import { answerText, callMember } from '../members/calls.ts'
+import { answerText, callMember, documentOf } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 import { knownCopies, type PartnerPrimary } from './plan.ts'
 import { firstRow } from './question.ts'
@@ -100,8 +99,7 @@ export async function hostBlockers(
   for (const member of members) {
     const { name } = member
     const answer = await callMember(session, { name, member }, call)
-    const document = answer.kind === 'answered' && answer.status === 200 ? parseJson(answer.body) : null
-    const obstacles = isObject(document) ? document['obstacles'] : null
+    const obstacles = documentOf(answer, 200)?.['obstacles']
     if (Array.isArray(obstacles)) found.push(...textItems(obstacles).map((text) => `${name}: ${text}`))
     else if (answer.kind !== 'answered') found.push(`${name} cannot be asked: ${answer.reason}`)
     else found.push(`${name} cannot be asked: ${answer.status} ${answerText(answer.body)}`)

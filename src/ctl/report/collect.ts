@@ -18,7 +18,7 @@ import history from '../commands/history.ts'
 import status from '../commands/status.ts'
 import why from '../commands/why.ts'
 import { askStore, type KeyTreeId } from '../dcs/reading.ts'
-import { answerText, callAt, QUICK_MS } from '../members/calls.ts'
+import { answerText, callAt } from '../members/calls.ts'
 import type { MemberApi, Session } from '../session.ts'
 import { askAgents } from '../status/ask.ts'
 import { type MemberAddress, readJournals } from '../why/journals.ts'
@@ -124,7 +124,7 @@ async function documentOf(
   endpoint: 'patroni' | 'config',
 ): Promise<JsonObject | string> {
   if (apiUrl === null) return 'it has no REST address'
-  const answer = await callAt(session, apiUrl, { method: 'GET', endpoint, limitMs: QUICK_MS })
+  const answer = await callAt(session, apiUrl, { method: 'GET', endpoint })
   if (answer.kind !== 'answered') return answer.reason
   const document = parseJson(answer.body)
   // An agent that waits for its DCS sends its status with 503.

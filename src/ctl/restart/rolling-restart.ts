@@ -7,7 +7,7 @@ import { needsNoStream } from '../../cluster/reports/stream-need.ts'
 import type { Target } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { isInService, isLeading, type MemberWait, statusOf, waitForMembers } from '../follow.ts'
-import { answerText, hasStatus } from '../members/calls.ts'
+import { hasStatus, textOf } from '../members/calls.ts'
 import { nameList } from '../members/selection.ts'
 import type { MemberAnswer, Session } from '../session.ts'
 
@@ -57,10 +57,6 @@ export async function awaitReturn(session: Session, target: Target, answer: Memb
   return (await waitForMembers(session, [target], backAsBefore(target)))
     ? null
     : `${target.name} is not back in service`
-}
-
-export function textOf(answer: MemberAnswer): string | null {
-  return answer.kind === 'answered' ? answerText(answer.body) : null
 }
 
 /**

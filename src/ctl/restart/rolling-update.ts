@@ -7,12 +7,13 @@ import { allTargets, type Group, loopWaitSeconds, type Snapshot } from '../dcs/s
 import { CtlError } from '../errors.ts'
 import { DROPPED, lateOutcome, leavesOutcomeOpen } from '../failover/late-outcome.ts'
 import { statusOf } from '../follow.ts'
-import { answerText, callMember, hasStatus, reportFailure } from '../members/calls.ts'
+import { callMember, hasStatus, reportFailure, saysBusy, textOf } from '../members/calls.ts'
 import { nameList } from '../members/selection.ts'
+import { sleep } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { memberTable } from '../table/member-table.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
-import { confirm } from '../term/prompts.ts'
+import { requireYes } from '../term/prompts.ts'
 import {
   hasPendingRestart,
   isSelectedForRestart,
@@ -27,7 +28,6 @@ import {
   logRestartFailure,
   RESTART_CONDITIONS_UNMET,
   type Restart,
-  textOf,
 } from './rolling-restart.ts'
 
 const POLL_MS = 2000
@@ -61,7 +61,7 @@ export async function rollingUpdate(
   const { terminal, log } = session
   const { cluster, extent, groups } = snapshot
   const question = `Are you sure you want to restart ${order.names.join(', ') || 'the members with a pending restart'}, with a switchover for the leader?`
-  if (!order.force && !(await confirm(terminal, question))) throw new CtlError('Aborted restart')
+  if (!order.force) await requireYes(terminal, question, 'Aborted restart')
   let restarted = 0
   for (const { number: groupNumber } of groups)
     restarted += await updateGroup(session, cluster, groupNumber, order, restart)
@@ -85,7 +85,7 @@ async function updateGroup(
   order: RollingRequest,
   restart: Restart,
 ): Promise<number> {
-  const { terminal, clock, signal } = session
+  const { terminal, clock } = session
   const display = new ProgressDisplay(session)
   const done = new Set<string>()
   /**
@@ -135,8 +135,7 @@ async function updateGroup(
       throw stoppedError(`after ${limit} s ${reason}`, due)
     }
     display.show([`Waiting (${waited} s of at most ${limit} s): ${reason}`])
-    await clock.sleep(POLL_MS, signal)
-    signal.throwIfAborted()
+    await sleep(session, POLL_MS)
   }
 }
 
@@ -173,10 +172,9 @@ function pendingText({ status }: LiveMember): string {
 async function restartReplica(session: Session, { member }: Action, restart: Restart): Promise<Outcome> {
   const { name } = member
   const answer = await restart(member)
-  const text = textOf(answer) ?? ''
+  const text = textOf(answer)
   // The member has become the leader, or is busy with a restart that an interrupted command has requested.
-  if (text === RESTART_CONDITIONS_UNMET || text.endsWith('already in progress'))
-    return delayed(`${name} answers: ${text}`)
+  if (text === RESTART_CONDITIONS_UNMET || saysBusy(text)) return delayed(`${name} answers: ${text}`)
   if (!hasStatus(answer, 200)) reportFailure(session, `restart for member ${name}`, answer)
   const reason = await awaitReturn(session, member, answer)
   return reason === null ? { kind: 'done', name } : { kind: 'failed', name, reason }
@@ -190,9 +188,13 @@ async function switchOver(
 ): Promise<Outcome> {
   const { name } = member
   const body = { leader: name, ...(candidate === null ? {} : { candidate }) }
-  const call = { method: 'POST', endpoint: 'switchover', body, limitMs: BACK_IN_SERVICE_MS } as const
-  const answer = await callMember(session, member, call)
-  const text = answer.kind === 'answered' ? answerText(answer.body) : answer.reason
+  const answer = await callMember(session, member, {
+    method: 'POST',
+    endpoint: 'switchover',
+    body,
+    limitMs: BACK_IN_SERVICE_MS,
+  })
+  const text = textOf(answer)
   // With 412 the leader says that the switchover is not possible now.
   if (hasStatus(answer, 412)) return delayed(`the switchover is refused: ${text}`, SWITCHOVER_RETRY_MS)
   const late = leavesOutcomeOpen(answer)

@@ -1,10 +1,9 @@
 import { errorText } from '../../cluster/text/error-text.ts'
-import { parseJson } from '../../cluster/text/json.ts'
-import { later } from '../../cluster/time.ts'
 import { readState } from '../../diagnostics/status/reading/read-state.ts'
 import type { ClusterState } from '../../diagnostics/status/state.ts'
-import { callAt } from '../members/calls.ts'
+import { callAt, documentOf } from '../members/calls.ts'
 import { ownAgents } from '../members/own-agents.ts'
+import { withLimit } from '../poll.ts'
 import type { Session } from '../session.ts'
 
 /**
@@ -44,7 +43,7 @@ export async function askAgents(session: Session, cluster: string, group: number
     if (asked.has(origin)) return
     asked.add(origin)
     const answer = await callAt(session, url, { method: 'GET', endpoint: 'dashboard/state', limitMs: ASK_MS })
-    const state = answer.kind === 'answered' ? readState(parseJson(answer.body)) : null
+    const state = readState(documentOf(answer))
     if (state?.scope === cluster) {
       reports.push(state)
       if (isEnough(reports)) decide()
@@ -97,13 +96,11 @@ async function storedUrls(
   group: number | null,
   failed: string[],
 ): Promise<readonly string[]> {
-  const { clock, signal } = session
-  const deadline = later(clock.now(), STORE_MS)
-  const time = clock.deadline(deadline, signal)
   try {
     const { stores } = session
-    const store = await stores.open(cluster, group, { deadline, signal: time.signal })
-    const outcome = await store.load({ deadline, signal: time.signal })
+    const outcome = await withLimit(session, STORE_MS, async (budget) =>
+      (await stores.open(cluster, group, budget)).load(budget),
+    )
     if (outcome.kind === 'done') {
       // An agent exits after a failed initdb, so only its member key still says why.
       for (const { name, data } of outcome.value.members)
@@ -114,8 +111,6 @@ async function storedUrls(
     failed.push(outcome.reason.startsWith(prefix) ? outcome.reason : prefix + outcome.reason)
   } catch (error) {
     failed.push(errorText(error))
-  } finally {
-    time.done()
   }
   return []
 }

@@ -8,10 +8,10 @@
 
 import { backupReminder } from '../../cluster/site-backups.ts'
 import { elapsedMs, type Instant } from '../../cluster/time.ts'
-import { tryStore } from '../dcs/reading.ts'
+import { tryWriteConfig } from '../dcs/reading.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import type { Session } from '../session.ts'
-import { confirm } from '../term/prompts.ts'
+import { requireYes } from '../term/prompts.ts'
 import { printMoment } from '../term/time-text.ts'
 import { swapWarnings } from './checks.ts'
 import type { Address } from './documents.ts'
@@ -120,7 +120,7 @@ class Swapper {
   /** Asks the user for confirmation. The state of the clusters may have changed by the time of the answer, so the step is then planned again. */
   async #confirm({ wanted, other }: Sides): Promise<void> {
     const question = `Are you sure you want to make ${wanted.name} the primary cluster, and ${other.name} its standby cluster?`
-    if (!(await confirm(this.#session.terminal, question))) throw new CtlError('Aborted cluster swap')
+    await requireYes(this.#session.terminal, question, 'Aborted cluster swap')
     this.#isConfirmed = true
     this.#waits.clear()
   }
@@ -132,9 +132,7 @@ class Swapper {
     // Without a version the write would be unconditional.
     if (version === null)
       throw new CtlError(`${session.stores.description} gives no version for the configuration of ${side.name}`)
-    const written = await tryStore(session, { cluster: scope, group: null }, (store, budget) =>
-      store.writeConfig(document, version, budget),
-    )
+    const written = await tryWriteConfig(session, { cluster: scope, group: null }, document, version)
     this.#isUnderWay ||= written.kind !== 'refused'
     if (written.kind === 'done') return this.#printLine(text)
     await this.#wait({

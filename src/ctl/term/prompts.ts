@@ -28,6 +28,11 @@ export async function confirm(terminal: Terminal, question: string): Promise<boo
   }
 }
 
+/** @throws {CtlError} with `refusal`, unless the user says yes */
+export async function requireYes(terminal: Terminal, question: string, refusal = 'Nothing was changed'): Promise<void> {
+  if (!(await confirm(terminal, question))) throw new CtlError(refusal)
+}
+
 export async function askSecret(terminal: Terminal, question: string): Promise<string> {
   for (;;) {
     const answer = await terminal.readSecret(`${question}: `)

@@ -6,17 +6,16 @@
 
 import type { DynamicConfig } from '../../cluster/keys/view.ts'
 import type { JsonObject } from '../../cluster/text/json.ts'
-import { withBudget } from '../../ports/clock.ts'
 import { printUpgradeRecord, type Side, type UpgradeRecord } from '../../upgrade/core/record.ts'
 import { withoutUpgradeSettings } from '../../upgrade/core/settings.ts'
 import { hasDifference, lastVerificationText } from '../../upgrade/core/verification.ts'
 import { removeUpgradeObjects, unsubscribe } from '../../upgrade/following/following.ts'
 import { setSide, sideState } from '../../upgrade/following/side.ts'
 import { lastVerification } from '../../upgrade/verify/result.ts'
-import { readSnapshot, STORE_LIMIT_MS } from '../dcs/reading.ts'
+import { readGroup, tryWriteConfig } from '../dcs/reading.ts'
 import { CtlError, messageOf } from '../errors.ts'
 import type { Session } from '../session.ts'
-import { type ClusterSide, openSide, openTree, readUpgradeRecordOf } from './sides.ts'
+import { type ClusterSide, openSide, readUpgradeRecordOf } from './sides.ts'
 import { KNOWN_DIFFERENCE, localWriteTexts } from './status.ts'
 import { warnOfSetup } from './warnings.ts'
 
@@ -50,7 +49,7 @@ export async function finish(session: Session, scope: string, acceptsDifferences
 /** Ends the upgrade on the old version, as if there had been none. Writes that only the new cluster has cause a warning, not a refusal. */
 export async function abort(session: Session, scope: string): Promise<void> {
   const record = await markFinished(session, scope, 'old', async (current) => {
-    const { view } = (await readSnapshot(session, current.peer, null)).groups[0]
+    const { view } = await readGroup(session, current.peer)
     // A new cluster that was never initialized has no writes to check.
     if (view.initialize)
       for (const text of await abandonedWrites(session, current.peer, current)) session.log.warning(text)
@@ -111,7 +110,7 @@ function makeOrdinaryCluster(session: Session, scope: string, record: UpgradeRec
     await applyRecord()
     if (await sideState(server)) await setSide(server, { step: record.step, isOpen: true })
     await removeUpgradeObjects(server)
-    const { config } = (await readSnapshot(session, scope, null)).groups[0].view
+    const { config } = (await readGroup(session, scope)).view
     if (!config) throw new CtlError(`${scope} has no dynamic configuration`)
     await writeUpgradeSection(session, scope, config, record, { of: routedAs, finished: record.step })
   })
@@ -134,10 +133,8 @@ async function writeUpgradeSection(
   record: UpgradeRecord,
   upgrade: JsonObject,
 ): Promise<void> {
-  const tree = await openTree(session, scope)
-  const written = await withBudget(session.clock, STORE_LIMIT_MS, session.signal, (budget) =>
-    tree.writeConfig({ ...withoutUpgradeSettings(config.document, record), upgrade }, config.version, budget),
-  )
+  const document = { ...withoutUpgradeSettings(config.document, record), upgrade }
+  const written = await tryWriteConfig(session, { cluster: scope, group: null }, document, config.version)
   if (written.kind !== 'done')
     throw new CtlError(`The configuration of ${scope} was not changed: ${written.reason}. Run this again`)
 }

@@ -20,7 +20,7 @@ import { parseUpgradePointer } from '../../upgrade/core/record.ts'
 import { sharedParameters } from '../../upgrade/following/compare.ts'
 import { alignSlots, databasesWithoutSubscription } from '../../upgrade/following/following.ts'
 import { recordCopyPosition, setSide } from '../../upgrade/following/side.ts'
-import { readSnapshot } from '../dcs/reading.ts'
+import { readGroup } from '../dcs/reading.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
 import { ProgressDisplay } from '../term/progress-display.ts'
@@ -51,7 +51,7 @@ export async function writeMemberFile(session: Session, scope: string, options: 
   const target = await findInstallation(to, options.binDir, signal)
   // If no installation is found, `target` lists the folders that were searched.
   if (!('binDir' in target)) throw new CtlError(`PostgreSQL ${to} is not installed on this host: ${target.join(', ')}`)
-  const group = (await readSnapshot(session, scope, null)).groups[0]
+  const group = await readGroup(session, scope)
   const server = leaderServer(session, scope, group)
   // The first characters of the superuser's password hash show whether the old cluster uses MD5.
   const sql = `SELECT current_setting('server_version_num'), left(rolpassword, 3) FROM pg_catalog.pg_authid WHERE rolname = current_user`
@@ -99,7 +99,7 @@ export async function copyCluster(
   const stored = await readUpgradeRecordOf(session, pointer.of)
   if (!stored) throw new CtlError(`${pointer.of} is not prepared any more`)
   const { record } = stored
-  const group = (await readSnapshot(session, pointer.of, null)).groups[0]
+  const group = await readGroup(session, pointer.of)
   const server = leaderServer(session, pointer.of, group)
   try {
     // A second copy is refused once the new cluster subscribes. Copying advances the old cluster's logical slots, so the subscriber would miss the

@@ -6,7 +6,6 @@
 import { randomBytes } from 'node:crypto'
 import { agentKind } from '../../cluster/agent-kind.ts'
 import { lockOwner } from '../../cluster/keys/view.ts'
-import { withBudget } from '../../ports/clock.ts'
 import { scramSecret } from '../../postgres/bootstrap/scram.ts'
 import { capacityOf } from '../../upgrade/check/inspect.ts'
 import { subscriberLimitFindings } from '../../upgrade/core/capacity.ts'
@@ -25,7 +24,7 @@ import {
   subscribe,
 } from '../../upgrade/following/following.ts'
 import { readCopyPosition, recordPrimaryIsComplete, upgradeAttemptId } from '../../upgrade/following/side.ts'
-import { readSnapshot, STORE_LIMIT_MS } from '../dcs/reading.ts'
+import { readGroup, tryWriteConfig } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import { poll } from '../poll.ts'
@@ -33,7 +32,7 @@ import type { Session } from '../session.ts'
 import { withProgress } from '../term/progress.ts'
 import { checkText, checkUpgrade, hasBlockingFinding, type UpgradeCheckResult } from './check.ts'
 import { leaderServer } from './leader-server.ts'
-import { type ClusterSide, openTree, readUpgradeRecordOf, withSides } from './sides.ts'
+import { type ClusterSide, readUpgradeRecordOf, withSides } from './sides.ts'
 
 const SLOTS_LIMIT_MS = 120_000
 const POLL_MS = 500
@@ -49,7 +48,7 @@ export interface PrepareOptions {
  */
 export async function prepare(session: Session, scope: string, options: PrepareOptions): Promise<boolean> {
   const { terminal } = session
-  const group = (await readSnapshot(session, scope, null)).groups[0]
+  const group = await readGroup(session, scope)
   const record =
     (await readUpgradeRecordOf(session, scope))?.record ?? (await checkAndRecordUpgrade(session, scope, group, options))
   // `clients` says which cluster serves the clients. An upgrade that has ended with them on the old cluster was aborted.
@@ -72,7 +71,7 @@ export async function prepare(session: Session, scope: string, options: PrepareO
   } finally {
     server.close()
   }
-  const newCluster = (await readSnapshot(session, record.peer, null)).groups[0]
+  const newCluster = await readGroup(session, record.peer)
   if (lockOwner(newCluster.view) === null) {
     terminal.write(
       `${scope} is prepared. Next, on each host of the new cluster:\n` +
@@ -145,11 +144,7 @@ async function checkAndRecordUpgrade(
     ...(earlier ? { routedAs: earlier.of } : {}),
   }
   const { document, version } = view.config
-  const changed = withUpgrade(document, record)
-  const tree = await openTree(session, scope)
-  const written = await withBudget(session.clock, STORE_LIMIT_MS, session.signal, (budget) =>
-    tree.writeConfig(changed, version, budget),
-  )
+  const written = await tryWriteConfig(session, { cluster: scope, group: null }, withUpgrade(document, record), version)
   if (written.kind !== 'done') throw new CtlError(`The configuration was not changed: ${written.reason}`)
   return record
 }

@@ -10,11 +10,12 @@ import type { MovingSide } from '../../upgrade/moving/move.ts'
 import { readRecord, type StoredRecord, type Tree } from '../../upgrade/moving/record-store.ts'
 import { sideServer } from '../../upgrade/moving/side-server.ts'
 import { ServerRefused } from '../../upgrade/server.ts'
-import { readSnapshot, STORE_LIMIT_MS } from '../dcs/reading.ts'
+import { readGroup, STORE_LIMIT_MS } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
-import { answerText, callMember } from '../members/calls.ts'
+import { callMember, hasStatus, textOf } from '../members/calls.ts'
 import { leaderFirst } from '../members/roles.ts'
+import { withLimit } from '../poll.ts'
 import type { Session } from '../session.ts'
 import { type LeaderServer, leaderServer } from './leader-server.ts'
 
@@ -39,10 +40,10 @@ export async function openTree({ stores, clock, signal }: Session, scope: string
 /** @throws {CtlError} when the DCS does not answer, or `scope` is the new cluster of an upgrade that is under way */
 export async function readUpgradeRecordOf(session: Session, scope: string): Promise<StoredRecord | null> {
   const tree = await openTree(session, scope)
-  const found = await withBudget(session.clock, STORE_LIMIT_MS, session.signal, (budget) => readRecord(tree, budget))
+  const found = await withLimit(session, STORE_LIMIT_MS, (budget) => readRecord(tree, budget))
   if (found.kind !== 'done') throw new CtlError(`${session.stores.description} did not answer: ${found.reason}`)
   if (found.value) return found.value
-  const { view } = (await readSnapshot(session, scope, null)).groups[0]
+  const { view } = await readGroup(session, scope)
   const pointer = parseUpgradePointer(view.config?.document['upgrade'])
   // `finishedAt` is `null` while the upgrade is under way, and `of` names the old cluster.
   if (pointer?.finishedAt === null)
@@ -52,20 +53,15 @@ export async function readUpgradeRecordOf(session: Session, scope: string): Prom
 
 /** @throws {CtlError} when the cluster has no leader */
 export async function openSide(session: Session, scope: string): Promise<ClusterSide> {
-  const group = (await readSnapshot(session, scope, null)).groups[0]
+  const group = await readGroup(session, scope)
   const server = leaderServer(session, scope, group)
   const [leader] = leaderFirst(group)
   if (!leader) throw new CtlError(`The leader of ${scope} has no REST address`)
   // Calls the leader's agent. The result is `null` on success, and otherwise the reason.
   const post = async (endpoint: string): Promise<string | null> => {
-    const answer = await callMember(session, leader, {
-      method: 'POST',
-      endpoint,
-      body: null,
-      limitMs: REQUEST_LIMIT_MS,
-    })
-    if (answer.kind === 'answered' && answer.status === 200) return null
-    return `${leader.name}: ${answer.kind === 'answered' ? answerText(answer.body) : answer.reason}`
+    const answer = await callMember(session, leader, { method: 'POST', endpoint, limitMs: REQUEST_LIMIT_MS })
+    if (hasStatus(answer, 200)) return null
+    return `${leader.name}: ${textOf(answer)}`
   }
   return {
     scope,
@@ -73,7 +69,7 @@ export async function openSide(session: Session, scope: string): Promise<Cluster
     server,
     primary: sideServer(server),
     applyRecord: () => post('upgrade'),
-    routers: async () => leaderMember((await readSnapshot(session, scope, null)).groups[0].view)?.data.routers ?? [],
+    routers: async () => leaderMember((await readGroup(session, scope)).view)?.data.routers ?? [],
     awaitRouters: (routers) => post(`upgrade?routers=${encodeURIComponent(routers.join(','))}`),
   }
 }

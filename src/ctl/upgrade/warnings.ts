@@ -6,7 +6,7 @@ import { notCarriedOver, type Setup } from '../../upgrade/core/left-behind.ts'
 import type { UpgradeRecord } from '../../upgrade/core/record.ts'
 import { USER_SCHEMA } from '../../upgrade/following/definitions.ts'
 import { type Server, ServerRefused } from '../../upgrade/server.ts'
-import { readSnapshot } from '../dcs/reading.ts'
+import { readGroup } from '../dcs/reading.ts'
 import type { Group } from '../dcs/snapshot.ts'
 import { CtlError } from '../errors.ts'
 import type { Session } from '../session.ts'
@@ -23,7 +23,7 @@ export async function warnOfSetup(session: Session, scope: string, { peer }: Upg
 
 /** Reads how a cluster is set up. `server` is `null` if its leader cannot be queried. */
 async function setupOf(session: Session, scope: string): Promise<Setup> {
-  const group = (await readSnapshot(session, scope, null)).groups[0]
+  const group = await readGroup(session, scope)
   const server = await serverSetup(session, scope, group).catch((error: unknown) => {
     if (error instanceof ServerRefused || error instanceof CtlError) return null
     throw error

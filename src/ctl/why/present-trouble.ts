@@ -1,8 +1,7 @@
 import { stallWords } from '../../cluster/problems/concluded/stalls.ts'
-import { parseJson } from '../../cluster/text/json.ts'
 import { failoverWords } from '../../diagnostics/status/problems/stalls.ts'
 import { readReport } from '../../diagnostics/status/reading/report.ts'
-import { callAt, QUICK_MS } from '../members/calls.ts'
+import { callAt, documentOf } from '../members/calls.ts'
 import type { Session } from '../session.ts'
 import type { MemberAddress } from './journals.ts'
 
@@ -10,8 +9,8 @@ import type { MemberAddress } from './journals.ts'
 export async function stalledMembersText(session: Session, members: readonly MemberAddress[]): Promise<string> {
   const lines = members.map(async ({ name, apiUrl }): Promise<string> => {
     if (apiUrl === null) return ''
-    const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'patroni', limitMs: QUICK_MS })
-    const progress = answer.kind === 'answered' ? readReport(parseJson(answer.body))?.progress : undefined
+    const answer = await callAt(session, apiUrl, { method: 'GET', endpoint: 'patroni' })
+    const progress = readReport(documentOf(answer))?.progress
     if (!progress || progress.stalls.length === 0) return ''
     return `Problem of ${name}: ${progress.stalls.map(stallWords).join(', ')}.${failoverWords(progress.failover)}\n`
   })

@@ -10,13 +10,13 @@ import { planInPlace } from '../../../upgrade/core/in-place/plan.ts'
 import { inPlaceRecordOf, isInPlaceUpgradeOver, nextStep } from '../../../upgrade/core/in-place/record.ts'
 import { parseUpgradePointer } from '../../../upgrade/core/record.ts'
 import { ServerRefused } from '../../../upgrade/server.ts'
-import { readSnapshot } from '../../dcs/reading.ts'
+import { readGroup } from '../../dcs/reading.ts'
 import type { Group } from '../../dcs/snapshot.ts'
 import { CtlError } from '../../errors.ts'
 import { awaitCommits, strictModeText } from '../../recovery/ending.ts'
 import type { Session } from '../../session.ts'
 import { ProgressDisplay } from '../../term/progress-display.ts'
-import { confirm } from '../../term/prompts.ts'
+import { requireYes } from '../../term/prompts.ts'
 import { checkText, checkUpgrade, hasBlockingFinding } from '../check.ts'
 import { leaderServer } from '../leader-server.ts'
 import { awaitPrimary, type InPlaceState, inPlaceText, partnerText, readInPlace, writeInPlace } from './progress.ts'
@@ -78,7 +78,7 @@ export async function upgradeInPlace(session: Session, scope: string, options: I
 /** Runs `upgrade check`, asks for confirmation, and writes the record in the phase `preparing`, on which the agents act. */
 async function begin(session: Session, scope: string, options: InPlaceOptions): Promise<void> {
   const { terminal } = session
-  const group = (await readSnapshot(session, scope, null)).groups[0]
+  const group = await readGroup(session, scope)
   const { view } = group
   const plan = planInPlace(view, group.settings, options.keep)
   if (plan.kind === 'refused') throw new CtlError(plan.reason)
@@ -91,7 +91,7 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
   // `kept` is the replica that keeps the old data, and the `copied` ones follow the upgraded leader.
   const { leader, kept, copied } = plan
   // The check can take minutes, so the cluster is read again.
-  const { view: latest } = (await readSnapshot(session, scope, null)).groups[0]
+  const { view: latest } = await readGroup(session, scope)
   const hasRouters = (leaderMember(latest)?.data.routers.length ?? 0) > 0
   const lines = [
     `${leader} stops and converts its data. ${hasRouters ? 'Clients of the routers wait' : 'There is no router: clients see errors'} meanwhile.`,
@@ -103,8 +103,7 @@ async function begin(session: Session, scope: string, options: InPlaceOptions): 
       : `No member can take over from ${leader} before the upgrade is finished.`,
   ]
   terminal.write(`\n${lines.join('\n')}\n${strictModeText(group.settings, true)}`)
-  if (!options.force && !(await confirm(terminal, `Upgrade ${scope} to PostgreSQL ${options.to} now?`)))
-    throw new CtlError('Nothing was changed')
+  if (!options.force) await requireYes(terminal, `Upgrade ${scope} to PostgreSQL ${options.to} now?`)
   const dynamic = view.config?.document
   const earlier = inPlaceRecordOf(dynamic)
   const major = Math.floor(checked.source.version / 10_000)

@@ -5,19 +5,16 @@ import { type ClusterView, leaderMember, memberNamed } from '../../../cluster/ke
 import { parsePartnerSite } from '../../../cluster/partner-site.ts'
 import { replicaUpgradeText } from '../../../cluster/reports/replica-upgrade.ts'
 import type { WorkProgress } from '../../../cluster/reports/work-progress.ts'
-import { parseJson } from '../../../cluster/text/json.ts'
 import { elapsedMs, later } from '../../../cluster/time.ts'
 import { readReport } from '../../../diagnostics/status/reading/report.ts'
-import { withBudget } from '../../../ports/clock.ts'
 import { type InPlaceRecord, inPlaceRecordOf, withInPlaceRecord } from '../../../upgrade/core/in-place/record.ts'
-import { readSnapshot, STORE_LIMIT_MS } from '../../dcs/reading.ts'
+import { readGroup, tryWriteConfig } from '../../dcs/reading.ts'
 import type { Group } from '../../dcs/snapshot.ts'
 import { CtlError } from '../../errors.ts'
-import { callAt } from '../../members/calls.ts'
+import { callAt, documentOf } from '../../members/calls.ts'
 import { poll } from '../../poll.ts'
-import type { Session } from '../../session.ts'
+import type { MemberAnswer, Session } from '../../session.ts'
 import { ProgressDisplay } from '../../term/progress-display.ts'
-import { openTree } from '../sides.ts'
 
 /** A cluster and the record of its in-place upgrade. */
 export interface InPlaceState {
@@ -32,7 +29,7 @@ const LIMIT_MS = 3_600_000
 
 /** Returns `null` if the cluster has never begun an in-place upgrade. */
 export async function readInPlace(session: Session, scope: string): Promise<InPlaceState | null> {
-  const group = (await readSnapshot(session, scope, null)).groups[0]
+  const group = await readGroup(session, scope)
   const record = inPlaceRecordOf(group.view.config?.document)
   return record && { scope, group, record }
 }
@@ -41,9 +38,11 @@ export async function readInPlace(session: Session, scope: string): Promise<InPl
 export async function writeInPlace(session: Session, { scope, group, record }: InPlaceState): Promise<void> {
   const { config } = group.view
   if (!config) throw new CtlError(`${scope} has no dynamic configuration`)
-  const tree = await openTree(session, scope)
-  const written = await withBudget(session.clock, STORE_LIMIT_MS, session.signal, (budget) =>
-    tree.writeConfig(withInPlaceRecord(config.document, record), config.version, budget),
+  const written = await tryWriteConfig(
+    session,
+    { cluster: scope, group: null },
+    withInPlaceRecord(config.document, record),
+    config.version,
   )
   if (written.kind === 'refused') throw new CtlError(`The configuration of ${scope} has changed meanwhile: try again`)
   if (written.kind === 'unknown')
@@ -85,17 +84,11 @@ function leaderWorkDisplay(session: Session, display: ProgressDisplay): (upgrade
     const apiUrl = memberNamed(group.view, record.leader)?.data.apiUrl
     if (apiUrl && now >= nextAt) {
       nextAt = later(now, ASK_LEADER_EVERY_MS)
-      void callAt(session, apiUrl, {
-        method: 'GET',
-        endpoint: 'dashboard/member',
-        limitMs: 2 * ASK_LEADER_EVERY_MS,
-      }).then(
-        (answer) => {
-          const report = answer.kind === 'answered' ? readReport(parseJson(answer.body)) : null
-          work = report?.work.find(({ operation }) => operation === 'in-place upgrade')
-        },
-        () => undefined,
-      )
+      const take = (answer: MemberAnswer): void => {
+        work = readReport(documentOf(answer))?.work.find(({ operation }) => operation === 'in-place upgrade')
+      }
+      const limitMs = 2 * ASK_LEADER_EVERY_MS
+      callAt(session, apiUrl, { method: 'GET', endpoint: 'dashboard/member', limitMs }).then(take, () => undefined)
     }
     const waiting = {
       step: 'waiting for the agents',
